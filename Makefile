@@ -16,38 +16,38 @@ RELEASE := $(CARGO_TARGET_DIR)/release
 RAY := $(CACHE)/ray-2.60.0
 step = @printf '\n==> %s\n' "$(1)"
 
-help: ## This list
+help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
 
-demo: ## A real Ray cluster that grows and shrinks, in about two minutes (KEEP=1 to go on with it)
+demo: ## Watch a real Ray cluster grow and shrink, in about two minutes (KEEP=1 to go on with it)
 	$(call step,installing Ray and building ostler (a few minutes the first time))
 	tools/ray-env/make.sh 2.60.0 & ray=$$!; cargo build --bin ostler; wait $$ray
 	$(call step,the demo)
 	$(RAY)/bin/python tools/demo/ray.py $(DEBUG)/ostler
 
-demo-polars: ## A Polars cluster that goes from 0 to 8, 3 and 0 workers, in half a minute
+demo-polars: ## Watch a Polars cluster go from 0 to 8, 3 and 0 workers, in half a minute
 	$(call step,building ostler (a few minutes the first time))
 	cargo build --bin ostler
 	$(call step,the demo)
 	python3 tools/polars/demo.py $(DEBUG)/ostler
 
-demo-kubernetes: kube-lab ## A real Kubernetes control plane that gets its nodes, in about a minute (KEEP=1 to go on with it)
+demo-kubernetes: kube-lab ## Watch a real Kubernetes cluster grow and shrink, in about a minute (KEEP=1 to go on with it)
 	$(call step,building ostler (a few minutes the first time))
 	cargo build --bin ostler --example kubernetes_demo
 	$(call step,the demo)
 	$(DEBUG)/examples/kubernetes_demo $(DEBUG)/ostler
 
-dist: ## A wheel, a tarball and a container image for Linux on x86-64, in dist/
+dist: ## Build a wheel, a tarball and a container image for Linux on x86-64, in dist/
 	$(call step,building the packages (about ten minutes the first time))
 	CARGO_PROFILE_RELEASE_DEBUG=false tools/dist/package.sh dist --release --zig --compatibility manylinux_2_17
 
-picture: browser-env ## The picture of the README
+picture: browser-env ## Update the picture in the README
 	cargo build --bin ostler
 	$(CACHE)/browser-env/bin/python tools/browser/picture.py $(DEBUG)/ostler docs/demo.png
 
-test: lint test-rust test-browser test-ray test-polars test-kubernetes test-providers test-dist ## Everything, as CI does it
+test: lint test-rust test-browser test-ray test-polars test-kubernetes test-providers test-dist ## Run all checks and tests, as CI does
 
-lint: ## Format and lints
+lint: ## Check formatting and lints
 	$(call step,format)
 	cargo fmt --all --check
 	$(call step,lints)
@@ -57,7 +57,7 @@ test-rust: ## All tests that need no other system
 	$(call step,tests without other systems)
 	cargo test --workspace --no-fail-fast --exclude ostler-e2e
 
-test-browser: browser-env ## The demo in Chromium, in both languages
+test-browser: browser-env ## Test the demo in Chromium, in both languages
 	$(call step,the page in Chromium)
 	cargo build --bin ostler
 	$(CACHE)/browser-env/bin/python tools/browser/test.py $(DEBUG)/ostler
@@ -82,7 +82,7 @@ test-kubernetes: controllers ray-env helm ## Tests with a real Kubernetes contro
 	$(call step,100 random worlds in front of the real scheduler)
 	cargo test --test worlds -- --nocapture
 
-test-polars: polars-env ## The scaling service of Polars: a client of another language, a fuzzer
+test-polars: polars-env ## Tests of the Polars scaling service: a client in another language, a fuzzer
 	cargo build --bin ostler
 	$(call step,clients of another language)
 	$(CACHE)/polars-env/bin/python tools/polars/test.py $(DEBUG)/ostler
@@ -97,7 +97,7 @@ test-providers: ray-env moto-env ## Tests of providers that need other systems
 	$(call step,EC2 instances of a stand-in for AWS with real Ray workers)
 	OSTLER_BIN=$(DEBUG)/ostler cargo test --test aws
 
-test-dist: ## Install the packages of `make dist`, made from a debug build, where nothing else is
+test-dist: ## Install the packages of `make dist` (debug build) on an empty system
 	$(call step,the wheel and the tarball)
 	tools/dist/package.sh $(CARGO_TARGET_DIR)/dist --profile dev --strip=false --compatibility linux
 	tools/dist/test.sh $(CARGO_TARGET_DIR)/dist
@@ -130,7 +130,7 @@ ray-env: ## The Python environments with the real Rays, outside of the clone
 	$(call step,Ray environments)
 	tools/ray-env/make.sh
 
-fuzz-ray: ray-env ## Compare ray-exact with the real Ray on fresh inputs (SEEDS=FROM..TO or MINUTES=N)
+fuzz-ray: ray-env ## Compare ray-exact with the real Ray on random inputs (SEEDS=FROM..TO or MINUTES=N)
 	$(call step,building the oracle)
 	cargo build --release --bin xtask
 	$(RAY)/bin/python tools/ray/fuzz.py $(if $(MINUTES),--minutes $(MINUTES),--seeds $(or $(SEEDS),100000..105000))
@@ -138,7 +138,7 @@ fuzz-ray: ray-env ## Compare ray-exact with the real Ray on fresh inputs (SEEDS=
 # The modules of other versions than the newest are beside it.
 KUBE := $(or $(VERSION),1.37)
 KUBE_FLAGS := $(if $(filter 1.37,$(KUBE)),,-modfile=go-$(KUBE).mod -tags kube$(subst .,,$(KUBE)))
-oracle-kube: ## Compare the judge of pods and nodes with kube-scheduler's filters (SEED=N, CASES=N, VERSION=1.34|1.36, WEIGH=1)
+oracle-kube: ## Compare "does this pod fit on that node?" with kube-scheduler's filters (SEED=N, CASES=N, VERSION=1.34|1.36, WEIGH=1)
 	$(call step,kube-scheduler's filters (the first build takes some minutes))
 	mkdir -p $(CACHE)
 	cd tools/kube-oracle && nice go run -trimpath $(KUBE_FLAGS) . --seed $(or $(SEED),$$RANDOM) --cases $(or $(CASES),20000) \
@@ -151,39 +151,39 @@ bench-ray: ray-env ## Time planning against Ray's own scheduler (QUICK=1 for a s
 	cargo build --release --bin xtask
 	$(RAY)/bin/python tools/ray/bench.py $(if $(QUICK),--quick)
 
-bench-kubernetes: ## Plan nodes for thousands of pods, beside what others were recorded to make of such problems (FILES=DIR for other files)
+bench-kubernetes: ## Plan nodes for thousands of pods, and compare with recorded results of other autoscalers (FILES=DIR for other files)
 	$(call step,building the benchmark)
 	cargo build --release --bin xtask
 	python3 tools/bench-kubernetes/bench.py $(RELEASE)/xtask $(if $(FILES),--files $(FILES))
 
-bench-kubernetes-load: kube-lab ## A real control plane with 1,000 simulated nodes and 10,000 pods: who spends what (SIZE=NODES:PODS)
+bench-kubernetes-load: kube-lab ## CPU time of Ostler and of a real control plane, with 1,000 simulated nodes and 10,000 pods (SIZE=NODES:PODS)
 	$(call step,building ostler and the benchmark)
 	cargo build --release --bin ostler --example kubernetes_load
 	$(call step,$(or $(SIZE),1000:10000) simulated nodes and pods)
 	$(RELEASE)/examples/kubernetes_load $(RELEASE)/ostler $(or $(SIZE),1000:10000)
 
-bench-kubernetes-idle: ## What Ostler costs beside 10,000 nodes and 100,000 pods while hardly anything happens (SIZE=NODES:PODS)
+bench-kubernetes-idle: ## CPU time and memory of Ostler with 10,000 idle nodes and 100,000 pods (SIZE=NODES:PODS)
 	$(call step,building ostler and the benchmark)
 	cargo build --release --bin ostler --example kubernetes_idle
 	$(call step,$(or $(SIZE),10000:100000) nodes and pods of a scripted API server)
 	$(RELEASE)/examples/kubernetes_idle $(RELEASE)/ostler $(or $(SIZE),10000:100000)
 
-bench-kuberay: controllers ray-env ## Ostler and Ray's own autoscaler with the same RayCluster and the same work (RUNS=N)
+bench-kuberay: controllers ray-env ## Compare Ostler with Ray's own autoscaler on the same RayCluster (RUNS=N)
 	$(call step,building ostler and the benchmark)
 	cargo build --bin ostler --example kuberay_side_by_side
 	OSTLER_BIN=$(DEBUG)/ostler $(DEBUG)/examples/kuberay_side_by_side $(or $(RUNS),10)
 
-bench-page: browser-env ## The page in Chromium with 5,000 machines of which 100 change each second
+bench-page: browser-env ## Time the page in Chromium with 5,000 machines, of which 100 change each second
 	$(call step,building the benchmark)
 	cargo build --release --example crowd
 	$(CACHE)/browser-env/bin/python tools/browser/bench.py $(RELEASE)/examples/crowd
 
-bench-latency: ray-env ## From a new task to the launch, beside Ray's own autoscaler
+bench-latency: ray-env ## Time from a new task to the launch, compared with Ray's own autoscaler
 	$(call step,building ostler)
 	cargo build --release --bin ostler
 	$(RAY)/bin/python tools/ray/latency.py $(RELEASE)/ostler
 
-bench-aws: ray-env ssh-env moto-env ## Launch and list many machines of a stand-in for AWS, also by Ray's node provider (MACHINES=N)
+bench-aws: ray-env ssh-env moto-env ## Time launching and listing many machines on a simulated AWS, also with Ray's node provider (MACHINES=N)
 	MACHINES=$(or $(MACHINES),1000) cargo test --test aws --test ssh -- --nocapture --test-threads 1 from_aws many_machines
 
 bench-queries: moto-env ## Ten minutes of Polars queries each on workers from Slurm and from AWS (MINUTES=N)
@@ -191,13 +191,13 @@ bench-queries: moto-env ## Ten minutes of Polars queries each on workers from Sl
 	cargo build --bin ostler
 	MINUTES=$(or $(MINUTES),10) OSTLER_BIN=$(DEBUG)/ostler cargo test --test slurm --test aws -- --nocapture no_query_fails
 
-bench-idle: ## What the daemon costs while nothing happens, with 100 nodes (two minutes)
+bench-idle: ## CPU time and memory of Ostler with 100 idle nodes (two minutes)
 	$(call step,building ostler and the benchmark)
 	cargo build --release --bin ostler --example idle_cost
 	$(call step,100 nodes in a scripted GCS)
 	OSTLER_BIN=$(RELEASE)/ostler $(RELEASE)/examples/idle_cost
 
-docs: ## Write the generated pages of docs/reference again
+docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs
 
 .PHONY: help bench-page picture browser-env test-browser demo demo-polars demo-kubernetes dist test lint test-rust test-ray test-polars test-kubernetes test-providers test-dist polars-env kube-lab controllers helm ray-env ssh-env moto-env \

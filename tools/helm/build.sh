@@ -13,7 +13,7 @@ program=$cache/helm-$version-$hash
 printf '%s\n' "$program"
 if [ "${1-}" = --where ] || [ -x "$program" ]; then exit 0; fi
 
-command -v go >/dev/null || { printf 'helm: go is not there: install Go 1.26 or newer\n' >&2; exit 1; }
+command -v go >/dev/null || { printf 'helm: go not found: install Go 1.26 or newer\n' >&2; exit 1; }
 mkdir -p "$cache"
 # One at a time, also when two makes run at once.
 exec 9>"$cache/helm.lock"

@@ -37,7 +37,7 @@ make_one() {
     say "Ray $version: done"
 }
 
-command -v "$python" >/dev/null || { say "$python is not there: install Python 3.11 or set PYTHON"; exit 1; }
+command -v "$python" >/dev/null || { say "$python not found: install Python 3.11 or set PYTHON"; exit 1; }
 mkdir -p "$cache"
 # One at a time, also when two makes run at once.
 exec 9>"$cache/ray-env.lock"

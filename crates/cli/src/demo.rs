@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 /// Arguments of `ostler demo`.
 #[derive(Debug, Args)]
 pub(crate) struct DemoArgs {
-    /// Port on this host [default: any that is free]
+    /// Port on this host [default: any free port]
     #[arg(long, value_name = "PORT", default_value = "0", hide_default_value = true)]
     port: u16,
     /// Do not open a browser

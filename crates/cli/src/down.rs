@@ -227,14 +227,14 @@ fn summary(
         left => {
             for record in left.unwrap_or_default() {
                 let why = record.why.as_ref().map(|why| format!(": {}", why.text)).unwrap_or_default();
-                out.line(&format!("{} in {} is left, {}{why}", record.instance, record.pool, record.state))?;
+                out.line(&format!("{} in {} is still {}{why}", record.instance, record.pool, record.state))?;
             }
             out.line(&format!("to continue: ostler down {}", args.configuration.to_shell()))?;
         }
     }
     for (workload, count) in elsewhere {
         out.line(&format!(
-            "workload {workload} has {}, but is not in this configuration: run `ostler down` with its own",
+            "workload {workload} has {}, but is not in this configuration. Run `ostler down` again with the file that configures it",
             count_of(*count)
         ))?;
     }

@@ -61,9 +61,7 @@ pub(crate) enum Trouble {
     NoRecordings { path: PathBuf },
     #[error("no scenarios (*.yaml) in {} [OSTLER-U014]", path.display())]
     NoScenarios { path: PathBuf },
-    #[error(
-        "`ostler down` asks before it ends machines, and there is no terminal to ask on: add --yes [OSTLER-U012]"
-    )]
+    #[error("`ostler down` needs confirmation, but there is no terminal. Add --yes to confirm [OSTLER-U012]")]
     Unconfirmed,
     #[error(
         "Ostler is still running ({holder}) and would launch the machines again. Stop it first, with Ctrl+C or \

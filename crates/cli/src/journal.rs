@@ -28,7 +28,7 @@ pub(crate) struct JournalArgs {
     /// Show entries since a time (`2026-11-01T10:00:00Z`) or for the last `90s`, `10m`, `2h` or `1d`
     #[arg(long, value_name = "WHEN", value_parser = since)]
     since: Option<Timestamp>,
-    /// Number of entries, newest ones
+    /// Show at most this many entries, the newest ones
     #[arg(long, value_name = "N", default_value = "100", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_QUERY_LIMIT)))]
     limit: u32,
     /// Keep printing new entries

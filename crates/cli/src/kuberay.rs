@@ -80,7 +80,7 @@ async fn supervise() -> Result<Exit, Trouble> {
                 if status.success() {
                     return Ok(Exit::Done);
                 }
-                tracing::error!("Ostler ended unexpectedly ({status}) and is started again");
+                tracing::error!("Ostler exited unexpectedly ({status}); restarting it");
             }
             () = &mut stopped => {
                 let _ = pid.map(|pid| kill_process(pid, Signal::TERM)); // it may have ended just now

@@ -23,7 +23,7 @@ pub(crate) struct PlanArgs {
     /// Use this scoring policy instead of the recorded one
     #[arg(long, value_name = "POLICY")]
     policy: Option<PolicyName>,
-    /// Show differences to the recorded plan, or with --policy to the plan of the recorded policy
+    /// Show what differs from the recorded plan, or with --policy from the plan of the recorded policy
     #[arg(long)]
     diff: bool,
     #[command(flatten)]

@@ -127,7 +127,7 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
                  connection to the API server and start Ostler again [OSTLER-D014]",
             ));
         }
-        Some(Loss::Taken) => tracing::warn!("another Ostler is the leader now, this one stops"),
+        Some(Loss::Taken) => tracing::warn!("another Ostler is the leader now; stopping"),
         None => say_what_stays(last_status.as_deref(), down.as_deref()),
     }
     Ok(Exit::Done)
@@ -140,9 +140,9 @@ fn say_what_stays(status: Option<&StatusStore>, down: Option<&str>) {
     match records.filter(|record| record.cloud.is_some()).count() {
         0 => tracing::info!("stopped"),
         count => tracing::info!(
-            "stopped; {count} {} running, and the next start of Ostler takes over{}",
+            "stopped; {count} {} running, and Ostler takes over again when it restarts{}",
             if count == 1 { "machine keeps" } else { "machines keep" },
-            down.map(|down| format!(". To end them: {down}")).unwrap_or_default()
+            down.map(|down| format!(". To clean up: {down}")).unwrap_or_default()
         ),
     }
 }
@@ -157,7 +157,10 @@ async fn until_true(mut flag: watch::Receiver<bool>) {
 
 /// Ends with the first signal that asks us to stop.
 pub(crate) fn signalled() -> Result<impl Future<Output = ()>, Trouble> {
-    let listen = |kind| signal(kind).map_err(|error| trouble(format!("no signals: {error} [OSTLER-D010]")));
+    let listen = |kind| {
+        signal(kind)
+            .map_err(|error| trouble(format!("cannot install signal handlers: {error} [OSTLER-D010]")))
+    };
     let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
     Ok(async move {
         tokio::select! {

@@ -27,7 +27,7 @@ pub(crate) struct SimArgs {
     /// Scenario files, or directories with scenario files
     #[arg(value_name = "FILE|DIR", required_unless_present = "from")]
     paths: Vec<PathBuf>,
-    /// Compare what comes of different settings, separated by commas: scoring policies (`ray-exact,ray`), expanders
+    /// Compare different settings, separated by commas: scoring policies (`ray-exact,ray`), expanders
     /// (`cost,least-waste`), settings of the workload (`policy.idle_timeout=1min`, `pools.spot.max=0`), several of them at once
     /// (`A=1+B=2`), or the workloads of another file (`ostler.yaml`)
     #[arg(long, value_name = "A,B,…", value_parser = Variants::read)]

@@ -43,7 +43,7 @@ impl Value for Tags {
 
 pub(crate) fn check_tag(at: &Cursor<'_>, name: &str) {
     if name.trim().is_empty() || name.starts_with(TAG_PREFIX) {
-        let message = format!("{at}: `{name}` is not a valid name of a tag");
+        let message = format!("{at}: `{name}` is not a valid tag name");
         let hint = format!("names that begin with `{TAG_PREFIX}` are for Ostler's own tags");
         at.file.error(Code::BadForm, at.key_at, message, hint);
     }

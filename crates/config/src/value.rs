@@ -132,7 +132,7 @@ values! {
     Environment: "variables and their values", BTreeMap::<Arc<str>, Arc<str>>::schema, |at| {
         let valid = |name: &str| !name.is_empty() && !name.contains(['=', '\0']);
         for wrong in at.entries().into_iter().flatten().filter(|entry| !valid(entry.key)) {
-            let message = format!("{at}: `{}` is not a valid name of a variable", wrong.key);
+            let message = format!("{at}: `{}` is not a valid variable name", wrong.key);
             wrong.file.error(Code::BadForm, wrong.key_at, message, "");
         }
         Value::read(at).map(Self)

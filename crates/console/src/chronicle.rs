@@ -42,7 +42,7 @@ impl Chronicle {
     /// In this file, or in memory.
     pub(crate) fn open(path: Option<&Path>) -> Self {
         let history =
-            History::open(path).inspect_err(|error| tracing::warn!("there will be no history: {error}"));
+            History::open(path).inspect_err(|error| tracing::warn!("cannot record any history: {error}"));
         Self(Mutex::new(Chapter { history: history.ok(), begun_at: Timestamp(0), last: Timestamp(0) }))
     }
 
@@ -95,7 +95,7 @@ pub(crate) async fn keep(shared: Arc<Shared>) {
             if picture.is_empty() { Ok(()) } else { from.chronicle.keep(&picture) }
         });
         if let Ok(Err(error)) = kept.await {
-            tracing::warn!("a moment is missing in the history: {error}");
+            tracing::warn!("cannot add to the history: {error}");
         }
         tokio::time::sleep(every).await;
     }

@@ -58,6 +58,6 @@ pub(crate) fn unavailable(reason: String) -> Problem {
     Problem::new(
         StatusCode::SERVICE_UNAVAILABLE,
         "OSTLER-A010",
-        format!("The past cannot be read: {reason}."),
+        format!("The history cannot be read: {reason}."),
     )
 }

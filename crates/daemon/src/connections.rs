@@ -135,7 +135,7 @@ impl Connections {
         let running = self.lock().providers.clone();
         let old = self.config();
         if old.as_ref().is_some_and(|old| wants_other_leases(old, &config)) {
-            let what = "which Leases are held is settled at the start; restart Ostler for another `lease` or `shadow`";
+            let what = "restart Ostler to change `lease` or `shadow`";
             return Err(DaemonError::Unusable(format!("{what} [OSTLER-D013]")));
         }
         for id in config.providers.keys() {

@@ -25,6 +25,6 @@ pub enum DaemonError {
         reason: String,
     },
     /// A part that must not end ended.
-    #[error("{0} ended unexpectedly; this is a fault in Ostler [OSTLER-D002]")]
+    #[error("{0} stopped unexpectedly. This is a bug in Ostler [OSTLER-D002]")]
     Part(&'static str),
 }

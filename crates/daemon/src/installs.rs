@@ -36,7 +36,7 @@ impl Installs {
             let _slot = slots.acquire_owned().await;
             match tokio::time::timeout(duration(limit), provider.install(&cloud, &spec)).await {
                 Ok(result) => result.map_err(Failure::from),
-                Err(_) => Err(failure(format!("the installation was not done within {limit}"))),
+                Err(_) => Err(failure(format!("the installation did not finish within {limit}"))),
             }
         });
         let before = self.lock().insert(key.clone(), task.abort_handle());

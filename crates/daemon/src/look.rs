@@ -23,7 +23,9 @@ use std::collections::BTreeMap;
 pub async fn look(configuration: &Configuration) -> Result<Snapshot, DaemonError> {
     let workload = configuration.workloads.first();
     let Some((workload, WorkloadKind::Ray(ray))) = workload.map(|workload| (workload, &workload.kind)) else {
-        return Err(DaemonError::Unusable("only a Ray cluster can be looked at [OSTLER-D012]".to_owned()));
+        return Err(DaemonError::Unusable(
+            "`ostler snapshot` supports Ray clusters only [OSTLER-D012]".to_owned(),
+        ));
     };
     let (client, _) = crate::connect::ray_client(&workload.id, ray, configuration)?;
     let client = ostler_workload_ray::Config { enable_v2: false, metrics_address: None, ..client };

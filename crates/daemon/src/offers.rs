@@ -78,7 +78,7 @@ pub(crate) async fn learn(connections: &Connections) -> (Offers, bool) {
 }
 
 fn warn(pool: &PoolId, failure: &Failure) {
-    tracing::warn!(%pool, %failure, "cannot learn what its machines have and cost");
+    tracing::warn!(%pool, %failure, "cannot find out the resources and price of its machines");
 }
 
 /// Keeps asking, and says when something has changed. Needs a Tokio runtime.

@@ -62,7 +62,7 @@ async fn listed(provider: &dyn Provider, spec: &LaunchSpec, id: &CloudId) -> Res
         let damaged = listing.skipped.first().map(|reason| format!(" ({reason})")).unwrap_or_default();
         format!(
             "`list` does not show machine {id:?} with its tags within {limit} of its launch{damaged}: return the `tags` that \
-             `launch` received, unchanged. This machine may still run: end it yourself [{CODE}]"
+             `launch` received, unchanged. The machine may still be running. Terminate it yourself [{CODE}]"
         )
     })
 }
@@ -81,7 +81,7 @@ async fn repeated(
     }
     terminate(restarted, &again).await?;
     Err(format!(
-        "a repeated `launch` with the same `token` made a second machine, {again:?}: answer with the one that exists, {id:?} [{CODE}]"
+        "a repeated `launch` with the same `token` created a second machine, {again:?}. Return the id of the existing one, {id:?} [{CODE}]"
     ))
 }
 
@@ -94,7 +94,7 @@ async fn ended(provider: &dyn Provider, spec: &LaunchSpec, launched: CloudId) ->
     let gone = until(provider, limit, is_gone).await?;
     gone.map_err(|_| {
         format!(
-            "machine {id:?} is still in the list {limit} after `terminate`: end it, and list only machines that exist. If that takes \
+            "machine {id:?} is still listed {limit} after `terminate`. Terminate it, and list only machines that exist. If that takes \
              longer, raise `gone_within` [{CODE}]"
         )
     })
@@ -174,7 +174,7 @@ mod tests {
             assert_eq!(check(&forgetful, &forgetful).await, Ok(()));
         }
         let broken = check(&cloud, &forgetful).await.expect_err("it makes another machine");
-        let expected = "a repeated `launch` with the same `token` made a second machine, \"fake-4\"";
+        let expected = "a repeated `launch` with the same `token` created a second machine, \"fake-4\"";
         assert!(broken.starts_with(expected), "{broken}");
         assert_eq!(other.with(|cloud| cloud.existing()), []);
     }

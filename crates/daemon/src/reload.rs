@@ -56,7 +56,7 @@ pub(crate) fn check(
 ) -> Result<(), DaemonError> {
     for (section, same) in [("api", old.api == new.api), ("store", old.store == new.store)] {
         if !same {
-            let text = format!("settings under `{section}` take effect at the start only: restart Ostler");
+            let text = format!("restart Ostler to change settings under `{section}`");
             return Err(DaemonError::Unusable(format!("{text} [OSTLER-D016]")));
         }
     }
@@ -67,8 +67,9 @@ pub(crate) fn check(
                 continue;
             }
             let text = format!(
-                "pool {} of workload {} has {count} machines at provider {}, and they would be lost. Keep the workload \
-                 and where its provider finds its machines, or first set `max: 0` for the pool and wait until they are gone",
+                "this change would lose the {count} machines that pool {} of workload {} has at provider {}. Keep the \
+                 workload and its provider's connection settings, or first set `max: 0` for the pool and wait until \
+                 they are gone",
                 pool.id, workload.id, pool.provider
             );
             return Err(DaemonError::Unusable(format!("{text} [OSTLER-D015]")));
@@ -173,21 +174,21 @@ pub(crate) mod tests {
             "here: {type: process",
             "here: {type: process, state_dir: /elsewhere",
             expect![[r#"
-            pool cpu of workload w has 2 machines at provider here, and they would be lost. Keep the workload and where its provider finds its machines, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
+            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
             without machines: taken over"#]],
         );
         changed(
             "provider: here",
             "provider: there",
             expect![[r#"
-            pool cpu of workload w has 2 machines at provider here, and they would be lost. Keep the workload and where its provider finds its machines, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
+            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
             without machines: taken over"#]],
         );
         changed(
             "workloads: {w:",
             "workloads: {renamed:",
             expect![[r#"
-            pool cpu of workload w has 2 machines at provider here, and they would be lost. Keep the workload and where its provider finds its machines, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
+            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
             without machines: taken over"#]],
         );
     }
@@ -231,15 +232,15 @@ pub(crate) mod tests {
             "workloads:",
             "api: {listen: '127.0.0.1:2'}\nworkloads:",
             expect![[r#"
-            settings under `api` take effect at the start only: restart Ostler [OSTLER-D016]
-            without machines: settings under `api` take effect at the start only: restart Ostler [OSTLER-D016]"#]],
+            restart Ostler to change settings under `api` [OSTLER-D016]
+            without machines: restart Ostler to change settings under `api` [OSTLER-D016]"#]],
         );
         changed(
             "workloads:",
             "store: {path: other.db}\nworkloads:",
             expect![[r#"
-            settings under `store` take effect at the start only: restart Ostler [OSTLER-D016]
-            without machines: settings under `store` take effect at the start only: restart Ostler [OSTLER-D016]"#]],
+            restart Ostler to change settings under `store` [OSTLER-D016]
+            without machines: restart Ostler to change settings under `store` [OSTLER-D016]"#]],
         );
     }
 }

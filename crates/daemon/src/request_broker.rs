@@ -108,11 +108,11 @@ fn outcome(answer: Result<(), Declined>) -> Outcome {
     match answer {
         Ok(()) => Outcome::Accepted,
         Err(Declined::Refused(ScaleRefusal::CannotChoose { pool })) => Outcome::Refused(format!(
-            "pool {pool} would shrink, and its provider decides itself which worker ends: it cannot spare those in \
+            "pool {pool} would shrink, but its provider chooses which workers to terminate, and could choose one in \
              workers_to_keep"
         )),
         Err(Declined::Refused(ScaleRefusal::UnknownWorker { name })) => Outcome::Refused(format!(
-            "workers_to_keep names {name}, and no worker of Ostler has that name: start workers with the name in \
+            "workers_to_keep contains {name}, but no worker has that name. Start workers with the name in \
              OSTLER_INSTANCE_ID, or with the id of their machine"
         )),
         Err(Declined::Refused(ScaleRefusal::TooManyNames)) => Outcome::TooManyNames,

@@ -87,7 +87,7 @@ impl News {
         match what {
             What::Adding => (Loudness::Info, format!("Adding {nodes} {why}.")),
             What::LaunchFailed => (Loudness::Error, format!("Failed to launch {nodes}: {why}.")),
-            What::Cancelled => (Loudness::Info, format!("Not launching {nodes} after all: {why}.")),
+            What::Cancelled => (Loudness::Info, format!("Cancelled the launch of {nodes}: {why}.")),
             What::Removing => (Loudness::Info, format!("Removing {nodes}: {why}.")),
             What::Lost => (Loudness::Warning, format!("Lost {nodes}: {why}.")),
         }

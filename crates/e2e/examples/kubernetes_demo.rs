@@ -139,8 +139,8 @@ fn configuration(kubeconfig: &Path, api: &str, image: &str) -> String {
 impl Demo {
     async fn run(&mut self, lab: &Lab) -> bool {
         self.deploy().await;
-        self.scaled(4, "some work comes").await
-            && self.scaled(8, "more work, as an autoscaler of pods would have it").await
+        self.scaled(4, "some work arrives").await
+            && self.scaled(8, "more work arrives").await
             && self.loses_a_node(8).await
             && self.gets_new_nodes(8, lab).await
             && self.scaled(1, "the work is done").await

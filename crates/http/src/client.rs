@@ -56,7 +56,7 @@ fn authorities(file: &Path) -> Result<RootCerts, FileError> {
         .filter_map(|item| if let Ok(PemItem::Certificate(one)) = item { Some(one) } else { None })
         .collect();
     if certificates.is_empty() {
-        return Err(FileError::new(file, "it holds no certificate in PEM format"));
+        return Err(FileError::new(file, "it contains no PEM certificate"));
     }
     Ok(RootCerts::from(certificates))
 }

@@ -233,7 +233,7 @@ pub(crate) fn explain(host: &Host, code: Option<i32>, complaint: &str) -> Provid
             offending.and_then(|(_, place)| place.trim().rsplit_once(':')).map_or("", |(file, _)| file);
         let file = if file.is_empty() { String::new() } else { format!("-f {} ", quote(file)) };
         let why = format!(
-            "its host key has changed. If it was reinstalled, run `ssh-keygen {file}-R '{host}'`; otherwise find out who answers there"
+            "its host key has changed. If the host was reinstalled, run `ssh-keygen {file}-R '{host}'`. Otherwise another machine may be answering at its address"
         );
         ("OSTLER-P722", why)
     } else if complaint.contains("Permission denied") {
@@ -304,7 +304,7 @@ mod tests {
             explain(&host, Some(1), "mktemp: failed to create file: No space left on device\n"),
         ];
         expect![[r#"
-            [node-1]:2222: its host key has changed. If it was reinstalled, run `ssh-keygen -f '/k/hosts' -R '[node-1]:2222'`; otherwise find out who answers there [OSTLER-P722]
+            [node-1]:2222: its host key has changed. If the host was reinstalled, run `ssh-keygen -f '/k/hosts' -R '[node-1]:2222'`. Otherwise another machine may be answering at its address [OSTLER-P722]
             [node-1]:2222: the login was refused; check the user and the key (ray@node-1: Permission denied (publickey).) [OSTLER-P721]
             [node-1]:2222 cannot be reached over SSH: ssh: connect to host node-1 port 2222: Connection refused [OSTLER-P720]
             [node-1]:2222: mktemp: failed to create file: No space left on device (exit code 1) [OSTLER-P723]

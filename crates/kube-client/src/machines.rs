@@ -189,7 +189,7 @@ impl Machines {
                 if matches!(explained.cause, Cause::Unreachable | Cause::Throttled) {
                     return Err(error);
                 }
-                tracing::warn!(name, error = %explained, "if this machine is launched again, nobody will notice");
+                tracing::warn!(name, error = %explained, "cannot record that this machine was terminated; a repeated launch could create it again");
                 Ok(())
             }
             _ => Ok(()),

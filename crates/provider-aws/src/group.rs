@@ -291,7 +291,7 @@ impl Groups {
 
 fn full(name: &str, size: &Size) -> ProviderError {
     let message = format!(
-        "Auto Scaling group {name} has its maximum of {} instances; raise its maximum size, or lower `max` of the pool",
+        "Auto Scaling group {name} is at its maximum of {} instances; raise its maximum size, or lower `max` of the pool",
         size.max_size
     );
     ProviderError::new(FailureClass::Quota, "OSTLER-P825", message)

@@ -184,7 +184,10 @@ pub(crate) fn nothing_left(spec: &LaunchSpec, refused: &[(Offer, Refusal)]) -> P
         _ => {
             let named: Vec<_> = refused.iter().take(NAMED_MAX).map(describe).collect();
             let more = if refused.len() > NAMED_MAX { ", …" } else { "" };
-            error(format!("AWS has none of the instances that the pool allows ({}{more})", named.join(", ")))
+            error(format!(
+                "AWS has no capacity for any instance that the pool allows ({}{more})",
+                named.join(", ")
+            ))
         }
     }
 }
@@ -293,7 +296,7 @@ mod tests {
             None
             Quota pool p: on-demand m5.large in subnet-a: You have requested more vCPU capacity than 32 (VcpuLimitExceeded) [OSTLER-P822]
             Some(Scope { labels: {"karpenter.sh/capacity-type": "on-demand", "node.kubernetes.io/instance-type": "m5.large"}, quota: Some("vCPUs of on-demand instances"), until: None })
-            OutOfCapacity pool p: AWS has none of the instances that the pool allows (on-demand m5.large in subnet-a: InsufficientInstanceCapacity, spot m5.large in subnet-b: InsufficientInstanceCapacity) [OSTLER-P822]
+            OutOfCapacity pool p: AWS has no capacity for any instance that the pool allows (on-demand m5.large in subnet-a: InsufficientInstanceCapacity, spot m5.large in subnet-b: InsufficientInstanceCapacity) [OSTLER-P822]
             None"#]].assert_eq(&text.join("\n"));
     }
 

@@ -139,8 +139,11 @@ impl ClusterApiProvider {
     async fn ask(&self, group: &Group, spec: &LaunchSpec, token: &LaunchToken) -> Result<(), ProviderError> {
         let replicas = group.replicas() + 1;
         if let Some(max) = group.bound("max")?.filter(|max| replicas > *max) {
-            let message =
-                format!("pool {}: {} has its maximum of {max} machines", spec.pool, group.object.name_any());
+            let message = format!(
+                "pool {}: {} is at its maximum of {max} machines",
+                spec.pool,
+                group.object.name_any()
+            );
             return Err(ProviderError::new(FailureClass::Quota, "OSTLER-P646", message));
         }
         let mut book = group.book.clone();
@@ -160,7 +163,7 @@ impl ClusterApiProvider {
         let replicas = group.replicas().saturating_sub(1);
         if let Some(min) = group.bound("min")?.filter(|min| replicas < *min) {
             let message = format!(
-                "{} has its minimum of {min} machines; lower its annotation to remove more",
+                "{} is at its minimum of {min} machines; lower its annotation to remove more",
                 group.object.name_any()
             );
             return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P647", message));
@@ -173,7 +176,7 @@ impl ClusterApiProvider {
 
 fn late(what: &str) -> ProviderError {
     let message =
-        format!("{what}: Cluster API has not done it yet; see the log of its controllers if this persists");
+        format!("{what}: Cluster API has not finished yet. If this persists, see the log of its controllers");
     ProviderError::new(FailureClass::Transient, "OSTLER-P648", message)
 }
 

@@ -218,7 +218,7 @@ impl Shelf {
         let mut all = self.machines.iter_mut().chain(ended);
         if let Some((id, machine)) = all.find(|(_, machine)| machine.is_of(token)) {
             let trouble = machine.trouble.as_ref()?;
-            let text = format!("{id} could not be made: {}; the cloud's own words", trouble.text);
+            let text = format!("the cloud could not create machine {id}: {}", trouble.text);
             let told = refuse(trouble.class, FAILED, text);
             machine.launch = None;
             return Some(told);
@@ -311,8 +311,9 @@ impl Shelf {
             self.outstanding.drain(..).partition(|wish| now.since(wish.since) >= after);
         self.outstanding = wait;
         for wish in over {
-            let text =
-                format!("no machine came within {after}; it was taken back, look at the cloud for why");
+            let text = format!(
+                "no machine appeared within {after}, so Ostler withdrew the request. Check the cloud for the cause"
+            );
             self.refuse(wish, Why::GivenUp, Trouble { class: FailureClass::OutOfCapacity, text }, now);
         }
     }
@@ -360,6 +361,6 @@ fn count<T>(items: impl Iterator<Item = T>) -> i64 {
 }
 
 fn overtaken(launch: &Launch) -> ProviderError {
-    let text = format!("{}: a newer attempt of {} has taken its place", launch.token, launch.instance);
+    let text = format!("launch {} was replaced by a newer attempt for {}", launch.token, launch.instance);
     refuse(FailureClass::Transient, OVERTAKEN, text)
 }

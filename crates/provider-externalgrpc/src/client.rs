@@ -125,7 +125,7 @@ impl Client {
             Ok(Err(status)) => Err(of_status(&self.address, name, &status)),
             Err(_) => {
                 let text = format!(
-                    "{}: {name}: no answer in {:?}; look at it, or raise `timeout`",
+                    "{}: {name}: no answer within {:?}. Check the server, or raise `timeout`",
                     self.address, self.timeout
                 );
                 Err(refuse(FailureClass::Transient, NO_ANSWER, text))
@@ -137,12 +137,12 @@ impl Client {
 fn tls_config(tls: &Tls) -> Result<ClientTlsConfig, ProviderError> {
     let has = |pem: &[u8], what: &str| String::from_utf8_lossy(pem).contains(what);
     if !has(&tls.ca, "BEGIN CERTIFICATE") {
-        return Err(wrong("ca_file holds no certificate in PEM; give the authority's".into()));
+        return Err(wrong("ca_file contains no PEM certificate. Use the certificate of the authority that signed the server's".into()));
     }
     let mut config = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(&tls.ca));
     if let Some((cert, key)) = &tls.identity {
         if !has(cert, "BEGIN CERTIFICATE") || !has(key, "PRIVATE KEY") {
-            return Err(wrong("cert_file or key_file holds no certificate or key in PEM; give both".into()));
+            return Err(wrong("cert_file or key_file contains no PEM certificate or key".into()));
         }
         config = config.identity(Identity::from_pem(cert, key));
     }

@@ -111,7 +111,7 @@ pub(crate) fn groups_of(pools: &[ServedPool]) -> Result<Vec<Group>, ProviderErro
         let group = group_of(&served.pool, &served.template)?;
         if group.is_empty() || !seen.insert(group.clone()) {
             return Err(wrong(format!(
-                "pool {}: group {group:?} is empty or is another pool's too; give each pool its own",
+                "pool {}: group {group:?} is empty, or another pool uses it too. Each pool needs its own group",
                 served.pool
             )));
         }

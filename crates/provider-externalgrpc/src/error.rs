@@ -33,18 +33,20 @@ pub(crate) fn refuse(class: FailureClass, code: &'static str, message: impl Into
 pub(crate) fn of_status(address: &str, call: &str, status: &Status) -> ProviderError {
     let said = cut(status.message());
     let (class, code, help) = match status.code() {
-        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => {
-            (FailureClass::Transient, NO_ANSWER, "is it up, is the address right? Ostler keeps trying")
-        }
-        Code::ResourceExhausted => (FailureClass::OutOfCapacity, REFUSED, "it has no more of this group"),
-        Code::OutOfRange => (FailureClass::Quota, REFUSED, "raise the group's bounds at the server"),
+        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => (
+            FailureClass::Transient,
+            NO_ANSWER,
+            "is it running, and is the address right? Ostler keeps trying",
+        ),
+        Code::ResourceExhausted => (FailureClass::OutOfCapacity, REFUSED, "no capacity in this group"),
+        Code::OutOfRange => (FailureClass::Quota, REFUSED, "raise the group's maximum on the server"),
         Code::PermissionDenied | Code::Unauthenticated => {
-            (FailureClass::Denied, REFUSED, "check cert_file and key_file, and what they may do there")
+            (FailureClass::Denied, REFUSED, "check cert_file, key_file and their permissions on the server")
         }
         Code::InvalidArgument | Code::NotFound | Code::Unimplemented | Code::FailedPrecondition => {
             (FailureClass::Permanent, REFUSED, "check the group's name and the server's log")
         }
-        _ => (FailureClass::Transient, REFUSED, "look at the server's log; Ostler keeps trying"),
+        _ => (FailureClass::Transient, REFUSED, "check the server's log; Ostler keeps trying"),
     };
     refuse(class, code, format!("{address}: {call}: {:?}: {said}; {help}", status.code()))
 }

@@ -226,8 +226,11 @@ impl Herd {
         // Where something broken makes room soon, a launch waits for it.
         let too_many = missing - by - broken;
         if too_many > 0 {
-            let text =
-                format!("group {} has its {} machines; raise its bound at the server", self.id(), bounds.max);
+            let text = format!(
+                "group {} is at its maximum of {} machines. Raise it on the server",
+                self.id(),
+                bounds.max
+            );
             self.refuse(too_many, Why::Full, FailureClass::Quota, text).await?;
         }
         if by > 0 { self.raise(size + by, by, now).await } else { Ok(()) }
@@ -293,15 +296,15 @@ impl Herd {
             Step::Done => return Ok(()),
             Step::Stuck => {
                 let text = format!(
-                    "{id}: its end was accepted, group {} counts it no more, and it is still \
-                     listed after {again}; look at it in the cloud",
+                    "machine {id} is still listed {again} after the server accepted its termination, although group \
+                     {} no longer counts it. Check it in the cloud",
                     self.id()
                 );
                 return Err(refuse(FailureClass::Transient, STILL_THERE, text));
             }
             Step::Wait => {
                 let text = format!(
-                    "{id}: its end was asked for and not answered; it is seen within {settle}, or asked again"
+                    "machine {id}: the server has not answered the request to terminate it. Ostler tries again if it is still listed after {settle}"
                 );
                 return Err(refuse(FailureClass::Transient, NO_ANSWER, text));
             }

@@ -64,7 +64,7 @@ impl FileStorage {
                 }
                 Err(TryLockError::WouldBlock) => {
                     let text = format!(
-                        "{}: another Ostler has this ledger; stop that one, or give this one another",
+                        "another Ostler is using the state file {}. Stop it, or choose another path",
                         path.display()
                     );
                     return Err(refuse(FailureClass::Permanent, TAKEN, text));
@@ -215,9 +215,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 fn read(bytes: &[u8]) -> Result<Book, io::Error> {
     let odd = |why: String| {
-        io::Error::other(format!(
-            "{why}; give the file that Ostler wrote, or remove it and lose whose is what"
-        ))
+        io::Error::other(format!("{why}. Restore the file, or remove it: Ostler then adopts all machines"))
     };
     let book: Book = serde_json::from_slice(bytes).map_err(|why| odd(why.to_string()))?;
     if book.format != FORMAT {
@@ -227,10 +225,10 @@ fn read(bytes: &[u8]) -> Result<Book, io::Error> {
 }
 
 fn unusable(path: &Path, why: &io::Error) -> ProviderError {
-    refuse(FailureClass::Permanent, STATE, format!("ledger {}: {why}", path.display()))
+    refuse(FailureClass::Permanent, STATE, format!("cannot use the state file {}: {why}", path.display()))
 }
 
 fn not_written(why: &dyn fmt::Display) -> ProviderError {
-    let text = format!("the ledger cannot be written: {why}; make room beside it, and nothing was done");
+    let text = format!("cannot write the state file: {why}. Free some space. Nothing was changed");
     refuse(FailureClass::Transient, NOT_WRITTEN, text)
 }

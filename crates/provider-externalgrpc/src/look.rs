@@ -54,9 +54,9 @@ pub(crate) fn look(group: &str, instances: Vec<Instance>) -> Result<Look, Provid
     for instance in instances {
         let id = &instance.id;
         if id.is_empty() || id.len() > ID_MAX || id.chars().any(char::is_control) {
-            look.odd.push(format!("group {group}: {:?} is no id of a machine; it is left out", cut(id)));
+            look.odd.push(format!("group {group}: ignoring {:?}, which is not a valid machine id", cut(id)));
         } else if look.machines.contains_key(id.as_str()) {
-            look.odd.push(format!("group {group}: {id} is listed twice; the first stands"));
+            look.odd.push(format!("group {group}: {id} is listed twice; using the first entry"));
         } else {
             look.machines.insert(CloudId::from(id.as_str()), seen(&instance));
         }

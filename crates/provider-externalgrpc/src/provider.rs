@@ -126,7 +126,8 @@ impl Core {
     }
 
     fn slow(&self, call: &str, limit: Duration) -> ProviderError {
-        let text = format!("{}: {call}: not done in {limit:?}; ask again", self.config.address);
+        let text =
+            format!("{}: {call} did not finish within {limit:?}. Ostler tries again", self.config.address);
         refuse(FailureClass::Transient, NO_ANSWER, text)
     }
 
@@ -163,7 +164,7 @@ impl Core {
         let herd = self.herd(&id).filter(|h| h.group.pool == spec.pool && h.group.workload == spec.workload);
         herd.ok_or_else(|| {
             let text = format!(
-                "pool {} of {}: group {id:?} is not configured for it; name the group under template.group",
+                "pool {} of {}: group {id:?} is not configured for this pool. Check template.group",
                 spec.pool, spec.workload
             );
             refuse(FailureClass::Permanent, NOT_OURS, text)
@@ -187,7 +188,7 @@ impl Core {
         let mut looks = BTreeMap::new();
         while let Some(done) = tasks.join_next().await {
             let (n, herd, look) = done.map_err(|why| {
-                let text = format!("a look did not end: {why}; it is safe to ask again");
+                let text = format!("listing a group was interrupted: {why}. Ostler tries again");
                 refuse(FailureClass::Transient, NO_ANSWER, text)
             })??;
             looks.insert(n, (herd, look));
@@ -288,8 +289,9 @@ impl Provider for ExternalGrpcProvider {
         let herd = self.core.herd_for(spec)?;
         let late = |limit| {
             let group = &herd.group.group;
-            let text =
-                format!("group {group}: {token} is asked for and not seen in {limit:?}; it is waited for");
+            let text = format!(
+                "group {group}: the machine for launch {token} has not appeared after {limit:?}. Ostler keeps waiting for it"
+            );
             refuse(FailureClass::Transient, NOT_SEEN, text)
         };
         self.core.bounded(herd.obtain(Launch::of(spec, token)), late).await

@@ -362,8 +362,8 @@ async fn a_listing_is_whole_or_an_error() {
     assert_eq!(
         listing.skipped,
         [
-            "group g: b is listed twice; the first stands",
-            "group g: \"\" is no id of a machine; it is left out"
+            "group g: b is listed twice; using the first entry",
+            "group g: ignoring \"\", which is not a valid machine id"
         ]
     );
 }

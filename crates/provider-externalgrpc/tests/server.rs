@@ -197,7 +197,7 @@ async fn pools_come_and_go_while_it_runs() {
     let machine = launch(&provider, "i").await;
     let other = |template: serde_json::Value| ServedPool { pool: "q".into(), template, ..pool() };
     for (word, template) in [
-        ("another pool's", json!({"group": "g"})),
+        ("another pool uses it", json!({"group": "g"})),
         ("empty", json!({"group": ""})),
         ("unknown", json!({"size": 1})),
     ] {

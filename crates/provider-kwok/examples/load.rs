@@ -1,7 +1,7 @@
 //! What many simulated nodes cost:   cargo run --release --package ostler-provider-kwok --example load [NODES [PODS]]
 //!
 //! Starts a control plane, launches nodes, lets Deployments fill them, then ends all nodes; prints times and the CPU
-//! seconds of this process, which is the kubelet of pretence and its client alone. Default: 1,000 and 10,000.
+//! seconds of this process, which is the simulated kubelet and its client alone. Default: 1,000 and 10,000.
 #![allow(clippy::print_stdout, reason = "its purpose")]
 
 use k8s_openapi::api::apps::v1::Deployment;

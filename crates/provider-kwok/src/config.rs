@@ -112,7 +112,9 @@ mod span {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Millis, D::Error> {
         let text = String::deserialize(from)?;
         parse_span(&text).ok_or_else(|| {
-            de::Error::custom(format!("{text:?} is no span of time: write one like `500ms`, `2s` or `1m30s`"))
+            de::Error::custom(format!(
+                "{text:?} is not a valid duration. Write one like `500ms`, `2s` or `1m30s`"
+            ))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! Simulated nodes: a machine is a Node object that Ostler makes itself, with a pretence of a kubelet behind it.
+//! Simulated nodes: a machine is a Node object that Ostler makes itself, with a simulated kubelet behind it.
 //! For tests, demonstrations and load; nothing runs on them.
 //!
 //! A machine is the Node, and the Node says all that there is to know about it, so that a restart loses nothing:
@@ -14,7 +14,7 @@
 //! | annotation `ostler.dev/kwok-ended` | its end was asked for |
 //! | annotation `ostler.dev/kwok-fault: dead` | a person's or a test's: its kubelet is dead, until this is removed |
 //!
-//! The [kubelet of pretence](Kubelet) of a site goes by what the API server shows, for all its nodes: it lets a
+//! The [simulated kubelet](Kubelet) of a site goes by what the API server shows, for all its nodes: it lets a
 //! node become ready when its boot is over, renews its lease, takes its startup taints off, starts pods that were
 //! bound to it, ends those that are deleted, and takes down a node whose end was asked for. Several Ostlers on one
 //! site disturb each other as little as two of the same hand: all it does is idempotent.

@@ -192,7 +192,8 @@ impl Provider for KwokProvider {
                 if there.is_none_or(|node| ours(&node)) {
                     return Ok(id);
                 }
-                let message = format!("node {name} is there and is not ours; remove it, or rename the pool");
+                let message =
+                    format!("node {name} already exists and is not Ostler's. Remove it, or rename the pool");
                 Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P204", message))
             }
             Err(why) => Err(failed(&format!("create node {name}"), &why)),

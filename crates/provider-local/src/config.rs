@@ -98,7 +98,7 @@ impl LocalConfig {
         if !(0.0..=DAY_S).contains(&self.stop_grace_s) {
             let given = self.stop_grace_s;
             return Err(wrong(format!(
-                "local provider: stop_grace_s is {given}; give seconds from 0 to {DAY_S}"
+                "local provider: stop_grace_s is {given}, but must be between 0 and {DAY_S} seconds"
             )));
         }
         self.environment.check()

@@ -62,13 +62,12 @@ fn fill(argument: &str, environment: &BTreeMap<String, String>) -> Result<String
 }
 
 fn bad_argument(argument: &str, why: &str) -> ProviderError {
-    let message = format!("command: {why} in {argument:?}; give the variable a value under `environment`");
+    let message = format!("command: {why} in {argument:?}. Set the variable under `environment`");
     ProviderError::new(FailureClass::Permanent, "OSTLER-P106", message)
 }
 
 fn no_command(spec: &LaunchSpec) -> ProviderError {
-    let message =
-        format!("pool {}: nothing to run; give `command` to the pool or to its local provider", spec.pool);
+    let message = format!("pool {}: `command` is missing. Set it in the pool or in its provider", spec.pool);
     ProviderError::new(FailureClass::Permanent, "OSTLER-P105", message)
 }
 
@@ -154,20 +153,18 @@ mod tests {
         check(
             json!({"command": ["run", "${NOPE}"]}),
             expect![[
-                r#"command: no variable "NOPE" in "${NOPE}"; give the variable a value under `environment` [OSTLER-P106]"#
+                r#"command: no variable "NOPE" in "${NOPE}". Set the variable under `environment` [OSTLER-P106]"#
             ]],
         );
         check(
             json!({"command": ["run", "${NOPE"]}),
             expect![[
-                r#"command: a } is missing in "${NOPE"; give the variable a value under `environment` [OSTLER-P106]"#
+                r#"command: a } is missing in "${NOPE". Set the variable under `environment` [OSTLER-P106]"#
             ]],
         );
         check(
             json!({"command": []}),
-            expect![
-                "pool p: nothing to run; give `command` to the pool or to its local provider [OSTLER-P105]"
-            ],
+            expect!["pool p: `command` is missing. Set it in the pool or in its provider [OSTLER-P105]"],
         );
         check(
             json!({"comand": "x"}),

@@ -48,7 +48,7 @@ impl Host {
         let path = config.state_dir.clone();
         let unusable = |error: io::Error| {
             let message =
-                format!("state directory {}: {error}; give one that can be written", path.display());
+                format!("cannot use the state directory {}: {error}. Choose a writable one", path.display());
             ProviderError::new(FailureClass::Permanent, "OSTLER-P102", message)
         };
         let dir = Dir::make(&config.state_dir).map_err(unusable)?;
@@ -328,7 +328,8 @@ impl Host {
         if !full(machines) {
             return Ok(());
         }
-        let message = format!("all {max} local machines exist; raise max_machines or end some");
+        let message =
+            format!("the maximum of {max} local machines is running. Raise max_machines, or stop some");
         Err(ProviderError::new(FailureClass::Quota, "OSTLER-P107", message))
     }
 
@@ -376,12 +377,13 @@ fn own(dir: &Dir) -> Result<File, ProviderError> {
             Err(TryLockError::WouldBlock) if Instant::now() < until => sleep(Duration::from_millis(10)),
             Err(TryLockError::WouldBlock) => {
                 let message = format!(
-                    "state directory {path}: another Ostler runs on it; stop that one, or give another"
+                    "another Ostler is using the state directory {path}. Stop it, or choose another directory"
                 );
                 return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P103", message));
             }
             Err(TryLockError::Error(error)) => {
-                let message = format!("state directory {path}: {error}; give one that can be written");
+                let message =
+                    format!("cannot use the state directory {path}: {error}. Choose a writable one");
                 return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P102", message));
             }
         }
@@ -400,7 +402,8 @@ fn now() -> Timestamp {
 
 /// Whether machines run is not known, so nothing may follow from it.
 fn unseen(error: &io::Error) -> ProviderError {
-    let message = format!("cannot see which machines run: {error}; check the limit of open files, and /proc");
+    let message =
+        format!("cannot check which machines are running: {error}. Check the limit on open files, and /proc");
     ProviderError::new(FailureClass::Transient, "OSTLER-P109", message)
 }
 

@@ -26,7 +26,8 @@ impl LocalProvider {
     pub fn open(config: LocalConfig) -> Result<Self, ProviderError> {
         let host = Arc::new(Host::open(&config)?);
         let bell = janitor::hire(&host).map_err(|error| {
-            let message = format!("no thread for ending machines: {error}; raise the limit of threads");
+            let message =
+                format!("cannot start the thread that stops machines: {error}. Raise the limit on threads");
             ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P111", message)
         })?;
         Ok(Self { config: Arc::new(config), host, bell })
@@ -51,7 +52,7 @@ impl LocalProvider {
         let (host, config) = (self.host.clone(), self.config.clone());
         let done = tokio::task::spawn_blocking(move || work(&host, &config)).await;
         done.unwrap_or_else(|error| {
-            let message = format!("a call did not end: {error}; it is safe to call again");
+            let message = format!("a call was interrupted: {error}. Ostler tries again");
             Err(ProviderError::new(FailureClass::Transient, "OSTLER-P112", message))
         })
     }

@@ -188,7 +188,8 @@ impl Inner {
     async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {
         let machines = self.bridge.call("list", json!({})).await?;
         serde_json::from_value(machines).map_err(|error| {
-            let message = format!("list: Ray's node provider gave something else than machines: {error}");
+            let message =
+                format!("list: Ray's node provider returned something that is not a machine: {error}");
             ProviderError::new(FailureClass::Transient, "OSTLER-P706", message)
         })
     }

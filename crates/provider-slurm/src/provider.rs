@@ -151,7 +151,7 @@ impl Provider for SlurmProvider {
                 let Some(job) = self.submitted(token).await? else {
                     self.slurm.scancel(&id).await?;
                     let message = format!(
-                        "job {id} lost its comment, by which Ostler knows it again: Slurm must keep `--comment`"
+                        "job {id} lost its comment, by which Ostler recognizes it. Slurm must keep `--comment`"
                     );
                     return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P805", message));
                 };

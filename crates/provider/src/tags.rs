@@ -48,8 +48,10 @@ pub fn write(
     token: &LaunchToken,
 ) -> Result<BTreeMap<String, String>, ProviderError> {
     if let Some(key) = spec.tags.keys().find(|key| key.starts_with(PREFIX)) {
-        let message =
-            format!("pool {}: tag {key:?} begins with {PREFIX:?}, which is ours; rename it", spec.pool);
+        let message = format!(
+            "pool {}: rename tag {key:?}. Ostler reserves names that begin with {PREFIX:?}",
+            spec.pool
+        );
         return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P001", message));
     }
     let kind = if spec.kind == NodeKind::Head { "head" } else { "worker" };

@@ -200,7 +200,7 @@ impl World {
     pub(crate) fn look_around(&mut self) {
         let seen: BTreeMap<_, _> =
             self.clouds.iter().map(|(provider, cloud)| (provider.clone(), cloud.version())).collect();
-        if seen == self.seen && std::env::var_os("NOCACHE").is_none() {
+        if seen == self.seen {
             return;
         }
         self.seen = seen;

@@ -374,7 +374,7 @@ fn many_nodes_that_are_not_ready_stay() {
     }
     world.run(minutes(30));
     assert_eq!((world.machines(), world.made()), (10, 10), "{}", world.picture());
-    let said = "6 of 10 nodes are not ready; none of them is removed or replaced for now";
+    let said = "6 of 10 nodes are not ready; not removing or replacing any of them for now";
     let warnings = &world.last().report.warnings;
     let text = |note: &Note| note.reason.text(Vocabulary::Kubernetes, world.now());
     assert_eq!(warnings.iter().map(text).collect::<Vec<_>>(), [said]);
@@ -516,7 +516,7 @@ fn nodes_that_do_not_take_a_pod_are_not_launched_for_it_again() {
     world.run(minutes(180));
     assert_eq!((world.made(), world.machines()), (2, 1), "{}", world.picture());
     assert!(
-        world.said().iter().any(|text| text.starts_with("not scheduled on node-cloud-fake-1")),
+        world.said().iter().any(|text| text.starts_with("should fit on node-cloud-fake-1")),
         "{:?}",
         world.said()
     );

@@ -27,7 +27,7 @@ impl ConfigMaps {
         let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("store").enable_all().build();
         let runtime = runtime.map_err(|error| KubeError {
             cause: Cause::Config,
-            message: format!("no thread for the connection to Kubernetes: {error}"),
+            message: format!("cannot start a thread for the connection to Kubernetes: {error}"),
         })?;
         let client = {
             let _inside = runtime.enter();

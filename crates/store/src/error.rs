@@ -31,8 +31,8 @@ pub enum StoreError {
     },
     /// `OSTLER-S003`
     #[error(
-        "the store {} has format {found}, this Ostler knows formats up to {known}. It was left as it is: run the \
-         newer Ostler that wrote it, or choose another `store.path` [OSTLER-S003]",
+        "the store {} was written by a newer version of Ostler (format {found}; this version reads up to {known}). \
+         Use that version, or choose another `store.path` [OSTLER-S003]",
         path.display()
     )]
     Newer {
@@ -45,8 +45,8 @@ pub enum StoreError {
     },
     /// `OSTLER-S003`
     #[error(
-        "the store {} was written by Ostler {version}, which is newer than this one. It was left as it is: run that \
-         version, or choose another `store` [OSTLER-S003]",
+        "the store {} was written by Ostler {version}, which is newer than this one. Use that version, or choose \
+         another `store` [OSTLER-S003]",
         path.display()
     )]
     NewerVersion {
@@ -57,8 +57,8 @@ pub enum StoreError {
     },
     /// `OSTLER-S004`
     #[error(
-        "the store {} is damaged: {detail}. It was left as it is: put a copy back, or move it away; with an empty \
-         store Ostler adopts the machines that carry its tags [OSTLER-S004]",
+        "the store {} is damaged: {detail}. Ostler did not change it. Restore a backup, or move the file away: with \
+         an empty store, Ostler adopts the machines that carry its tags [OSTLER-S004]",
         path.display()
     )]
     Corrupt {
@@ -68,7 +68,7 @@ pub enum StoreError {
         detail: String,
     },
     /// `OSTLER-S005`
-    #[error("the store {} cannot be written: it is open for reading only [OSTLER-S005]", path.display())]
+    #[error("the store {} is read-only [OSTLER-S005]", path.display())]
     ReadOnly {
         /// The file.
         path: PathBuf,
@@ -137,7 +137,7 @@ impl StoreError {
 #[derive(Debug, thiserror::Error)]
 pub enum CommitError {
     /// `OSTLER-S010` The records changed since they were read: throw the plan away and observe again.
-    #[error("the records changed meanwhile: they are at version {found} [OSTLER-S010]")]
+    #[error("the records have changed since they were read; they are now at version {found} [OSTLER-S010]")]
     Stale {
         /// The version that the store is at.
         found: u64,

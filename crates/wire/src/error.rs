@@ -4,7 +4,7 @@
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
     /// Not JSON, or not of the shape that the format has.
-    #[error("{what} cannot be read: {reason}. Was it written by Ostler, and is it whole? [OSTLER-W001]")]
+    #[error("{what} cannot be read: {reason}. Was it written by Ostler, and is it complete? [OSTLER-W001]")]
     Unreadable {
         /// Which text.
         what: &'static str,

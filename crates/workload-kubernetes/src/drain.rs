@@ -206,7 +206,7 @@ impl Drains {
             Timestamp(now().0.saturating_add(u64::try_from(self.timeout.as_millis()).unwrap_or(u64::MAX)))
         });
         match self.marks.go(node, until).await.map_err(failed)? {
-            Some(false) => Ok(DrainAnswer::Rejected(format!("the drain of node {node} was taken back"))),
+            Some(false) => Ok(DrainAnswer::Rejected(format!("the drain of node {node} was cancelled"))),
             Some(true) | None => {
                 self.cache.for_evictor.notify_one();
                 Ok(DrainAnswer::Accepted)

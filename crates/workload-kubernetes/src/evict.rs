@@ -143,8 +143,8 @@ impl Evictor {
         let refused = |pod: &&Arc<PodFacts>| self.tries.get(&pod.uid).and_then(|t| t.why.clone());
         let worst = drain.pods.iter().find_map(|pod| Some((pod, refused(&pod)?)));
         Some(match worst {
-            Some((pod, why)) => format!("its time is over and pod {} could not be evicted: {why}", name(pod)),
-            None => format!("its time is over and pod {} has not ended", name(drain.pods.first()?)),
+            Some((pod, why)) => format!("pod {} could not be evicted in time: {why}", name(pod)),
+            None => format!("pod {} did not stop in time", name(drain.pods.first()?)),
         })
     }
 

@@ -268,7 +268,10 @@ impl Renewing {
             if !alive() {
                 let left = end.saturating_duration_since(Instant::now());
                 if left.is_zero() {
-                    tracing::error!(lease = self.lease.name, "the holder of the Lease hangs; it is lost");
+                    tracing::error!(
+                        lease = self.lease.name,
+                        "the task that renews the Lease hangs; giving up the Lease"
+                    );
                     return Loss::NotRenewed;
                 }
                 wait = AGAIN.min(left);

@@ -26,7 +26,7 @@ pub enum PolarsError {
     Tls(FileError),
     /// Everybody who reaches the port could scale the cluster.
     #[error(
-        "the scaling service would listen on {address} and let anybody scale the cluster. Set `access.networks`, `access.token_file`, `tls.client_ca_file` or, for REST, `rest.secret_path_file`. To allow it, set `access.insecure: true` [OSTLER-L003]"
+        "the scaling service would listen on {address} and let anyone scale the cluster. Set `access.networks`, `access.token_file`, `tls.client_ca_file` or, for REST, `rest.secret_path_file`. To allow it, set `access.insecure: true` [OSTLER-L003]"
     )]
     Open {
         /// Where.

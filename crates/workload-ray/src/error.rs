@@ -36,22 +36,22 @@ pub(crate) fn explain(address: &str, call: &str, status: &Status) -> WorkloadErr
     match status.code() {
         _ if is_wrong_cluster(status) => transient(
             "ray.restarted",
-            format!("Ray's GCS at {address} changes its identity all the time ({call})"),
+            format!("the cluster id of Ray's GCS at {address} keeps changing ({call})"),
         ),
         Code::Unauthenticated | Code::PermissionDenied => denied(
             "ray.auth",
             format!(
-                "Ray's GCS at {address} refuses our token ({said}); give the cluster's token, see docs/ray.md"
+                "Ray's GCS at {address} rejected the token ({said}). Set the cluster's token, see docs/ray.md"
             ),
         ),
         Code::ResourceExhausted => WorkloadError::new(
             FailureClass::Throttled,
             "ray.exhausted",
-            format!("Ray's GCS at {address} has no room for {call}: {said}"),
+            format!("Ray's GCS at {address} cannot handle {call}: {said}"),
         ),
         Code::Unimplemented => permanent(
             "ray.unsupported",
-            format!("what listens at {address} does not know {call}; is it the GCS of Ray 2.48 or newer?"),
+            format!("the server at {address} does not support {call}. Is it the GCS of Ray 2.48 or newer?"),
         ),
         _ if is_connection_trouble(status) => transient(
             "ray.unreachable",

@@ -89,7 +89,7 @@ async fn enable_v2(config: &Config, caller: &Caller) -> Result<(), WorkloadError
     }
     tracing::warn!(
         address = config.address,
-        "this head was started without RAY_enable_autoscaler_v2=1; turning it on for everyone who asks from now on"
+        "the head was started without RAY_enable_autoscaler_v2=1. Turning autoscaler v2 on; programs that are already running may need a restart"
     );
     put(config, caller, V2_KEY, V2_NAMESPACE, b"1").await
 }

@@ -18,7 +18,7 @@ fn status_in_short() {
           cpu        0    3    none   -
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
-          Warning: node 09090909 is of a node type that is not configured
+          Warning: node 09090909 belongs to a node type that is not configured
 
           NODE TYPE  MIN  MAX  NODES                                         PROBLEM
           head       0    0    1 running                                     -
@@ -31,7 +31,7 @@ fn status_in_short() {
           i-0000002a-3  cpu        running    10 min     030303030303  idle for less than the idle timeout
           i-0000002a-5  cpu        draining   8 s        050505050505  idle for longer than the idle timeout
           i-0000002a-6  cpu        requested  21 s       -             starting
-          i-0000002a-7  cpu        queued     1 s        -             waiting: the limit of concurrent launches is reached (1)
+          i-0000002a-7  cpu        queued     1 s        -             waiting: at the limit of concurrent launches (1)
 
           DEMAND                                            COUNT  STATE
           {CPU: 1}                                          12     has capacity
@@ -59,7 +59,7 @@ fn status_with_the_nodes() {
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
           Session session_2026-09-21_10-13-20_1
-          Warning: node 09090909 is of a node type that is not configured
+          Warning: node 09090909 belongs to a node type that is not configured
 
           NODE TYPE  MIN  MAX  NODES                                         PROBLEM
           head       0    0    1 running                                     -
@@ -72,7 +72,7 @@ fn status_with_the_nodes() {
           i-0000002a-3  cpu        running    10 min     demand        m-3      03030303030303030303030303030303030303030303030303030303  idle for less than the idle timeout
           i-0000002a-5  cpu        draining   8 s        demand        m-5      05050505050505050505050505050505050505050505050505050505  idle for longer than the idle timeout
           i-0000002a-6  cpu        requested  21 s       gang          -        -                                                         starting
-          i-0000002a-7  cpu        queued     1 s        demand        -        -                                                         waiting: the limit of concurrent launches is reached (1)
+          i-0000002a-7  cpu        queued     1 s        demand        -        -                                                         waiting: at the limit of concurrent launches (1)
 
           NODE                                                             NODE TYPE  STATUS    IDLE       ADDRESS   MACHINE TYPE  USED                                ACTIVITY
           01010101010101010101010101010101010101010101010101010101 (head)  head       running   -          10.0.0.1  m5.large      CPU 0 of 2, memory 0B of 4GiB       the head
@@ -219,42 +219,48 @@ fn explain_demand_that_waits() {
 
 #[test]
 fn explain_demand_that_has_a_place() {
-    World::serving(None).check("explain demand:{CPU:~1}", expect![[r#"
+    World::serving(None).check(
+        "explain demand:{CPU:~1}",
+        expect![[r#"
         demand {CPU: 1} of demo
           has capacity
 
           count     12
           starting  i-0000002a-6 (cpu), requested for 21 s: starting
-          starting  i-0000002a-7 (cpu), queued for 1 s: waiting: the limit of concurrent launches is reached (1)
+          starting  i-0000002a-7 (cpu), queued for 1 s: waiting: at the limit of concurrent launches (1)
         --- exit 0
-    "#]]);
+    "#]],
+    );
 }
 
 #[test]
 fn explain_demand_by_its_index() {
-    World::serving(None).check("explain 0", expect![[r#"
+    World::serving(None).check(
+        "explain 0",
+        expect![[r#"
         demand {CPU: 1} of demo
           has capacity
 
           count     12
           starting  i-0000002a-6 (cpu), requested for 21 s: starting
-          starting  i-0000002a-7 (cpu), queued for 1 s: waiting: the limit of concurrent launches is reached (1)
+          starting  i-0000002a-7 (cpu), queued for 1 s: waiting: at the limit of concurrent launches (1)
 
         demand STRICT_SPREAD placement group pg-7: 2 × {CPU: 2} of demo
           has capacity
 
           count     1
           starting  i-0000002a-6 (cpu), requested for 21 s: starting
-          starting  i-0000002a-7 (cpu), queued for 1 s: waiting: the limit of concurrent launches is reached (1)
+          starting  i-0000002a-7 (cpu), queued for 1 s: waiting: at the limit of concurrent launches (1)
 
         demand request_resources: 1 × {CPU: 4} of demo
           has capacity
 
           count     1
           starting  i-0000002a-6 (cpu), requested for 21 s: starting
-          starting  i-0000002a-7 (cpu), queued for 1 s: waiting: the limit of concurrent launches is reached (1)
+          starting  i-0000002a-7 (cpu), queued for 1 s: waiting: at the limit of concurrent launches (1)
         --- exit 0
-    "#]]);
+    "#]],
+    );
 }
 
 #[test]
@@ -322,7 +328,7 @@ fn explain_machines() {
         expect![[r#"
             node i-0000002a-7 of demo
               queued for 1 s
-              Reason: waiting: the limit of concurrent launches is reached (1) [held_concurrent]
+              Reason: waiting: at the limit of concurrent launches (1) [held_concurrent]
                 Raise `max_concurrent_launches` if the provider can handle more.
 
               node type  cpu
@@ -334,7 +340,7 @@ fn explain_machines() {
         "explain 10.0.0.9",
         expect![[r#"
             node 09090909090909090909090909090909090909090909090909090909 of demo
-              not managed by Ostler, which leaves it alone
+              not managed by Ostler, which never removes it
 
               node         09090909090909090909090909090909090909090909090909090909
               node status  idle
@@ -361,7 +367,7 @@ fn explain_pools_workloads_and_providers() {
               i-0000002a-3  running for 10 min: idle for less than the idle timeout
               i-0000002a-5  draining for 8 s: idle for longer than the idle timeout
               i-0000002a-6  requested for 21 s: starting
-              i-0000002a-7  queued for 1 s: waiting: the limit of concurrent launches is reached (1)
+              i-0000002a-7  queued for 1 s: waiting: at the limit of concurrent launches (1)
               cannot run    3 × {CPU: 1, GPU: 1}: no GPU
             --- exit 0
         "#]],

@@ -138,9 +138,12 @@ fn help_and_version_are_results() {
 /// It ends machines, so somebody must have agreed.
 #[test]
 fn down_needs_a_terminal_or_yes() {
-    World::new().check("down -f ostler.yaml", expect![[r#"
+    World::new().check(
+        "down -f ostler.yaml",
+        expect![[r#"
         --- stderr
-        error: `ostler down` asks before it ends machines, and there is no terminal to ask on: add --yes [OSTLER-U012]
+        error: `ostler down` needs confirmation, but there is no terminal. Add --yes to confirm [OSTLER-U012]
         --- exit 3
-    "#]]);
+    "#]],
+    );
 }

@@ -248,7 +248,7 @@ fn a_command_that_does_not_do_its_work_is_told_what_to_change() {
     };
     break_it("case $1 in launch) echo '{\"id\": \"vm-1\"}' ;; esac");
     world.check("check file.yaml --live --launch", expect![[r#"
-        provider mine, pool small: `list` does not show machine "vm-1" with its tags within 0 ms of its launch: return the `tags` that `launch` received, unchanged. This machine may still run: end it yourself [OSTLER-P407]
+        provider mine, pool small: `list` does not show machine "vm-1" with its tags within 0 ms of its launch: return the `tags` that `launch` received, unchanged. The machine may still be running. Terminate it yourself [OSTLER-P407]
         --- exit 1
     "#]]);
     let forgets = |id: &str| {
@@ -260,13 +260,13 @@ fn a_command_that_does_not_do_its_work_is_told_what_to_change() {
     // The id may change while a machine starts.
     forgets("vm-2");
     world.check("check file.yaml --live --launch", expect![[r#"
-        provider mine, pool small: machine "vm-2" is still in the list 0 ms after `terminate`: end it, and list only machines that exist. If that takes longer, raise `gone_within` [OSTLER-P407]
+        provider mine, pool small: machine "vm-2" is still listed 0 ms after `terminate`. Terminate it, and list only machines that exist. If that takes longer, raise `gone_within` [OSTLER-P407]
         --- exit 1
     "#]]);
     std::fs::remove_file(world.path().join("tags")).expect("it is there");
     forgets("vm-1");
     world.check("check file.yaml --live --launch", expect![[r#"
-        provider mine, pool small: machine "vm-1" is still in the list 0 ms after `terminate`: end it, and list only machines that exist. If that takes longer, raise `gone_within` [OSTLER-P407]
+        provider mine, pool small: machine "vm-1" is still listed 0 ms after `terminate`. Terminate it, and list only machines that exist. If that takes longer, raise `gone_within` [OSTLER-P407]
         --- exit 1
     "#]]);
 }

@@ -177,7 +177,7 @@ fn explain_shows_the_last_entries() {
         expect![[r#"
             node i-0000002a-7 of demo
               queued for 1 s
-              Reason: waiting: the limit of concurrent launches is reached (1) [held_concurrent]
+              Reason: waiting: at the limit of concurrent launches (1) [held_concurrent]
                 Raise `max_concurrent_launches` if the provider can handle more.
 
               node type  cpu

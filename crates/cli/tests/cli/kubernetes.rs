@@ -95,7 +95,7 @@ fn explain_pods_with_a_node() {
           created         5 s ago
           node            i-c96dbfe0-2 of pool small, running for 2 s
           node launched   for pending pods
-          keeps the node  not by itself; the node stays because: 75% utilized
+          keeps the node  no, but the node stays: 75% utilized
         --- exit 0
     "#]],
     );

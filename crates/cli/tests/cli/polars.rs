@@ -56,7 +56,7 @@ fn status() {
 
           ID             POOL   STATE    FOR     NODE           REASON
           i-0000002a-21  fleet  running  15 min  i-0000002a-21  the scheduler asked to keep it
-          i-0000002a-22  fleet  running  15 min  i-0000002a-22  kept, its provider cannot be reached
+          i-0000002a-22  fleet  running  15 min  i-0000002a-22  kept because its provider cannot be reached
 
         Workload new (polars), observed 0.4 s ago, planned 0.3 s ago
           The scheduler has not requested any workers yet: target 0 (minimum 0, maximum 8), 0 ready

@@ -304,7 +304,7 @@ fn a_directory_planned_again() {
         launches: 1 recorded, 1 now
         removals: 0 recorded, 0 now
         --- stderr
-        error: ./demo-3.json: the recording cannot be read: EOF while parsing an object at line 1 column 12. Was it written by Ostler, and is it whole? [OSTLER-W001]
+        error: ./demo-3.json: the recording cannot be read: EOF while parsing an object at line 1 column 12. Was it written by Ostler, and is it complete? [OSTLER-W001]
         error: ./demo-4.json: the recording has format 7, this Ostler reads format 1. Use the Ostler that wrote it [OSTLER-W002]
         --- exit 3
     "#]]);
@@ -312,13 +312,13 @@ fn a_directory_planned_again() {
         {"file":"demo-1.json","same":true,"launches":[0,0],"removals":[0,0],"differences":[]}
         {"file":"demo-2.json","same":true,"launches":[1,1],"removals":[0,0],"differences":[]}
         --- stderr
-        error: ./demo-3.json: the recording cannot be read: EOF while parsing an object at line 1 column 12. Was it written by Ostler, and is it whole? [OSTLER-W001]
+        error: ./demo-3.json: the recording cannot be read: EOF while parsing an object at line 1 column 12. Was it written by Ostler, and is it complete? [OSTLER-W001]
         error: ./demo-4.json: the recording has format 7, this Ostler reads format 1. Use the Ostler that wrote it [OSTLER-W002]
         --- exit 3
     "#]]);
     world.check("plan demo-3.json", expect![[r#"
         --- stderr
-        error: demo-3.json: the recording cannot be read: EOF while parsing an object at line 1 column 12. Was it written by Ostler, and is it whole? [OSTLER-W001]
+        error: demo-3.json: the recording cannot be read: EOF while parsing an object at line 1 column 12. Was it written by Ostler, and is it complete? [OSTLER-W001]
         --- exit 3
     "#]]);
     world.check("plan missing.json", expect![[r#"

@@ -38,7 +38,9 @@ fn world(files: &[(&str, &str)]) -> World {
 
 #[test]
 fn a_timeline() {
-    world(&[("spot.yaml", SPOT)]).check("sim spot.yaml", expect![[r#"
+    world(&[("spot.yaml", SPOT)]).check(
+        "sim spot.yaml",
+        expect![[r#"
           0:00:00  ● refuse: pool spot, lasts 5min
           0:00:30  ● tasks: count 10, shape {CPU: 1}, lasts 2min
           0:00:31    3 × spot: new node for pending tasks and actors
@@ -61,7 +63,8 @@ fn a_timeline() {
 
         1 passed, 0 failed
         --- exit 0
-    "#]]);
+    "#]],
+    );
 }
 
 #[test]
@@ -74,7 +77,9 @@ fn a_directory() {
         ("s/broken.yml", &broken),
         ("s/notes.md", ""),
     ]);
-    world.check("sim s", expect![[r#"
+    world.check(
+        "sim s",
+        expect![[r#"
         FAILED  s/broken.yml
                 error: `timeline.event`: unknown event `refuze` [OSTLER-C016]
                   --> s/broken.yml:13:21
@@ -95,7 +100,8 @@ fn a_directory() {
                 longest wait: 34.6 s, expected at most 1 s
         1 passed, 2 failed
         --- exit 1
-    "#]]);
+    "#]],
+    );
     world.check("sim s/good.yaml --format json", expect![[r#"
         {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"wait_p50":33400,"wait_p95":34600,"wait_max":34600,"machines":3,"machine_seconds":669,"cost":37187,"utilization":44,"failures_by_us":0,"failures_by_world":0}}
         --- exit 0
@@ -106,11 +112,14 @@ fn a_directory() {
         --- exit 3
     "#]]);
     std::fs::create_dir(world.path().join("empty")).expect("a directory");
-    world.check("sim empty", expect![[r#"
+    world.check(
+        "sim empty",
+        expect![[r#"
         --- stderr
         error: no scenarios (*.yaml) in empty [OSTLER-U014]
         --- exit 3
-    "#]]);
+    "#]],
+    );
 }
 
 #[test]
@@ -142,7 +151,9 @@ workloads:
         For more information, try '--help'. [OSTLER-U000]
         --- exit 2
     "#]]);
-    world.check("sim spot.yaml --compare pools.spt.max=0", expect![[r#"
+    world.check(
+        "sim spot.yaml --compare pools.spt.max=0",
+        expect![[r#"
         --- stderr
         error: `workloads.train.pools.spt.provider` is required [OSTLER-C026]
          --> command line
@@ -154,7 +165,8 @@ workloads:
 
         2 errors
         --- exit 3
-    "#]]);
+    "#]],
+    );
 }
 
 /// A simulated cluster is recorded as `ostler run --record` does it.
@@ -182,14 +194,17 @@ workloads:
 ";
     let world = world(&[("other.yaml", other)]);
     record(&world);
-    world.check("replay recorded --with other.yaml", expect![[r#"
+    world.check(
+        "replay recorded --with other.yaml",
+        expect![[r#"
         recorded
           SETTINGS     COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
           as recorded  0.0458  34.4 s         35.6 s       0         3         3        54 %
           other.yaml   0.0858  34.4 s         35.4 s       0         3         3        29 %
 
         --- exit 0
-    "#]]);
+    "#]],
+    );
     world.check("sim --from recorded", expect![[r#"
         # What recordings show, written by `ostler sim --from`.
         end: 15min

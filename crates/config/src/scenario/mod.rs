@@ -238,7 +238,7 @@ impl Targets<'_> {
                 None
             }
             _ => {
-                let message = format!("{at}: several workloads can be meant");
+                let message = format!("{at}: this event could apply to several workloads");
                 at.error(Code::MissingKey, message, "name one with `workload`");
                 None
             }

@@ -311,7 +311,7 @@ extra: 1
             27 |     stop_grace: 10y
                |                 ^^^
 
-            error: `providers.here.environment`: `A=B` is not a valid name of a variable [OSTLER-C015]
+            error: `providers.here.environment`: `A=B` is not a valid variable name [OSTLER-C015]
               --> ostler.yaml:28:19
             28 |     environment: {"A=B": c}
                |                   ^^^^^

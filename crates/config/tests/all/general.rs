@@ -133,7 +133,7 @@ fn ostlers_own_tags_cannot_be_set() {
     check(
         general(&text),
         expect![[r#"
-        error: `workloads.main.pools.cpu.tags.ostler-pool`: `ostler-pool` is not a valid name of a tag [OSTLER-C015]
+        error: `workloads.main.pools.cpu.tags.ostler-pool`: `ostler-pool` is not a valid tag name [OSTLER-C015]
           --> ostler.yaml:14:16
         14 |         tags: {ostler-pool: other, cost: 12}
            |                ^^^^^^^^^^^

@@ -36,7 +36,10 @@ expect:
   machines: {aa: 1}
   available: {web: 1}
 ";
-    check(&format!("{SMALL}{timeline}"), &[], expect![[r#"
+    check(
+        &format!("{SMALL}{timeline}"),
+        &[],
+        expect![[r#"
         error: `speed.call_max` is shorter than `call`, which is 1 s [OSTLER-C024]
          --> s.yaml:6:29
         6 | speed: {call: 1s, call_max: 500ms}
@@ -81,7 +84,8 @@ expect:
         14 |   available: {web: 1}
            |               ^^^
 
-        8 errors"#]]);
+        8 errors"#]],
+    );
 }
 
 #[test]
@@ -99,7 +103,10 @@ fn other_settings_from_the_command_line() {
             c at most 3
         "#]],
     );
-    check(SMALL, &[("policy.idle_timout", "1min"), ("pools.a.max", "many")], expect![[r#"
+    check(
+        SMALL,
+        &[("policy.idle_timout", "1min"), ("pools.a.max", "many")],
+        expect![[r#"
         error: unknown setting `workloads.train.policy.idle_timout` [OSTLER-C026]
          --> command line
          hint: did you mean `idle_timeout`?
@@ -107,7 +114,8 @@ fn other_settings_from_the_command_line() {
         error: `workloads.train.pools.a.max` must be a whole number, not text [OSTLER-C026]
          --> command line
 
-        2 errors"#]]);
+        2 errors"#]],
+    );
 }
 
 const SETTINGS: &str = "

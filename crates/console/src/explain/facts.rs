@@ -113,7 +113,10 @@ fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
             facts.add("to keep", &names(&request.keep));
             facts.add("to delete", &names(&request.delete));
             if request.keep.len() as u64 > u64::from(request.amount) {
-                facts.add("note", "more workers are to be kept than were requested, so all of them stay");
+                facts.add(
+                    "note",
+                    "the scheduler wants to keep more workers than it requested, so all of them stay",
+                );
             }
         }
     }
@@ -167,7 +170,7 @@ fn about_machine(
         .and_then(|one| workload.machines.iter().find(|machine| machine.instance == one.instance.as_str()));
     let summary = match machine {
         Some(machine) => format!("{} for {}", machine.state, machine.since),
-        None => "not managed by Ostler, which leaves it alone".to_owned(),
+        None => "not managed by Ostler, which never removes it".to_owned(),
     };
     if let Some(machine) = machine {
         reasons.extend(machine.why.clone().map(Because::from));

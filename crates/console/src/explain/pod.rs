@@ -57,7 +57,7 @@ fn running(
     let why = machine.why.as_ref().map_or("", |why| &why.text);
     let keeps = match record.and_then(|record| record.reason.as_ref()) {
         Some(Reason::NodeKept { why: stays }) if is_kept_by(stays, &pod.name) => format!("yes: {why}"),
-        Some(Reason::NodeKept { .. }) => format!("not by itself; the node stays because: {why}"),
+        Some(Reason::NodeKept { .. }) => format!("no, but the node stays: {why}"),
         _ => "no".to_owned(),
     };
     facts.add("keeps the node", &keeps);

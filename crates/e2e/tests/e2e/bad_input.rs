@@ -195,7 +195,7 @@ fn a_store_of_a_newer_version() {
         &dir,
         &ostler,
         expect![[r#"
-        error: the store DIR/ostler.db has format 1000, this Ostler knows formats up to 1. It was left as it is: run the newer Ostler that wrote it, or choose another `store.path` [OSTLER-S003]
+        error: the store DIR/ostler.db was written by a newer version of Ostler (format 1000; this version reads up to 1). Use that version, or choose another `store.path` [OSTLER-S003]
         exit 3
     "#]],
     );
@@ -278,9 +278,9 @@ fn a_wrong_token() {
         command
     });
     wrong.start();
-    wait_for("the refusal", || wrong.get("/readyz").filter(|(_, said)| said.contains("refuses our token")));
+    wait_for("the refusal", || wrong.get("/readyz").filter(|(_, said)| said.contains("rejected the token")));
     let log = wrong.log();
-    assert!(log.contains("give the cluster's token, see docs/ray.md [ray.auth]"), "{log}");
+    assert!(log.contains("Set the cluster's token, see docs/ray.md [ray.auth]"), "{log}");
     assert!(!log.contains("ffffffffffffffff"), "the token is in the log");
     drop(wrong);
     step("Ostler with the right token; its machine joins");

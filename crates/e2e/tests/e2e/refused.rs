@@ -86,7 +86,7 @@ fn a_quota_is_told() {
         said.contains("OSTLER-P107").then_some(())
     });
     let why = world.ostler.call(&["explain", "pool:small"]);
-    assert!(why.out.contains("raise max_machines"), "{why:?}");
+    assert!(why.out.contains("Raise max_machines"), "{why:?}");
     world.settle("small 1 running");
     step("the one machine does both, one after the other");
     gate.open();

@@ -3,7 +3,7 @@
 use crate::versions::NEWEST;
 use ostler_e2e::{World, alone, pools, step};
 use ostler_testkit::ray::{Cluster, Options};
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use std::net::UdpSocket;
 use std::path::Path;
 
@@ -25,6 +25,8 @@ fn certificates(dir: &Path) -> Vec<(String, String)> {
     };
     let (mut authority, authority_key) = (params(&[]), key());
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    // A certificate that is named like its authority counts as signed by itself.
+    authority.distinguished_name.push(DnType::CommonName, "authority");
     let ca = authority.self_signed(&authority_key).expect("a certificate").pem();
     let member_key = key();
     let member = params(&["127.0.0.1", "localhost", &own_address()]);

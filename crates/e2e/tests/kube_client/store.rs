@@ -151,7 +151,7 @@ async fn records_of_a_newer_version_are_refused_and_left() {
     let error = KubernetesStore::open(&connection, "default", "newer", 1).expect_err("it is newer");
     assert_eq!(
         error.to_string(),
-        "the store kubernetes:default/newer was written by Ostler 9.1.0, which is newer than this one. It was left as it is: \
-         run that version, or choose another `store` [OSTLER-S003]"
+        "the store kubernetes:default/newer was written by Ostler 9.1.0, which is newer than this one. Use that \
+         version, or choose another `store` [OSTLER-S003]"
     );
 }

@@ -271,7 +271,7 @@ async fn lost_and_changed_hosts_are_named_and_others_go_on() {
     let error = launch(&provider, &spec("fourth")).await.expect_err("there is no good host left").to_string();
     assert!(error.contains("2 hosts are in use, and 1 cannot be used: [127.0.0.1]:"), "{error}");
     assert!(
-        error.contains("its host key has changed. If it was reinstalled, run `ssh-keygen -f "),
+        error.contains("its host key has changed. If the host was reinstalled, run `ssh-keygen -f "),
         "{error}"
     );
 }

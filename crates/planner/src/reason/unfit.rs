@@ -58,7 +58,7 @@ impl Vocabulary {
                     "not enough {resource} ({asked} requested, {has} per node, {taken} of it for DaemonSets: {daemons})"
                 )
             }
-            Unfit::NotTaken => format!("its {}s did not take it", self.node()),
+            Unfit::NotTaken => format!("the scheduler did not place it on its {}s", self.node()),
             Unfit::Labels => "does not have the requested labels".to_string(),
             Unfit::PoolAtMax { max } => format!("at its maximum of {}", self.nodes((*max).into())),
             Unfit::TotalAtMax { max } => {

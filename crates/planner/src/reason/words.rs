@@ -36,7 +36,7 @@ impl Reason {
             Self::MachineRenamed => "the provider gave the machine another id".to_string(),
             Self::MachineAdopted => "found a machine without a record and adopted it".to_string(),
             Self::StoreOutdated => {
-                "the store is an old copy: there are machines launched after its newest record".to_string()
+                "the store is an old copy: some machines were launched after its newest record".to_string()
             }
             Self::MachineVanished => "the machine is gone, and Ostler did not terminate it".to_string(),
             Self::InstallBegins => "setting up".to_string(),
@@ -44,7 +44,7 @@ impl Reason {
             Self::InstallOverdue { after } => format!("setup did not finish within {after}"),
             Self::NodeJoined if words == Vocabulary::Polars => "worker is ready".to_string(),
             Self::NodeJoined => "node joined the cluster".to_string(),
-            Self::NodeReplaced => format!("another {node} runs on its machine now"),
+            Self::NodeReplaced => format!("another {node} is now running on its machine"),
             Self::NodeNeverJoined { after } if words == Vocabulary::Polars => {
                 format!("worker was not ready within {after}")
             }
@@ -53,13 +53,13 @@ impl Reason {
             Self::NodeDrained => "drained".to_string(),
             Self::NodeBack => "drain was cancelled".to_string(),
             Self::DrainTakenBack => "needed again, cancelling the drain".to_string(),
-            Self::DrainLeftOver => "removing the mark of an old drain".to_string(),
+            Self::DrainLeftOver => "removing the taint of an earlier drain".to_string(),
             Self::NodeDead => format!("{node} died"),
             Self::NodeLost { after } => format!("{} has not listed the {node} for {after}", words.cluster()),
             Self::EndAnnounced { at: Some(at), why } if now < *at => {
                 format!("its provider will take the machine away in {}: {why}", left(*at, now))
             }
-            Self::EndAnnounced { why, .. } => format!("its machine cannot be relied on: {why}"),
+            Self::EndAnnounced { why, .. } => format!("its machine may go away at any time: {why}"),
             Self::Removed { cause } => words.end_cause(*cause).to_string(),
             Self::DrainRejected { message } => format!("drain rejected: {message}"),
             Self::DrainFailed { failure } => format!("drain failed: {failure}"),
@@ -81,16 +81,16 @@ impl Reason {
             Self::NodeKept { why } => words.node_stays(why),
             Self::NotTaken { by, node } => {
                 format!(
-                    "not scheduled on {node}, where it should fit; no more nodes of {by} are launched for it"
+                    "should fit on {node}, but was not scheduled there; no more nodes of {by} will be launched for it"
                 )
             }
             Self::TasksNotTaken { nodes } => match nodes.as_slice() {
                 [first, second, ..] => format!(
-                    "not taken by {first} and {second}, which are free; no more nodes are launched for it"
+                    "fits on {first} and {second}, but was not started there; no more nodes will be launched for it"
                 ),
                 nodes => {
                     let node = nodes.first().map_or("", NodeId::as_str);
-                    format!("not taken by {node}, which is free; other nodes are used instead")
+                    format!("fits on {node}, but was not started there; using other nodes instead")
                 }
             },
             Self::NodesSmaller { what } => format!("its nodes have less than configured: {what}"),
@@ -112,7 +112,7 @@ impl Reason {
             }
             Self::TooManyUnready { unready, nodes } => {
                 format!(
-                    "{unready} of {nodes} nodes are not ready; none of them is removed or replaced for now"
+                    "{unready} of {nodes} nodes are not ready; not removing or replacing any of them for now"
                 )
             }
             Self::PoolGone => {
@@ -143,7 +143,7 @@ impl Reason {
                  which ones it terminates"
             ),
             Self::TargetNameUnknown { amount, name } => {
-                format!("refused to scale to {amount}: {name} is to be kept, and no worker has that name")
+                format!("refused to scale to {amount}: {name} must be kept, but no worker has that name")
             }
             Self::TargetShort { missing } => {
                 format!("{} cannot be launched at the moment", words.nodes((*missing).into()))
@@ -165,14 +165,14 @@ impl HoldReason {
         let (pool, cluster) = (words.pool(), words.cluster());
         match self {
             Self::ConcurrentLaunches { limit } => {
-                format!("the limit of concurrent launches is reached ({limit})")
+                format!("at the limit of concurrent launches ({limit})")
             }
             Self::UpscalingSpeed { allowed } => format!("its {pool} grows by at most {allowed} at a time"),
             Self::RoomTaken => format!("the maximum is reached until other {}s are terminated", words.node()),
             Self::BackingOff { until } => {
                 format!("its {pool} is backing off for {} after a failure", left(*until, now))
             }
-            Self::Probing => format!("a single launch first shows whether its {pool} is available again"),
+            Self::Probing => format!("a trial launch is checking whether its {pool} is available again"),
             Self::ProviderUnseen => "its provider cannot be reached".to_string(),
             Self::Unobserved { failure: Some(failure) } => format!("cannot observe {cluster}: {failure}"),
             Self::Unobserved { failure: None } => format!("{cluster} has not been observed yet"),
@@ -227,8 +227,8 @@ impl Vocabulary {
             (EndCause::NeverJoined, _) => "the node never joined the cluster",
             (EndCause::InstallFailed, _) => "setup failed",
             (EndCause::Vanished, _) => "the machine is gone, and Ostler did not terminate it",
-            (EndCause::Replaced, Self::Polars) => "another worker runs on its machine now",
-            (EndCause::Replaced, _) => "another node runs on its machine now",
+            (EndCause::Replaced, Self::Polars) => "another worker is now running on its machine",
+            (EndCause::Replaced, _) => "another node is now running on its machine",
             (EndCause::Asked, _) => "the scheduler asked to delete it",
             (EndCause::Surplus, _) => "more workers than requested",
             (EndCause::Underused, _) => "underutilized, and its pods fit on other nodes",
@@ -250,7 +250,7 @@ impl Vocabulary {
             (Keep::NotIdleLongEnough, _) => "idle for less than the idle timeout",
             (Keep::NoTimeout, _) => "no idle timeout is set",
             (Keep::Coming, _) => "starting",
-            (Keep::Protected, _) => "kept, its provider cannot be reached",
+            (Keep::Protected, _) => "kept because its provider cannot be reached",
             (Keep::Kept, _) => "the scheduler asked to keep it",
             (Keep::Counted, _) => "counts toward the target",
             (Keep::Leaving, _) => "shutting down",
@@ -282,7 +282,7 @@ impl Vocabulary {
             NodeStays::Off => "scale-down is disabled",
             NodeStays::Replacing => "replaces nodes that are still draining",
             NodeStays::ReplacementComing => "waiting for its replacement",
-            NodeStays::NotLookedAt => "not checked yet, a later pass does it",
+            NodeStays::NotLookedAt => "will be checked in a later pass",
             NodeStays::CannotJudge { what } => return format!("cannot tell whether it is needed: {what}"),
         };
         text.to_string()
@@ -290,10 +290,10 @@ impl Vocabulary {
 
     const fn fault(self, kind: FaultKind) -> &'static str {
         match (kind, self) {
-            (FaultKind::UnknownPool, Self::Ray) => "is of a node type that is not configured",
-            (FaultKind::UnknownPool, _) => "is of a pool that is not configured",
+            (FaultKind::UnknownPool, Self::Ray) => "belongs to a node type that is not configured",
+            (FaultKind::UnknownPool, _) => "belongs to a pool that is not configured",
             (FaultKind::AvailableAboveTotal, _) => {
-                "reports more free resources than it has; treated as empty"
+                "reports more free resources than it has; all of its resources count as free"
             }
             (FaultKind::NegativeAmount, _) => "has a negative amount; treated as zero",
             (FaultKind::NoNode, _) => "is recorded as running, but the cluster does not list its node",

@@ -20,8 +20,8 @@ fn a_type_removed_while_nodes_run_costs_that_type_only() {
             g3: queued -> terminated for pool_gone [removed_pool_gone]
             new5: queued -> requested [launch_turn]
             warning: {CPU: 2}: does not fit any node type; a: not enough CPU (2 requested, 1 per node); head: only for the head node [infeasible]
-            warning: g1: g1 is of a node type that is not configured [bad_record]
-            warning: g2: g2 is of a node type that is not configured [bad_record]
+            warning: g1: g1 belongs to a node type that is not configured [bad_record]
+            warning: g2: g2 belongs to a node type that is not configured [bad_record]
             unplaced demand: 1 x {CPU: 2}
             g1: running stays, in use
             g2: running stays, needed for pending tasks or actors
@@ -68,7 +68,7 @@ fn a_type_removed_with_its_provider_keeps_its_nodes() {
         expect![[r#"
             new2: new queued in a [launch_demand]
             new2: queued -> requested [launch_turn]
-            warning: g1: g1 is of a node type that is not configured [bad_record]
+            warning: g1: g1 belongs to a node type that is not configured [bad_record]
             g1: running stays, in use
         "#]],
     );
@@ -84,7 +84,7 @@ fn a_node_with_more_free_than_total_is_taken_as_all_free() {
         task 3 CPU=1
         ",
         expect![[r#"
-            warning: i1: i1 reports more free resources than it has; treated as empty [bad_record]
+            warning: i1: i1 reports more free resources than it has; all of its resources count as free [bad_record]
             i1: running stays, needed for pending tasks or actors
             i2: running stays, in use
         "#]],
@@ -118,7 +118,7 @@ fn an_unknown_status_costs_that_node_only() {
             warning: node n-i1: unknown status 9 [unknown_node_status]
             warning: {CPU: 2}: does not fit any node type; a: not enough CPU (2 requested, 1 per node); head: only for the head node [infeasible]
             unplaced demand: 1 x {CPU: 2}
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
 }
@@ -134,7 +134,7 @@ fn a_record_without_a_node_costs_that_record_only() {
         ",
         expect![[r#"
             warning: i1: i1 is recorded as running, but the cluster does not list its node [bad_record]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
             i2: running stays, needed for pending tasks or actors
         "#]],
     );

@@ -184,7 +184,7 @@ fn b50_ray_reconciler_no_op() {
         expect![[r#"
             i2: allocated -> running [node_joined]
             warning: node n-i1: unknown status 7 [unknown_node_status]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
 }

@@ -127,7 +127,7 @@ fn b2_new_node_of_a_type_that_is_gone() {
         task 1 CPU=4
         ",
         expect![[r#"
-            warning: g1: g1 is of a node type that is not configured [bad_record]
+            warning: g1: g1 belongs to a node type that is not configured [bad_record]
             g1: running stays, needed for pending tasks or actors
         "#]],
     );
@@ -192,7 +192,7 @@ fn b3_min_worker_nodes() {
         expect![[r#"
             new4: new queued in c [launch_min]
             new4: queued -> requested [launch_turn]
-            warning: g1: g1 is of a node type that is not configured [bad_record]
+            warning: g1: g1 belongs to a node type that is not configured [bad_record]
             i1: running stays, in use
             i2: requested stays, starting
             g1: requested stays, starting

@@ -42,7 +42,7 @@ fn an_old_observation_drains_no_newer_node() {
         ",
         expect![[r#"
             warning: i1: i1 is recorded as running, but the cluster does not list its node [bad_record]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
 }

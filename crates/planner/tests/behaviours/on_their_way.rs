@@ -178,7 +178,7 @@ fn b37_running_without_a_ray_node_is_skipped() {
         expect![[r#"
             new2: new queued in a [launch_demand]
             new2: queued -> requested [launch_turn]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
     check(
@@ -192,7 +192,7 @@ fn b37_running_without_a_ray_node_is_skipped() {
             new2: new queued in a [launch_demand]
             new2: queued -> requested [launch_turn]
             warning: i1: i1 is recorded as running, but the cluster does not list its node [bad_record]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
 }

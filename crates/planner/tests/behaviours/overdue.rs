@@ -46,7 +46,7 @@ fn b58_stuck_instances_requested() {
         expect![[r#"
             i2: requested -> queued [launch_unanswered]
             i1: requested stays, starting
-            i2: queued waiting: the limit of concurrent launches is reached (1) [held_concurrent]
+            i2: queued waiting: at the limit of concurrent launches (1) [held_concurrent]
         "#]],
     );
 }
@@ -176,7 +176,7 @@ fn b60_missing_ray_node_marks_ray_stopped_and_terminates() {
         ",
         expect![[r#"
             warning: i1: i1 is recorded as running, but the cluster does not list its node [bad_record]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
     check(
@@ -187,7 +187,7 @@ fn b60_missing_ray_node_marks_ray_stopped_and_terminates() {
         ",
         expect![[r#"
             warning: i1: i1 is recorded as running, but the cluster does not list its node [bad_record]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
     check(
@@ -211,7 +211,7 @@ fn b60_missing_ray_node_marks_ray_stopped_and_terminates() {
         expect![[r#"
             warning: workload: the Ray cluster was restarted: s2 [session_changed]
             warning: i1: i1 is recorded as running, but the cluster does not list its node [bad_record]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
 }
@@ -308,8 +308,8 @@ fn b64_warn_stuck_transient_instances() {
         ",
         expect![[r#"
             warning: record i1: stuck in state `queued` [stuck]
-            i1: queued waiting: the limit of concurrent launches is reached (0) [held_concurrent]
-            i2: queued waiting: the limit of concurrent launches is reached (0) [held_concurrent]
+            i1: queued waiting: at the limit of concurrent launches (0) [held_concurrent]
+            i2: queued waiting: at the limit of concurrent launches (0) [held_concurrent]
         "#]],
     );
 }

@@ -69,8 +69,8 @@ fn a_single_launch_shows_whether_the_pool_is_back() {
         new2: new queued in a [launch_demand]
         new3: new queued in a [launch_demand]
         new1: queued -> requested [launch_turn]
-        new2: queued waiting: a single launch first shows whether its node type is available again [held_probe]
-        new3: queued waiting: a single launch first shows whether its node type is available again [held_probe]
+        new2: queued waiting: a trial launch is checking whether its node type is available again [held_probe]
+        new3: queued waiting: a trial launch is checking whether its node type is available again [held_probe]
     "#]],
     );
     assert_eq!(warnings(text), [""; 0]);

@@ -225,7 +225,7 @@ fn type_removed_while_running() {
             round 1
               new2: new queued in a [launch_demand]
               new2: queued -> requested [launch_turn]
-              warning: r1: r1 is of a node type that is not configured [bad_record]
+              warning: r1: r1 belongs to a node type that is not configured [bad_record]
               r1: running stays, in use
             round 2
               new2: requested -> allocated [machine_appeared]
@@ -247,7 +247,7 @@ fn type_removed_while_running() {
             round 1
               new2: new queued in a [launch_demand]
               new2: queued -> requested [launch_turn]
-              warning: r1: r1 is of a node type that is not configured [bad_record]
+              warning: r1: r1 belongs to a node type that is not configured [bad_record]
               r1: running stays, in use
             round 2
               new2: requested -> allocated [machine_appeared]

@@ -286,7 +286,7 @@ fn a_provider_that_cannot_be_listed_holds_its_own() {
             i2: running -> terminating for surplus [removed_surplus]
             error: provider p: cannot list machines: no (transient) [held_provider_failure]
             info: workload: 1 worker too many: still in use, or the provider does not answer [target_held]
-            i1: running stays, kept, its provider cannot be reached
+            i1: running stays, kept because its provider cannot be reached
         "#]],
     );
     check(

@@ -110,7 +110,7 @@ fn a_free_node_that_takes_no_tasks_does_not_count() {
         format!("pool a CPU=1\ninst i1 a running idle=600\ntask 1 CPU=1\nmemory passed_over=n-i1:-{since}:1")
     };
     assert_eq!((launched(&text(299)), launched(&text(300))), (0, 1));
-    assert_eq!(warnings(&text(300)), ["not taken by n-i1, which is free; other nodes are used instead"]);
+    assert_eq!(warnings(&text(300)), ["fits on n-i1, but was not started there; using other nodes instead"]);
 }
 
 /// A task that must run on one particular node looks like any other.
@@ -122,7 +122,7 @@ fn tasks_that_no_node_takes_launch_no_more_nodes() {
             memory passed_over=n-i1:-700:1 passed_over=n-i2:-350:1"
         )
     };
-    let said = "not taken by n-i1 and n-i2, which are free; no more nodes are launched for it";
+    let said = "fits on n-i1 and n-i2, but was not started there; no more nodes will be launched for it";
     assert_eq!((launched(&text(1)), warnings(&text(1))), (0, vec![said.to_owned()]));
     assert_eq!(launched(&text(4)), 1, "the other three have places on two nodes and a new one");
 }

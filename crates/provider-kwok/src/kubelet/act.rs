@@ -31,7 +31,7 @@ impl Hands {
             Action::Boot => {
                 self.renew(name).await?;
                 let up = node::ready_condition(
-                    ("True", "KubeletReady", "the kubelet of pretence is up"),
+                    ("True", "KubeletReady", "the simulated kubelet is running"),
                     node::now(),
                 );
                 let patch = json!({ "status": { "conditions": [up] } });

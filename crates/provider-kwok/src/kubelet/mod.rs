@@ -225,7 +225,7 @@ fn settle(
             if *action == Action::Renew { Millis(0) } else { ECHO }
         }
         Err(error) => {
-            tracing::debug!(?key, ?action, %error, "the kubelet of pretence tries again");
+            tracing::debug!(?key, ?action, %error, "the simulated kubelet tries again");
             AGAIN
         }
     };

@@ -1,4 +1,4 @@
-//! A pod as far as a kubelet of pretence cares. A cluster has many times more pods than nodes, and most of a pod's
+//! A pod as far as a simulated kubelet cares. A cluster has many times more pods than nodes, and most of a pod's
 //! text is who changed what; none of that is kept.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

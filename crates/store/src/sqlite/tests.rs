@@ -59,7 +59,7 @@ fn a_newer_format_is_refused() {
     check_refused(
         |path| ours(path).connection.pragma_update(None, "user_version", 99).expect("sets"),
         expect![
-            "the store ostler.db has format 99, this Ostler knows formats up to 1. It was left as it is: run the newer Ostler that wrote it, or choose another `store.path` [OSTLER-S003]"
+            "the store ostler.db was written by a newer version of Ostler (format 99; this version reads up to 1). Use that version, or choose another `store.path` [OSTLER-S003]"
         ],
     );
 }

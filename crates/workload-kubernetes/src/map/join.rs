@@ -307,9 +307,9 @@ fn room<'a>(key: &Key, buffer: &BufferFacts, facts: &'a Facts) -> Result<(&'a Te
         }
         (None, Some(name)) => {
             let template = facts.templates.get(&key.0, name);
-            (&**template.ok_or_else(|| format!("the PodTemplate {name} is not there"))?, None)
+            (&**template.ok_or_else(|| format!("PodTemplate {name} does not exist"))?, None)
         }
-        (None, None) => return Err("it names neither a template nor a thing with pods".to_owned()),
+        (None, None) => return Err("it refers to neither a PodTemplate nor a scalable workload".to_owned()),
     };
     Ok((template, buffer.count(&template.spec, replicas)))
 }

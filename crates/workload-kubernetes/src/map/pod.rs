@@ -155,7 +155,7 @@ fn unjudged(spec: &core::PodSpec) -> Option<String> {
             (volume.rbd.is_some(), "rbd"),
         ];
         let kind = kinds.into_iter().find_map(|(is, kind)| is.then_some(kind))?;
-        Some(format!("its volume {} names a disk itself ({kind})", volume.name))
+        Some(format!("its volume {} refers to a disk directly ({kind})", volume.name))
     });
     single.into_iter().next()
 }

@@ -275,10 +275,10 @@ impl Volumes<'_> {
                     Some(class) if class.waits => {
                         (Self::unbound(name, class, class.nodes.clone(), false), None)
                     }
-                    Some(_) => missing("is not there yet".to_owned()),
-                    None => missing(format!("wants the class {class}, which is not there")),
+                    Some(_) => missing("does not exist yet".to_owned()),
+                    None => missing(format!("needs StorageClass {class}, which does not exist")),
                 },
-                _ => missing("is not there".to_owned()),
+                _ => missing("does not exist".to_owned()),
             };
         };
         if facts.going {
@@ -295,7 +295,7 @@ impl Volumes<'_> {
                     },
                     volume.odd.clone(),
                 ),
-                None => missing(format!("is bound to the volume {volume}, which is not there")),
+                None => missing(format!("is bound to volume {volume}, which does not exist")),
             },
             Some(volume) => missing(format!("is not bound to its volume {volume} yet")),
             None => match self.classes.get("", &facts.class) {
@@ -356,7 +356,9 @@ impl Volumes<'_> {
         let made = if class.by_hand { nowhere.clone() } else { class.nodes.clone() };
         let nodes = either(free, made);
         if nodes == nowhere {
-            let what = format!("claim {name} finds no free volume, and its class makes none").into();
+            let what =
+                format!("no volume matches claim {name}, and its StorageClass does not create volumes")
+                    .into();
             return (VolumeNeed::Missing { what }, None);
         }
         let chosen = facts.node.as_ref().map(|node| {

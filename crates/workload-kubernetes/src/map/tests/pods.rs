@@ -382,7 +382,7 @@ spec:
         &expect![[r#"
             spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: it claims devices (resourceClaims)}
             spec 1 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: it is placed together with its group (schedulingGroup)}
-            spec 2 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its volume d names a disk itself (gcePersistentDisk)}
+            spec 2 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its volume d refers to a disk directly (gcePersistentDisk)}
             spec 3 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the selector operator Like of label a is not known}
             spec 4 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the toleration operator Sometimes is not known}
             spec 5 {namespace: default, node_affinity: [{requirements: [{field: {label: a}, operator: unknown, values: [b]}]}], requests: {pods: 1}, scheduler: default-scheduler, unjudged: the node affinity operator Near is not known}

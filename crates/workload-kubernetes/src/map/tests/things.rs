@@ -173,9 +173,9 @@ spec: {}
             headroom {count: 3, name: default/c-percentage, spec: 1}
             headroom {count: 7, name: default/h-worked-out}
             skipped CapacityBuffer default/g-odd: invalid value: integer `-4`, expected u32
-            skipped CapacityBuffer default/e-no-template: the PodTemplate absent is not there
+            skipped CapacityBuffer default/e-no-template: PodTemplate absent does not exist
             skipped CapacityBuffer default/f-no-thing: Deployment absent cannot be read
-            skipped CapacityBuffer default/i-nothing: it names neither a template nor a thing with pods
+            skipped CapacityBuffer default/i-nothing: it refers to neither a PodTemplate nor a scalable workload
         "#]],
     );
 }

@@ -177,7 +177,7 @@ fn by_hand_where_one_is_free_that_would_do() {
         "",
         "storageClassName: local, resources: {requests: {storage: 2Ti}}",
         &expect![[r#"
-        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/c finds no free volume, and its class makes none}}]}
+        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: no volume matches claim default/c, and its StorageClass does not create volumes}}]}
         pod {eviction: {grace: 30000}, name: p}
     "#]],
     );
@@ -213,7 +213,7 @@ fn what_somebody_must_act_on() {
         BOUND,
         "volumeName: pv-gone",
         &expect![[r#"
-        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/c is bound to the volume pv-gone, which is not there}}]}
+        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/c is bound to volume pv-gone, which does not exist}}]}
         pod {eviction: {grace: 30000}, name: p}
     "#]],
     );
@@ -245,11 +245,11 @@ fn a_claim_that_is_made_with_its_pod() {
         pod {eviction: {grace: 30000}, name: p}
     "#]].assert_eq(&pod("fast"));
     expect![[r#"
-        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/p-scratch is not there yet}}]}
+        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/p-scratch does not exist yet}}]}
         pod {eviction: {grace: 30000}, name: p}
     "#]].assert_eq(&pod("at-once"));
     expect![[r#"
-        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/p-scratch wants the class none-such, which is not there}}]}
+        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/p-scratch needs StorageClass none-such, which does not exist}}]}
         pod {eviction: {grace: 30000}, name: p}
     "#]].assert_eq(&pod("none-such"));
 }
@@ -259,7 +259,7 @@ fn a_claim_that_is_not_there() {
     let pod = "kind: Pod\nmetadata: {name: p, namespace: default}\n\
                spec: {containers: [{name: c}], volumes: [{name: v, persistentVolumeClaim: {claimName: c}}]}";
     expect![[r#"
-        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/c is not there}}]}
+        spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/c does not exist}}]}
         pod {eviction: {grace: 30000}, name: p}
     "#]].assert_eq(&shown(&look(pod)));
 }
