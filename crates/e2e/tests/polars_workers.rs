@@ -226,7 +226,7 @@ fn bounds_follow_the_configuration_and_a_listed_worker_is_replaced() {
     assert!(after.contains(kept) && after.len() == 3, "{before:?} {after:?}");
     // A worker may have a query by now: with a lower maximum all stay until the scheduler says which may go.
     service.configure(2, SLEEP);
-    service.until_shown([2, 3, 0, 2]);
+    service.until_shown([3, 3, 0, 2]);
     assert_eq!(service.workers(), after);
     service.scale_to(&format!(r#"{{"amount": 2, "workers_to_keep": ["{kept}"]}}"#));
     service.until_shown([2, 2, 0, 2]);

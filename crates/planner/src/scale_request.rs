@@ -70,7 +70,9 @@ impl TargetStatus<'_> {
         let (request, unknown) = self.known(request);
         let last = self.memory.target.as_ref();
         let silent = last.is_some_and(|last| self.fell_silent(&request, last.accepted_at));
-        let fewer = self.ready() > request.keep.len().max(request.amount as usize);
+        // A larger number means that a query is about to start, on any worker that is free.
+        let grows = last.is_some_and(|last| request.amount > last.request.amount);
+        let fewer = !grows && self.ready() > request.keep.len().max(request.amount as usize);
         let again = last.is_some_and(|last| last.request == request);
         if again && self.memory.refused.is_none() && !silent && !fewer {
             return Verdict { answer: Ok(()), plan: None };

@@ -49,7 +49,10 @@ impl TargetStatus<'_> {
         let available = u32::try_from(self.available()).unwrap_or(u32::MAX);
         // What is too many and may be busy counts until the scheduler asks for fewer. It would not if it did not know.
         let answer = target::decide(&question);
-        Scale { desired: answer.goal.saturating_add(answer.held), available, min, max }
+        let stays =
+            |(n, worker): &(usize, &Worker)| worker.stage == Stage::Up && !answer.removals.contains_key(n);
+        let staying = question.workers.iter().enumerate().filter(stays).count();
+        Scale { desired: answer.goal.max(u32::try_from(staying).unwrap_or(u32::MAX)), available, min, max }
     }
 
     /// The question, and which record each of its workers is.

@@ -27,8 +27,8 @@ fn check(days: &[(String, String)]) {
 
 /// `cargo xtask bad-days --from SEED --seeds 1` shows the shortest history of one that fails.
 #[test]
-fn ninety_seeds() {
-    check(&(0..90).map(|seed| (format!("seed {seed}"), scenario(seed))).collect::<Vec<_>>());
+fn a_thousand_seeds() {
+    check(&(0..1000).map(|seed| (format!("seed {seed}"), scenario(seed))).collect::<Vec<_>>());
 }
 
 /// The shortest history of every fault that was found, each with what went wrong.

@@ -142,7 +142,10 @@ fn end_vanished(draft: &mut Draft<'_>, machines: &[&CloudInstance], state: &Work
         let is_there = |cloud| there.contains(&(cloud, instance.pool()));
         let gone = instance.state().cloud().is_some_and(|cloud| !is_there(cloud));
         // A pool may have left the configuration together with its provider, and nobody lists its machines then.
-        let alive = draft.pool(instance.pool()).is_none() && is_up(instance);
+        let unlisted = draft.pool(instance.pool()).is_none();
+        // Ray and Kubernetes list dead nodes as up for a while, but a Polars worker answers for itself.
+        let answers = draft.snapshot.policy.polars().is_some();
+        let alive = (unlisted || answers) && is_up(instance);
         if gone && !alive && looked_at > instance.since() {
             // For a machine that we asked to end this is the good end, and the record keeps its own cause.
             let announced = draft.memory.announced.contains_key(instance.id()).then_some(EndCause::Reclaimed);

@@ -9,6 +9,9 @@ use crate::reason::Reason;
 use ostler_lifecycle::Instance;
 use ostler_model::{EndCause, Millis, NodeId, Timestamp};
 
+/// A busy Polars worker runs at least this long after the announcement, in case our clock is ahead of the provider's.
+const NOTICE_MIN: Millis = Millis::secs(120);
+
 /// Running → DrainRequested for announced ends. Polars workers are terminated.
 pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
     let before = core::mem::take(&mut draft.memory.announced);
@@ -23,7 +26,7 @@ pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
             continue;
         }
         let may_go = draft.report.hold.is_none() && !may_come_up(draft, serial);
-        if may_go && (is_urgent(draft, notice.at) || is_replaced(draft, serial, since)) {
+        if may_go && (is_urgent(draft, notice.at, since) || is_replaced(draft, serial, since)) {
             carry_out::remove(draft, serial, EndCause::Reclaimed, seen_at);
         } else {
             draft.explain(serial, None, Some(reason));
@@ -37,10 +40,12 @@ fn may_come_up(draft: &Draft<'_>, serial: Serial) -> bool {
 }
 
 /// Is there just enough time left to drain the node? Workers are not drained, and keep running to the end.
-fn is_urgent(draft: &Draft<'_>, at: Option<Timestamp>) -> bool {
-    let policy = &draft.snapshot.policy;
-    let grace = if policy.polars().is_some() { Millis(0) } else { policy.drain_grace };
-    at.is_some_and(|at| at <= draft.snapshot.now + grace)
+fn is_urgent(draft: &Draft<'_>, at: Option<Timestamp>, since: Timestamp) -> bool {
+    let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
+    at.is_some_and(|at| match policy.polars() {
+        Some(_) => at.max(since + NOTICE_MIN) <= now,
+        None => at <= now + policy.drain_grace,
+    })
 }
 
 /// Is everything up that was launched since the end was announced, and does nothing else speak for waiting?

@@ -232,6 +232,7 @@ fn a_polars_worker_goes_at_the_end_whoever_wants_to_keep_it() {
         policy target
         pool a
         inst i1 a running ends=0
+        memory announced=i1:-120
         wish 1 keep=i1
         ",
         expect![[r#"

@@ -3,13 +3,19 @@
 use super::Check;
 use crate::cluster::AnyCluster;
 use crate::world::{Site, World};
-use ostler_model::{EndCause, Millis, WorkloadId};
-use std::collections::BTreeMap;
+use ostler_model::{EndCause, Millis, NodeId, WorkloadId};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(super) struct Busy {
     seen: BTreeMap<WorkloadId, usize>,
+    /// Polars workers that Ostler let go right after their scheduler had spared them. The protocol has no drain, so
+    /// nothing can keep the scheduler from starting a query on one while it is being terminated.
+    released: BTreeSet<NodeId>,
 }
+
+/// From a request for fewer workers until the decision is in the store.
+const RIGHT_AFTER: Millis = Millis::secs(30);
 
 impl Check for Busy {
     fn name(&self) -> &'static str {
@@ -18,13 +24,18 @@ impl Check for Busy {
 
     fn after(&mut self, world: &World) -> Result<(), String> {
         for (id, site) in &world.sites {
+            if let AnyCluster::Polars(polars) = &site.cluster {
+                let ending = site.records.values().filter(|record| record.state().end_cause().is_some());
+                let machines = ending.filter_map(|record| record.state().cloud());
+                self.released.extend(machines.filter_map(|id| polars.spared(id, world.now - RIGHT_AFTER)));
+            }
             let killed = site.cluster.killed();
             let seen = self.seen.get(id).copied().unwrap_or(0);
             if killed.len() == seen {
                 continue;
             }
             self.seen.insert(id.clone(), killed.len());
-            for one in &killed[seen..] {
+            for one in killed[seen..].iter().filter(|one| !self.released.contains(&one.node)) {
                 if let Some(cause) = one.by_us.filter(|cause| !is_allowed(world, site, *cause)) {
                     return Err(format!(
                         "{} at work on {} failed: it was ended as {cause}",

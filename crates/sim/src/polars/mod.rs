@@ -35,6 +35,8 @@ struct Worker {
     pool: PoolId,
     ready_at: Option<Timestamp>,
     registered: bool,
+    /// When the scheduler last asked for fewer workers without keeping this one.
+    spared_at: Option<Timestamp>,
 }
 
 /// How long the scheduler waits for an answer.
@@ -68,7 +70,20 @@ impl VirtualPolars {
         }
         let call = self.scheduler.call(now.0)?;
         self.open = Some(now);
+        if let Call::ScaleTo { amount, keep, .. } = &call
+            && self.scheduler.size().is_some_and(|size| *amount < size)
+        {
+            for worker in self.workers.values_mut() {
+                worker.spared_at = (!keep.contains(&worker.name)).then_some(now);
+            }
+        }
         Some(call)
+    }
+
+    /// The worker on this machine, if the scheduler has said since then that it can do without it.
+    pub(crate) fn spared(&self, machine: &CloudId, since: Timestamp) -> Option<NodeId> {
+        let worker = self.workers.get(machine)?;
+        (worker.spared_at >= Some(since)).then(|| worker.name.as_str().into())
     }
 
     /// Ostler has answered.
@@ -105,7 +120,8 @@ impl VirtualPolars {
                 .as_ref()
                 .map_or_else(|| machine.id.to_string(), |(id, _)| id.to_string());
             let ready_at = (!never).then(|| now + habits.boot);
-            let worker = Worker { name, pool: machine.pool.clone(), ready_at, registered: false };
+            let worker =
+                Worker { name, pool: machine.pool.clone(), ready_at, registered: false, spared_at: None };
             self.workers.insert(machine.id.clone(), worker);
         }
     }

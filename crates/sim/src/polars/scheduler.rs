@@ -197,6 +197,11 @@ impl Scheduler {
         }
     }
 
+    /// The number of workers that it counts on.
+    pub fn size(&self) -> Option<u32> {
+        self.size
+    }
+
     /// Does any query run?
     pub fn is_busy(&self) -> bool {
         self.queries.values().any(|query| query.ends.is_some())
