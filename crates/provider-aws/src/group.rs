@@ -166,6 +166,8 @@ impl Groups {
                 open.into_iter().for_each(|answer| *answer = Some(Err(refusal.clone())));
             }
         }
+        // The next step may run before these launches have woken up, and must not count them as waiting.
+        lock(&group.waiting).retain(|token| answers.get(token).is_none_or(Option::is_none));
         Ok(launches.iter().map(|launch| answers.get(&launch.token).cloned().flatten()).collect())
     }
 

@@ -385,6 +385,7 @@ mod tests {
                         ),
                         address: "10.0.0.7",
                         notice: None,
+                        slice: None,
                     },
                 ],
                 skipped: [
