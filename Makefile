@@ -57,45 +57,46 @@ test-rust: ## All tests that need no other system
 	$(call step,tests without other systems)
 	cargo test --workspace --no-fail-fast --exclude ostler-e2e
 
-test-browser: browser-env ## Test the demo in Chromium, in both languages
+# A test is selected too, so that the command is built from the same dependencies as the tests.
+test-binary:
+	cargo build --bin ostler --test cli
+
+test-ray test-kubernetes test-providers: export OSTLER_BIN := $(DEBUG)/ostler
+
+test-browser: test-binary browser-env ## Test the demo in Chromium, in both languages
 	$(call step,the page in Chromium)
-	cargo build --bin ostler
 	$(CACHE)/browser-env/bin/python tools/browser/test.py $(DEBUG)/ostler
 
-test-ray: ray-env ssh-env moto-env ## Tests with real Ray clusters
+test-ray: test-binary ray-env ssh-env moto-env ## Tests with real Ray clusters
 	$(call step,the client of Ray against real Rays)
 	cargo test --test ray_client
 	$(call step,Ostler in front of real Rays and schedulers)
-	cargo build --bin ostler
-	OSTLER_BIN=$(DEBUG)/ostler cargo test --test e2e --test ssh --test polars_workers
+	cargo test --test e2e --test ssh --test polars_workers
 
-test-kubernetes: controllers ray-env helm ## Tests with a real Kubernetes control plane
+test-kubernetes: test-binary controllers ray-env helm ## Tests with a real Kubernetes control plane
 	$(call step,the control plane and simulated nodes)
 	cargo test --test kube_lab --test kwok --test kube_client
 	$(call step,Ostler in front of a real Kubernetes control plane)
-	cargo build --bin ostler
-	OSTLER_BIN=$(DEBUG)/ostler cargo test --test kubernetes --test machines
+	cargo test --test kubernetes --test machines
 	$(call step,Ostler as the autoscaler of a RayCluster)
-	OSTLER_BIN=$(DEBUG)/ostler cargo test --test kuberay
+	cargo test --test kuberay
 	$(call step,the chart)
 	cargo test --test deploy
 	$(call step,100 random worlds in front of the real scheduler)
 	cargo test --test worlds -- --nocapture
 
-test-polars: polars-env ## Tests of the Polars scaling service: a client in another language, a fuzzer
-	cargo build --bin ostler
+test-polars: test-binary polars-env ## Tests of the Polars scaling service: a client in another language, a fuzzer
 	$(call step,clients of another language)
 	$(CACHE)/polars-env/bin/python tools/polars/test.py $(DEBUG)/ostler
 
-test-providers: ray-env moto-env ## Tests of providers that need other systems
+test-providers: test-binary ray-env moto-env ## Tests of providers that need other systems
 	$(call step,your own provider in Go)
 	cargo test --test custom -- --ignored
 	$(call step,Slurm with real Ray workers)
 	tools/slurm/install.sh
-	cargo build --bin ostler
-	OSTLER_BIN=$(DEBUG)/ostler cargo test --test slurm
+	cargo test --test slurm
 	$(call step,EC2 instances of a stand-in for AWS with real Ray workers)
-	OSTLER_BIN=$(DEBUG)/ostler cargo test --test aws
+	cargo test --test aws
 
 test-dist: ## Install the packages of `make dist` (debug build) on an empty system
 	$(call step,the wheel and the tarball)
@@ -200,5 +201,5 @@ bench-idle: ## CPU time and memory of Ostler with 100 idle nodes (two minutes)
 docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs
 
-.PHONY: help bench-page picture browser-env test-browser demo demo-polars demo-kubernetes dist test lint test-rust test-ray test-polars test-kubernetes test-providers test-dist polars-env kube-lab controllers helm ray-env ssh-env moto-env \
+.PHONY: help bench-page picture browser-env test-browser demo demo-polars demo-kubernetes dist test lint test-rust test-binary test-ray test-polars test-kubernetes test-providers test-dist polars-env kube-lab controllers helm ray-env ssh-env moto-env \
 	fuzz-ray oracle-kube bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-kubernetes bench-kubernetes-load bench-kubernetes-idle docs
