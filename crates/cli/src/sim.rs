@@ -118,7 +118,7 @@ fn show(played: &Played, only: bool, out: &mut Out) -> std::io::Result<()> {
     let problems = || played.problems.iter().flat_map(|problem| problem.lines());
     let Some(score) = played.score.as_ref().filter(|_| only) else {
         out.line(&format!("{}  {}", if played.passed { "passed" } else { "FAILED" }, played.file))?;
-        return out.lines(problems().map(|line| format!("        {line}")));
+        return out.lines(problems().map(|line| format!("        {line}").trim_end().to_owned()));
     };
     let workloads: BTreeSet<_> = played.story.iter().filter_map(|line| line.workload.as_ref()).collect();
     let several = workloads.len() > 1;

@@ -167,7 +167,7 @@ mod tests {
         let problems = unthrottled(async || {
             asked.set(asked.get() + 1);
             let class = if asked.get() <= times { FailureClass::Throttled } else { FailureClass::Permanent };
-            vec![Problem { pool: None, error: ProviderError::new(class, "OSTLER-P000", "") }]
+            vec![Problem { pool: None, error: ProviderError::new(class, "test", "") }]
         })
         .await;
         (asked.get(), problems.first().map(|problem| problem.error.class))

@@ -155,7 +155,7 @@ async fn a_machine_that_dies_before_anybody_looks_is_shown_once() {
 async fn a_start_under_way_is_neither_repeated_nor_forgotten() {
     let place = Place::new(SLEEP);
     let id = launch(&place.open(), "i").await;
-    kill("-KILL", place.processes()[0].0);
+    kill("-KILL", place.first_process().await.0);
     // As a killed Ostler leaves it whose process is between fork and exec: no mark yet, and the lock is held.
     let file = |end: &str| place.config.state_dir.join(format!("machines/{id}.{end}"));
     let mut record: serde_json::Value =
@@ -181,7 +181,7 @@ async fn a_start_under_way_is_neither_repeated_nor_forgotten() {
 async fn a_number_used_again_is_left_alone() {
     let place = Place::new(SLEEP);
     let id = launch(&place.open(), "i").await;
-    let (pid, _) = place.processes()[0].clone();
+    let (pid, _) = place.first_process().await;
     kill("-KILL", pid);
     let mut stranger = Command::new("sleep").arg("600").spawn().expect("sleep runs");
     let number = stranger.id() as i32;
@@ -296,7 +296,7 @@ async fn secrets_reach_the_process_and_no_file() {
     let provider = place.open();
     launch(&provider, "i").await;
     until("it started", async || place.processes().len() == 1).await;
-    assert_eq!(place.processes()[0].1["JOIN_SECRET"], "a-secret");
+    assert_eq!(place.first_process().await.1["JOIN_SECRET"], "a-secret");
     for entry in std::fs::read_dir(place.config.state_dir.join("machines")).expect("a directory") {
         let text = std::fs::read_to_string(entry.expect("an entry").path()).expect("text");
         assert!(!text.contains("a-secret"), "{text}");
@@ -345,7 +345,7 @@ async fn a_machine_does_not_see_the_environment_of_ostler() {
     let provider = place.open();
     launch(&provider, "i").await;
     until("it runs", async || place.processes().len() == 1).await;
-    let (_, variables) = &place.processes()[0];
+    let (_, variables) = &place.first_process().await;
     // Cargo sets it for tests, as an operator sets credentials.
     assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some());
     assert_eq!(variables.get("CARGO_MANIFEST_DIR"), None);
@@ -362,7 +362,7 @@ async fn machines_run_as_another_user() {
     let provider = place.open();
     let id = launch(&provider, "i").await;
     until("it runs", async || place.processes().len() == 1).await;
-    let (pid, variables) = &place.processes()[0];
+    let (pid, variables) = &place.first_process().await;
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
     let nobody = nix::unistd::User::from_name("nobody").expect("a look").expect("it exists on every Linux");
     let line = |name: &str| {

@@ -1,5 +1,6 @@
 //! Ostler as the autoscaler of a RayCluster: a real control plane, the real KubeRay operator, and real Ray workers. Requires root.
 
+mod page;
 mod rig;
 
 use rig::{IMAGE, PATIENCE, Rig};

@@ -99,9 +99,14 @@ fn a_pause_longer_than_the_lease_is_survived() {
     std::thread::sleep(Duration::from_secs(2));
     let mut second = Command::new(ostler_binary());
     second.args(["run", "-f"]).arg(service.path("ostler.yaml")).stdin(Stdio::null());
-    let second = second.output().expect("it starts");
-    let said = String::from_utf8_lossy(&second.stderr);
-    assert!(!second.status.success() && said.contains("another Ostler runs"), "{said}");
+    let log = std::fs::File::create(service.path("second.log")).expect("a log");
+    let mut second = second.stderr(log).spawn().expect("it starts");
+    // It waits if the first one was stopped in the middle of a write.
+    service.until("the second Ostler is kept out", |this| {
+        let said = std::fs::read_to_string(this.path("second.log")).unwrap_or_default();
+        said.contains("OSTLER-S012") || said.contains("waiting for the store")
+    });
+    second.kill().and_then(|()| second.wait()).expect("it ends");
     service.with_process("kill", "-CONT");
     service.scale_to(r#"{"amount": 4}"#);
     service.until_shown([4, 4, 0, 8]);

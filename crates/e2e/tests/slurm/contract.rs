@@ -122,7 +122,9 @@ async fn a_job_that_is_held_later_is_a_refusal(lab: &Lab) {
     let provider = lab.provider("ours");
     let alone = json!({"partitions": ["short"], "options": ["--exclusive"]});
     let runs = launch(&provider, "runs", alone.clone()).await.expect("it runs");
-    lab.wait_for("the first job", |lab| lab.jobs().iter().any(|job| job.contains("RUNNING")));
+    lab.wait_for("the first job", |lab| {
+        lab.run("squeue", &["-h", "-o", "%T", "-j", runs.as_str()]).trim() == "RUNNING"
+    });
     let waits = launch(&provider, "waits", alone.clone()).await.expect("it may wait");
     lab.run("scontrol", &["update", "PartitionName=short", "State=DOWN"]);
     lab.wait_for("the reason", |lab| lab.jobs().iter().any(|job| job.ends_with("PartitionDown")));

@@ -45,6 +45,17 @@ impl Place {
             .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
         pids.filter(|pid| runs(*pid)).map(|pid| (pid, variables(pid))).filter(ours).collect()
     }
+
+    /// Waits for it: a process has no variables while it is in `exec`.
+    pub async fn first_process(&self) -> (i32, BTreeMap<String, String>) {
+        let mut first = None;
+        until("a process", async || {
+            first = self.processes().into_iter().next();
+            first.is_some()
+        })
+        .await;
+        first.expect("it was found")
+    }
 }
 
 impl Drop for Place {

@@ -3,13 +3,17 @@
 mod openshift;
 mod rig;
 
+use crate::ostler::Ostler;
 use async_trait::async_trait;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::ResourceExt;
+use kube::api::{Api, ListParams};
 use ostler_model::{CloudId, FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, Provider, conformance};
 use ostler_testkit::kube::wait_until;
-use rig::{Cluster, PATIENCE, pool};
+use rig::{Cluster, OF, PATIENCE, pool};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -115,4 +119,118 @@ async fn bounds_and_older_machines_are_respected() {
     let last = cluster.names("small").await.into_iter().next().expect("one");
     let error = provider.terminate(&last.as_str().into()).await.expect_err("it is the minimum");
     assert_eq!(error.code, "OSTLER-P647");
+}
+
+fn is_drained(node: &Node) -> bool {
+    let taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    taints.into_iter().any(|taint| taint.key == "ostler.dev/drain")
+}
+
+/// Five of six nodes fit into the cheaper pool, a MachineDeployment. Then one of them is not needed, and in the end none is, but one is the
+/// minimum.
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_come_and_go_with_their_machines() {
+    let cluster = Cluster::new("capi-nodes").await;
+    cluster.create("MachineDeployment", "cheap", 0, &json!({(size("min")): "0", (size("max")): "5"}));
+    cluster.create("MachineSet", "spare", 0, &json!({}));
+    let machines = async || (cluster.names("cheap").await, cluster.names("spare").await);
+
+    let group = |price: f64, template: Value| {
+        json!({
+            "provider": "machines", "max": 10, "price": price, "resources": {"cpu": "3", "memory": "4Gi"},
+            "labels": {(OF): cluster.namespace}, "template": template,
+        })
+    };
+    let mut ostler = Ostler::new();
+    ostler.configure(json!({
+        "workloads": {"prod": {
+            "kind": "kubernetes", "kubeconfig": cluster.lab.kubeconfig_of("ostler", "ostler").await,
+            "scale_down": {"unneeded": "2s", "delay_after_add": "1s", "delay_after_failure": "2s"},
+            "drain": {"settle": "500ms", "timeout": "30s", "load_balancers": "0s"},
+            "batch": {"idle": "200ms", "max": "2s"},
+            "pools": {
+                "cheap": group(0.1, json!({"machine_deployment": "cheap"})),
+                "spare": group(0.2, json!({"machine_set": "spare"})),
+            },
+        }},
+        "providers": {"machines": {
+            "type": "cluster-api", "kubeconfig": cluster.account, "namespace": cluster.namespace, "cluster": "prod",
+        }},
+    }));
+    ostler.start(&[]);
+    let app = |replicas: u32| {
+        let applied = cluster.apply(&json!({
+            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "app"},
+            "spec": {"replicas": replicas, "selector": {"matchLabels": {"app": "app"}}, "template": {
+                "metadata": {"labels": {"app": "app"}},
+                "spec": {
+                    "nodeSelector": {(OF): cluster.namespace},
+                    "containers": [{"name": "c", "image": "none", "resources": {"requests": {"cpu": "2"}}}],
+                },
+            }},
+        }));
+        applied.expect("it is accepted");
+    };
+    let pods: Api<Pod> = Api::namespaced(cluster.admin.clone(), cluster.namespace);
+    type Names = BTreeSet<String>;
+    let until = async |what: &str, ostler: &Ostler, replicas: usize, so: &dyn Fn(&Names, &Names) -> bool| {
+        wait_until(what, PATIENCE, async || {
+            let (cheap, spare) = machines().await;
+            let all = pods.list(&ListParams::default()).await.map_err(|error| error.to_string())?.items;
+            let runs =
+                |pod: &&Pod| pod.status.as_ref().is_some_and(|it| it.phase.as_deref() == Some("Running"));
+            let running = all.iter().filter(runs).count();
+            let is_so = so(&cheap, &spare) && (running, all.len()) == (replicas, replicas);
+            let seen = || format!("{running} of {} pods run on {cheap:?} and {spare:?}", all.len());
+            if is_so { Ok(()) } else { Err(format!("{}\n{}", seen(), ostler.last_words())) }
+        })
+        .await;
+    };
+
+    app(6);
+    wait_until("the first machine", PATIENCE, async || {
+        if machines().await.0.is_empty() { Err(ostler.last_words()) } else { Ok(()) }
+    })
+    .await;
+    ostler.kill();
+    ostler.start(&[]);
+    until("a node for each pod", &ostler, 6, &|cheap, spare| (cheap.len(), spare.len()) == (5, 1)).await;
+
+    let (before, _) = machines().await;
+    let all = pods.list(&ListParams::default()).await.expect("a listing").items;
+    let node_of = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default();
+    let chosen = all.iter().find(|pod| before.contains(&node_of(pod))).expect("five of them");
+    let (pod, node) = (chosen.name_any(), node_of(chosen));
+    let first =
+        ["annotate", "-n", cluster.namespace, "pod", &pod, "controller.kubernetes.io/pod-deletion-cost=-1"];
+    assert!(cluster.lab.kubectl(&first).status.success());
+    app(5);
+    wait_until("a drain", PATIENCE, async || {
+        let nodes: Api<Node> = Api::all(cluster.admin.clone());
+        let found = nodes.get_opt(&node).await.map_err(|error| error.to_string())?;
+        if found.as_ref().is_none_or(is_drained) { Ok(()) } else { Err(ostler.last_words()) }
+    })
+    .await;
+    ostler.kill();
+    ostler.start(&[]);
+    let left: BTreeSet<_> = before.iter().filter(|name| **name != node).cloned().collect();
+    until("exactly the empty node to go", &ostler, 5, &|cheap, spare| *cheap == left && spare.len() == 1)
+        .await;
+
+    let minimum = format!("{}=1", size("min"));
+    let raise = ["annotate", "-n", cluster.namespace, "--overwrite", "machinedeployment", "cheap", &minimum];
+    assert!(cluster.lab.kubectl(&raise).status.success());
+    wait_until("the new minimum to be known", PATIENCE, async || {
+        let status = ostler.says("status");
+        let is_known = status.lines().any(|line| line.split_whitespace().take(3).eq(["cheap", "1", "10"]));
+        if is_known { Ok(()) } else { Err(status) }
+    })
+    .await;
+    app(0);
+    until("the minimum", &ostler, 0, &|cheap, spare| (cheap.len(), spare.len()) == (1, 0)).await;
+    tokio::time::sleep(Duration::from_secs(4)).await; // longer than a node may be unneeded
+    let (cheap, _) = machines().await;
+    let nodes: Api<Node> = Api::all(cluster.admin.clone());
+    let last = nodes.get(cheap.first().expect("one")).await.expect("its node");
+    assert!(!is_drained(&last), "it is of use\n{}", ostler.decisions());
 }

@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 /// Cluster API copies this label of machines to their nodes.
-const OF: &str = "node.cluster.x-k8s.io/of";
+pub(super) const OF: &str = "node.cluster.x-k8s.io/of";
 /// The kinds of the infrastructure, of which Cluster API knows no more than its contract says.
 const INFRASTRUCTURE: &str = "infrastructure.cluster.x-k8s.io";
 
