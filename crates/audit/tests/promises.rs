@@ -6,7 +6,7 @@ use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
 use ostler_model::{
     CloudInstance, CloudPhase, Demand, EndCause, Failure, FailureClass, Floor, LaunchCause, Node, NodeKind,
     NodeStatus, Observed, Policy, Pool, Price, Quantity, RayPolicy, Resources, ScaleRequest, Shape, Target,
-    Task, Timestamp, WorkloadPolicy, WorkloadState,
+    Task, Timestamp, Totals, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Reason, Snapshot, Step, plan};
 use std::sync::Arc;
@@ -540,6 +540,24 @@ fn a_pod_that_may_not_be_moved_is_found() {
         forged,
         expect![[r#"
         pod db-0 on busy may not be moved (an annotation forbids it) [pods_may_move]
+    "#]],
+    );
+}
+
+#[test]
+fn a_launch_above_the_limits() {
+    let limited = |snapshot: &mut Snapshot| {
+        snapshot.pools[1].price = Price(2_000_000);
+        let resources = Resources::from_iter([("GPU", Quantity::ZERO), ("CPU", Quantity::ONE)]);
+        snapshot.policy.limits =
+            Some(Totals { resources, per_hour: Some(Price(1_000_000)), ..Totals::default() });
+    };
+    check(
+        limited,
+        |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
+        expect![[r#"
+        the machines would have more than 0 of GPU [bounds_kept]
+        the machines would cost more than 1 per hour [bounds_kept]
     "#]],
     );
 }

@@ -3,6 +3,7 @@
 pub use crate::aws::{AwsConfig, AwsLaunch, CapacityType};
 pub use crate::cluster_api::ClusterApiConfig;
 pub use crate::custom::{CallsConfig, ExecConfig, Url, WebhookConfig};
+pub use crate::idle_stop::{Hook, IdleStopConfig};
 pub use crate::kuberay::KubeRayConfig;
 pub use crate::kubernetes::{KubeConnection, KubernetesConfig, KwokConfig, LeaseConfig};
 pub use crate::nodeclaims::NodeClaimsConfig;
@@ -73,6 +74,8 @@ pub struct RayConfig {
     pub tls: Option<RayTls>,
     /// Time between two observations when nothing changes.
     pub poll_interval: Millis,
+    /// What to do when the whole cluster is idle.
+    pub idle_stop: Option<Box<IdleStopConfig>>,
 }
 
 /// Where the token for Ray is. The configuration never contains the token itself.

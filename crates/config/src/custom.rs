@@ -110,7 +110,7 @@ impl Text for Url {
 
 impl Url {
     /// Can others read what is sent there?
-    fn is_exposed(&self) -> bool {
+    pub(crate) fn is_exposed(&self) -> bool {
         let Some(rest) = self.0.strip_prefix("http://") else { return false };
         let authority = rest.split('/').next().unwrap_or_default();
         let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);

@@ -77,7 +77,11 @@ pub fn reference_page() -> String {
 
 /// A section and everything below it.
 pub(crate) fn write_section(page: &mut String, section: &Section) {
-    page.push_str(&format!("\n## {}\n\n{}\n\n", section.title, section.about.trim()));
+    let head = format!("\n## {}\n\n{}\n\n", section.title, section.about.trim());
+    if page.contains(&head) {
+        return; // several kinds have this section
+    }
+    page.push_str(&head);
     page.push_str("| setting | value | default | meaning |\n|---|---|---|---|\n");
     for Setting { spec, what, .. } in &section.settings {
         let default = match spec.default {

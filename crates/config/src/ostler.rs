@@ -5,6 +5,7 @@ use crate::configuration::{
 };
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
+use crate::idle_stop;
 use crate::kubernetes::{self, Kubernetes};
 use crate::polars::{self, Polars};
 use crate::providers::{Providers, provider};
@@ -102,7 +103,7 @@ fn from_cluster_file(
     providers: &mut Providers,
 ) -> Option<WorkloadConfig> {
     let cluster_yaml = at.key("cluster_yaml");
-    for key in ["policy", "pools"] {
+    for key in ["policy", "pools", "limits"] {
         let other = at.key(key);
         if other.is_set() {
             let message = format!("{other} and `cluster_yaml` exclude each other");
@@ -127,7 +128,8 @@ fn from_cluster_file(
         Some(ray_cluster::cluster(settings, &root, (id, reached), &prefix, store))
     });
     at.file.include(inner);
-    let (workload, provider) = read?;
+    let (mut workload, provider) = read?;
+    idle_stop::apply(settings.idle_stop.as_ref(), at, &mut workload.policy);
     providers.extend(provider);
     Some(workload)
 }

@@ -3,14 +3,17 @@
 use crate::configuration::{PoolConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
+use crate::limits;
 use crate::pools::{Tags, check_pool, check_total, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
+use crate::schedule::{self, Scheduled};
 use crate::service::DAY;
 use crate::settings::settings;
 use crate::value::{Command, Named, Text, choices, texts};
 use ipnet::IpNet;
 use ostler_model::{
-    Labels, Millis, PolarsPolicy, Policy, Pool, Price, Resources, Timeouts, WorkloadId, WorkloadPolicy,
+    Labels, Millis, PolarsPolicy, Policy, Pool, Price, Resources, Timeouts, Totals, WorkloadId,
+    WorkloadPolicy,
 };
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
@@ -123,6 +126,8 @@ settings! {
         launch_timeout: Millis = "2min";
         /// How long a terminated machine may still be listed before it is terminated again.
         terminate_timeout: Millis = "5min";
+        /// Limits on the resources and the cost of all machines together.
+        limits: Option<Totals> = ("no limits");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
         /// The pools of workers, each under a name of your choice, in order of preference.
@@ -136,10 +141,15 @@ settings! {
         provider: String = required;
         /// Minimum number of workers.
         min: u32 = 0;
+        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
+        /// nightly jobs need them.
+        schedule: Named<Scheduled> = ("none");
         /// Maximum number of workers.
         max: u32 = required;
         /// Resources of each machine, for providers that need to know them.
         resources: Resources = ("none");
+        /// Price of a machine per hour, in any currency as long as it is the same for all pools.
+        price: Price = 0;
         /// Labels of each machine.
         labels: Labels = ("none");
         /// Replace a worker of this pool that is not ready this long after its machine started.
@@ -247,14 +257,17 @@ pub(crate) fn cluster(
             max: pool.max,
             idle_timeout: None,
             priority: 0,
-            price: Price::ZERO,
+            price: pool.price,
             launch_hash,
             instance_type: pool.instance_type.unwrap_or_default(),
             node: None,
         };
         PoolConfig { pool, template, tags }
     };
-    let pools: Vec<PoolConfig> = settings.pools.0.into_iter().map(pool).collect();
+    let pools: Vec<PoolConfig> = settings.pools.0.iter().cloned().map(pool).collect();
+    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &pools);
+    let policy = Policy { schedule, limits: settings.limits, ..policy };
+    limits::check(&policy, at, &pools);
     check_total(&at.key("max_workers"), settings.max_workers, &pools);
     WorkloadConfig {
         id,

@@ -5,13 +5,16 @@ use crate::configuration::{PoolConfig, RayAuth, RayConfig, WorkloadConfig, Workl
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::file::File;
+use crate::idle_stop::{self, IdleStopConfig};
+use crate::limits;
 use crate::pools::{Tags, check_pool, check_total, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
+use crate::schedule::{self, Scheduled};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
 use crate::value::{Address, Hundredths, Named, OrNever, Text, choices};
 use ostler_model::{
-    Labels, Millis, Policy, Pool, PoolId, Price, RayPolicy, Resources, Scoring, Timeouts, WorkloadId,
+    Labels, Millis, Policy, Pool, PoolId, Price, RayPolicy, Resources, Scoring, Timeouts, Totals, WorkloadId,
     WorkloadPolicy,
 };
 use serde_json::Value as Json;
@@ -32,6 +35,10 @@ settings! {
         cluster_yaml: Option<PathBuf> = ("none");
         /// How to scale the cluster.
         policy: PolicySettings = ("defaults");
+        /// Stop the whole cluster when it is idle. Use it for clusters that people forget, whose head would run on.
+        idle_stop: Option<IdleStopConfig> = ("never");
+        /// Limits on the resources and the cost of all machines together.
+        limits: Option<Totals> = ("no limits");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
         /// The node types, each under a name of your choice.
@@ -105,6 +112,9 @@ settings! {
         labels: Labels = ("none");
         /// Minimum number of workers.
         min: u32 = 0;
+        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
+        /// nightly jobs need them.
+        schedule: Named<Scheduled> = ("none");
         /// Maximum number of workers, not counting the head.
         max: u32 = required;
         /// Remove nodes of this type that have been idle for this long.
@@ -198,8 +208,16 @@ pub(crate) fn workload(
         };
         PoolConfig { pool, template, tags }
     };
-    let pools: Vec<PoolConfig> = settings.pools.0.into_iter().map(pool).collect();
-    let policy = Policy { start_timeouts, ..policy(settings.policy, &at.key("policy"), &pools) };
+    let pools: Vec<PoolConfig> = settings.pools.0.iter().cloned().map(pool).collect();
+    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &pools);
+    let mut policy = Policy {
+        start_timeouts,
+        schedule,
+        limits: settings.limits,
+        ..policy(settings.policy, &at.key("policy"), &pools)
+    };
+    limits::check(&policy, at, &pools);
+    idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
     WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools }
 }
 
@@ -232,6 +250,7 @@ fn policy(settings: PolicySettings, at: &Cursor<'_>, pools: &[PoolConfig]) -> Po
             pending_idle_timeout: settings.pending_idle_timeout.0,
             conserve_gpu: settings.conserve_gpu,
             not_taken_after: settings.not_taken_after,
+            idle_stop: None,
         }),
         max_workers: settings.max_workers,
         upscaling_speed_percent: settings.upscaling_speed.0,
@@ -252,6 +271,7 @@ pub(crate) fn connection(settings: &Ray, file: &File<'_>) -> RayConfig {
         auth: auth(&settings.auth, file),
         tls: settings.tls.clone().or_else(|| tls(file)),
         poll_interval: settings.poll_interval,
+        idle_stop: settings.idle_stop.clone().map(Box::new),
     }
 }
 

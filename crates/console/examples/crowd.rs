@@ -72,6 +72,7 @@ fn pool_report(name: &str, machines: u64) -> PoolReport {
         states: [(StateName::Running, machines as u32)].into(),
         backing_off_until: None,
         last_refusal: None,
+        reasons: Vec::new(),
     }
 }
 

@@ -16,6 +16,7 @@ mod custom;
 mod error;
 mod executor;
 mod heartbeat;
+mod idle_stop;
 mod installs;
 mod kube_machines;
 mod kuberay;

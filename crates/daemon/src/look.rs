@@ -63,8 +63,8 @@ fn snapshot(
     Snapshot {
         now: at,
         workload: workload.clone(),
+        pools: policy.pools_at(&pools, at),
         policy,
-        pools,
         memory: Memory {
             serial: instances.len() as u64,
             session: state.session.clone(),

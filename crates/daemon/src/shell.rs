@@ -5,6 +5,7 @@ use crate::connections::Connections;
 use crate::error::DaemonError;
 use crate::executor::Executor;
 use crate::heartbeat::{BEAT_EVERY, Heartbeat};
+use crate::idle_stop::IdleHooks;
 use crate::kubernetes::Claims;
 use crate::offers;
 use crate::planning::Planning;
@@ -93,6 +94,7 @@ pub async fn run(
         connections: options.connections,
         snapshots: BTreeMap::new(),
         minimums: Minimums::new(),
+        idle_hooks: IdleHooks::default(),
         request_broker,
         status,
         store_writer,
@@ -144,6 +146,7 @@ struct Shell {
     executor: Executor,
     planning: Planning,
     publisher: Publisher,
+    idle_hooks: IdleHooks,
     sources: Sources,
     /// The snapshot of each workload's newest plan, to be saved if the plan turns out to be bad.
     snapshots: BTreeMap<WorkloadId, Arc<Snapshot>>,
@@ -261,6 +264,9 @@ impl Shell {
         let Some(state) = self.engine.state(workload).and_then(|look| look.result.as_ref().ok()) else {
             return; // nobody there to be told
         };
+        if let Some(config) = config {
+            self.idle_hooks.follow(config, &plan.report);
+        }
         let pools: Vec<_> = config.into_iter().flat_map(|w| &w.pools).map(|p| p.pool.clone()).collect();
         let letter = published(state, &plan.report, &pools, records.into_values(), events);
         self.publisher.publish(workload, letter);

@@ -38,6 +38,11 @@ pub(crate) fn events(plan: &Plan, words: Vocabulary) -> Vec<Event> {
     let steps = news.into_iter().map(|(news, count)| news.event(count, words));
     let texts =
         steps.chain(pending(plan, words)).chain(plan.notes.iter().filter_map(|n| provider(n, plan, words)));
+    let idle = plan.notes.iter().filter(|note| is_idle_stop(note));
+    let texts =
+        texts.chain(idle.map(|note| {
+            (Loudness::Warning, format!("Idle stop: {}.", note.reason.text(words, plan.report.at)))
+        }));
     texts.map(|(severity, text)| Event { at, severity, text }).collect()
 }
 
@@ -133,6 +138,10 @@ fn provider(note: &Note, plan: &Plan, words: Vocabulary) -> Option<(Loudness, St
     Some((loudness(note.severity), text))
 }
 
+const fn is_idle_stop(note: &Note) -> bool {
+    matches!(note.reason, Reason::IdleWarning { .. } | Reason::IdleStop { .. })
+}
+
 const fn loudness(severity: Severity) -> Loudness {
     match severity {
         Severity::Info => Loudness::Info,
@@ -159,6 +168,7 @@ pub(crate) fn log(workload: &WorkloadId, plan: &Plan, wording: &Wording, events:
     for note in &plan.notes {
         let about = match &note.subject {
             Subject::Demand(_) | Subject::Provider(_) => continue, // among the events
+            _ if is_idle_stop(note) => continue,
             Subject::Workload | Subject::Record(_) => String::new(),
             Subject::Pool(id) => format!("{} {id}: ", words.pool()),
             Subject::Instance(id) => format!("{} {id}: ", words.node()),

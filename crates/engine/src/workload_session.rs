@@ -217,7 +217,7 @@ impl WorkloadSession {
             now,
             workload: workload.clone(),
             policy: self.setup.policy.clone(),
-            pools: self.setup.pools.clone(),
+            pools: self.setup.policy.pools_at(&self.setup.pools, now),
             state: self.state.clone(),
             listings: listings.iter().map(|(provider, look)| (provider.clone(), ours(look))).collect(),
             reports: self.reports.clone(),

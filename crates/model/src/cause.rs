@@ -29,6 +29,8 @@ pub enum LaunchCause {
 pub enum EndCause {
     /// Launched with an older configuration.
     Outdated,
+    /// It has reached the maximum age of its pool.
+    Expired,
     /// Its pool is no longer in the configuration.
     PoolGone,
     /// Its pool exceeds its maximum.
@@ -91,6 +93,7 @@ impl EndCause {
     pub const fn code(self) -> &'static str {
         match self {
             Self::Outdated => "outdated",
+            Self::Expired => "expired",
             Self::PoolGone => "pool_gone",
             Self::MaxPerPool => "max_per_pool",
             Self::MaxTotal => "max_total",

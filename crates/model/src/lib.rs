@@ -7,6 +7,7 @@
 
 extern crate alloc;
 
+pub mod calendar;
 pub mod cause;
 pub mod cloud;
 pub mod demand;
@@ -21,6 +22,7 @@ pub mod price;
 pub mod quantity;
 pub mod target;
 pub mod time;
+pub mod totals;
 
 pub use cause::{EndCause, LaunchCause};
 pub use cloud::{CloudInstance, CloudPhase, EndNotice, TAG_PREFIX};
@@ -31,9 +33,12 @@ pub use node::{Node, NodeStatus};
 pub use observation::{
     EffectOutcome, EffectReport, Failure, FailureClass, Observed, OtherAutoscaler, Scope, WorkloadState,
 };
-pub use policy::{PolarsPolicy, Policy, RayPolicy, Scoring, Timeouts, WorkloadPolicy};
+pub use policy::{
+    IdleStop, PolarsPolicy, Policy, RayPolicy, ScheduledMin, Scoring, Timeouts, WorkloadPolicy,
+};
 pub use pool::{NodeKind, Pool};
 pub use price::Price;
 pub use quantity::{Quantity, Resources};
 pub use target::{Scale, ScaleRequest, Target};
 pub use time::{Millis, Timestamp};
+pub use totals::{Spending, Total, Totals};

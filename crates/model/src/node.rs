@@ -58,6 +58,13 @@ pub enum NodeStatus {
     Unknown(i32),
 }
 
+impl Node {
+    /// Has its user labelled it `ostler.dev/keep=true`?
+    pub fn is_marked_keep(&self) -> bool {
+        self.labels.get("ostler.dev/keep").is_some_and(|value| &**value == "true")
+    }
+}
+
 impl NodeStatus {
     /// Is it up, and does it accept work?
     pub const fn is_up(self) -> bool {

@@ -1,10 +1,15 @@
 //! How a workload is scaled: every setting with its unit and default.
 
+use crate::calendar::Window;
 use crate::id::PoolId;
 use crate::kube::KubePolicy;
+use crate::pool::Pool;
 use crate::time::{Millis, Timestamp};
+use crate::totals::Totals;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 /// The settings of one workload.
@@ -15,6 +20,12 @@ pub struct Policy {
     pub workload: WorkloadPolicy,
     /// Workers that exist at most over all pools; `None` is no limit.
     pub max_workers: Option<u32>,
+    /// What all workers may have and cost together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Totals>,
+    /// Higher minimums at certain hours.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub schedule: Vec<ScheduledMin>,
     /// Launches of one pool in one pass: `ceil(speed × running)`, at least one; in hundredths (100 is Ray's 1.0).
     pub upscaling_speed_percent: u32,
     /// Instances in `Requested` at most, over all pools.
@@ -42,6 +53,28 @@ pub struct Policy {
     /// Set by `ostler down`: launch nothing, and end every machine that Ostler launched. Work on them has until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown: Option<Timestamp>,
+}
+
+/// The minimum of a pool at certain hours.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScheduledMin {
+    /// The pool, or one of its offerings.
+    pub pool: PoolId,
+    /// What the configuration calls it.
+    pub name: String,
+    /// Workers at least.
+    pub min: u32,
+    /// When it applies.
+    pub window: Window,
+}
+
+/// When an idle cluster is stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdleStop {
+    /// For how long it must have been idle.
+    pub after: Millis,
+    /// The warning comes this much earlier.
+    pub warning: Millis,
 }
 
 /// The kinds of workload, each with its own settings. What a workload is, is decided here and nowhere else.
@@ -72,6 +105,9 @@ pub struct RayPolicy {
     /// A free node that does not take a pending task for this long no longer counts as capacity.
     #[serde(default = "default_not_taken_after")]
     pub not_taken_after: Millis,
+    /// `None`: the cluster is never stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_stop: Option<IdleStop>,
 }
 
 const fn default_not_taken_after() -> Millis {
@@ -155,6 +191,24 @@ impl Policy {
         self.ray()?.head_pool.as_ref()
     }
 
+    /// The highest minimum that is scheduled for the pool now.
+    pub fn scheduled(&self, pool: &PoolId, now: Timestamp) -> Option<&ScheduledMin> {
+        self.schedule
+            .iter()
+            .filter(|one| one.pool == *pool && one.window.contains(now))
+            .max_by_key(|one| one.min)
+    }
+
+    /// The minimum of the pool at this time.
+    pub fn min_at(&self, pool: &Pool, now: Timestamp) -> u32 {
+        self.scheduled(&pool.id, now).map_or(0, |one| one.min.min(pool.max)).max(pool.min)
+    }
+
+    /// The pools with their minimums at this time, as a snapshot has them.
+    pub fn pools_at(&self, pools: &[Pool], now: Timestamp) -> Vec<Pool> {
+        pools.iter().map(|pool| Pool { min: self.min_at(pool, now), ..pool.clone() }).collect()
+    }
+
     /// Is every decision to be Ray's own?
     pub fn is_ray_exact(&self) -> bool {
         self.ray().is_some_and(|ray| ray.scoring == Scoring::RayExact)
@@ -179,6 +233,7 @@ impl Default for RayPolicy {
             idle_timeout: Some(Millis::secs(300)),
             pending_idle_timeout: None,
             conserve_gpu: true,
+            idle_stop: None,
             not_taken_after: default_not_taken_after(),
         }
     }
@@ -196,6 +251,8 @@ impl From<RayPolicy> for Policy {
         Self {
             workload: WorkloadPolicy::Ray(ray),
             max_workers: None,
+            limits: None,
+            schedule: Vec::new(),
             upscaling_speed_percent: 100,
             max_concurrent_launches: 10,
             replace_outdated: false,

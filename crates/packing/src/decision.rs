@@ -2,7 +2,7 @@
 
 use crate::fleet::MachineIx;
 use alloc::string::String;
-use ostler_model::{EndCause, LaunchCause, Quantity};
+use ostler_model::{EndCause, LaunchCause, Quantity, Total};
 use serde::{Deserialize, Serialize};
 
 /// `count` new machines of one pool.
@@ -64,6 +64,11 @@ pub enum Unfit {
     TotalAtMax {
         /// The maximum, the head included.
         max: u64,
+    },
+    /// Another machine would exceed one of the workload's `limits`.
+    AtLimit {
+        /// Which.
+        limit: Total,
     },
     /// The provider refused a moment ago.
     BackingOff,

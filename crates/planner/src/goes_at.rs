@@ -28,7 +28,9 @@ impl<'a> GoesAt<'a> {
         match (why.kept, &why.reason) {
             (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => {
                 let since = self.memory.kube.unneeded_since.get(node)?;
-                Some(*since + self.snapshot.policy.kubernetes()?.unneeded)
+                let policy = self.snapshot.policy.kubernetes()?;
+                let own = policy.pools.get(instance.pool()).and_then(|rules| rules.unneeded);
+                Some(*since + own.unwrap_or(policy.unneeded))
             }
             (Some(Keep::NotIdleLongEnough), _) => {
                 let (_, seen_at) = self.snapshot.seen()?;

@@ -8,6 +8,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod allowance;
 mod crash_loop;
 mod draft;
 mod fleet;
@@ -24,7 +25,7 @@ mod steps;
 mod target_status;
 
 pub use memory::{
-    KubeMemory, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest, Replacing, Smaller,
+    Idle, KubeMemory, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest, Replacing, Smaller,
     TakenTurn,
 };
 pub use ostler_packing::pods::problem::Keep as NodeStays;

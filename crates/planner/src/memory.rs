@@ -5,8 +5,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{PodSpec, Taint};
-use ostler_model::{InstanceId, Labels, Millis, NodeId, Pool, PoolId, Resources, Shape, Target, Timestamp};
+use ostler_model::kube::{Disruption, PodSpec, Taint};
+use ostler_model::{
+    InstanceId, Labels, Millis, NodeId, Pool, PoolId, Resources, Shape, Spending, Target, Timestamp,
+};
 use ostler_packing::pods::problem::Turn;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +34,12 @@ pub struct Memory {
     pub passed_over: BTreeMap<NodeId, PassedOver>,
     /// Since when the workload no longer lists the node of a record.
     pub missing_since: BTreeMap<InstanceId, Timestamp>,
+    /// What the month has cost. Only with `limits.per_month`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spending: Option<Spending>,
+    /// The whole cluster is idle. Only with `idle_stop`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle: Option<Idle>,
     /// Since when the provider has announced the end of a record's machine.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub announced: BTreeMap<InstanceId, Timestamp>,
@@ -64,6 +72,9 @@ pub struct KubeMemory {
     pub unready_since: BTreeMap<NodeId, Timestamp>,
     /// When a node could not be drained.
     pub drain_failed: BTreeMap<NodeId, Timestamp>,
+    /// Recent drains that budgets still count, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disruptions: Vec<Disruption>,
     /// What nodes of each pool are really like.
     pub learned: BTreeMap<PoolId, Learned>,
     /// The last configuration of pools that have machines, also after they have left the configuration.
@@ -77,6 +88,15 @@ pub struct KubeMemory {
     /// Where the next plan begins if there are too many nodes to examine at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turn: Option<TakenTurn>,
+}
+
+/// A time in which nothing ran or waited in a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Idle {
+    /// When this was first observed.
+    pub since: Timestamp,
+    /// When its stop was announced.
+    pub warned_at: Option<Timestamp>,
 }
 
 /// Tasks that a free node did not take.
@@ -221,8 +241,16 @@ const fn is_zero(number: &u32) -> bool {
 impl Memory {
     /// Takes times after `now` for now, see [`Instance::not_after`](ostler_lifecycle::Instance::not_after).
     pub fn not_after(&mut self, now: Timestamp) {
-        let KubeMemory { unneeded_since, unready_since, drain_failed, not_taken, replacing, turn, .. } =
-            &mut self.kube;
+        let KubeMemory {
+            unneeded_since,
+            unready_since,
+            drain_failed,
+            not_taken,
+            disruptions,
+            replacing,
+            turn,
+            ..
+        } = &mut self.kube;
         let pools = self.pools.values_mut().flat_map(|pool| {
             let refusal = pool.refusal.as_mut().map(|refusal| &mut refusal.at);
             let smaller = pool.smaller.as_mut().map(|smaller| &mut smaller.at);
@@ -241,6 +269,9 @@ impl Memory {
             .chain(unready_since.values_mut())
             .chain(not_taken.iter_mut().map(|one| &mut one.at))
             .chain(drain_failed.values_mut())
+            .chain(disruptions.iter_mut().map(|drain| &mut drain.at))
+            .chain(self.spending.as_mut().map(|spending| &mut spending.since))
+            .chain(self.idle.iter_mut().flat_map(|idle| idle.warned_at.iter_mut().chain([&mut idle.since])))
             .chain(replacing.iter_mut().map(|replacing| &mut replacing.since))
             .chain(turn.as_mut().map(|turn| &mut turn.at));
         times.for_each(|time| *time = now.min(*time));
@@ -248,6 +279,7 @@ impl Memory {
 
     /// Leaves out a span in which nothing was observed: whatever must be seen for long enough was not seen in it.
     pub fn skip(&mut self, span: Millis, now: Timestamp) {
+        self.idle = None;
         let KubeMemory { unneeded_since, unready_since, .. } = &mut self.kube;
         let watched = unneeded_since.values_mut().chain(unready_since.values_mut());
         let watched = watched.chain(self.passed_over.values_mut().map(|one| &mut one.since));

@@ -126,6 +126,8 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
     steps::reclaim(&mut draft, seen_at);
     steps::install(&mut draft);
     steps::say(&mut draft);
+    steps::idle_stop(&mut draft, state, seen_at);
+    steps::spend(&mut draft);
     steps::forget(&mut draft);
     if snapshot.policy.is_shadow() {
         return draft.only_say();
@@ -150,6 +152,7 @@ fn shut_down(mut draft: Draft<'_>) -> Plan {
     }
     steps::shutdown(&mut draft, due);
     steps::terminate(&mut draft);
+    steps::spend(&mut draft);
     steps::forget(&mut draft);
     draft.finish()
 }

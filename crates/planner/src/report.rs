@@ -110,6 +110,9 @@ pub struct PoolReport {
     pub backing_off_until: Option<Timestamp>,
     /// What the provider said last, until it gave a machine.
     pub last_refusal: Option<Failure>,
+    /// Schedules and limits that decide its size at the moment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reasons: Vec<Reason>,
 }
 
 /// One record.
@@ -224,6 +227,7 @@ impl PoolReport {
             states: BTreeMap::new(),
             backing_off_until: None,
             last_refusal: None,
+            reasons: Vec::new(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The state of a Polars cluster, as a question for `packing::target`. The planner, new requests and the scale that the
 //! scheduler sees all use the same question.
 
+use crate::allowance::Allowance;
 use crate::fleet::exists;
 use crate::memory::Memory;
 use crate::notices::Notices;
@@ -80,7 +81,9 @@ impl TargetStatus<'_> {
             });
             records.push(*instance);
         }
-        let pools = self.pools.iter().map(|pool| self.pool(pool)).collect();
+        let allowance =
+            Allowance::new(self.policy, self.pools, self.memory, self.now, self.instances.iter().copied());
+        let pools = self.pools.iter().map(|pool| self.pool(pool, &allowance)).collect();
         let amount = request.map(|request| request.amount).or(self.memory.found);
         let is_stale = |target: &Target| !target.fewer || self.now.since(target.accepted_at) > FRESH;
         let stale = self.memory.target.as_ref().is_none_or(is_stale);
@@ -134,7 +137,7 @@ impl TargetStatus<'_> {
         }
     }
 
-    fn pool(&self, pool: &Pool) -> target::Pool {
+    fn pool(&self, pool: &Pool, allowance: &Allowance) -> target::Pool {
         let memory = self.memory.pools.get(&pool.id);
         let instances = self.instances.iter().copied();
         let unavailable = self.memory.unavailable(pool, instances, self.policy, self.now);
@@ -142,9 +145,11 @@ impl TargetStatus<'_> {
         let timed_out = memory.and_then(|memory| memory.timed_out_at);
         let refusal = unavailable.as_ref().and_then(|one| one.refusal);
         let quota = refusal.is_some_and(|refusal| refusal.class == FailureClass::Quota);
+        let there = self.instances.iter().filter(|i| *i.pool() == pool.id && !i.state().name().is_final());
+        let max = allowance.max(pool, || there.count());
         target::Pool {
-            min: pool.min,
-            max: if quota { pool.max.min(self.existing(pool)) } else { pool.max },
+            min: self.policy.min_at(pool, self.now),
+            max: if quota { max.min(self.existing(pool)) } else { max },
             unavailable: unavailable.is_some() || !seen,
             recently_failed: timed_out
                 .is_some_and(|at| self.now.since(at) < self.policy.availability_recovery),

@@ -65,6 +65,7 @@ pub(super) fn run(scenario: &Scenario) -> Outcome {
             machines: course.machines.clone(),
             max_machines: None,
             quiet_until: None,
+            disruptions: Vec::new(),
             work: WORK,
             turn,
         };

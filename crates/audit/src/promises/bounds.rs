@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::PoolId;
+use ostler_model::{Pool, PoolId};
 
 /// Machines of pools that launch, after the plan, against the bounds. Where a bound was lowered below what
 /// exists, nothing may launch, and what exists is no finding.
@@ -20,7 +20,8 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         return Vec::new();
     }
     let pools: BTreeSet<&PoolId> = launched.into_iter().collect();
-    let mut found: Vec<String> = pools.into_iter().filter_map(|pool| pool_over(world, pool)).collect();
+    let mut found: Vec<String> = pools.iter().filter_map(|pool| pool_over(world, pool)).collect();
+    found.extend(limits_exceeded(world, &pools));
     let policy = &world.snapshot.policy;
     let all = World::machines(world.after.values(), None);
     if let Some(max) = policy.max_workers.filter(|&max| all > u64::from(max)) {
@@ -40,4 +41,29 @@ fn pool_over(world: &World<'_>, id: &PoolId) -> Option<String> {
     let machines = World::machines(world.after.values(), Some(id));
     (machines > u64::from(pool.max))
         .then(|| format!("pool {id} has {machines} machines, at most {}", pool.max))
+}
+
+/// A pool may launch although a limit is exceeded if its machines take nothing of that limit.
+fn limits_exceeded(world: &World<'_>, launched: &BTreeSet<&PoolId>) -> Vec<String> {
+    let snapshot = world.snapshot;
+    let Some(limits) = &snapshot.policy.limits else { return Vec::new() };
+    let count = |pool: &Pool| i128::from(World::machines(world.after.values(), Some(&pool.id)));
+    let pools: Vec<_> = snapshot.pools.iter().map(|pool| (pool, count(pool))).collect();
+    let exceeds = |most: i128, each: &dyn Fn(&Pool) -> i128| {
+        pools.iter().any(|(pool, _)| launched.contains(&pool.id) && each(pool) > 0)
+            && pools.iter().map(|(pool, count)| each(pool) * count).sum::<i128>() > most
+    };
+    let mut found = Vec::new();
+    for (name, most) in &limits.resources.0 {
+        if exceeds(most.as_ten_thousandths(), &|pool| pool.resources.get(name).as_ten_thousandths()) {
+            found.push(format!("the machines would have more than {most} of {name}"));
+        }
+    }
+    for most in limits.per_hour.into_iter().chain(limits.monthly_rate(snapshot.memory.spending, snapshot.now))
+    {
+        if exceeds(most.0.into(), &|pool| pool.price.0.into()) {
+            found.push(format!("the machines would cost more than {most} per hour"));
+        }
+    }
+    found
 }

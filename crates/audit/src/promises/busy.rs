@@ -20,6 +20,7 @@ fn broken(world: &World<'_>, id: &InstanceId, event: &Event, from: &State) -> Op
                 EndCause::MaxPerPool
                     | EndCause::MaxTotal
                     | EndCause::Outdated
+                    | EndCause::Expired
                     | EndCause::PoolGone
                     | EndCause::Asked
                     | EndCause::Shutdown

@@ -16,12 +16,12 @@ use crate::Promise;
 pub const PROMISES: &[Promise] = &[
     Promise {
         code: "bounds_kept",
-        says: "No launch takes a pool, all pools together, or the launches under way above their maximum.",
+        says: "No launch takes a pool, all pools together, or the launches under way above their maximum, or exceeds one of the `limits`.",
         judge: bounds::judge,
     },
     Promise {
         code: "busy_nodes_stay",
-        says: "A node at work is asked to go for a bound, a new configuration, an announced end or `ostler down` only, and is always drained first.",
+        says: "A node at work is asked to go for a bound, a new configuration, its age, an announced end or `ostler down` only, and is always drained first.",
         judge: busy::judge,
     },
     Promise {

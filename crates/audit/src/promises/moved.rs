@@ -20,7 +20,7 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     for (node, cause) in drained {
         match cause {
             EndCause::Idle => drop(empty.insert(node)),
-            EndCause::Underused | EndCause::Consolidated => drop(moved.insert(node)),
+            EndCause::Underused | EndCause::Consolidated | EndCause::Expired => drop(moved.insert(node)),
             _ => {}
         }
     }

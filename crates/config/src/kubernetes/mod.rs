@@ -1,22 +1,26 @@
 //! The nodes of a Kubernetes cluster, and simulated nodes.
 
 mod pools;
+mod rules;
 
 use crate::configuration::{PoolConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
+use crate::limits;
 use crate::pools::{Tags, check_total, start_timeouts};
 use crate::providers::Providers;
+use crate::schedule::{self, Day, Scheduled, TimeOfDay};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
 use crate::value::{Named, NodeResources, Text, choices, texts};
 use ostler_model::kube::{
     DrainBudget, DrainReason, DrainRules, Expander, Filter, KubePolicy, PODS, PoolHeadroom, Share, Taint,
-    TaintEffect, WhilePending, Window,
+    TaintEffect, WhilePending,
 };
 use ostler_model::{
-    FailureClass, Labels, Millis, Policy, PoolId, Price, Quantity, Resources, Timeouts, WorkloadId,
+    FailureClass, Labels, Millis, Policy, PoolId, Price, Quantity, Resources, Timeouts, Totals, WorkloadId,
     WorkloadPolicy,
 };
+use rules::Rules;
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -126,6 +130,8 @@ settings! {
         /// means other labels, taints, resources, `instance_type` or `template`; for `externalgrpc` another `template` of an
         /// offering, because only the server knows the rest.
         replace_outdated: bool = false;
+        /// Limits on the resources and the cost of all machines together.
+        limits: Option<Totals> = ("no limits");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
         /// The node pools, each under a name of your choice.
@@ -172,14 +178,16 @@ settings! {
         budgets: Named<Budget> = ("no limit");
     }
 
-    /// Limits how many nodes are removed at the same time.
+    /// Limits how many nodes are removed at the same time, or within some time.
     struct Budget("workloads.NAME.scale_down.budgets.BUDGET") {
         /// A number of nodes, or a percentage of all nodes, rounded up.
         nodes: Share = required;
+        /// Count all drains that began within this time. Use it if pods need time to warm up after they were moved.
+        within: Option<Millis> [SECOND..=7 * DAY] = ("count the drains in progress");
         /// Apply the limit separately for each value of this node label, such as `topology.kubernetes.io/zone`.
         per: Option<String> = ("over all nodes");
         /// Apply the limit only to nodes removed for these reasons: `empty`, `underused`, `outdated`, `over_max`, `unready`.
-        /// Without `empty`, empty nodes do not count.
+        /// Without `empty`, empty nodes do not count. `outdated` includes `max_age`.
         reasons: BTreeSet<DrainReason> = ("all");
         /// Apply the limit only on these days (UTC): `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
         days: BTreeSet<Day> = ("every day");
@@ -195,6 +203,9 @@ settings! {
         provider: String = required;
         /// Minimum number of nodes. With `offerings`, the first one provides them as far as its `max` allows, then the next.
         min: u32 = 0;
+        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
+        /// nightly jobs need them.
+        schedule: Named<Scheduled> = ("none");
         /// Maximum number of nodes.
         max: u32 = required;
         /// What a node offers to pods: `cpu`, `memory`, `pods` (110 if not set), `ephemeral-storage`, or devices such as
@@ -219,6 +230,8 @@ settings! {
         instance_type: Option<String> = ("none");
         /// Spare capacity to keep free on nodes of this pool.
         headroom: Option<Headroom> = ("none");
+        /// When its nodes are removed.
+        rules: Rules = flat;
         /// Tags for each machine of this pool, in addition to those of the workload.
         tags: Tags = ("none");
         /// Settings for the provider. See the sections about templates.
@@ -284,15 +297,6 @@ choices! {
     WhilePending: [("reachable", WhilePending::Reachable), ("strict", WhilePending::Strict)];
     Filter: Filter::ALL.map(|filter| (filter.name(), filter));
     DrainReason: DrainReason::ALL.map(|reason| (reason.name(), reason));
-    Day: [
-        ("mon", Day(0)),
-        ("tue", Day(1)),
-        ("wed", Day(2)),
-        ("thu", Day(3)),
-        ("fri", Day(4)),
-        ("sat", Day(5)),
-        ("sun", Day(6)),
-    ];
     FailureClass: [
         ("out_of_capacity", FailureClass::OutOfCapacity),
         ("quota", FailureClass::Quota),
@@ -301,15 +305,7 @@ choices! {
     ];
 }
 
-/// A day of the week; 0 is Monday.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Day(u8);
-
-/// Since midnight, UTC.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct TimeOfDay(Millis);
-
-texts! { Taint Share TimeOfDay }
+texts! { Taint Share }
 
 impl Text for Taint {
     const NAME: &'static str = "taint";
@@ -339,16 +335,6 @@ impl Text for Share {
     }
 }
 
-impl Text for TimeOfDay {
-    const NAME: &'static str = "time of day";
-    const EXAMPLE: &'static str = "22:30";
-    fn parse(text: &str) -> Option<Self> {
-        let (hours, minutes) = text.split_once(':')?;
-        let (hours, minutes): (u64, u64) = (hours.parse().ok()?, minutes.parse().ok()?);
-        (hours < 24 && minutes < 60).then(|| Self(Millis::secs(hours * 3600 + minutes * 60)))
-    }
-}
-
 pub(crate) fn workload(
     id: WorkloadId,
     settings: Kubernetes,
@@ -368,7 +354,17 @@ pub(crate) fn workload(
         offerings.chain([name.clone()]).map(|id| (id, pool.start_timeout))
     });
     let start_timeouts = start_timeouts(own);
-    let policy = Policy { start_timeouts, ..policy(&settings, at.file.overrides.shadow) };
+    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &pools);
+    let mut policy = Policy {
+        start_timeouts,
+        schedule,
+        limits: settings.limits.clone(),
+        ..policy(&settings, at.file.overrides.shadow)
+    };
+    if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
+        kube.pools = rules::of_pools(&settings, &named, &pools);
+    }
+    limits::check(&policy, at, &pools);
     WorkloadConfig { id, kind: WorkloadKind::Kubernetes(Box::new(settings.cluster)), policy, pools }
 }
 
@@ -423,6 +419,7 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
         expendable_below: settings.expendable_below,
         filters_off: settings.filters_off.clone(),
         headroom: settings.pools.0.iter().filter_map(|(name, pool)| headroom(name, pool)).collect(),
+        pools: BTreeMap::new(),
         shadow: shadow || settings.shadow,
     }
 }
@@ -436,14 +433,11 @@ fn headroom(name: &str, pool: &NodePool) -> Option<PoolHeadroom> {
 }
 
 fn drain_budget(budget: &Budget) -> DrainBudget {
-    let window = Window {
-        days: budget.days.iter().map(|day| day.0).collect(),
-        from: budget.from.map_or(Millis(0), |time| time.0),
-        lasts: budget.lasts,
-    };
+    let window = schedule::window(&budget.days, budget.from, budget.lasts);
     let always = budget.days.is_empty() && budget.from.is_none();
     DrainBudget {
         nodes: budget.nodes,
+        within: budget.within,
         per: budget.per.as_deref().map(Arc::from),
         reasons: budget.reasons.clone(),
         windows: if always { Vec::new() } else { vec![window] },

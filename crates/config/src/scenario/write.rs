@@ -1,8 +1,9 @@
 //! A workload as text again: what `ostler.yaml` says to get this policy and these pools, without defaults.
 
 use super::{Habits, flow, load_scenario};
-use ostler_model::kube::{DrainBudget, KubePolicy, Share, Taint, Window};
-use ostler_model::{Millis, Policy, Pool, Quantity, RayPolicy, Resources, WorkloadPolicy};
+use ostler_model::calendar::DAYS;
+use ostler_model::kube::{DrainBudget, KubePolicy, PoolRules, Share, Taint, Window};
+use ostler_model::{Millis, Policy, Pool, Price, Quantity, RayPolicy, Resources, Totals, WorkloadPolicy};
 use serde_json::{Map, Value as Json, json};
 use std::fmt::Write as _;
 use std::path::Path;
@@ -10,7 +11,8 @@ use std::path::Path;
 /// The section of a workload, indented to stand under `workloads`. Each pool has the time from a running machine to its node.
 /// What only the daemon needs, such as addresses, is not in it.
 pub fn write_workload(name: &str, policy: &Policy, pools: &[(Pool, Millis)]) -> String {
-    let (kind, settings) = settings(policy);
+    let (kind, mut settings) = settings(policy);
+    settings["limits"] = json!(policy.limits.as_ref().map(limits));
     let usual = default_policy(kind);
     let settings = without(settings, &self::settings(&usual).1).unwrap_or_default();
     let mut text = format!("  {}:\n    kind: {kind}\n", flow(&json!(name)));
@@ -168,13 +170,13 @@ fn polars(policy: &Policy) -> Json {
 }
 
 fn budget(budget: &DrainBudget) -> Json {
-    const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
     let nodes = match budget.nodes {
         Share::Count(count) => json!(count),
         Share::Percent(percent) => json!(format!("{percent}%")),
     };
     let reasons: Vec<&str> = budget.reasons.iter().map(|reason| reason.name()).collect();
     let mut text = json!({ "nodes": nodes, "per": budget.per, "reasons": reasons });
+    text["within"] = json!(budget.within.map(write_span));
     if let Some(Window { days, from, lasts }) = budget.windows.first() {
         let minutes = from.0 / 60_000;
         text["days"] = days.iter().filter_map(|day| DAYS.get(usize::from(*day))).copied().collect();
@@ -196,8 +198,13 @@ fn pool(policy: &Policy, pool: &Pool, boot: Millis) -> Json {
     if pool.min > 0 {
         text["min"] = json!(pool.min);
     }
+    if !pool.price.is_zero() || policy.limits.is_some() {
+        text["price"] = number(&pool.price.to_string());
+    }
+    if let Some(rules) = policy.kubernetes().and_then(|kube| kube.pools.get(&pool.id)) {
+        add_rules(&mut text, rules);
+    }
     if policy.polars().is_none() {
-        text["price"] = if pool.price.is_zero() { Json::Null } else { number(&pool.price.to_string()) };
         text["priority"] = if pool.priority == 0 { Json::Null } else { json!(pool.priority) };
     }
     if let Some(limit) = pool.idle_timeout {
@@ -216,6 +223,28 @@ fn pool(policy: &Policy, pool: &Pool, boot: Millis) -> Json {
         text["template"] = json!({ "boot": write_span(boot) });
     }
     without_empty(text)
+}
+
+fn add_rules(pool: &mut Json, rules: &PoolRules) {
+    pool["scale_down"] = without_empty(json!({
+        "enabled": rules.keep.then_some(false),
+        "utilization_threshold": rules.utilization_threshold_percent,
+        "unneeded": rules.unneeded.map(write_span),
+        "consolidate": rules.consolidate,
+    }));
+    pool["max_age"] = json!(rules.max_age.map(write_span));
+    pool["drain_first"] = json!(rules.drain_first.then_some(true));
+    pool["rollout_taints"] = json!(rules.rollout_taints);
+}
+
+fn limits(limits: &Totals) -> Json {
+    let price = |price: Price| number(&price.to_string());
+    without_empty(json!({
+        "resources": write_resources(&limits.resources),
+        "per_hour": limits.per_hour.map(price),
+        "per_month": limits.per_month.map(price),
+        "reserve": write_span(limits.reserve),
+    }))
 }
 
 fn number(text: &str) -> Json {

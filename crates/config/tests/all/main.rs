@@ -2,6 +2,7 @@
 
 mod any_text;
 mod common;
+mod conflicts;
 mod errors;
 mod examples;
 mod general;

@@ -147,7 +147,7 @@ fn rays_variables_are_honoured() {
     ]);
     let policy = &configuration.workloads[0].policy;
     expect![[r#"
-        RayConfig { address: "10.0.0.1:6380", auth: None, tls: None, poll_interval: 5 s }
+        RayConfig { address: "10.0.0.1:6380", auth: None, tls: None, poll_interval: 5 s, idle_stop: None }
         Policy {
             workload: Ray(
                 RayPolicy {
@@ -163,11 +163,14 @@ fn rays_variables_are_honoured() {
                     ),
                     conserve_gpu: false,
                     not_taken_after: 5 min,
+                    idle_stop: None,
                 },
             ),
             max_workers: Some(
                 4,
             ),
+            limits: None,
+            schedule: [],
             upscaling_speed_percent: 100,
             max_concurrent_launches: 4294967295,
             replace_outdated: false,

@@ -51,7 +51,10 @@ fn about_workload(status: &WorkloadStatus, workload: &WorkloadView) -> Explanati
         name: workload.name.clone(),
         workload: None,
         summary,
-        reasons: held(workload),
+        reasons: held(workload)
+            .into_iter()
+            .chain(workload.warnings.iter().cloned().map(Because::from))
+            .collect(),
         facts: facts.0,
         journal: Vec::new(),
         log: None,
@@ -79,13 +82,15 @@ fn about_pool(pool: &PoolReport, status: &WorkloadStatus, workload: &WorkloadVie
             ("cannot run".to_owned(), format!("{} × {}: {}", demand.count, demand.demand, words.unfit(why)))
         })
     }));
+    let at = status.report.as_ref().map(|report| report.at).unwrap_or_default();
+    let own = pool.reasons.iter().map(|reason| Why::new(reason, words, at).into());
     Explanation {
         kind: "pool",
         term: words.pool(),
         summary: shown.and_then(|shown| shown.trouble.clone()).unwrap_or_else(|| states(shown, words)),
         name,
         workload: Some(workload.name.clone()),
-        reasons: held(workload),
+        reasons: held(workload).into_iter().chain(own).collect(),
         facts: facts.0,
         journal: Vec::new(),
         log: None,

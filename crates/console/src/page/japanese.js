@@ -50,7 +50,7 @@ const PATTERNS = [
   [/^new node for pending pods$/, "Pending の Pod のためにノードを追加"],
   [/^new node to reach the minimum$/, "最小台数を保つためにノードを追加"],
   [/^new node as headroom$/, "余裕を保つためにノードを追加"],
-  [/^new node to replace more expensive nodes$/, "高いノードを置き換えるためにノードを追加"],
+  [/^new node to replace other nodes$/, "他のノードを置き換えるためにノードを追加"],
   [/^new (?:node|worker) .*$/, "ノードを追加"],
   [/^launching$/, "起動を依頼"],
   [/^machine created$/, "マシンが作られた"],

@@ -224,6 +224,7 @@ pub(crate) fn in_one_plan(size: Size, deployments: &[Deployment]) -> Bill {
         machines: Vec::new(),
         max_machines: None,
         quiet_until: None,
+        disruptions: Vec::new(),
         work: WORK,
         turn: Turn::default(),
     };

@@ -40,6 +40,7 @@ pub(crate) fn judge(world: &World, look: &Look) -> Answer {
         machines,
         max_machines: Some(NODES_MAX),
         quiet_until: None,
+        disruptions: Vec::new(),
         work: WORK,
         turn: Turn::default(),
     };

@@ -4,18 +4,20 @@
 //! scheduler counts them: CPU in cores, memory in bytes, everything else in whole units; the effective request of a pod
 //! (init and sidecar containers, overhead, pod-level requests) is worked out at the border.
 
+mod budget;
 mod node;
 mod pod;
 mod policy;
 mod selector;
 
+pub use crate::calendar::Window;
+pub use budget::{Disruption, DrainBudget, DrainReason, Share};
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Protocol, Spread, Toleration, VolumeNeed,
 };
 pub use policy::{
-    DrainBudget, DrainReason, DrainRules, Expander, Filter, Hindrance, KubePolicy, PoolHeadroom, Share,
-    WhilePending, Window,
+    DrainRules, Expander, Filter, Hindrance, KubePolicy, PoolHeadroom, PoolRules, WhilePending,
 };
 pub use selector::{
     Field, LabelOperator, LabelRequirement, LabelSelector, NodeOperator, NodeRequirement, NodeSelector,

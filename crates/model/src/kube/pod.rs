@@ -2,6 +2,7 @@
 
 use super::policy::{DrainRules, Hindrance};
 use super::selector::{LabelSelector, NodeSelector};
+use crate::calendar::Window;
 use crate::id::NodeId;
 use crate::label::Labels;
 use crate::quantity::Resources;
@@ -217,6 +218,9 @@ pub struct Eviction {
     pub safe: Option<bool>,
     /// Do not evict it before this time (`do-not-disrupt` with a duration).
     pub not_before: Option<Timestamp>,
+    /// Evict it only at these hours. The window is empty if its annotation cannot be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<Arc<Window>>,
     /// Wait until it completes (`safe-to-evict: on-completion`).
     pub on_completion: bool,
     /// How long it may take to stop.
@@ -248,6 +252,8 @@ impl Pod {
         match &self.eviction {
             Eviction { safe: Some(false), .. } => Some(Hindrance::NotSafe),
             Eviction { not_before: Some(until), .. } if now < *until => Some(Hindrance::NotSafe),
+            Eviction { window: Some(window), .. } if window.lasts == Millis(0) => Some(Hindrance::BadWindow),
+            Eviction { window: Some(window), .. } if !window.contains(now) => Some(Hindrance::OutsideWindow),
             Eviction { on_completion: true, .. } => Some(Hindrance::MustComplete),
             Eviction { safe: Some(true), .. } => None,
             _ if kind.is_none() && !rules.evict_uncontrolled => Some(Hindrance::Uncontrolled),

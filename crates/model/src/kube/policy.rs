@@ -1,10 +1,10 @@
 //! How the nodes of a Kubernetes cluster are scaled: every setting with its unit and default.
 
-use super::{Cluster, PodSpec};
+use super::{Cluster, DrainBudget, PodSpec};
 use crate::id::PoolId;
 use crate::quantity::Resources;
 use crate::time::Millis;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
@@ -62,8 +62,31 @@ pub struct KubePolicy {
     pub filters_off: BTreeSet<Filter>,
     /// Headroom of pools.
     pub headroom: Vec<PoolHeadroom>,
+    /// Pools that have settings of their own.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pools: BTreeMap<PoolId, PoolRules>,
     /// Only report what would be done.
     pub shadow: bool,
+}
+
+/// When the nodes of one pool are removed.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PoolRules {
+    /// None of them is removed.
+    pub keep: bool,
+    /// Overrides [`KubePolicy::utilization_threshold_percent`].
+    pub utilization_threshold_percent: Option<u32>,
+    /// Overrides [`KubePolicy::unneeded`].
+    pub unneeded: Option<Millis>,
+    /// Overrides [`KubePolicy::consolidate`].
+    pub consolidate: Option<bool>,
+    /// Nodes of this age are replaced.
+    pub max_age: Option<Millis>,
+    /// If there is no room for the replacement of a node, the node goes first.
+    pub drain_first: bool,
+    /// While one of them has a taint with such a key, none is removed.
+    pub rollout_taints: BTreeSet<Arc<str>>,
 }
 
 /// How to choose between several suitable pools.
@@ -109,6 +132,10 @@ pub struct DrainRules {
 pub enum Hindrance {
     /// An annotation forbids it.
     NotSafe,
+    /// An annotation allows it only at other hours.
+    OutsideWindow,
+    /// That annotation cannot be read.
+    BadWindow,
     /// It must run to completion.
     MustComplete,
     /// No controller would recreate it.
@@ -119,56 +146,6 @@ pub enum Hindrance {
     Budget,
     /// More than one PodDisruptionBudget covers it, and the API server never evicts such pods.
     Budgets,
-}
-
-/// A limit on simultaneous drains.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DrainBudget {
-    /// How many.
-    pub nodes: Share,
-    /// Counted for each value of this label on its own (`topology.kubernetes.io/zone`); `None`: over all nodes.
-    pub per: Option<Arc<str>>,
-    /// Applies to drains for these reasons; empty means all. Without `Empty`, empty nodes do not count either.
-    pub reasons: BTreeSet<DrainReason>,
-    /// When it applies; empty means always.
-    pub windows: Vec<Window>,
-}
-
-/// Why a node is removed, as far as budgets distinguish it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum DrainReason {
-    /// It runs no pods except those of DaemonSets.
-    Empty,
-    /// Its pods fit on other or cheaper nodes.
-    Underused,
-    /// It was launched with an older configuration of its pool.
-    Outdated,
-    /// There are more nodes than the maximum.
-    OverMax,
-    /// Not ready for too long.
-    Unready,
-}
-
-/// A number of nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Share {
-    /// This many.
-    Count(u32),
-    /// This percentage, rounded up.
-    Percent(u32),
-}
-
-/// A time of the week, UTC.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Window {
-    /// Days, 0 is Monday; none is every day.
-    pub days: BTreeSet<u8>,
-    /// From this time of the day.
-    pub from: Millis,
-    /// For so long.
-    pub lasts: Millis,
 }
 
 /// `count` machines' worth of free places of this shape on nodes of a pool.
@@ -251,6 +228,7 @@ impl Default for KubePolicy {
             expendable_below: -10,
             filters_off: BTreeSet::new(),
             headroom: Vec::new(),
+            pools: BTreeMap::new(),
             shadow: false,
         }
     }
@@ -268,22 +246,6 @@ impl KubePolicy {
         let too_many = lost > self.ok_unready as usize
             && lost * 100 > self.max_unready_percent as usize * cluster.nodes.len();
         too_many.then(|| u32::try_from(lost).unwrap_or(u32::MAX))
-    }
-}
-
-impl DrainReason {
-    /// All of them.
-    pub const ALL: [Self; 5] = [Self::Empty, Self::Underused, Self::Outdated, Self::OverMax, Self::Unready];
-
-    /// Its name in the configuration.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Empty => "empty",
-            Self::Underused => "underused",
-            Self::Outdated => "outdated",
-            Self::OverMax => "over_max",
-            Self::Unready => "unready",
-        }
     }
 }
 
@@ -330,6 +292,8 @@ impl Hindrance {
     pub const fn code(self) -> &'static str {
         match self {
             Self::NotSafe => "not_safe_to_evict",
+            Self::OutsideWindow => "outside_window",
+            Self::BadWindow => "bad_window",
             Self::MustComplete => "must_complete",
             Self::Uncontrolled => "no_controller",
             Self::LocalStorage => "local_storage",
@@ -343,6 +307,8 @@ impl fmt::Display for Hindrance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NotSafe => "an annotation forbids it",
+            Self::OutsideWindow => "its `disruption-window` is closed",
+            Self::BadWindow => "its `disruption-window` is not valid; write it like `sat,sun 22:00-04:00`",
             Self::MustComplete => "it must run to completion",
             Self::Uncontrolled => "no controller would recreate it",
             Self::LocalStorage => "it uses local storage",

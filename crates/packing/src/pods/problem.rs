@@ -4,7 +4,7 @@ use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{Cluster, Hindrance, KubeNode, KubePolicy};
+use ostler_model::kube::{Cluster, Disruption, Hindrance, KubeNode, KubePolicy, PoolRules};
 use ostler_model::{EndCause, PoolId, Price, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +25,8 @@ pub struct Problem<'a> {
     pub max_machines: Option<u64>,
     /// Removals wait until then, because a node was added or could not be drained recently.
     pub quiet_until: Option<Timestamp>,
+    /// Recent drains that budgets still count.
+    pub disruptions: Vec<Disruption>,
     /// How many nodes may be examined for removals: [`WORK`].
     pub work: u64,
     /// Where to begin if the cluster is too large to examine at once: the last [`Decision::turn`].
@@ -48,6 +50,28 @@ impl<'a> Problem<'a> {
     /// Every machine.
     pub(super) fn each_machine(&self) -> impl Iterator<Item = MachineIx> + use<> {
         (0..self.machines.len()).map(MachineIx)
+    }
+
+    /// The settings of the machine's pool, if it has its own.
+    pub fn rules(&self, machine: MachineIx) -> Option<&'a PoolRules> {
+        self.policy.pools.get(&self.pools.get(self.machines[machine].pool?)?.id)
+    }
+
+    /// Has its node reached the maximum age of its pool?
+    pub fn is_expired(&self, machine: MachineIx) -> bool {
+        let max_age = self.rules(machine).and_then(|rules| rules.max_age);
+        max_age.zip(self.node(machine)).is_some_and(|(age, node)| self.now.since(node.created_at) >= age)
+    }
+
+    /// Below which percentage the machine is underutilized.
+    pub(super) fn threshold(&self, machine: MachineIx) -> u32 {
+        let own = self.rules(machine).and_then(|rules| rules.utilization_threshold_percent);
+        own.unwrap_or(self.policy.utilization_threshold_percent)
+    }
+
+    /// May the machine go to save money although it is not underutilized?
+    pub(super) fn consolidates(&self, machine: MachineIx) -> bool {
+        self.rules(machine).and_then(|rules| rules.consolidate).unwrap_or(self.policy.consolidate)
     }
 
     /// The node of a machine, if it has one.
@@ -97,7 +121,7 @@ pub struct Machine {
     pub node: Option<usize>,
     /// What it costs.
     pub price: Price,
-    /// Made in a way that the configuration no longer asks for.
+    /// Made in a way that the configuration no longer asks for, or too old.
     pub outdated: bool,
     /// Why it must not be removed in any case.
     pub keep: Option<Keep>,
@@ -238,6 +262,13 @@ pub enum Keep {
     Unseen,
     /// Removing nodes is switched off.
     Off,
+    /// Somebody else is replacing the nodes of its pool.
+    Rollout {
+        /// A node that shows it.
+        node: Arc<str>,
+        /// The key of its taint.
+        taint: Arc<str>,
+    },
     /// It replaces others that have not gone yet.
     Replacing,
     /// It goes once the machine is up that takes what is on it.

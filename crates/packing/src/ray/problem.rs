@@ -142,6 +142,8 @@ pub enum Keep {
     Coming,
     /// Protected, held, or not to be judged.
     Protected,
+    /// A label keeps it.
+    Marked,
     /// The scheduler wants to keep it.
     Kept,
     /// It counts toward the number of workers that was requested.

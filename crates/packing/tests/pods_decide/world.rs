@@ -50,6 +50,7 @@ impl World {
             machines: self.machines.clone(),
             max_machines: self.max_machines,
             quiet_until: self.quiet_until,
+            disruptions: Vec::new(),
             work: self.work.unwrap_or(WORK),
             turn: self.turn.clone(),
         }
@@ -238,12 +239,14 @@ impl World {
                 "max" => self.max_machines = Some(number().into()),
                 "quiet" => self.quiet_until = Some(NOW + Millis::secs(number().into())),
                 "drains" => policy.budgets.push(DrainBudget {
+                    within: None,
                     nodes: Share::Count(number()),
                     per: words.text("per").map(label_key),
                     reasons: words.text("for").map(reasons).unwrap_or_default(),
                     windows: Vec::new(),
                 }),
                 "percent" => policy.budgets.push(DrainBudget {
+                    within: None,
                     nodes: Share::Percent(number()),
                     per: None,
                     reasons: BTreeSet::new(),

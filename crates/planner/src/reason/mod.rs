@@ -8,7 +8,7 @@ pub use vocabulary::Vocabulary;
 
 use alloc::string::String;
 use ostler_lifecycle::StateName;
-use ostler_model::{EndCause, Failure, InstanceId, LaunchCause, Millis, NodeId, PoolId, Timestamp};
+use ostler_model::{EndCause, Failure, InstanceId, LaunchCause, Millis, NodeId, PoolId, Timestamp, Total};
 use ostler_packing::decision::Unfit;
 use ostler_packing::pods::problem::Keep as NodeStays;
 use ostler_packing::ray::problem::{Fault, Keep};
@@ -228,6 +228,35 @@ pub enum Reason {
         /// Of so many.
         nodes: u32,
     },
+    /// A schedule raises the minimum of a pool.
+    Scheduled {
+        /// Which of its entries.
+        name: String,
+        /// To how many.
+        min: u32,
+    },
+    /// Another machine of a pool would exceed one of the workload's `limits`.
+    LimitReached {
+        /// Which.
+        limit: Total,
+    },
+    /// A node goes before its replacement is launched.
+    DrainedFirst {
+        /// Why it is replaced.
+        cause: EndCause,
+    },
+    /// The cluster will be stopped unless work arrives.
+    IdleWarning {
+        /// Since when it is idle.
+        since: Timestamp,
+        /// When it is stopped.
+        at: Timestamp,
+    },
+    /// The cluster is to be stopped now.
+    IdleStop {
+        /// Since when it is idle.
+        since: Timestamp,
+    },
     /// A pool has machines and has left the configuration.
     PoolGone,
     /// What would be done, were it not that nothing may be.
@@ -340,6 +369,11 @@ pub enum HoldReason {
     },
     /// Machines on their way out still take the room.
     RoomTaken,
+    /// The machine would exceed one of the workload's `limits`.
+    AtLimit {
+        /// Which.
+        limit: Total,
+    },
     /// The provider refused a moment ago.
     BackingOff {
         /// Until then.
@@ -401,12 +435,14 @@ reasons! {
     Self::Wanted { cause: L::Demand } => "launch_demand", "A new node is needed for pending tasks, actors or pods.", "";
     Self::Wanted { cause: L::Target } => "launch_target", "A new worker brings the Polars cluster to the size that its scheduler requested.", "";
     Self::Wanted { cause: L::Headroom } => "launch_headroom", "A new node provides the configured headroom.", "";
-    Self::Wanted { cause: L::Replacement } => "launch_replacement", "A cheaper node replaces others, which are drained once it is up.", "";
+    Self::Wanted { cause: L::Replacement } => "launch_replacement", "A new node replaces more expensive or outdated ones, which are drained once it is up.", "";
     Self::LaunchTurn => "launch_turn", "The provider was asked for the machine.", "";
     Self::LaunchHeld { why: H::ConcurrentLaunches { .. } } => "held_concurrent", "A launch waits because the limit of concurrent launches is reached.", "Raise `max_concurrent_launches` if the provider can handle more.";
     Self::LaunchHeld { why: H::UpscalingSpeed { .. } } => "held_speed", "A launch waits because `upscaling_speed` limits how fast the pool grows.", "Raise `upscaling_speed` to grow faster.";
     Self::LaunchHeld { why: H::RoomTaken } => "held_room", "A launch waits until other nodes are terminated: they count toward the maximum until they are gone.", "";
     Self::LaunchHeld { why: H::BackingOff { .. } } => "held_backoff", "A launch waits because its pool is backing off after a failure.", "`ostler explain pool:NAME` shows the failure.";
+    Self::LaunchHeld { why: H::AtLimit { .. } } => "held_limit",
+        "A launch waits because the machine would exceed one of the `limits`.", "Raise the limit that the message names.";
     Self::LaunchHeld { why: H::Probing } => "held_probe", "A launch waits for another one, which shows whether the provider has machines again after it refused some.", "";
     Self::LaunchHeld { .. } => "held_provider", "A launch waits because its provider cannot be reached.", "`ostler status` shows the provider's error.";
     Self::LaunchUnanswered { .. } => "launch_unanswered", "The provider showed no machine in time. Ostler tries again.", "";
@@ -438,6 +474,7 @@ reasons! {
     Self::Removed { cause: E::MaxPerPool } => "removed_max_per_pool", "The pool has more nodes than its maximum allows.", "";
     Self::Removed { cause: E::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
     Self::Removed { cause: E::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";
+    Self::Removed { cause: E::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
     Self::Removed { cause: E::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
     Self::Removed { cause: E::PendingIdle } => "removed_pending_idle", "The node was still starting, and nothing needs it any longer.", "";
     Self::Removed { cause: E::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
@@ -471,6 +508,17 @@ reasons! {
     Self::OtherAutoscaler { .. } => "other_autoscaler", "Ray's own autoscaler runs on the head node. It cannot launch nodes, but disagrees with Ostler about what to report.", "Start the head node with `--no-monitor`.";
     Self::NodesDiffer { .. } => "nodes_differ", "Nodes have taints that their pool does not declare, or lack labels that it does. Ostler plans with what they have.", "Correct the pool's `taints` and `labels`.";
     Self::TooManyUnready { .. } => "too_many_unready", "Many nodes stopped being ready at once. None of them is removed or replaced until most are ready again.", "Check the API server and the network before the nodes. `scale_down.max_unready` sets the limit.";
+    Self::Scheduled { .. } => "scheduled_min", "The pool's `schedule` raises its minimum at this time.", "";
+    Self::LimitReached { .. } => "limit_reached",
+        "The pool cannot grow: another machine would exceed one of the `limits`. Machines count from their launch until they are gone.",
+        "Raise the limit that the message names.";
+    Self::DrainedFirst { .. } => "drained_first",
+        "The pool has no room for the replacement of a node, so the node goes first (`drain_first`). Its pods wait for the new one.", "";
+    Self::IdleWarning { .. } => "idle_warning",
+        "Nothing runs or waits in the cluster. It will soon be stopped (`idle_stop`).", "To keep the cluster, run any task.";
+    Self::IdleStop { .. } => "idle_stop",
+        "The cluster has been idle for `idle_stop.after`. Ostler runs the command or calls the webhook.",
+        "If the cluster keeps running, read Ostler's log.";
     Self::PoolGone => "pool_gone", "A pool that still has nodes is no longer configured. Its nodes go once their pods fit on other nodes.", "To keep them, put the pool back into the configuration.";
     Self::Would { .. } => "would", "What Ostler would do if it were not in shadow mode.", "";
     Self::WorkloadHeld { why: H::Shadow } => "shadow", "Ostler is in shadow mode: it reports what it would do, and changes nothing.", "Remove `shadow` from the configuration, or `--shadow` from the command line.";

@@ -64,6 +64,7 @@ impl Vocabulary {
             Unfit::TotalAtMax { max } => {
                 format!("the cluster is at its maximum (`{}: {max}`)", self.max_total())
             }
+            Unfit::AtLimit { limit } => format!("more {}s would exceed {limit}", self.node()),
             Unfit::BackingOff => "backing off after a failure".to_string(),
             Unfit::Strategy => "cannot meet the placement strategy".to_string(),
             Unfit::HeadPool => "only for the head node".to_string(),
@@ -100,6 +101,10 @@ impl Vocabulary {
 const fn would_fit(unfit: &Unfit) -> bool {
     matches!(
         unfit,
-        Unfit::PoolAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::GroupAtMax { .. } | Unfit::BackingOff
+        Unfit::PoolAtMax { .. }
+            | Unfit::TotalAtMax { .. }
+            | Unfit::GroupAtMax { .. }
+            | Unfit::AtLimit { .. }
+            | Unfit::BackingOff
     )
 }

@@ -118,6 +118,17 @@ impl Reason {
             Self::PoolGone => {
                 "no longer configured; its nodes go once their pods fit on other nodes".to_string()
             }
+            Self::Scheduled { name, min } => format!("`schedule.{name}` raises its minimum to {min}"),
+            Self::LimitReached { limit } => format!("another {node} would exceed {limit}"),
+            Self::DrainedFirst { cause } => {
+                format!("{}; goes first to make room for its replacement", words.end_cause(*cause))
+            }
+            Self::IdleWarning { at, .. } => {
+                format!("the cluster is idle, and will be stopped in {} unless work arrives", left(*at, now))
+            }
+            Self::IdleStop { since } => {
+                format!("stopping the cluster: it has been idle for {}", left(now, *since))
+            }
             Self::ProviderHeld { failure, .. } => format!("cannot list machines: {failure}"),
             Self::SessionChanged { session } => format!("{} was restarted: {session}", words.cluster()),
             Self::TargetAccepted { seq, amount, keep, delete } => {
@@ -172,6 +183,7 @@ impl HoldReason {
             Self::BackingOff { until } => {
                 format!("its {pool} is backing off for {} after a failure", left(*until, now))
             }
+            Self::AtLimit { limit } => format!("it would exceed {limit}"),
             Self::Probing => format!("a trial launch is checking whether its {pool} is available again"),
             Self::ProviderUnseen => "its provider cannot be reached".to_string(),
             Self::Unobserved { failure: Some(failure) } => format!("cannot observe {cluster}: {failure}"),
@@ -201,7 +213,7 @@ impl Vocabulary {
             (LaunchCause::Demand, _) => "for pending tasks and actors",
             (LaunchCause::Target, _) => "requested by the scheduler",
             (LaunchCause::Headroom, _) => "as headroom",
-            (LaunchCause::Replacement, _) => "to replace more expensive nodes",
+            (LaunchCause::Replacement, _) => "to replace other nodes",
         }
     }
 
@@ -209,6 +221,7 @@ impl Vocabulary {
     pub const fn end_cause(self, cause: EndCause) -> &'static str {
         match (cause, self) {
             (EndCause::Outdated, _) => "launched with an older configuration",
+            (EndCause::Expired, _) => "older than `max_age`",
             (EndCause::PoolGone, Self::Ray) => "its node type is no longer configured",
             (EndCause::PoolGone, _) => "its pool is no longer configured",
             (EndCause::MaxPerPool, Self::Ray) => "its node type is over its maximum",
@@ -251,6 +264,7 @@ impl Vocabulary {
             (Keep::NoTimeout, _) => "no idle timeout is set",
             (Keep::Coming, _) => "starting",
             (Keep::Protected, _) => "kept because its provider cannot be reached",
+            (Keep::Marked, _) => "has the label `ostler.dev/keep`",
             (Keep::Kept, _) => "the scheduler asked to keep it",
             (Keep::Counted, _) => "counts toward the target",
             (Keep::Leaving, _) => "shutting down",
@@ -280,6 +294,9 @@ impl Vocabulary {
             NodeStays::TooManyUnready => "not ready, but too many nodes are not ready at once",
             NodeStays::Unseen => "its provider cannot be reached",
             NodeStays::Off => "scale-down is disabled",
+            NodeStays::Rollout { node, taint } => {
+                return format!("its pool is being rolled: node {node} has the taint {taint}");
+            }
             NodeStays::Replacing => "replaces nodes that are still draining",
             NodeStays::ReplacementComing => "waiting for its replacement",
             NodeStays::NotLookedAt => "will be checked in a later pass",

@@ -1,5 +1,6 @@
 //! Requests queued launches from their providers, oldest first and within all limits.
 
+use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
 use crate::fleet::exists;
 use crate::reason::{HoldReason, Reason};
@@ -27,6 +28,7 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
             Some(why) => draft.explain(serial, None, Some(Reason::LaunchHeld { why })),
             None => {
                 counts.add(Some(pool), StateName::Requested);
+                counts.allowance.take(&draft.snapshot.pools[pool], 1);
                 let launch_hash = draft.snapshot.pools[pool].launch_hash.clone();
                 draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
             }
@@ -37,6 +39,7 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
 /// What limits launches.
 struct Counts<'a> {
     limits: Limits,
+    allowance: Allowance,
     /// The place of each pool in the limits.
     places: BTreeMap<&'a PoolId, usize>,
     pools: Vec<PoolCounts>,
@@ -66,6 +69,7 @@ impl<'a> Counts<'a> {
             places: pools.iter().enumerate().rev().map(|(n, pool)| (&pool.id, n)).collect(),
             pools: pools.iter().map(backing_off).collect(),
             requested: 0,
+            allowance: Allowance::counting(draft, exists),
         };
         for instance in draft.instances.values().filter(|instance| exists(instance)) {
             counts.add(counts.places.get(instance.pool()).copied(), instance.state().name());
@@ -95,6 +99,9 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, pool: usize) -> 
     }
     if counts.limits.left(pool) == 0 {
         return Some(HoldReason::RoomTaken);
+    }
+    if let Some(limit) = counts.allowance.reached(&draft.snapshot.pools[pool]) {
+        return Some(HoldReason::AtLimit { limit });
     }
     if counts.requested >= policy.max_concurrent_launches {
         return Some(HoldReason::ConcurrentLaunches { limit: policy.max_concurrent_launches });

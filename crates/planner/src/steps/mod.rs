@@ -11,11 +11,14 @@
 //! 9. `reclaim`: machines that their provider will take away.
 //! 10. `install`: machines that are up and must be prepared.
 //! 11. `say`: what is wrong and stays wrong.
-//! 12. `forget`: final records that have been kept for long enough.
+//! 12. `idle_stop`: has the whole cluster been idle for long enough?
+//! 13. `spend`: what the month has cost.
+//! 14. `forget`: final records that have been kept for long enough.
 //!
-//! `ostler down` replaces steps 6 to 11 by `shutdown` and `terminate`.
+//! `ostler down` replaces steps 6 to 12 by `shutdown` and `terminate`.
 
 mod forget;
+mod idle_stop;
 mod install;
 mod launch;
 mod machines;
@@ -27,9 +30,11 @@ mod say;
 mod scale;
 mod session;
 mod shutdown;
+mod spend;
 mod terminate;
 
 pub(crate) use forget::forget;
+pub(crate) use idle_stop::idle_stop;
 pub(crate) use install::install;
 pub(crate) use launch::launch;
 pub(crate) use machines::machines;
@@ -41,4 +46,5 @@ pub(crate) use say::say;
 pub(crate) use scale::scale;
 pub(crate) use session::session;
 pub(crate) use shutdown::shutdown;
+pub(crate) use spend::spend;
 pub(crate) use terminate::terminate;

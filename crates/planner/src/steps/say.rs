@@ -1,5 +1,6 @@
 //! Reports what is wrong and is not corrected by this plan.
 
+use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
@@ -12,6 +13,23 @@ use ostler_lifecycle::{Instance, StateName};
 pub(crate) fn say(draft: &mut Draft<'_>) {
     say_faults(draft);
     say_stuck(draft);
+    say_bounds(draft);
+}
+
+/// Why pools have another minimum than usual, or cannot reach their maximum.
+fn say_bounds(draft: &mut Draft<'_>) {
+    let (snapshot, allowance) = (draft.snapshot, Allowance::of(draft));
+    for (n, pool) in snapshot.pools.iter().enumerate() {
+        let scheduled = snapshot.policy.scheduled(&pool.id, snapshot.now).filter(|one| one.min == pool.min);
+        let scheduled =
+            scheduled.map(|one| (Severity::Info, Reason::Scheduled { name: one.name.clone(), min: one.min }));
+        let reached = allowance.reached(pool).filter(|_| pool.max > 0);
+        let reached = reached.map(|limit| (Severity::Warning, Reason::LimitReached { limit }));
+        for (severity, reason) in scheduled.into_iter().chain(reached) {
+            draft.report.pools[n].reasons.push(reason.clone());
+            draft.note(Subject::Pool(pool.id.clone()), severity, reason);
+        }
+    }
 }
 
 fn say_faults(draft: &mut Draft<'_>) {

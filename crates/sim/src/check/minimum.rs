@@ -48,8 +48,9 @@ pub(super) fn is_by_number(site: &Site) -> bool {
     matches!(site.cluster, AnyCluster::Polars(_))
 }
 
-/// A maximum over all pools comes before the minimums.
+/// A maximum over all pools comes before the minimums, and so do `limits`.
 pub(super) fn is_possible(site: &Site) -> bool {
     let total: u64 = site.setup.pools.iter().map(|pool| u64::from(pool.min.min(pool.max))).sum();
-    site.setup.policy.max_workers.is_none_or(|max| total <= u64::from(max))
+    site.setup.policy.limits.is_none()
+        && site.setup.policy.max_workers.is_none_or(|max| total <= u64::from(max))
 }

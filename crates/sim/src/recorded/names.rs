@@ -91,10 +91,18 @@ impl Names {
     /// The names in a policy.
     pub(super) fn policy(&mut self, policy: &Policy) -> Policy {
         let mut policy = policy.clone();
+        if let Some(limits) = &mut policy.limits {
+            limits.resources = self.resources(&limits.resources);
+        }
         if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
             for headroom in &mut kube.headroom {
                 headroom.pool = self.pool(&headroom.pool).into();
                 headroom.shape = self.resources(&headroom.shape);
+            }
+            for (pool, mut rules) in std::mem::take(&mut kube.pools) {
+                rules.rollout_taints =
+                    rules.rollout_taints.iter().map(|key| Arc::from(self.key(key))).collect();
+                kube.pools.insert(self.pool(&pool).into(), rules);
             }
             for budget in &mut kube.budgets {
                 budget.per = budget.per.take().map(|label| Arc::from(self.key(&label)));

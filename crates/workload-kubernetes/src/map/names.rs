@@ -31,6 +31,8 @@ pub(crate) const SAFE_VOLUMES: &[&str] = &[
 ];
 /// `true`, or for a pod a length of time from its start.
 pub(crate) const DO_NOT_DISRUPT: &[&str] = &["ostler.dev/do-not-disrupt", "karpenter.sh/do-not-disrupt"];
+/// The hours at which a pod may be evicted, in UTC: `sat,sun 22:00-04:00`.
+pub(crate) const DISRUPTION_WINDOW: &[&str] = &["ostler.dev/disruption-window"];
 /// For how long a pod that waits brings no node.
 pub(crate) const SCALE_UP_DELAY: &[&str] =
     &["ostler.dev/pod-scale-up-delay", "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"];

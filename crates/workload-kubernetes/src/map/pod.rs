@@ -1,13 +1,15 @@
 //! Pods.
 
 use super::affinity::{affinity, ports, spread, tolerations};
-use super::names::{DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY};
+use super::names::{
+    DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY,
+};
 use super::quantity::duration;
 use super::requests::effective;
 use super::{Release, annotation, created, name_of, namespace_of, time, typed};
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use ostler_model::kube::{Eviction, Owner, PodSpec};
+use ostler_model::kube::{Eviction, Owner, PodSpec, Window};
 use ostler_model::{Millis, NodeId, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -218,6 +220,8 @@ fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Evic
         local_storage: loses_storage(meta, spec),
         safe,
         not_before: keep.and_then(duration).map(|span| started + span),
+        window: annotation(meta, DISRUPTION_WINDOW)
+            .map(|text| Arc::new(Window::parse(text).unwrap_or_default())),
         on_completion: told == Some("on-completion"),
         grace: grace.map_or(GRACE, Millis::secs),
     }

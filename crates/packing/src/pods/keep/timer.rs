@@ -11,9 +11,10 @@ pub(in crate::pods) fn long_enough(sim: &Simulation<'_>, machine: MachineIx) -> 
     let problem = sim.problem;
     let policy = problem.policy;
     let record = &problem.machines[machine];
+    let unneeded = problem.rules(machine).and_then(|rules| rules.unneeded).unwrap_or(policy.unneeded);
     let (since, wanted): (Timestamp, _) = match problem.node(machine).filter(|node| !node.ready) {
         Some(_) => (record.unready_since.unwrap_or(problem.now), policy.unready),
-        None => (unneeded_since(sim, machine), policy.unneeded),
+        None => (unneeded_since(sim, machine), unneeded),
     };
     problem.now.since(since) >= wanted
 }
@@ -36,5 +37,5 @@ fn unneeded_since(sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
 
 /// Is the machine used less than the threshold?
 pub(in crate::pods) fn is_little_used(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    used::is_under(used::share(sim, machine), sim.problem.policy.utilization_threshold_percent)
+    used::is_under(used::share(sim, machine), sim.problem.threshold(machine))
 }

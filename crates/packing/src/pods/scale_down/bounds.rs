@@ -28,7 +28,13 @@ pub(super) fn outdated<'a>(
             continue;
         }
         let gone = sim.problem.pools[pool].gone;
-        let cause = if gone { EndCause::PoolGone } else { EndCause::Outdated };
+        let cause = if gone {
+            EndCause::PoolGone
+        } else if sim.problem.is_expired(machine) {
+            EndCause::Expired
+        } else {
+            EndCause::Outdated
+        };
         // A minimum is no reason: the pool is filled up again with what is asked for.
         match mover.empty(sim, machine) {
             Ok(moves) => {
@@ -36,6 +42,10 @@ pub(super) fn outdated<'a>(
                 if let Some(keep) = go.force(sim, machine, cause, &moves) {
                     kept.insert(machine, keep);
                 }
+            }
+            // A replacement would stand idle until the budget allows the drain.
+            Err(Stuck::Pod(_)) if !go.drains.allow(sim, machine, cause) => {
+                drop(kept.insert(machine, Keep::DrainBudget))
             }
             Err(Stuck::Pod(pod)) => drop(kept.insert(machine, go.due(sim, machine, cause, pod))),
             Err(Stuck::Headroom | Stuck::Work) => {}

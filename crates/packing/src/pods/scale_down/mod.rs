@@ -228,14 +228,14 @@ fn candidates<'a>(
     kept: &mut BTreeMap<MachineIx, Keep>,
     go: &mut Going<'a>,
 ) {
-    let policy = sim.problem.policy;
     for machine in order::in_turn(sim, order::candidates(sim, values, kept, &go.removals)) {
         let Some(pool) = sim.machine(machine).pool else { continue };
         let share = keep::used::share(sim, machine);
-        let under = keep::used::is_under(share, policy.utilization_threshold_percent);
+        let under = keep::used::is_under(share, sim.problem.threshold(machine));
         let used = || Keep::Used { percent: share.div_ceil(1000) };
         let ready = is_ready(sim, machine);
-        if mover.is_target_of_moves(machine) || (!under && !policy.consolidate && ready) {
+        let in_use = ready && !under && sim.foreign(machine).next().is_some();
+        if mover.is_target_of_moves(machine) || (in_use && !sim.problem.consolidates(machine)) {
             kept.insert(machine, used());
             continue;
         }

@@ -86,7 +86,7 @@ fn moving(sim: &Simulation<'_>, machine: MachineIx) -> Vec<(u32, u32)> {
 }
 
 /// May everything on the machine be evicted without waiting for one another?
-fn leaves_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+pub(super) fn leaves_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let cluster = sim.problem.cluster;
     cluster.budgets.iter().all(|budget| {
         let pods = sim.movable(machine).map(|pod| cluster.pods[pod as usize].spec);

@@ -6,10 +6,10 @@
 //! the most is taken, if it saves enough of what it replaces, and only if the plan that comes after it would
 //! indeed find all pods a place. Prices fall with every replacement, so there is no way back to where it began.
 
-use super::moving::Mover;
+use super::moving::{Mover, leaves_at_once};
 use super::order::{self, Values};
 use super::{Going, WINDOWS};
-use crate::fleet::MachineIx;
+use crate::fleet::{MachineIx, Stage};
 use crate::pods::binpack::{self, Ask, Choice, Group};
 use crate::pods::keep;
 use crate::pods::problem::{Decision, Keep, Replacement};
@@ -59,8 +59,13 @@ pub(super) fn cheaper<'a>(
     let mut found: Vec<Exchange> = Vec::new();
     found.extend(for_due(sim, &mut mover, &mut probes, &scene, kept));
     let is_due = !found.is_empty();
-    if !is_due && sim.problem.policy.consolidate {
-        let order = candidates(sim, kept);
+    if !is_due && let Some((machine, cause)) = to_drain_first(sim, &scene, kept) {
+        kept.extend(go.force(sim, machine, cause, &[]).map(|keep| (machine, keep)));
+        return Vec::new();
+    }
+    if !is_due {
+        let mut order = candidates(sim, kept);
+        order.retain(|&machine| sim.problem.consolidates(machine));
         let mut size = 2;
         while size / 2 < order.len() {
             let set = &order[..size.min(order.len())];
@@ -115,9 +120,38 @@ fn for_due(
     due.retain(|machine| matches!(kept[machine], Keep::Due { .. }));
     due.truncate(SINGLES);
     due.into_iter().find_map(|machine| {
-        let by_priority = matches!(kept[&machine], Keep::Due { cause: EndCause::Outdated, .. });
+        let by_priority =
+            matches!(kept[&machine], Keep::Due { cause: EndCause::Outdated | EndCause::Expired, .. });
         let one = exchange(sim, mover, probes, &[machine], by_priority)?;
         (!one.new.is_empty() && scene.holds(sim, &one)).then_some(one)
+    })
+}
+
+/// A machine that must make room for its own replacement. Its pods wait meanwhile, so the replacement must suit them, and
+/// their PodDisruptionBudgets must allow all of them to be down.
+fn to_drain_first(
+    sim: &mut Simulation<'_>,
+    scene: &Scene<'_>,
+    kept: &BTreeMap<MachineIx, Keep>,
+) -> Option<(MachineIx, EndCause)> {
+    let problem = sim.problem;
+    if problem.machines.iter().any(|machine| machine.stage == Stage::Ending) {
+        return None;
+    }
+    let due = |&machine: &MachineIx| {
+        let Keep::Due { cause: cause @ (EndCause::Outdated | EndCause::Expired), .. } = kept.get(&machine)?
+        else {
+            return None;
+        };
+        let pool = sim.machine(machine).pool.filter(|&pool| !problem.pools[pool].unavailable)?;
+        let full = sim.limits.left(pool) == 0 && sim.limits.exceeded(pool).is_none();
+        (problem.rules(machine)?.drain_first && full && leaves_at_once(sim, machine))
+            .then_some((machine, pool, *cause))
+    };
+    let due: Vec<_> = sim.order.iter().filter_map(due).take(SINGLES).collect();
+    due.into_iter().find_map(|(machine, pool, cause)| {
+        let exchange = Exchange { old: alloc::vec![machine], new: alloc::vec![(pool, 1)], saves: 0 };
+        scene.holds(sim, &exchange).then_some((machine, cause))
     })
 }
 

@@ -583,3 +583,18 @@ spec:
         "#]],
     );
 }
+
+#[test]
+fn pods_with_a_disruption_window() {
+    check(
+        r#"
+kind: Pod
+metadata: {name: nights, annotations: {ostler.dev/disruption-window: "sat,sun 22:00-04:00"}}
+spec: {nodeName: n1, containers: [{name: c}]}
+"#,
+        &expect![[r#"
+            spec 0 {requests: {pods: 1}, scheduler: default-scheduler}
+            pod {eviction: {grace: 30000, window: {days: [5, 6], from: 79200000, lasts: 21600000}}, name: nights, node: n1}
+        "#]],
+    );
+}

@@ -1,10 +1,11 @@
 //! The answer carried out: drains taken back, new records, drains.
 
 use super::problem::Question;
+use super::rules;
 use crate::draft::Draft;
 use crate::memory::Replacing;
 use crate::reason::Reason;
-use crate::steps::scale::carry_out::{launch, remove};
+use crate::steps::scale::carry_out::{launch, remove, within_limits};
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, StateName};
 use ostler_model::{LaunchCause, NodeId, Timestamp};
@@ -30,10 +31,18 @@ pub(super) fn carry_out(
     }
     for removal in &decision.removals {
         if let Some(serial) = question.serials[removal.machine] {
+            let runs = |draft: &Draft<'_>| draft.instances[&serial].state().name() == StateName::Running;
+            let ran = runs(draft);
             remove(draft, serial, removal.cause, seen_at);
+            if ran && !runs(draft) {
+                rules::count_drain(draft, &question.problem, removal);
+            }
         }
     }
     for replacement in &decision.replacements {
+        if !within_limits(draft, replacement.new.iter().copied()) {
+            continue;
+        }
         let node = |machine: &MachineIx| {
             let node = question.problem.machines[*machine].node?;
             Some(question.problem.cluster.nodes.get(node)?.id.clone())

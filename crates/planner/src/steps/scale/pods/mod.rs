@@ -11,11 +11,13 @@ mod overhead;
 mod pools;
 mod problem;
 mod promise;
+mod rules;
 mod words;
 
 pub(crate) use drains::{follow_drains, remember_failed_drain};
 pub(crate) use promise::Promises;
 
+use super::carry_out::launch_part;
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
@@ -39,7 +41,9 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         let seen = not_taken::avoided(draft, cluster);
         let question = problem::question(draft, policy, &seen);
         let decision = pods::decide(&question.problem);
-        if !not_taken::notice(draft, cluster, &question, &decision) {
+        let again = not_taken::notice(draft, cluster, &question, &decision)
+            || !policy.shadow && launch_part(draft, &decision.launches);
+        if !again {
             not_taken::warn(draft, cluster);
             return decided(draft, policy, &question, &decision, seen_at);
         }
@@ -55,6 +59,7 @@ fn decided(
 ) {
     draft.displaced = decision.displaced;
     words::report(draft, question, decision);
+    rules::say_drained_first(draft, question, decision);
     problem::remember(draft, question, decision);
     if policy.shadow {
         words::shadow(draft, question, decision);

@@ -201,8 +201,12 @@ fn learn_nature(
         return;
     };
     let declared = pool.node.as_deref().cloned().unwrap_or_default();
+    let rules = policy.pools.get(&pool.id);
     let is_new = |taint: &&Taint| {
-        !is_temporary(taint) && !declared.taints.contains(taint) && !declared.startup_taints.contains(taint)
+        !is_temporary(taint)
+            && !rules.is_some_and(|rules| rules.rollout_taints.contains(&taint.key))
+            && !declared.taints.contains(taint)
+            && !declared.startup_taints.contains(taint)
     };
     let of_all = |taint: &&Taint| nodes.iter().all(|node| node.taints.contains(taint));
     learned.taints = first.taints.iter().filter(is_new).filter(of_all).cloned().collect();

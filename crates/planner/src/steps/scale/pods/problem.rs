@@ -1,6 +1,6 @@
 //! Describes records, nodes and pools as a question for `packing::pods`.
 
-use super::pools;
+use super::{pools, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::TakenTurn;
@@ -27,7 +27,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
     let (machines, serials) = machines(draft, policy, cluster, &pools);
     let ours = machines.iter().filter(|machine| machine.pool.is_some()).filter_map(|machine| machine.node);
     let newest = ours.filter_map(|node| cluster.nodes.get(node)).map(|node| node.created_at).max();
-    let problem = Problem {
+    let mut problem = Problem {
         now: snapshot.now,
         cluster,
         policy,
@@ -35,9 +35,11 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         machines,
         max_machines: snapshot.policy.max_workers.map(u64::from),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
+        disruptions: draft.memory.kube.disruptions.clone(),
         work: WORK,
         turn: turn(draft),
     };
+    rules::apply(draft, &mut problem);
     Question { problem, serials }
 }
 
@@ -219,6 +221,8 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
     draft.memory.kube.drain_failed.retain(|node, at| nodes.contains(node) && now.since(*at) < wait);
+    let budgets = &question.problem.policy.budgets;
+    draft.memory.kube.disruptions.retain(|drain| budgets.iter().any(|budget| budget.counts(drain, now)));
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());
     let all_seen = from == Turn::default() && next == Turn::default();
     draft.memory.kube.turn = (!all_seen).then_some(TakenTurn { at: now, from, next });

@@ -10,6 +10,7 @@ mod removals;
 mod slices;
 
 use super::carry_out;
+use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
 use crate::fleet::exists;
 use crate::plan::{Severity, Subject};
@@ -23,7 +24,7 @@ use ostler_model::{
 };
 use ostler_packing::decision::{Launch, Unfit};
 use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Fault, FaultKind, Machine, Problem, Unplaced};
+use ostler_packing::ray::problem::{Decision, Fault, FaultKind, Keep, Machine, Problem, Unplaced};
 use ostler_packing::{ray, ray_exact};
 use problem::{Question, problem};
 use removals::removals;
@@ -39,8 +40,13 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     if state.demand.tasks.len() == SHAPES_MAX {
         draft.warn(Subject::Workload, Reason::DemandCut);
     }
-    let question = problem(draft, policy, state);
-    let mut decision = decide(draft, policy.scoring, &question.problem);
+    let (question, mut decision) = loop {
+        let question = problem(draft, policy, state);
+        let decision = decide(draft, policy.scoring, &question.problem);
+        if held(policy, state).is_some() || !carry_out::launch_part(draft, &decision.launches) {
+            break (question, decision);
+        }
+    };
     let own = question.demand.tasks();
     draft.displaced = decision.unplaced_tasks.iter().any(|left| left.index >= own);
     decision.unplaced_tasks.retain(|left| left.index < own);
@@ -163,6 +169,9 @@ fn report(draft: &mut Draft<'_>, state: &WorkloadState, question: &Question, dec
             draft.explain(serial, Some(keep), None);
         }
     }
+    for serial in problem::marked(draft, state) {
+        draft.explain(serial, Some(Keep::Marked), None);
+    }
     draft.report.faults = faults(draft, problem, decision, serials);
     let lists: [(LaunchCause, &Vec<Unplaced>); 3] = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
@@ -199,7 +208,9 @@ fn report(draft: &mut Draft<'_>, state: &WorkloadState, question: &Question, dec
     }
     // By words, so that the order in which the workload lists its demand shows nowhere.
     unplaced.sort_by(|a, b| (a.kind, &a.demand, a.count).cmp(&(b.kind, &b.demand, b.count)));
-    for left in &unplaced {
+    let allowance = Allowance::of(draft);
+    for left in &mut unplaced {
+        allowance.explain(draft, &mut left.why);
         let reason = Reason::Infeasible { why: left.why.clone() };
         draft.note(Subject::Demand(left.demand.clone()), Severity::Warning, reason);
     }

@@ -2,6 +2,7 @@
 
 use super::not_taken::NotTaken;
 use super::{displaced::displaced, memory, slices::Slices};
+use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
 use crate::fleet::is_outdated;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -77,8 +78,19 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         let task = &state.demand.tasks[n];
         Task { count: not_taken.left(task), shape: task.shape.clone() }
     };
+    let marked = marked(draft, state);
+    for (machine, serial) in machines.iter_mut().zip(&serials) {
+        machine.keep |= serial.is_some_and(|serial| marked.contains(&serial));
+    }
+    let allowance = Allowance::of(draft);
+    let limited = |pool: &Pool| {
+        let there = machines.iter().filter(|one| one.pool == pool.id && one.kind == NodeKind::Worker);
+        let mut option = option(draft, policy, pool);
+        option.pool.max = allowance.max(pool, || there.count());
+        option
+    };
     let problem = Problem {
-        pools: draft.snapshot.pools.iter().map(|pool| option(draft, policy, pool)).collect(),
+        pools: draft.snapshot.pools.iter().map(limited).collect(),
         head_pool: policy.head_pool.clone(),
         max_machines: all.max_workers.map(|workers| u64::from(workers) + heads(policy, state)),
         machines,
@@ -92,6 +104,16 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         conserve_gpu: policy.conserve_gpu,
     };
     Question { problem, serials, demand }
+}
+
+/// Machines that the label of a node keeps, with the rest of their slices.
+pub(super) fn marked(draft: &Draft<'_>, state: &WorkloadState) -> BTreeSet<Serial> {
+    let mut nodes = state.nodes.iter().filter(|node| node.status.is_up() && node.is_marked_keep()).peekable();
+    if nodes.peek().is_none() {
+        return BTreeSet::new();
+    }
+    let (owners, slices) = (draft.owners(), Slices::of(draft));
+    nodes.filter_map(|node| owners.under(node)).flat_map(|serial| slices.with(serial)).collect()
 }
 
 /// How many heads the bound over all machines leaves room for: also for one that is not up just now.

@@ -1,0 +1,104 @@
+//! When the nodes of one pool are removed.
+
+use super::{Kubernetes, NodePool};
+use crate::configuration::PoolConfig;
+use crate::cursor::Cursor;
+use crate::diagnostic::Code;
+use crate::schedule::offerings;
+use crate::service::{DAY, SECOND};
+use crate::settings::settings;
+use ostler_model::kube::PoolRules;
+use ostler_model::{Millis, PoolId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+settings! {
+    /// When the nodes of a pool are removed.
+    struct Rules("") {
+        /// Other scale-down settings for this pool. Use it to release expensive nodes sooner, or keep slow starters longer.
+        scale_down: PoolScaleDown = ("the workload's");
+        /// Replace nodes of this age, within the budgets. Use it to pick up patched images regularly.
+        max_age: Option<Millis> [60 * SECOND..=3650 * DAY] = ("no limit");
+        /// If a node is outdated or too old and there is no room for its replacement, drain it first; its pods wait for the new
+        /// node. Use it for reserved machines, of which you cannot have one more.
+        drain_first: bool = false;
+        /// Remove no node of this pool while one of them has a taint with one of these keys. Use it if another tool rolls the
+        /// pool. Cordoned nodes have `node.kubernetes.io/unschedulable`.
+        rollout_taints: BTreeSet<Arc<str>> = ("none");
+    }
+
+    /// Overrides the workload's `scale_down` for one pool.
+    struct PoolScaleDown("workloads.NAME.pools.POOL.scale_down") {
+        /// `false` keeps all nodes of this pool.
+        enabled: Option<bool> = ("the workload's");
+        /// Remove only nodes whose utilization is below this percentage.
+        utilization_threshold: Option<u32> [0..=100] = ("the workload's");
+        /// How long a node must have been unneeded.
+        unneeded: Option<Millis> [0..=DAY] = ("the workload's");
+        /// Also replace nodes with cheaper ones.
+        consolidate: Option<bool> = ("the workload's");
+    }
+}
+
+/// Each offering has the rules of its pool.
+pub(super) fn of_pools(
+    settings: &Kubernetes,
+    at: &Cursor<'_>,
+    pools: &[PoolConfig],
+) -> BTreeMap<PoolId, PoolRules> {
+    let mut all = BTreeMap::new();
+    for (name, pool) in &settings.pools.0 {
+        check(settings, pool, &at.key(name));
+        let Rules { scale_down, max_age, drain_first, rollout_taints } = pool.rules.clone();
+        let rules = PoolRules {
+            keep: scale_down.enabled == Some(false),
+            utilization_threshold_percent: scale_down.utilization_threshold,
+            unneeded: scale_down.unneeded,
+            consolidate: scale_down.consolidate,
+            max_age,
+            drain_first,
+            rollout_taints,
+        };
+        if rules != PoolRules::default() {
+            all.extend(offerings(name, pools).map(|offering| (offering.id.clone(), rules.clone())));
+        }
+    }
+    all
+}
+
+fn check(workload: &Kubernetes, pool: &NodePool, at: &Cursor<'_>) {
+    let rules = &pool.rules;
+    let conflict = |at: Cursor<'_>, other: &str, hint: &str| {
+        at.error(Code::Conflict, format!("{at} is set, but {other}"), hint)
+    };
+    if rules.scale_down.enabled == Some(true) && !workload.scale_down.enabled {
+        conflict(
+            at.key("scale_down").key("enabled"),
+            "the workload's `scale_down.enabled` is `false`",
+            "enable it for the workload, and disable it for the other pools",
+        );
+    }
+    let renews = [("max_age", rules.max_age.is_some()), ("drain_first", rules.drain_first)];
+    if let Some((key, _)) = renews.iter().find(|(_, set)| *set)
+        && !rules.scale_down.enabled.unwrap_or(workload.scale_down.enabled)
+    {
+        conflict(
+            at.key(key),
+            "`scale_down.enabled` is `false`",
+            "nodes that are never removed cannot be replaced",
+        );
+    } else if rules.drain_first && !at.key("max_age").is_set() && !workload.replace_outdated {
+        conflict(
+            at.key("drain_first"),
+            "neither `max_age` nor `replace_outdated` is",
+            "set one of them, or no node is ever replaced",
+        );
+    }
+    if let Some(taint) = pool.taints.iter().find(|taint| rules.rollout_taints.contains(&taint.key)) {
+        conflict(
+            at.key("rollout_taints"),
+            &format!("`taints` gives every node `{}`", taint.key),
+            "name a taint that nodes have only during a rollout",
+        );
+    }
+}

@@ -1,0 +1,97 @@
+//! Limits on what all machines of a workload have and cost together.
+
+use crate::configuration::PoolConfig;
+use crate::cursor::Cursor;
+use crate::diagnostic::{Code, suggest};
+use crate::service::{DAY, SECOND};
+use crate::settings::settings;
+use ostler_model::{Millis, Policy, Pool, Price, Resources, Timestamp, Totals};
+
+settings! {
+    /// Limits on all pools together. A machine counts from its launch until it is gone. Limits stop launches; they never remove
+    /// a machine.
+    impl Totals("workloads.NAME.limits") {
+        /// Totals of the pools' `resources`, such as `{cpu: 2000, memory: 8Ti}`. Use it to stay within a quota or a licence.
+        resources: Resources = ("no limit");
+        /// The most that all machines may cost per hour, in the currency of `price`. Use it to contain a runaway job.
+        per_hour: Option<Price> = ("no limit");
+        /// The budget of a calendar month (UTC). Use it to allow bursts, but stop launching when the money runs out.
+        per_month: Option<Price> = ("no limit");
+        /// Launch only if the rest of `per_month` pays for all machines for this long, or until the month ends. With `31d`,
+        /// the budget holds even if no machine is ever removed.
+        reserve: Millis [60 * SECOND..=31 * DAY] = "1d";
+    }
+}
+
+/// Limits must know what each machine takes of them, and leave room for the minimums.
+pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, pools: &[PoolConfig]) {
+    let Some(limits) = &policy.limits else { return };
+    let pools: Vec<&Pool> = pools.iter().map(|pool| &pool.pool).collect();
+    let at = workload.key("limits");
+    let resources = at.key("resources");
+    if !limits.resources.0.is_empty() && all_declare("resources", &resources, workload, &pools) {
+        let names = || pools.iter().flat_map(|pool| pool.resources.0.keys().map(|name| &**name));
+        for (name, most) in &limits.resources.0 {
+            let at = resources.key(name);
+            if names().all(|known| known != &**name) {
+                at.error(
+                    Code::Conflict,
+                    format!("{at} is set, but no pool has `{name}` in its `resources`"),
+                    suggest(name, names()),
+                );
+            }
+            let each = |pool: &Pool| pool.resources.get(name).as_ten_thousandths();
+            check_minimums(&at, most.as_ten_thousandths(), each, policy, &pools);
+        }
+    }
+    for (key, most) in [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))]
+    {
+        let (at, Some(most)) = (at.key(key), most) else { continue };
+        if !all_declare("price", &at, workload, &pools) {
+            return;
+        }
+        check_minimums(&at, most.0.into(), |pool| pool.price.0.into(), policy, &pools);
+    }
+}
+
+fn all_declare(key: &str, limit: &Cursor<'_>, workload: &Cursor<'_>, pools: &[&Pool]) -> bool {
+    let named = workload.key("pools");
+    let declares = |id: &str| {
+        let (pool, offering) = id.split_once('/').unwrap_or((id, ""));
+        named.key(pool).key(key).is_set() || named.key(pool).key("offerings").key(offering).key(key).is_set()
+    };
+    let Some(pool) = pools.iter().find(|pool| pool.max > 0 && !declares(pool.id.as_str())) else {
+        return true;
+    };
+    limit.error(
+        Code::Conflict,
+        format!("{limit} is set, but pool `{}` has no `{key}`", pool.id),
+        format!("set `{key}` for every pool, so that its machines can be counted"),
+    );
+    false
+}
+
+fn check_minimums(
+    at: &Cursor<'_>,
+    most: i128,
+    each: impl Fn(&Pool) -> i128,
+    policy: &Policy,
+    pools: &[&Pool],
+) {
+    let takes = |pool: &Pool, count: u32| each(pool) * i128::from(count);
+    let usual: i128 = pools.iter().map(|pool| takes(pool, pool.min)).sum();
+    let scheduled = || {
+        policy.schedule.iter().find_map(|one| {
+            let pool = pools.iter().find(|pool| pool.id == one.pool)?;
+            (usual + takes(pool, one.min.saturating_sub(pool.min)) > most)
+                .then(|| format!("`schedule.{}.min` of pool `{}`", one.name, pool.id))
+        })
+    };
+    if let Some(minimum) = (usual > most).then(|| "the `min` of the pools".to_owned()).or_else(scheduled) {
+        at.error(
+            Code::Conflict,
+            format!("{at} is too low for {minimum}"),
+            "raise the limit, or lower the minimum",
+        );
+    }
+}

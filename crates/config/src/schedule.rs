@@ -1,0 +1,104 @@
+//! Days, hours, and minimums that depend on them.
+
+use crate::configuration::PoolConfig;
+use crate::cursor::Cursor;
+use crate::diagnostic::Code;
+use crate::pools::check_bounds;
+use crate::service::{DAY, SECOND};
+use crate::settings::settings;
+use crate::value::{Named, Text, choices, texts};
+use ostler_model::calendar::{DAYS, Window, time_of_day};
+use ostler_model::{Millis, Pool, ScheduledMin};
+use std::collections::BTreeSet;
+
+settings! {
+    /// A higher minimum at certain hours. If several apply, the highest counts.
+    struct Scheduled("workloads.NAME.pools.POOL.schedule.ENTRY") {
+        /// The pool's minimum during this time.
+        min: u32 = required;
+        /// The days on which it begins (UTC): `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
+        days: BTreeSet<Day> = ("every day");
+        /// The time of day at which it begins (UTC). Leave time for the machines to start.
+        from: Option<TimeOfDay> = ("midnight");
+        /// How long it lasts.
+        lasts: Millis [SECOND..=7 * DAY] = "24h";
+    }
+}
+
+/// A day of the week; 0 is Monday.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Day(u8);
+
+/// Since midnight, UTC.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TimeOfDay(Millis);
+
+choices! {
+    Day: std::array::from_fn::<_, 7, _>(|n| (DAYS[n], Day(n as u8)));
+}
+
+texts! { TimeOfDay }
+
+impl Text for TimeOfDay {
+    const NAME: &'static str = "time of day";
+    const EXAMPLE: &'static str = "22:30";
+
+    fn parse(text: &str) -> Option<Self> {
+        time_of_day(text).map(Self)
+    }
+}
+
+pub(crate) fn window(days: &BTreeSet<Day>, from: Option<TimeOfDay>, lasts: Millis) -> Window {
+    Window {
+        days: days.iter().map(|day| day.0).collect(),
+        from: from.map_or(Millis(0), |time| time.0),
+        lasts,
+    }
+}
+
+/// The schedules of all pools. Offerings provide a minimum in their order, as they do for `min`.
+pub(crate) fn minimums<T>(
+    settings: &Named<T>,
+    schedule: fn(&T) -> &Named<Scheduled>,
+    at: &Cursor<'_>,
+    pools: &[PoolConfig],
+) -> Vec<ScheduledMin> {
+    let mut all = Vec::new();
+    for (pool, settings) in &settings.0 {
+        for (name, entry) in &schedule(settings).0 {
+            let offerings: Vec<&Pool> = offerings(pool, pools).collect();
+            check(entry.min, &at.key(pool).key("schedule").key(name), &offerings);
+            let mut left = entry.min;
+            for offering in offerings {
+                let (min, window) = (left.min(offering.max), window(&entry.days, entry.from, entry.lasts));
+                left -= min;
+                all.extend((min > 0).then(|| ScheduledMin {
+                    pool: offering.id.clone(),
+                    name: name.clone(),
+                    min,
+                    window,
+                }));
+            }
+        }
+    }
+    all
+}
+
+/// The pool of this name, or its offerings.
+pub(crate) fn offerings<'p>(name: &str, pools: &'p [PoolConfig]) -> impl Iterator<Item = &'p Pool> {
+    pools.iter().map(|pool| &pool.pool).filter(move |pool| pool.id.as_str().split('/').next() == Some(name))
+}
+
+fn check(min: u32, at: &Cursor<'_>, offerings: &[&Pool]) {
+    let sum = |bound: fn(&Pool) -> u32| offerings.iter().map(|pool| bound(pool)).fold(0, u32::saturating_add);
+    let shared = offerings.first().and_then(|pool| pool.node.as_ref()?.group_max).unwrap_or(u32::MAX);
+    check_bounds(at, ("min", min), ("the pool's `max`", sum(|pool| pool.max).min(shared)));
+    let (at, usual) = (at.key("min"), sum(|pool| pool.min));
+    if at.is_set() && min < usual {
+        at.error(
+            Code::Conflict,
+            format!("{at} is {min}, but the pool's `min` is {usual}"),
+            "a schedule only raises the minimum: set the pool's `min` to the lowest value",
+        );
+    }
+}

@@ -1,0 +1,84 @@
+//! What the settings of single pools, the `limits` and budgets over time add to the question.
+
+use super::problem::Question;
+use crate::allowance::Allowance;
+use crate::draft::Draft;
+use crate::plan::{Severity, Subject};
+use crate::reason::Reason;
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use ostler_model::EndCause;
+use ostler_model::kube::Disruption;
+use ostler_packing::decision::Removal;
+use ostler_packing::fleet::MachineIx;
+use ostler_packing::pods::problem::{Decision, Keep, Problem};
+
+/// Drains that are remembered: each node of the largest clusters once.
+const DISRUPTIONS_MAX: usize = 10_000;
+
+pub(super) fn apply(draft: &Draft<'_>, problem: &mut Problem<'_>) {
+    let allowance = Allowance::of(draft);
+    for (n, (pool, option)) in draft.snapshot.pools.iter().zip(&mut problem.pools).enumerate() {
+        option.max =
+            allowance.max(pool, || problem.machines.iter().filter(|one| one.pool == Some(n)).count());
+        option.unavailable |= allowance.is_exceeded(pool);
+    }
+    let machines = (0..problem.machines.len()).map(MachineIx);
+    let rollouts: BTreeMap<_, _> = machines.clone().filter_map(|machine| rollout(problem, machine)).collect();
+    for n in machines {
+        let Some(rules) = problem.rules(n) else { continue };
+        let rollout = group(problem, n).and_then(|group| rollouts.get(group)).cloned();
+        let expired = problem.is_expired(n);
+        let machine = &mut problem.machines[n];
+        machine.outdated |= expired;
+        machine.keep = machine.keep.take().or(rules.keep.then_some(Keep::Off)).or(rollout);
+    }
+}
+
+/// The machine's pool as the configuration calls it: the same for all of its offerings.
+fn group<'p>(problem: &'p Problem<'_>, machine: MachineIx) -> Option<&'p str> {
+    let pool = problem.pools.get(problem.machines[machine].pool?)?;
+    Some(pool.group.as_deref().unwrap_or(pool.id.as_str()))
+}
+
+/// The pool that this machine shows to be in a rollout.
+fn rollout(problem: &Problem<'_>, machine: MachineIx) -> Option<(Arc<str>, Keep)> {
+    let (keys, record) = (&problem.rules(machine)?.rollout_taints, &problem.machines[machine]);
+    let taints = &problem.cluster.nodes.get(record.node?)?.taints;
+    let taint = keys.iter().find(|key| taints.iter().any(|taint| taint.key == **key))?.clone();
+    Some((group(problem, machine)?.into(), Keep::Rollout { node: record.name.clone(), taint }))
+}
+
+/// Remembers a drain that has just begun, if a budget counts it.
+pub(super) fn count_drain(draft: &mut Draft<'_>, problem: &Problem<'_>, removal: &Removal) {
+    let budgets = &problem.policy.budgets;
+    let node = problem.machines[removal.machine].node.and_then(|node| problem.cluster.nodes.get(node));
+    let label = |key: &Arc<str>| Some((key.clone(), node?.labels.get(key)?.clone()));
+    let labels = budgets.iter().filter_map(|budget| label(budget.per.as_ref()?)).collect();
+    let drain = Disruption { at: problem.now, reason: removal.cause.into(), labels };
+    if budgets.iter().any(|budget| budget.counts(&drain, problem.now)) {
+        let drains = &mut draft.memory.kube.disruptions;
+        drains.push(drain);
+        drains.drain(..drains.len().saturating_sub(DISRUPTIONS_MAX));
+    }
+}
+
+/// Explains nodes that are being replaced while their pods have no place.
+pub(super) fn say_drained_first(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) {
+    if !decision.displaced && decision.unplaced.is_empty() {
+        return;
+    }
+    for (n, serial) in question.serials.iter().enumerate() {
+        let drains_first = question.problem.rules(MachineIx(n)).is_some_and(|rules| rules.drain_first);
+        let Some(serial) = serial.filter(|_| drains_first) else { continue };
+        let instance = &draft.instances[&serial];
+        if let Some(cause @ (EndCause::Outdated | EndCause::Expired)) = instance.state().end_cause() {
+            draft.note(
+                Subject::Instance(instance.id().clone()),
+                Severity::Info,
+                Reason::DrainedFirst { cause },
+            );
+            draft.explain(serial, None, Some(Reason::DrainedFirst { cause }));
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! Keeps count of what the month has cost, if that has a limit.
+
+use crate::allowance::by_pool;
+use crate::draft::Draft;
+use crate::fleet::exists;
+use ostler_model::Spending;
+
+/// A machine costs from its request until it is gone.
+pub(crate) fn spend(draft: &mut Draft<'_>) {
+    let snapshot = draft.snapshot;
+    if snapshot.policy.limits.as_ref().is_none_or(|limits| limits.per_month.is_none()) {
+        draft.memory.spending = None;
+        return;
+    }
+    let machines = by_pool(&snapshot.pools, &draft.memory, draft.instances.values().filter(|i| exists(i)));
+    let rate = machines.iter().map(|(pool, count)| pool.price.times(*count)).sum();
+    let last = draft.memory.spending.unwrap_or_default();
+    if rate != last.rate {
+        draft.memory.spending = Some(Spending { since: snapshot.now, before: last.at(snapshot.now), rate });
+    }
+}
