@@ -261,6 +261,7 @@ fn alerts_and_dashboard_use_metrics_that_exist() {
         let metrics: Vec<_> = words.filter(|word| word.starts_with("ostler_")).collect();
         assert!(metrics.len() > 8, "{metrics:?}");
         for metric in metrics {
+            let metric = metric.trim_end_matches("_bucket");
             assert!(documented.contains(&format!("`{metric}`")), "{metric}");
         }
     }
@@ -272,5 +273,15 @@ fn every_alert_has_advice() {
     let alerts = text("deploy/helm/ostler/monitoring/alerts.yaml");
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(page.contains(&format!("`{alert}`")), "docs/monitoring.md does not name {alert}");
+    }
+}
+
+#[test]
+fn each_manual_starts_with_what_you_have_type_and_see() {
+    for page in ["docs/kubernetes.md", "docs/ray.md", "docs/polars.md"] {
+        let text = text(page);
+        let first = text.split("\n## ").nth(1).expect("a section");
+        let places = ["**You have", "**You type", "**You see"].map(|words| first.find(words));
+        assert!(places[0].is_some() && places.is_sorted(), "{page}: {places:?}");
     }
 }

@@ -20,7 +20,7 @@ mod view;
 mod wording;
 mod words;
 
-pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel};
+pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel, ShadowCount};
 pub use search::journal_line;
 pub use stage::{Act, Dial, PodKind, Scene, Stage, Trial};
 pub use view::{

@@ -29,6 +29,7 @@ struct Metric {
 enum Kind {
     Counter,
     Gauge,
+    Histogram,
 }
 
 /// What is measured.
@@ -39,11 +40,22 @@ struct Facts {
 
 /// Values of one metric, each with the values of its labels.
 #[derive(Default)]
-struct Samples(Vec<(Vec<String>, f64)>);
+struct Samples(Vec<(Vec<String>, Sample)>);
+
+struct Sample {
+    /// Of a histogram, the sum.
+    value: f64,
+    /// Upper bounds, each with the count that no lower bucket has.
+    buckets: Vec<(f64, u64)>,
+}
 
 impl Samples {
     fn add(&mut self, labels: &[&str], value: f64) {
-        self.0.push((labels.iter().map(|&label| label.to_owned()).collect(), value));
+        self.add_histogram(labels, value, Vec::new());
+    }
+
+    fn add_histogram(&mut self, labels: &[&str], value: f64, buckets: Vec<(f64, u64)>) {
+        self.0.push((labels.iter().map(|&label| label.to_owned()).collect(), Sample { value, buckets }));
     }
 }
 
@@ -72,6 +84,7 @@ impl Collector for Scrape {
             let kind = match metric.kind {
                 Kind::Counter => MetricType::Counter,
                 Kind::Gauge => MetricType::Gauge,
+                Kind::Histogram => MetricType::Histogram,
             };
             let mut family = encoder.encode_descriptor(metric.name, metric.help, None, kind)?;
             for (values, value) in samples.0 {
@@ -87,10 +100,18 @@ impl Collector for Scrape {
     }
 }
 
-fn sample(encoder: &mut MetricEncoder<'_>, kind: Kind, value: f64) -> Result<(), fmt::Error> {
+fn sample(
+    encoder: &mut MetricEncoder<'_>,
+    kind: Kind,
+    Sample { value, buckets }: Sample,
+) -> Result<(), fmt::Error> {
     match kind {
         Kind::Counter => encoder.encode_counter::<NoLabelSet, f64, f64>(&value, None),
         Kind::Gauge => encoder.encode_gauge(&value),
+        Kind::Histogram => {
+            let count = buckets.iter().map(|(_, count)| count).sum();
+            encoder.encode_histogram::<NoLabelSet>(value, count, &buckets, None)
+        }
     }
 }
 
@@ -134,6 +155,7 @@ mod tests {
                 let (suffix, kind) = match metric.kind {
                     Kind::Counter => ("_total", "counter"),
                     Kind::Gauge => ("", "gauge"),
+                    Kind::Histogram => ("", "histogram"),
                 };
                 let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
                 let _ = writeln!(

@@ -2,6 +2,7 @@
 
 use crate::stage::Stage;
 use ostler_model::Timestamp;
+use ostler_model::kube::PodCounts;
 use ostler_wire::Status;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -85,6 +86,19 @@ pub struct Counters {
     pub removals: BTreeMap<(String, String, String), u64>,
     /// Drains that the workload refused, by workload.
     pub drains_rejected: BTreeMap<String, u64>,
+    /// Evictions and waits, by Kubernetes workload.
+    pub pods: BTreeMap<String, PodCounts>,
+    /// By workload in shadow mode, and pool.
+    pub shadow: BTreeMap<(String, String), ShadowCount>,
+}
+
+/// What Ostler would have done if it were not in shadow mode.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ShadowCount {
+    /// Nodes that it would have launched.
+    pub launches: u64,
+    /// Nodes that it would have removed.
+    pub removals: u64,
 }
 
 /// What became of launches.

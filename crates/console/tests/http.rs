@@ -345,6 +345,39 @@ async fn metrics_for_a_scraper() {
         ostler_nodes{workload="demo",status="idle"} 2.0
         ostler_nodes{workload="demo",status="not_ready"} 0.0
         ostler_nodes{workload="demo",status="running"} 2.0
+        # HELP ostler_nodes_cordoned Nodes that are marked unschedulable, as by `kubectl cordon`. They also count in `ostler_nodes`.
+        # TYPE ostler_nodes_cordoned gauge
+        ostler_nodes_cordoned{workload="batch"} 0.0
+        ostler_nodes_cordoned{workload="demo"} 0.0
+        # HELP ostler_nodes_unneeded Nodes that nothing needs. They go when their timers and budgets allow it.
+        # TYPE ostler_nodes_unneeded gauge
+        ostler_nodes_unneeded{workload="batch"} 0.0
+        ostler_nodes_unneeded{workload="demo"} 0.0
+        # HELP ostler_evictions Requests to evict a pod: `accepted`, or `refused`, usually because of a PodDisruptionBudget. A refused request is repeated.
+        # TYPE ostler_evictions counter
+        ostler_evictions_total{workload="demo",outcome="accepted"} 4.0
+        ostler_evictions_total{workload="demo",outcome="refused"} 1.0
+        # HELP ostler_pod_pending_seconds Seconds from the creation of a pod until it runs, for pods that the scheduler found unschedulable.
+        # TYPE ostler_pod_pending_seconds histogram
+        ostler_pod_pending_seconds_sum{workload="demo"} 4061.0
+        ostler_pod_pending_seconds_count{workload="demo"} 3
+        ostler_pod_pending_seconds_bucket{le="5.0",workload="demo"} 0
+        ostler_pod_pending_seconds_bucket{le="15.0",workload="demo"} 0
+        ostler_pod_pending_seconds_bucket{le="30.0",workload="demo"} 1
+        ostler_pod_pending_seconds_bucket{le="60.0",workload="demo"} 2
+        ostler_pod_pending_seconds_bucket{le="90.0",workload="demo"} 2
+        ostler_pod_pending_seconds_bucket{le="120.0",workload="demo"} 2
+        ostler_pod_pending_seconds_bucket{le="180.0",workload="demo"} 2
+        ostler_pod_pending_seconds_bucket{le="300.0",workload="demo"} 2
+        ostler_pod_pending_seconds_bucket{le="600.0",workload="demo"} 2
+        ostler_pod_pending_seconds_bucket{le="1800.0",workload="demo"} 2
+        ostler_pod_pending_seconds_bucket{le="+Inf",workload="demo"} 3
+        # HELP ostler_shadow_launches Nodes that Ostler would have launched if it were not in shadow mode.
+        # TYPE ostler_shadow_launches counter
+        ostler_shadow_launches_total{workload="demo",pool="cpu"} 3.0
+        # HELP ostler_shadow_removals Nodes that Ostler would have removed if it were not in shadow mode. Each node counts once.
+        # TYPE ostler_shadow_removals counter
+        ostler_shadow_removals_total{workload="demo",pool="cpu"} 1.0
         # HELP ostler_demand Demand by kind: `task` (tasks and actors), `gang` (placement groups), `floor` (`request_resources`), `pod`.
         # TYPE ostler_demand gauge
         ostler_demand{workload="batch",kind="floor"} 0.0

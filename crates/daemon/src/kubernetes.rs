@@ -80,8 +80,12 @@ pub async fn lead(
 ) -> Result<Vec<Held>, DaemonError> {
     let mut held = Vec::new();
     for (workload, kind, lease) in leases(configuration) {
-        let lease =
-            Lease { name: lease.name.clone(), holder: process_name(), lasts: duration(lease.duration) };
+        let lease = Lease {
+            name: lease.name.clone(),
+            holder: process_name(),
+            lasts: duration(lease.duration),
+            release: configuration.store.kubernetes.as_ref().map(|store| store.name.clone()),
+        };
         tracing::info!(workload = %workload.id, lease = %lease.name, "waiting to become the leader");
         let heartbeat = heartbeat.clone();
         let alive = move || heartbeat.hangs_for().is_none();

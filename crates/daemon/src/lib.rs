@@ -32,6 +32,7 @@ mod publisher;
 mod recordings;
 mod reload;
 mod request_broker;
+mod shadow;
 mod shell;
 mod slurm;
 mod sources;

@@ -3,6 +3,7 @@
 use crate::clock::now;
 use crate::connections::Connections;
 use crate::heartbeat::Heartbeat;
+use crate::shadow::Counted;
 use ostler_console::{Counters, JournalLine, ReadModel, Wording};
 use ostler_engine::Input;
 use ostler_lifecycle::{Event, Instance, StateName};
@@ -31,6 +32,7 @@ struct State {
     workloads: BTreeMap<WorkloadId, Known>,
     providers: BTreeMap<ProviderId, ProviderStatus>,
     counters: Counters,
+    shadows: BTreeMap<WorkloadId, Counted>,
     recent: VecDeque<JournalLine>,
     /// Why the newest configuration is not in force.
     refused_configuration: Option<String>,
@@ -129,6 +131,8 @@ impl StatusStore {
     ) {
         let mut state = self.learn();
         state.workload(&self.connections, workload).plan = Some(plan.clone());
+        let State { shadows, counters, .. } = &mut *state;
+        shadows.entry(workload.clone()).or_default().count(counters, workload, &plan.report);
         let at = now();
         for line in wording.lines(plan) {
             state.recent.push_front(line.of(workload, at));
@@ -333,7 +337,12 @@ impl ReadModel for StatusStore {
     }
 
     fn counters(&self) -> Counters {
-        self.lock().counters.clone()
+        let state = self.lock();
+        let pods = state
+            .workloads
+            .keys()
+            .filter_map(|id| Some((id.to_string(), self.connections.workload(id)?.workload.pod_counts()?)));
+        Counters { pods: pods.collect(), ..state.counters.clone() }
     }
 
     fn alive(&self) -> Result<(), String> {

@@ -11,6 +11,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
+use ostler_model::kube::Provisioning;
 use ostler_model::{
     CloudId, Failure, InstanceId, LaunchCause, NodeId, Pool, PoolId, Price, Resources, Scale, Target,
     Timestamp,
@@ -61,6 +62,18 @@ pub struct PodsReport {
     pub bring_nodes: Vec<(String, PoolId)>,
     /// Pods for which Ostler launches no node: name, and why. The first few hundred.
     pub ignored: Vec<(String, String)>,
+    /// Nodes that nothing needs, whether or not they may go yet.
+    #[serde(default)]
+    pub unneeded_nodes: u64,
+    /// The answer to each ProvisioningRequest, by its unique id.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<(String, Provisioning)>,
+    /// How many nodes would be launched now. Shadow mode only.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub would_launch: BTreeMap<PoolId, u64>,
+    /// The nodes that would be removed or replaced now. Shadow mode only.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub would_remove: BTreeMap<NodeId, PoolId>,
 }
 
 /// The last request of a Polars scheduler, and its result.

@@ -1,6 +1,7 @@
 //! What is known of the cluster, kept up by the watches (`watch`), read by everybody.
 
-use crate::map::{Facts, NodeFacts, PodFacts, Release, Shared};
+use crate::counts::Counts;
+use crate::map::{Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, Shared};
 use ostler_model::{FailureClass, NodeId};
 use ostler_workload::{ChangeSignal, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,7 @@ const RELEASE: &str = "the API server's version";
 pub(crate) struct Cache {
     state: Mutex<State>,
     shared: Mutex<Shared>,
+    counts: Mutex<Counts>,
     /// By whose rules objects are read.
     release: tokio::sync::watch::Sender<Release>,
     /// The API server's silence for which a look still answers.
@@ -67,6 +69,7 @@ impl Cache {
         Self {
             state: Mutex::new(state),
             shared: Mutex::default(),
+            counts: Mutex::default(),
             release: tokio::sync::watch::Sender::new(Release::NEWEST),
             outage,
             changed: Notify::new(),
@@ -85,6 +88,14 @@ impl Cache {
     /// The pod, made of things that are known already as far as they are.
     pub(crate) fn shared(&self, pod: PodFacts) -> PodFacts {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner).pod(pod)
+    }
+
+    pub(crate) fn counts(&self) -> MutexGuard<'_, Counts> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn requests(&self) -> BTreeMap<Key, Arc<RequestFacts>> {
+        self.lock().facts.requests.good.clone()
     }
 
     /// Changes the facts; says whether anything that matters is other than before.

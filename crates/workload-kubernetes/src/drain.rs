@@ -147,7 +147,7 @@ fn label<'a>(object: &'a Object, name: &str) -> Option<&'a str> {
 }
 
 /// RFC 3339.
-fn written(at: Timestamp) -> String {
+pub(crate) fn written(at: Timestamp) -> String {
     let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     at.unwrap_or(jiff::Timestamp::MAX).to_string()
 }

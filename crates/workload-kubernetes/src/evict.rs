@@ -192,6 +192,12 @@ impl Evictor {
     fn note(&mut self, done: Done) {
         match done {
             Done::Evicted { uid, result } => {
+                match result.as_ref().map_err(status) {
+                    Ok(()) => self.cache.counts().pods.evicted += 1,
+                    // No answer, or the pod was already gone.
+                    Err(None | Some(404 | 409)) => {}
+                    Err(Some(_)) => self.cache.counts().pods.evictions_refused += 1,
+                }
                 let Some(state) = self.tries.get_mut(&uid) else { return };
                 state.under_way = false;
                 match result {

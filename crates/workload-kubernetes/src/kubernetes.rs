@@ -6,9 +6,10 @@ use crate::drain::Drains;
 use crate::error::translate;
 use crate::look::Looks;
 use crate::publish::Publisher;
-use crate::{evict, watch};
+use crate::{evict, requests, watch};
 use async_trait::async_trait;
 use kube::Client;
+use ostler_model::kube::PodCounts;
 use ostler_model::{NodeId, WorkloadState};
 use ostler_workload::{
     Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, Workload, WorkloadError,
@@ -18,6 +19,7 @@ use std::sync::Arc;
 
 /// A Kubernetes cluster, through its API server. Dropping it ends its tasks.
 pub struct KubernetesWorkload {
+    client: Client,
     cache: Arc<Cache>,
     looks: Looks,
     drains: Drains,
@@ -49,9 +51,9 @@ impl KubernetesWorkload {
         if !config.shadow {
             tasks.spawn(evict::run(client.clone(), cache.clone(), publisher.events(), config.rules));
         }
-        let drains = Drains::new(client, cache.clone(), &config);
+        let drains = Drains::new(client.clone(), cache.clone(), &config);
         let looks = Looks::new(config.farewell);
-        Self { cache, looks, drains, publisher, _tasks: tasks }
+        Self { client, cache, looks, drains, publisher, _tasks: tasks }
     }
 }
 
@@ -74,7 +76,12 @@ impl Workload for KubernetesWorkload {
     }
 
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
-        self.publisher.publish(status).await
+        let answered = requests::answer(&self.client, &self.cache, &status.requests).await;
+        self.publisher.publish(status).await.and(answered)
+    }
+
+    fn pod_counts(&self) -> Option<PodCounts> {
+        Some(self.cache.counts().pods)
     }
 
     fn warnings(&self) -> Vec<String> {

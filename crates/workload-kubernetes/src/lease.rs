@@ -11,8 +11,10 @@ use crate::error::{explain, translate};
 use k8s_openapi::api::coordination::v1::{Lease as Object, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff;
+use kube::ResourceExt;
 use kube::api::{Api, PostParams};
 use ostler_kube_client::status;
+use ostler_model::FailureClass;
 use ostler_workload::WorkloadError;
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
@@ -25,6 +27,9 @@ const AGAIN: Duration = Duration::from_millis(500);
 /// Another's Lease is looked at this often, and when it runs out.
 const LOOK: Duration = Duration::from_secs(1);
 
+/// The annotation that says which release a Lease belongs to.
+const RELEASE: &str = "ostler.dev/release";
+
 /// Which Lease, and for whom.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
@@ -34,6 +39,9 @@ pub struct Lease {
     pub holder: String,
     /// For how long it holds without being renewed; whole seconds. It is renewed three times as often.
     pub lasts: Duration,
+    /// The installation that the holder is a replica of, if that is known. A Lease never passes to another one, which would
+    /// have other records and other pools.
+    pub release: Option<String>,
 }
 
 /// Ours until then unless it is renewed before, or lost. A time since boot: other clocks stop while the host sleeps, and
@@ -133,7 +141,14 @@ impl Lease {
         let mut leader = String::new();
         loop {
             let asked = (Instant::now(), since_boot());
-            match self.try_to_take(&leases, &mut seen).await {
+            let tried = match leases.get_opt(&self.name).await {
+                Ok(found) => {
+                    found.iter().try_for_each(|object| self.check_release(object))?;
+                    self.try_to_take(&leases, found, &mut seen).await
+                }
+                Err(error) => Err(error),
+            };
+            match tried {
                 Ok(Some(object)) => return Ok(self.keep(leases, object, asked, alive)),
                 Ok(None) => {
                     if let Some(seen) = seen.as_ref().filter(|seen| seen.holder != leader) {
@@ -156,15 +171,32 @@ impl Lease {
         }
     }
 
+    fn check_release(&self, object: &Object) -> Result<(), WorkloadError> {
+        let releases = self.release.as_ref().zip(object.annotations().get(RELEASE));
+        let Some((ours, other)) = releases.filter(|(ours, other)| ours != other) else { return Ok(()) };
+        let (name, namespace) = (&self.name, object.namespace().unwrap_or_default());
+        let message = format!(
+            "release {other} already scales this cluster, so release {ours} does nothing. If {other} was uninstalled, \
+             run `kubectl delete lease {name} --namespace {namespace}`"
+        );
+        Err(WorkloadError::new(FailureClass::Permanent, "kubernetes.second_release", message))
+    }
+
+    fn sign(&self, object: &mut Object) {
+        object.annotations_mut().extend(self.release.clone().map(|release| (RELEASE.to_owned(), release)));
+    }
+
     /// One try. `seen` is the Lease as it was at the last one.
     async fn try_to_take(
         &self,
         leases: &Api<Object>,
+        found: Option<Object>,
         seen: &mut Option<Seen>,
     ) -> Result<Option<Object>, kube::Error> {
-        let Some(mut object) = leases.get_opt(&self.name).await? else {
+        let Some(mut object) = found else {
             let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
-            let new = Object { metadata, spec: Some(self.spec(1)) };
+            let mut new = Object { metadata, spec: Some(self.spec(1)) };
+            self.sign(&mut new);
             return taken(leases.create(&PostParams::default(), &new).await);
         };
         let spec = object.spec.unwrap_or_default();
@@ -183,6 +215,7 @@ impl Lease {
             return Ok(None);
         }
         object.spec = Some(self.spec(spec.lease_transitions.unwrap_or(0).saturating_add(1)));
+        self.sign(&mut object);
         taken(leases.replace(&self.name, &PostParams::default(), &object).await)
     }
 

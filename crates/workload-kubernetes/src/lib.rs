@@ -7,6 +7,7 @@
 
 mod cache;
 pub mod config;
+mod counts;
 mod drain;
 mod error;
 mod evict;
@@ -16,6 +17,7 @@ mod look;
 pub mod map;
 mod object;
 mod publish;
+mod requests;
 mod watch;
 
 pub use config::Config;

@@ -35,6 +35,14 @@ pub(crate) const CSI_NODES: Kind = of("storage.k8s.io", "CSINode", "csinodes");
 pub(crate) const ATTACHMENTS: Kind = of("storage.k8s.io", "VolumeAttachment", "volumeattachments");
 pub(crate) const DAEMONS: Kind = of("apps", "DaemonSet", "daemonsets");
 pub(crate) const BUDGETS: Kind = of("policy", "PodDisruptionBudget", "poddisruptionbudgets");
+pub(crate) const DRIVERS: Kind = of("storage.k8s.io", "CSIDriver", "csidrivers");
+pub(crate) const CAPACITIES: Kind = of("storage.k8s.io", "CSIStorageCapacity", "csistoragecapacities");
+pub(crate) const DEVICE_CLASSES: Kind = of("resource.k8s.io", "DeviceClass", "deviceclasses");
+pub(crate) const SLICES: Kind = of("resource.k8s.io", "ResourceSlice", "resourceslices");
+pub(crate) const DEVICE_CLAIMS: Kind = of("resource.k8s.io", "ResourceClaim", "resourceclaims");
+pub(crate) const CLAIM_TEMPLATES: Kind =
+    of("resource.k8s.io", "ResourceClaimTemplate", "resourceclaimtemplates");
+pub(crate) const REQUESTS: Kind = of("autoscaling.x-k8s.io", "ProvisioningRequest", "provisioningrequests");
 /// Newest first.
 pub(crate) const BUFFERS: [Kind; 2] = [
     Kind { version: "v1beta1", ..of("autoscaling.x-k8s.io", "CapacityBuffer", "capacitybuffers") },

@@ -26,7 +26,7 @@ use tokio_stream::StreamExt;
 const WATCH_SECS: u32 = 60;
 /// Between two questions whether the API server is there, and for how long the answer is waited for.
 const HEARTBEAT: Duration = Duration::from_secs(3);
-/// Between two looks for CapacityBuffers in a cluster that has none.
+/// Between two looks for a kind that the cluster does not have.
 const DISCOVER: Duration = Duration::from_secs(60);
 /// What CapacityBuffers are like is read again after this, since it is not watched.
 const SCALABLES: Duration = Duration::from_secs(30);
@@ -50,12 +50,20 @@ pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
         object::DAEMONS,
         object::BUDGETS,
         object::BUFFERS[0],
+        object::TEMPLATES,
+        object::REQUESTS,
+        object::DRIVERS,
+        object::CAPACITIES,
+        object::DEVICE_CLASSES,
+        object::SLICES,
+        object::DEVICE_CLAIMS,
+        object::CLAIM_TEMPLATES,
     ];
     all.into_iter().map(|kind| kind.name)
 }
 
 /// Kinds that are read differently from release to release.
-const BY_RELEASE: [&str; 2] = [object::PODS.name, object::DAEMONS.name];
+const BY_RELEASE: [&str; 3] = [object::PODS.name, object::DAEMONS.name, object::TEMPLATES.name];
 
 type Read<T> = Arc<dyn Fn(Value, Release) -> Result<Option<T>, String> + Send + Sync>;
 
@@ -105,7 +113,16 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
     );
     follow.start(object::DAEMONS, map::daemon, |facts| &mut facts.daemons);
     follow.start(object::BUDGETS, |object, _| map::budget(object).map(Some), |facts| &mut facts.budgets);
-    tasks.spawn(buffers(client.clone(), cache.clone()));
+    let template = |object, release| map::template(object, release).map(Some);
+    follow.start(object::TEMPLATES, template, |facts| &mut facts.templates);
+    follow.start(object::DRIVERS, |object, _| map::csi_driver(object), |facts| &mut facts.drivers);
+    follow.start(object::CAPACITIES, |object, _| map::capacity(object), |facts| &mut facts.capacities);
+    follow.optional(&object::BUFFERS, map::buffer, |facts| &mut facts.buffers);
+    follow.optional(&[object::REQUESTS], map::request, |facts| &mut facts.requests);
+    follow.optional(&[object::DEVICE_CLASSES], map::device_class, |facts| &mut facts.devices.classes);
+    follow.optional(&[object::SLICES], map::slice, |facts| &mut facts.devices.slices);
+    follow.optional(&[object::DEVICE_CLAIMS], map::device_claim, |facts| &mut facts.devices.claims);
+    follow.optional(&[object::CLAIM_TEMPLATES], map::claim_template, |facts| &mut facts.devices.templates);
     tasks.spawn(scalables(client.clone(), cache.clone()));
     tasks.spawn(heartbeat(client.clone(), cache.clone()));
     tasks.spawn(signal(cache.clone(), config.batch_idle, config.batch_max));
@@ -119,6 +136,16 @@ struct Starter<'a> {
 }
 
 impl Starter<'_> {
+    fn optional<T: PartialEq + Send + Sync + 'static>(
+        &mut self,
+        versions: &'static [Kind],
+        read: fn(Value) -> Result<Option<T>, String>,
+        field: fn(&mut Facts) -> &mut Named<T>,
+    ) {
+        let follow = Follow { kind: versions[0], read: Arc::new(move |object, _| read(object)), field };
+        self.tasks.spawn(optional(self.client.clone(), self.cache.clone(), versions, follow));
+    }
+
     fn start<T: PartialEq + Send + Sync + 'static>(
         &mut self,
         kind: Kind,
@@ -156,6 +183,9 @@ impl<T: PartialEq + Send + Sync + 'static> Follow<T> {
             match event {
                 Ok(event) => {
                     cache.heard();
+                    if self.kind == object::PODS {
+                        cache.counts().see(&event, crate::now());
+                    }
                     self.take(event, &mut listed, cache, release);
                 }
                 Err(error) => {
@@ -259,44 +289,36 @@ impl Backoff for Pace {
     }
 }
 
-/// CapacityBuffers, and the templates that they name, as long as their CRD is there.
-async fn buffers(client: Client, cache: Arc<Cache>) {
-    const KIND: &str = object::BUFFERS[0].name;
-    let mut releases = cache.releases();
+/// Follows a kind that not every cluster has, whenever the API server has one of these versions of it.
+async fn optional<T: PartialEq + Send + Sync + 'static>(
+    client: Client,
+    cache: Arc<Cache>,
+    versions: &[Kind],
+    mut follow: Follow<T>,
+) {
     loop {
-        let release = *releases.borrow_and_update();
-        match known(&client).await {
+        match known(&client, versions).await {
             Ok(Some(kind)) => {
-                let read: Read<_> = Arc::new(|object, _| map::buffer(object));
-                let buffers = Follow { kind, read, field: |facts| &mut facts.buffers };
-                let read: Read<_> = Arc::new(|object, release| map::template(object, release).map(Some));
-                let templates = Follow { kind: object::TEMPLATES, read, field: |facts| &mut facts.templates };
-                tokio::select! {
-                    () = buffers.until_gone(&client, &cache, release) => {}
-                    () = templates.until_gone(&client, &cache, release) => {}
-                    _ = releases.changed() => continue,
-                }
-                cache.change(|facts| {
-                    let gone = std::mem::take(&mut facts.buffers);
-                    facts.templates = Named::default();
-                    !gone.good.is_empty() || !gone.bad.is_empty()
-                });
+                follow.kind = kind;
+                follow.until_gone(&client, &cache, cache.release()).await;
+                cache.change(|facts| std::mem::take((follow.field)(facts)) != Named::default());
+                tokio::time::sleep(BACKOFF_MIN).await;
             }
             Ok(None) => {
-                cache.complete(KIND, None);
+                cache.complete(follow.kind.name, None);
                 tokio::time::sleep(DISCOVER).await;
             }
             Err(error) => {
-                cache.failed(KIND, explain("list its API groups", &error));
+                cache.failed(follow.kind.name, explain("list its API groups", &error));
                 tokio::time::sleep(BACKOFF_MAX).await;
             }
         }
     }
 }
 
-/// The newest version of CapacityBuffers that the API server has.
-async fn known(client: &Client) -> Result<Option<Kind>, kube::Error> {
-    for kind in object::BUFFERS {
+/// The first of these versions that the API server has.
+async fn known(client: &Client, versions: &[Kind]) -> Result<Option<Kind>, kube::Error> {
+    for &kind in versions {
         match client.list_api_group_resources(&kind.api_version()).await {
             Ok(list) if list.resources.iter().any(|resource| resource.name == kind.plural) => {
                 return Ok(Some(kind));

@@ -127,7 +127,7 @@ async fn answer(State(script): State<Arc<Mutex<Script>>>, uri: Uri) -> Response 
         return axum::Json(version).into_response();
     }
     let mut script = script.lock().expect("no panic before");
-    if path.contains("autoscaling.x-k8s.io") {
+    if path.contains("autoscaling.x-k8s.io") || path.contains("resource.k8s.io") {
         return status(404, "NotFound");
     }
     if script.forbidden.contains(path) {

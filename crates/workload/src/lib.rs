@@ -24,6 +24,7 @@ pub use publish::{
 pub use scale_requests::{Asked, Inbox, Outcome, ScaleRequests};
 
 use async_trait::async_trait;
+use ostler_model::kube::PodCounts;
 use ostler_model::{CloudInstance, NodeId, ProviderId, WorkloadState};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -82,6 +83,11 @@ pub trait Workload: Send + Sync + Debug {
     /// What a person should know, such as that the workload is newer than Ostler. `ostler status` shows it. Answers at once.
     fn warnings(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// What happened to pods, if the workload has any. Answers at once.
+    fn pod_counts(&self) -> Option<PodCounts> {
+        None
     }
 
     /// Requests for a number of workers, if the workload makes any.

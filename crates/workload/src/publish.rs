@@ -1,5 +1,6 @@
 //! What a workload is told of the plan, for its own users to see.
 
+use ostler_model::kube::Provisioning;
 use ostler_model::{Demand, InstanceId, NodeId, PoolId, Timestamp};
 use std::sync::Arc;
 
@@ -25,6 +26,8 @@ pub struct Published {
     pub pods: Vec<PodNotice>,
     /// What is planned for nodes, likewise.
     pub nodes: Vec<NodeNotice>,
+    /// The answer to each ProvisioningRequest, by its unique id.
+    pub requests: Vec<(String, Provisioning)>,
     /// The whole status as text, for people; empty: nothing to say.
     pub status: String,
 }

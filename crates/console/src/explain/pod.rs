@@ -68,6 +68,7 @@ fn running(
 fn is_kept_by(why: &NodeStays, pod: &str) -> bool {
     match why {
         NodeStays::NoPlace { pod: by }
+        | NodeStays::Spread { pod: by }
         | NodeStays::Due { pod: by, .. }
         | NodeStays::Blocked { pod: by, .. } => {
             **by == *pod || pod.split_once('/').is_some_and(|(_, name)| **by == *name)

@@ -1,10 +1,11 @@
 //! Ostler's own metrics.
 
-use super::Kind::{Counter, Gauge};
+use super::Kind::{Counter, Gauge, Histogram};
 use super::{Facts, Metric, Samples};
 use crate::view::demand_views;
 use ostler_lifecycle::StateName;
 use ostler_model::NodeStatus;
+use ostler_model::kube::PodCounts;
 use ostler_planner::Reason;
 use ostler_wire::NodeStatusLine;
 use std::collections::BTreeMap;
@@ -117,6 +118,29 @@ metrics! {
             }
         }
     };
+    "ostler_nodes_cordoned" Gauge ["workload"] "Nodes that are marked unschedulable, as by `kubectl cordon`. They also count in `ostler_nodes`." => |f, s| {
+        for workload in &f.status.workloads {
+            s.add(&[workload.workload.as_str()], workload.nodes.iter().filter(|line| line.cordoned).count() as f64);
+        }
+    };
+    "ostler_nodes_unneeded" Gauge ["workload"] "Nodes that nothing needs. They go when their timers and budgets allow it." => unneeded;
+    "ostler_evictions" Counter ["workload", "outcome"] "Requests to evict a pod: `accepted`, or `refused`, usually because of a PodDisruptionBudget. A refused request is repeated." => |f, s| {
+        for (workload, counts) in &f.counters.pods {
+            s.add(&[workload, "accepted"], counts.evicted as f64);
+            s.add(&[workload, "refused"], counts.evictions_refused as f64);
+        }
+    };
+    "ostler_pod_pending_seconds" Histogram ["workload"] "Seconds from the creation of a pod until it runs, for pods that the scheduler found unschedulable." => waits;
+    "ostler_shadow_launches" Counter ["workload", "pool"] "Nodes that Ostler would have launched if it were not in shadow mode." => |f, s| {
+        for ((workload, pool), count) in &f.counters.shadow {
+            s.add(&[workload, pool], count.launches as f64);
+        }
+    };
+    "ostler_shadow_removals" Counter ["workload", "pool"] "Nodes that Ostler would have removed if it were not in shadow mode. Each node counts once." => |f, s| {
+        for ((workload, pool), count) in &f.counters.shadow {
+            s.add(&[workload, pool], count.removals as f64);
+        }
+    };
     "ostler_demand" Gauge ["workload", "kind"] "Demand by kind: `task` (tasks and actors), `gang` (placement groups), `floor` (`request_resources`), `pod`." => |f, s| demand(f, s, |view| view.count);
     "ostler_demand_unplaced" Gauge ["workload", "kind"] "Demand that no pool can take at the moment." => |f, s| demand(f, s, |view| view.unplaced);
     "ostler_faults" Gauge ["workload"] "Inconsistent records that were ignored or corrected." => |f, s| {
@@ -146,6 +170,22 @@ fn by_status(nodes: &[NodeStatusLine]) -> BTreeMap<&'static str, u32> {
         *counts.entry(status).or_default() += 1;
     }
     counts
+}
+
+fn unneeded(facts: &Facts, samples: &mut Samples) {
+    for workload in &facts.status.workloads {
+        let Some(report) = &workload.report else { continue };
+        let idle = || report.instances.iter().filter(|one| one.goes_at.is_some()).count() as u64;
+        let count = report.pods.as_ref().map_or_else(idle, |pods| pods.unneeded_nodes);
+        samples.add(&[workload.workload.as_str()], count as f64);
+    }
+}
+
+fn waits(facts: &Facts, samples: &mut Samples) {
+    for (workload, counts) in &facts.counters.pods {
+        let bounds = PodCounts::WAIT_SECONDS.into_iter().map(f64::from).chain([f64::INFINITY]);
+        samples.add_histogram(&[workload], seconds(counts.waited.0), bounds.zip(counts.waits).collect());
+    }
 }
 
 fn seconds(ms: u64) -> f64 {

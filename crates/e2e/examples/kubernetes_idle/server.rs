@@ -113,7 +113,7 @@ async fn answer(
         let version: BTreeMap<_, _> = names.into_iter().map(|name| (name, "1")).collect();
         return axum::Json(version).into_response();
     }
-    if path.contains("autoscaling.x-k8s.io") {
+    if path.contains("autoscaling.x-k8s.io") || path.contains("resource.k8s.io") {
         let status = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 404,
             "reason": "NotFound", "message": "there are none"});
         return (StatusCode::NOT_FOUND, axum::Json(status)).into_response();

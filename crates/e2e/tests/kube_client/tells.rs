@@ -100,7 +100,12 @@ async fn a_flood_of_notices_is_told_bit_by_bit() {
 #[tokio::test]
 async fn a_claim_ends_by_our_own_clock() {
     let world = World::shared().await;
-    let lease = Lease { name: "ostler".into(), holder: "sleeper".into(), lasts: Duration::from_secs(6) };
+    let lease = Lease {
+        name: "ostler".into(),
+        holder: "sleeper".into(),
+        lasts: Duration::from_secs(6),
+        release: None,
+    };
     let held = lease.hold(&world.config(), |_| (), || true).await.expect("the Lease");
     let claim = held.claim();
     tokio::time::sleep(Duration::from_secs(8)).await;
@@ -116,8 +121,12 @@ async fn a_claim_ends_by_our_own_clock() {
 async fn one_leads_at_a_time_and_the_term_rises() {
     let world = World::shared().await;
     let config = world.config();
-    let lease =
-        |holder: &str| Lease { name: "ostler".into(), holder: holder.into(), lasts: Duration::from_secs(3) };
+    let lease = |holder: &str| Lease {
+        name: "ostler".into(),
+        holder: holder.into(),
+        lasts: Duration::from_secs(3),
+        release: None,
+    };
     let first = lease("a").hold(&config, |_| (), || true).await.expect("the Lease");
     let waiting =
         tokio::time::timeout(Duration::from_secs(6), lease("b").hold(&config, |_| (), || true)).await;

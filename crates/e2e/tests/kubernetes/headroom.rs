@@ -42,7 +42,7 @@ async fn of_a_pool() {
 async fn of_a_capacity_buffer() {
     let pools = [Pool::of("general", 5)];
     let mut world = World::without_ostler(&pools).await;
-    world.serve_buffers().await;
+    world.serve("CapacityBuffer", "v1beta1").await;
     world.ostler.configure(world.config(&pools, json!({})));
     world.start();
     world.apply(template("like", "3")).await;
@@ -58,7 +58,7 @@ async fn of_a_capacity_buffer() {
 async fn of_a_capacity_buffer_like_a_deployment() {
     let pools = [Pool::of("general", 6)];
     let mut world = World::without_ostler(&pools).await;
-    world.serve_buffers().await;
+    world.serve("CapacityBuffer", "v1beta1").await;
     world.ostler.configure(world.config(&pools, json!({})));
     world.start();
     world.deploy(Deployment::of("web", 4, "1900m")).await;

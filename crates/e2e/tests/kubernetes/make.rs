@@ -68,24 +68,23 @@ pub(crate) fn budget(app: &str, min_available: u32) -> Value {
     })
 }
 
-/// The kind CapacityBuffer, as far as the API server must know it.
-pub(crate) fn buffer_kind() -> Value {
+/// A kind of `autoscaling.x-k8s.io`, as far as the API server must know it.
+pub(crate) fn autoscaling_kind(kind: &str, version: &str) -> Value {
+    let plural = format!("{}s", kind.to_lowercase());
     let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
     json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": {
-            "name": "capacitybuffers.autoscaling.x-k8s.io",
+            "name": format!("{plural}.autoscaling.x-k8s.io"),
             // A group of the Kubernetes community: the API server asks for this.
             "annotations": {"api-approved.kubernetes.io": "unapproved, a test"},
         },
         "spec": {
             "group": "autoscaling.x-k8s.io", "scope": "Namespaced",
-            "names": {
-                "kind": "CapacityBuffer", "listKind": "CapacityBufferList",
-                "plural": "capacitybuffers", "singular": "capacitybuffer",
-            },
+            "names": {"kind": kind, "plural": plural},
             "versions": [{
-                "name": "v1beta1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema},
+                "name": version, "served": true, "storage": true, "schema": {"openAPIV3Schema": schema},
+                "subresources": {"status": {}},
             }],
         },
     })
@@ -96,6 +95,17 @@ pub(crate) fn buffer(name: &str, spec: Value) -> Value {
     json!({
         "apiVersion": "autoscaling.x-k8s.io/v1beta1", "kind": "CapacityBuffer",
         "metadata": {"name": name}, "spec": spec,
+    })
+}
+
+/// Asks for nodes for so many pods of a [`template`], all or none.
+pub(crate) fn request(name: &str, template: &str, count: u32) -> Value {
+    json!({
+        "apiVersion": "autoscaling.x-k8s.io/v1", "kind": "ProvisioningRequest", "metadata": {"name": name},
+        "spec": {
+            "provisioningClassName": "best-effort-atomic-scale-up.autoscaling.x-k8s.io",
+            "podSets": [{"podTemplateRef": {"name": template}, "count": count}],
+        },
     })
 }
 

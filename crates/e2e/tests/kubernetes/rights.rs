@@ -1,7 +1,7 @@
 //! Ostler with the rights of `deploy/rbac.yaml`: they are enough, and none is too much.
 
 use crate::deploy::manifest;
-use crate::make::{Deployment, Pool, buffer};
+use crate::make::{Deployment, Pool, buffer, request, template};
 use crate::world::World;
 use ostler_testkit::kube::{Lab, Request};
 use serde_json::{Value, json};
@@ -52,7 +52,10 @@ async fn the_rights_of_the_manifest_are_enough_and_all_needed() {
     }
     config["workloads"]["prod"]["lease"] = json!({"name": "ostler"});
     config["store"]["kubernetes"] = json!({"kubeconfig": config["workloads"]["prod"]["kubeconfig"]});
-    world.serve_buffers().await;
+    world.serve("CapacityBuffer", "v1beta1").await;
+    world.serve("ProvisioningRequest", "v1").await;
+    world.apply(template("huge", "64")).await;
+    world.apply(request("hopeless", "huge", 1)).await;
     // Buffers may be like anything that has pods; whether it is there does not matter.
     for (group, kind) in [
         ("apps", "Deployment"),

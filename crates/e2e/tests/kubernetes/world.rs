@@ -1,6 +1,6 @@
 //! One scenario: a namespace in the shared control plane, an Ostler, an eye on both, and the end of it all.
 
-use crate::make::{Deployment, Pool, buffer_kind};
+use crate::make::{Deployment, Pool, autoscaling_kind};
 use crate::ostler::Ostler;
 use crate::watch::{Seen, Watch, taints};
 use k8s_openapi::api::core::v1::{Event, Namespace, Node, Pod, ServiceAccount};
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, MutexGuard};
 
 /// What is waited for comes within this time, on a loaded machine too.
-const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 /// A cluster that has found its rest changes no node for this long.
 const REST: Duration = Duration::from_secs(3);
 
@@ -199,17 +199,18 @@ impl World {
         }
     }
 
-    /// Has the API server serve CapacityBuffers until the end of the scenario.
-    pub(crate) async fn serve_buffers(&mut self) {
-        let served = || self.lab.kubectl(&["get", "capacitybuffers", "--all-namespaces"]).status.success();
+    /// Has the API server serve a kind of `autoscaling.x-k8s.io` until the end of the scenario.
+    pub(crate) async fn serve(&mut self, kind: &str, version: &str) {
+        let (lab, path) = (self.lab, format!("/apis/autoscaling.x-k8s.io/{version}"));
+        let served = || String::from_utf8_lossy(&lab.kubectl(&["get", "--raw", &path]).stdout).contains(kind);
         let deadline = Instant::now() + PATIENCE;
         // Of a scenario before: it is on its way out.
         while served() {
             assert!(Instant::now() < deadline, "the kind does not go");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        self.apply(buffer_kind()).await;
-        while !self.lab.kubectl(&["get", "capacitybuffers", "--all-namespaces"]).status.success() {
+        self.apply(autoscaling_kind(kind, version)).await;
+        while !served() {
             assert!(Instant::now() < deadline, "the kind does not come");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
@@ -237,7 +238,7 @@ impl World {
         nodes.patch_status(node, &how, &silent).await.expect("its condition is written");
     }
 
-    fn api_of(&self, version: &str, kind: &str) -> Api<DynamicObject> {
+    pub(crate) fn api_of(&self, version: &str, kind: &str) -> Api<DynamicObject> {
         let (group, version) = version.split_once('/').unwrap_or(("", version));
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
         if is_namespaced(kind) {
@@ -314,7 +315,18 @@ impl World {
 }
 
 fn is_namespaced(kind: &str) -> bool {
-    !matches!(kind, "Node" | "PriorityClass" | "PersistentVolume" | "Namespace" | "CustomResourceDefinition")
+    !matches!(
+        kind,
+        "Node"
+            | "PriorityClass"
+            | "PersistentVolume"
+            | "Namespace"
+            | "CustomResourceDefinition"
+            | "DeviceClass"
+            | "ResourceSlice"
+            | "CSIDriver"
+            | "StorageClass"
+    )
 }
 
 /// Removes all nodes, and what scenarios before left in their namespaces.

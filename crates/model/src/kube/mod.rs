@@ -5,20 +5,25 @@
 //! (init and sidecar containers, overhead, pod-level requests) is worked out at the border.
 
 mod budget;
+mod counts;
 mod node;
 mod pod;
 mod policy;
+mod provisioning;
 mod selector;
 
 pub use crate::calendar::Window;
 pub use budget::{Disruption, DrainBudget, DrainReason, Share};
+pub use counts::PodCounts;
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
-    AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Protocol, Spread, Toleration, VolumeNeed,
+    AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,
+    VolumeNeed,
 };
 pub use policy::{
     DrainRules, Expander, Filter, Hindrance, KubePolicy, PoolHeadroom, PoolRules, WhilePending,
 };
+pub use provisioning::{Provisioning, ProvisioningRequest, RequestStage};
 pub use selector::{
     Field, LabelOperator, LabelRequirement, LabelSelector, NodeOperator, NodeRequirement, NodeSelector,
     NodeSelectorTerm,
@@ -57,6 +62,9 @@ pub struct Cluster {
     pub budgets: Vec<Budget>,
     /// CapacityBuffers: room to keep free.
     pub headroom: Vec<Headroom>,
+    /// ProvisioningRequests, in the order in which they are served.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<ProvisioningRequest>,
 }
 
 impl Cluster {

@@ -1,7 +1,7 @@
 //! Pods: what they request, where they run, and whether they may be moved.
 
 use super::policy::{DrainRules, Hindrance};
-use super::selector::{LabelSelector, NodeSelector};
+use super::selector::{LabelSelector, NodeSelector, NodeSelectorTerm};
 use crate::calendar::Window;
 use crate::id::NodeId;
 use crate::label::Labels;
@@ -37,8 +37,14 @@ pub struct PodSpec {
     /// terms of `anti_affinity` like this.
     #[serde(default)]
     pub avoids: Vec<AffinityTerm>,
-    /// Topology spread constraints with `DoNotSchedule`. The others filter nothing.
+    /// Topology spread constraints with `DoNotSchedule`.
     pub spread: Vec<Spread>,
+    /// Those with `ScheduleAnyway`, which filter nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub soft_spread: Vec<Spread>,
+    /// Preferred node affinity.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub preferences: Vec<Preference>,
     /// Its volumes, as far as they restrict where it can run.
     pub volumes: Vec<VolumeNeed>,
     /// Features that the node must declare.
@@ -49,8 +55,17 @@ pub struct PodSpec {
     pub never_preempts: bool,
     /// Its scheduler (`spec.schedulerName`).
     pub scheduler: Arc<str>,
-    /// Why Ostler cannot tell where it fits, for example because of device claims. This is reported, never guessed.
+    /// Why Ostler cannot tell where it fits, for example because of a shared device. This is reported, never guessed.
     pub unjudged: Option<Arc<str>>,
+}
+
+/// A term of preferred node affinity.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Preference {
+    /// From 1 to 100.
+    pub weight: u32,
+    /// The nodes that get this weight.
+    pub nodes: NodeSelectorTerm,
 }
 
 /// Taints that a pod tolerates.

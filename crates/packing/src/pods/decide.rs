@@ -151,6 +151,7 @@ fn decide_once(problem: &Problem<'_>) -> Decision {
         placed: core::mem::take(&mut sim.placed),
         unplaced: grown.unplaced.clone(),
         displaced: grown.displaced,
+        requests: grown.requests.clone(),
         headroom_short: grown.headroom_short.clone(),
         ..Decision::default()
     };

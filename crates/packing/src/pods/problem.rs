@@ -4,7 +4,7 @@ use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{Cluster, Disruption, Hindrance, KubeNode, KubePolicy, PoolRules};
+use ostler_model::kube::{Cluster, Disruption, Hindrance, KubeNode, KubePolicy, PoolRules, Provisioning};
 use ostler_model::{EndCause, PoolId, Price, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -165,6 +165,8 @@ pub struct Decision {
     pub unplaced: Vec<Unplaced>,
     /// Pods without a place that are on machines on their way out, or would make room for others.
     pub displaced: bool,
+    /// The answer to each of [`Cluster::requests`].
+    pub requests: Vec<Provisioning>,
     /// Where the next plan begins.
     pub turn: Turn,
     /// Headroom that no pool can give, by place in [`Cluster::headroom`] and then in the policy's; how many
@@ -225,6 +227,11 @@ pub enum Keep {
     /// A pod on it fits nowhere else.
     NoPlace {
         /// The pod.
+        pod: Arc<str>,
+    },
+    /// Without it, all replicas with a soft topology spread would be in one domain.
+    Spread {
+        /// One of them.
         pod: Arc<str>,
     },
     /// It is due to be removed, but a pod on it fits nowhere else.

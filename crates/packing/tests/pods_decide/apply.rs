@@ -50,6 +50,9 @@ pub(crate) fn text(world: &World, decision: &Decision) -> String {
             writeln!(out, "  {pool}: {}", word(why)).unwrap();
         }
     }
+    for answer in &decision.requests {
+        writeln!(out, "request: {}", word(answer)).unwrap();
+    }
     for (place, count) in &decision.headroom_short {
         writeln!(out, "headroom {place} lacks {count}").unwrap();
     }

@@ -256,6 +256,12 @@ fn turn(world: &World) -> World {
     let turn = |spec: &mut u32| *spec = specs - 1 - *spec;
     turned.cluster.pods.iter_mut().for_each(|pod| turn(&mut pod.spec));
     turned.cluster.daemons.iter_mut().for_each(|daemon| turn(&mut daemon.spec));
+    turned
+        .cluster
+        .requests
+        .iter_mut()
+        .flat_map(|request| &mut request.pod_sets)
+        .for_each(|set| turn(&mut set.0));
     turned.cluster.headroom.iter_mut().for_each(|headroom| turn(&mut headroom.spec));
     turned
 }

@@ -3,8 +3,8 @@
 use super::world::NOW;
 use ostler_model::kube::{
     AffinityTerm, Field, HOSTNAME, HostPort, KubeNode, LabelSelector, NodeOperator, NodeRequirement,
-    NodeSelector, NodeSelectorTerm, PODS, PodSpec, Protocol, Spread, Taint, TaintEffect, Toleration,
-    VolumeNeed, ZONE,
+    NodeSelector, NodeSelectorTerm, PODS, PodSpec, Preference, Protocol, Spread, Taint, TaintEffect,
+    Toleration, VolumeNeed, ZONE,
 };
 use ostler_model::{EndCause, Millis, Price, Quantity, Resources, Timestamp};
 use std::collections::BTreeMap;
@@ -116,7 +116,7 @@ pub(crate) fn node(name: &str, words: &Words<'_>) -> KubeNode {
 
 /// `select.key=`, `tolerate=key`, `tolerate-all`, `spread=zone:1` (`spread=zone:1:3`: at least three of them),
 /// `apart=host`, `together=zone` (`zone:app`: of another app), `port=`, `volume=driver/name` (`name@zone`: it is there
-/// already), `priority=`, `unjudged`.
+/// already), `priority=`, `unjudged`, `soft=zone:1`, `prefer=a` (a zone).
 pub(crate) fn spec(app: &str, words: &Words<'_>) -> PodSpec {
     let mut requests = words.amounts();
     requests.0.insert(PODS.into(), Quantity::ONE);
@@ -171,6 +171,12 @@ pub(crate) fn spec(app: &str, words: &Words<'_>) -> PodSpec {
         affinity: words.all("together").map(term).collect(),
         anti_affinity: words.all("apart").map(term).collect(),
         spread: words.all("spread").map(spread).collect(),
+        soft_spread: words.all("soft").map(spread).collect(),
+        preferences: words
+            .all("prefer")
+            .flat_map(|zone| in_zone(zone).0)
+            .map(|nodes| Preference { weight: 1, nodes })
+            .collect(),
         volumes: words.all("volume").map(volume).collect(),
         priority: words.number("priority").unwrap_or(0),
         scheduler: words.text("scheduler").unwrap_or("default-scheduler").into(),

@@ -13,7 +13,7 @@
 use super::words::{Words, ago, cause, label_key, node, of_app, price, spec};
 use ostler_model::kube::{
     Budget, Cluster, Daemon, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME, Headroom, KubePolicy,
-    Owner, Pod, PoolHeadroom, Share, WhilePending,
+    Owner, Pod, PoolHeadroom, ProvisioningRequest, Share, WhilePending,
 };
 use ostler_model::{Millis, Price, Timestamp};
 use ostler_packing::fleet::Stage;
@@ -76,6 +76,7 @@ impl World {
                 "daemon" => world.daemon(words[0], &Words::of(line, &words[1..])),
                 "budget" => world.budget(words[0], &Words::of(line, &words[1..])),
                 "headroom" => world.headroom(words[0], &Words::of(line, &words[1..])),
+                "request" => world.request(words[0], &Words::of(line, &words[1..])),
                 "policy" => world.set_policy(&Words::of(line, &words)),
                 other => panic!("no such line: {other}"),
             }
@@ -214,6 +215,13 @@ impl World {
         }
         let spec = self.spec("headroom", words);
         self.cluster.headroom.push(Headroom { name: "default/spare".into(), spec, count });
+    }
+
+    /// `request scale_up count=2 cpu=1`
+    fn request(&mut self, stage: &str, words: &Words<'_>) {
+        let stage = serde_json::from_value(stage.into()).expect("a stage");
+        let pod_sets = vec![(self.spec("request", words), words.number("count").expect("a count"))];
+        self.cluster.requests.push(ProvisioningRequest { uid: "request".into(), stage, pod_sets });
     }
 
     fn set_policy(&mut self, words: &Words<'_>) {

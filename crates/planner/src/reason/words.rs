@@ -281,6 +281,7 @@ impl Vocabulary {
             NodeStays::Min => "needed for the minimum of its pool",
             NodeStays::Used { percent } => return format!("{percent}% utilized"),
             NodeStays::NoPlace { pod } => return format!("pod {pod} fits on no other node"),
+            NodeStays::Spread { pod } => return format!("keeps pod {pod} apart from its other replicas"),
             NodeStays::Due { cause, pod } => {
                 return format!("{}, but pod {pod} fits on no other node", self.end_cause(*cause));
             }

@@ -85,9 +85,21 @@ fn look(path: &Path) -> Result<bool, StoreError> {
 
 fn known(path: &Path, found: u32) -> Result<(), StoreError> {
     if found > FORMAT {
-        return Err(StoreError::Newer { path: path.to_owned(), found, known: FORMAT });
+        return Err(match written_by(path, found) {
+            Some(version) => StoreError::NewerVersion { path: path.to_owned(), version },
+            None => StoreError::Newer { path: path.to_owned(), found, known: FORMAT },
+        });
     }
     Ok(())
+}
+
+/// The version of Ostler that brought the file to this format. With `immutable`, SQLite touches nothing.
+fn written_by(path: &Path, format: u32) -> Option<String> {
+    let path = path.to_str()?.replace('%', "%25").replace('?', "%3f").replace('#', "%23");
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
+    let connection = Connection::open_with_flags(format!("file:{path}?immutable=1"), flags).ok()?;
+    let query = "SELECT substr(version, 1, 64) FROM written_by WHERE format = ?1";
+    connection.query_row(query, [format], |row| row.get(0)).ok()
 }
 
 fn connect(path: &Path, flags: OpenFlags) -> Result<Connection, StoreError> {
@@ -132,6 +144,10 @@ fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
     for step in &MIGRATIONS[found as usize..] {
         transaction.execute_batch(step)?;
     }
+    // Older versions read this table, so it is the same in every format.
+    transaction
+        .execute_batch("CREATE TABLE IF NOT EXISTS written_by (format INTEGER, version TEXT) STRICT")?;
+    transaction.execute("INSERT INTO written_by VALUES (?1, ?2)", (FORMAT, env!("CARGO_PKG_VERSION")))?;
     transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
     transaction.pragma_update(None, "user_version", FORMAT)?;
     transaction.commit()

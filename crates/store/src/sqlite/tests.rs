@@ -65,6 +65,17 @@ fn a_newer_format_is_refused() {
 }
 
 #[test]
+fn the_version_that_wrote_a_newer_format_is_named() {
+    let migration = "INSERT INTO written_by VALUES (99, '9.1.0'); PRAGMA user_version = 99";
+    check_refused(
+        |path| ours(path).connection.execute_batch(migration).expect("migrates"),
+        expect![
+            "the store ostler.db was written by Ostler 9.1.0, which is newer than this one. Use that version, or choose another `store` [OSTLER-S003]"
+        ],
+    );
+}
+
+#[test]
 fn a_damaged_file_is_refused() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("ostler.db");

@@ -2,12 +2,12 @@
 
 use super::Release;
 use super::requests::restarts;
-use super::selector::{label_selector, node_selector};
+use super::selector::{label_selector, node_selector, node_term};
 use k8s_openapi::api::core::v1 as core;
 use ostler_model::Labels;
 use ostler_model::kube::{
-    AffinityTerm, Compare, HostPort, LabelOperator, LabelRequirement, LabelSelector, PodSpec, Protocol,
-    Spread, TaintEffect, Toleration,
+    AffinityTerm, Compare, HostPort, LabelOperator, LabelRequirement, LabelSelector, PodSpec, Preference,
+    Protocol, Spread, TaintEffect, Toleration,
 };
 use std::sync::Arc;
 
@@ -106,7 +106,10 @@ pub(super) fn affinity(
     into: &mut PodSpec,
     odd: &mut Option<String>,
 ) {
-    let node = from.node_affinity.and_then(|node| node.required_during_scheduling_ignored_during_execution);
+    let node = from.node_affinity.unwrap_or_default();
+    let preferred = node.preferred_during_scheduling_ignored_during_execution;
+    into.preferences = preferred.into_iter().flatten().map(preference).collect();
+    let node = node.required_during_scheduling_ignored_during_execution;
     into.node_affinity = node.map(|selector| node_selector(selector, odd));
     let near = from.pod_affinity.and_then(|pods| pods.required_during_scheduling_ignored_during_execution);
     let apart =
@@ -128,6 +131,14 @@ pub(super) fn affinity(
         for term in &mut into.affinity {
             *term = widened(term).unwrap_or_else(|| term.clone());
         }
+    }
+}
+
+/// A term that cannot be judged holds nowhere, and the pod can still be placed.
+fn preference(term: core::PreferredSchedulingTerm) -> Preference {
+    Preference {
+        weight: term.weight.clamp(0, 100).unsigned_abs(),
+        nodes: node_term(term.preference, &mut None),
     }
 }
 
@@ -176,12 +187,11 @@ fn merge(selector: &mut LabelSelector, keys: Option<&[String]>, operator: LabelO
 /// How evenly the pod's like must lie. `matchLabelKeys` are merged here for every pod, as the scheduler
 /// does it too.
 pub(super) fn spread(
-    list: Option<Vec<core::TopologySpreadConstraint>>,
+    list: Vec<core::TopologySpreadConstraint>,
     labels: &Labels,
     odd: &mut Option<String>,
 ) -> Vec<Spread> {
-    let strict = list.into_iter().flatten().filter(|c| c.when_unsatisfiable == "DoNotSchedule");
-    let mut all: Vec<_> = strict.filter_map(|c| known(constraint(c, labels), odd)).collect();
+    let mut all: Vec<_> = list.into_iter().filter_map(|c| known(constraint(c, labels), odd)).collect();
     all.sort();
     all.dedup();
     all

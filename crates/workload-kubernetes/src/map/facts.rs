@@ -1,9 +1,12 @@
 //! What is known of all objects, kind by kind.
 
+use super::capacity::CapacityFacts;
+use super::devices::DeviceFacts;
 use super::farewell::AttachmentFacts;
 use super::node::NodeFacts;
 use super::pod::PodFacts;
 use super::policy::{BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts};
+use super::provisioning::RequestFacts;
 use super::volume::{ClaimFacts, ClassFacts, CsiFacts, VolumeFacts};
 use ostler_model::kube::Budget;
 use ostler_model::{Labels, NodeId};
@@ -84,6 +87,11 @@ pub struct Facts {
     pub namespaces: Named<Labels>,
     pub buffers: Named<BufferFacts>,
     pub templates: Named<TemplateFacts>,
+    pub requests: Named<RequestFacts>,
+    /// Only those that publish their capacity.
+    pub drivers: Named<()>,
+    pub capacities: Named<CapacityFacts>,
+    pub devices: DeviceFacts,
     pub scalables: BTreeMap<ScalableRef, Arc<ScalableFacts>>,
 }
 
@@ -99,6 +107,11 @@ impl Facts {
             all.chain(of("PersistentVolumeClaim", &self.claims)).chain(of("PersistentVolume", &self.volumes));
         let all = all.chain(of("StorageClass", &self.classes)).chain(of("namespace", &self.namespaces));
         let all = all.chain(of("VolumeAttachment", &self.attachments));
+        let all = all.chain(of("CSIDriver", &self.drivers)).chain(of("CSIStorageCapacity", &self.capacities));
+        let DeviceFacts { classes, slices, claims, templates } = &self.devices;
+        let all = all.chain(of("DeviceClass", classes)).chain(of("ResourceSlice", slices));
+        let all = all.chain(of("ResourceClaim", claims)).chain(of("ResourceClaimTemplate", templates));
+        let all = all.chain(of("ProvisioningRequest", &self.requests));
         all.chain(of("CapacityBuffer", &self.buffers)).chain(of("PodTemplate", &self.templates)).collect()
     }
 }

@@ -6,8 +6,9 @@ use super::farewell::Farewell;
 use super::load::{self, Load};
 use super::pod::PodFacts;
 use super::policy::{BufferFacts, DaemonFacts, TemplateFacts};
+use super::provisioning;
 use super::specs::{Kind, Specs};
-use ostler_model::kube::{Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec};
+use ostler_model::kube::{Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec, ProvisioningRequest};
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -66,6 +67,7 @@ struct Templates {
     daemons: Vec<(Arc<str>, Kind)>,
     /// Room that is to be kept free.
     headroom: Vec<Room>,
+    requests: Vec<ProvisioningRequest>,
     /// What is wrong with the rest of it.
     odd: Vec<String>,
 }
@@ -93,11 +95,14 @@ impl Joiner {
         self.next = None;
         self.specs.begin(facts);
         let (mut origins, mut pods) = self.pods(facts, now);
-        let templates = self.kinds(facts, &mut origins);
+        self.await_requests(facts, &mut pods, &origins, now);
+        let mut templates = self.kinds(facts, &mut origins, now);
         skipped.extend(templates.odd);
         let (specs, places) = self.specs.list();
         let place = |kind: Kind| places[kind as usize];
         pods.iter_mut().zip(&origins).for_each(|(pod, origin)| pod.spec = place(origin.kind));
+        let sets = templates.requests.iter_mut().flat_map(|request| &mut request.pod_sets);
+        sets.for_each(|(spec, _)| *spec = place(*spec));
         self.seat(facts, &pods, &origins);
         let (workers, nodes) = self.nodes(facts, idle_since, now);
         let daemon = |(name, kind)| Daemon { name, spec: place(kind) };
@@ -111,6 +116,7 @@ impl Joiner {
             daemons: templates.daemons.into_iter().map(daemon).collect(),
             budgets: facts.budgets.iter().map(|(_, budget)| budget.clone()).collect(),
             headroom: templates.headroom.into_iter().map(headroom).collect(),
+            requests: templates.requests,
         });
         self.kept.push_back(Kept { cluster: cluster.clone(), pods: origins, epoch: self.specs.epoch() });
         WorkloadState {
@@ -163,15 +169,28 @@ impl Joiner {
         (made, all)
     }
 
+    /// Holds back the pods of requests that are not provisioned, and notes when bookings end.
+    fn await_requests(&mut self, facts: &Facts, pods: &mut [Pod], origins: &[Origin], now: Timestamp) {
+        for (pod, origin) in
+            pods.iter_mut().zip(origins).filter(|(pod, _)| pod.waits() && pod.ignored.is_none())
+        {
+            pod.ignored = provisioning::awaited(facts, &origin.facts);
+        }
+        let ends = facts.requests.iter().filter_map(|(_, request)| request.booked_until);
+        ends.filter(|&at| now < at).for_each(|at| self.changes_at(at));
+    }
+
     /// Makes the kinds of all that is to be in the list; those of pods anew if they are others now.
-    fn kinds(&mut self, facts: &Facts, origins: &mut [Origin]) -> Templates {
+    fn kinds(&mut self, facts: &Facts, origins: &mut [Origin], now: Timestamp) -> Templates {
         loop {
-            let (daemons, (headroom, odd)) = (self.daemons(facts), self.headroom(facts));
+            let (daemons, (headroom, mut odd)) = (self.daemons(facts), self.headroom(facts));
+            let requests = provisioning::open(facts, &mut self.specs, now, &mut odd);
+            let requested = requests.iter().flat_map(|request| &request.pod_sets).map(|set| set.0);
             let of_templates = daemons.iter().map(|one| one.1).chain(headroom.iter().map(|one| one.1));
-            let kinds = origins.iter().map(|origin| origin.kind).chain(of_templates);
+            let kinds = origins.iter().map(|origin| origin.kind).chain(of_templates).chain(requested);
             kinds.for_each(|kind| self.specs.want(kind));
             if self.specs.is_whole() {
-                return Templates { daemons, headroom, odd };
+                return Templates { daemons, headroom, requests, odd };
             }
             origins.iter_mut().for_each(|origin| origin.kind = self.specs.of_pod(&origin.facts));
         }
@@ -222,7 +241,7 @@ impl Joiner {
                 }
             }
             workers.push(worker);
-            nodes.push(load::kube_node(facts, node, odd));
+            nodes.push(self.specs.devices.equip(load::kube_node(facts, node, odd)));
             if node.evict_until.is_some() && node.silent {
                 ends.extend(load.lingering().filter(|&at| at >= now));
             }
@@ -234,7 +253,7 @@ impl Joiner {
     fn daemons(&mut self, facts: &Facts) -> Vec<(Arc<str>, Kind)> {
         let of = |(key, daemon): (&Key, &DaemonFacts)| {
             let spec = with_live_priority(key, daemon, facts);
-            (written(key).into(), self.specs.of_template(&spec, &daemon.claims))
+            (written(key).into(), self.specs.of_template(&spec, &daemon.claims, &daemon.devices))
         };
         facts.daemons.iter().map(of).collect()
     }
@@ -246,7 +265,7 @@ impl Joiner {
             match room(key, buffer, facts) {
                 Ok((_, 0)) => {}
                 Ok((template, count)) => {
-                    let kind = self.specs.of_template(&template.spec, &template.claims);
+                    let kind = self.specs.of_template(&template.spec, &template.claims, &template.devices);
                     all.push((written(key).into(), kind, count));
                 }
                 Err(why) => odd.push(format!("CapacityBuffer {}: {why}", written(key))),

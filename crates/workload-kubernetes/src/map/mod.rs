@@ -5,6 +5,9 @@
 //! `volume`, `policy`; `facts` holds them); a look joins the facts of all of them (`join`, `specs`, `load`).
 
 mod affinity;
+mod capacity;
+mod device_class;
+mod devices;
 mod facts;
 mod farewell;
 mod join;
@@ -13,6 +16,7 @@ mod names;
 mod node;
 mod pod;
 mod policy;
+mod provisioning;
 pub(crate) mod quantity;
 mod release;
 mod requests;
@@ -21,16 +25,23 @@ mod shared;
 mod specs;
 mod volume;
 
+pub use capacity::{CapacityFacts, capacity, csi_driver};
+pub use device_class::{DeviceClassFacts, device_class};
+pub use devices::{
+    DeviceClaim, DeviceClaimFacts, DeviceFacts, SliceFacts, claim_template, device_claim, slice,
+};
 pub use facts::{Facts, Key, Named, Odd};
 pub use farewell::{AttachmentFacts, Farewell, attachment};
 pub use join::{Joiner, workload_state};
 pub use names::*;
+pub(crate) use node::moment;
 pub use node::{NodeFacts, node};
 pub use pod::{Claim, PodFacts, pod};
 pub use policy::{
     BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts, budget, buffer, daemon, namespace,
     scalable, template,
 };
+pub use provisioning::{RequestFacts, request};
 pub use release::Release;
 pub use shared::Shared;
 pub use volume::{

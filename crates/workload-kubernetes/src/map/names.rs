@@ -38,6 +38,11 @@ pub(crate) const SCALE_UP_DELAY: &[&str] =
     &["ostler.dev/pod-scale-up-delay", "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"];
 /// Why a pod that waits never brings a node, in the words of whoever says so.
 pub(crate) const NO_SCALE_UP: &[&str] = &["ostler.dev/no-scale-up"];
+/// The ProvisioningRequest that asked for the room of a pod.
+pub(crate) const CONSUMES: &[&str] = &[
+    "autoscaling.x-k8s.io/consume-provisioning-request",
+    "cluster-autoscaler.kubernetes.io/consume-provisioning-request",
+];
 /// `true`: the node stays.
 pub(crate) const SCALE_DOWN_DISABLED: &[&str] =
     &["ostler.dev/scale-down-disabled", "cluster-autoscaler.kubernetes.io/scale-down-disabled"];

@@ -135,7 +135,7 @@ fn held(meta: &ObjectMeta, taints: &[Taint], from_karpenter: bool) -> Option<Arc
 }
 
 /// A point in time as RFC 3339 writes it.
-fn moment(text: &str) -> Option<Timestamp> {
+pub(crate) fn moment(text: &str) -> Option<Timestamp> {
     let moment: jiff::Timestamp = text.parse().ok()?;
     u64::try_from(moment.as_millisecond()).ok().map(Timestamp)
 }

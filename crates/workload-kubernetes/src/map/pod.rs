@@ -1,8 +1,9 @@
 //! Pods.
 
 use super::affinity::{affinity, ports, spread, tolerations};
+use super::devices::{DeviceClaim, device_claims};
 use super::names::{
-    DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY,
+    CONSUMES, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY,
 };
 use super::quantity::duration;
 use super::requests::effective;
@@ -30,6 +31,10 @@ pub struct PodFacts {
     pub spec: Arc<PodSpec>,
     /// Those claims.
     pub claims: Vec<Claim>,
+    /// Its claims of devices, not looked up either.
+    pub devices: Vec<DeviceClaim>,
+    /// The name of the ProvisioningRequest that asked for its room.
+    pub consumes: Option<Arc<str>>,
     /// Where it is bound to.
     pub node: Option<NodeId>,
     /// Where the scheduler means to put it.
@@ -78,6 +83,8 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
     let owner = owner(&metadata, node.as_ref());
     let facts = PodFacts {
         uid: metadata.uid.as_deref().unwrap_or_default().into(),
+        devices: device_claims(&spec, status.as_ref()),
+        consumes: annotation(&metadata, CONSUMES).map(Arc::from),
         waits: waits(&metadata, &spec),
         evict_daemon: annotation(&metadata, EVICT_DAEMON) == Some("true")
             && owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet"),
@@ -123,7 +130,10 @@ pub(super) fn pod_spec(
         node_selector: super::labels(spec.node_selector),
         ..PodSpec::default()
     };
-    read.spread = spread(spec.topology_spread_constraints, &read.labels, &mut odd);
+    let constraints = spec.topology_spread_constraints.into_iter().flatten();
+    let (strict, soft) = constraints.partition(|rule| rule.when_unsatisfiable == "DoNotSchedule");
+    read.spread = spread(strict, &read.labels, &mut odd);
+    read.soft_spread = spread(soft, &read.labels, &mut None);
     if let Some(from) = spec.affinity {
         affinity(from, template, release, &mut read, &mut odd);
     }
@@ -142,9 +152,6 @@ fn priority(class: Option<&str>) -> Option<i32> {
 
 /// What only others can judge.
 fn unjudged(spec: &core::PodSpec) -> Option<String> {
-    if spec.resource_claims.as_ref().is_some_and(|claims| !claims.is_empty()) {
-        return Some("it claims devices (resourceClaims)".to_owned());
-    }
     if spec.scheduling_group.is_some() {
         return Some("it is placed together with its group (schedulingGroup)".to_owned());
     }

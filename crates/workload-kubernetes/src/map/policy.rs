@@ -1,6 +1,7 @@
 //! Budgets, daemons, namespaces, and room that is to be kept free.
 
 use super::affinity::daemon_tolerations;
+use super::devices::{DeviceClaim, device_claims};
 use super::names::POOL_LABEL;
 use super::pod::{Claim, claims, pod_spec};
 use super::quantity::nanos;
@@ -46,6 +47,7 @@ pub struct DaemonFacts {
     pub(super) uid: Arc<str>,
     pub(super) spec: Arc<PodSpec>,
     pub(super) claims: Vec<Claim>,
+    pub(super) devices: Vec<DeviceClaim>,
     /// Its pods' priority is in the template; otherwise a live pod tells it.
     pub(super) says_priority: bool,
 }
@@ -59,7 +61,7 @@ pub fn daemon(object: Value, release: Release) -> Result<Option<DaemonFacts>, St
     let template = spec.template;
     let host_network = template.spec.as_ref().is_some_and(|spec| spec.host_network == Some(true));
     let says_priority = template.spec.as_ref().is_some_and(|spec| spec.priority.is_some());
-    let TemplateFacts { mut spec, claims } = made_from(&metadata, template, release)?;
+    let TemplateFacts { mut spec, claims, devices } = made_from(&metadata, template, release)?;
     let tolerations = &mut Arc::make_mut(&mut spec).tolerations;
     tolerations.extend(daemon_tolerations(host_network));
     tolerations.sort();
@@ -69,6 +71,7 @@ pub fn daemon(object: Value, release: Release) -> Result<Option<DaemonFacts>, St
         says_priority: says_priority || spec.priority != 0,
         spec,
         claims,
+        devices,
     }))
 }
 
@@ -77,6 +80,7 @@ pub fn daemon(object: Value, release: Release) -> Result<Option<DaemonFacts>, St
 pub struct TemplateFacts {
     pub(super) spec: Arc<PodSpec>,
     pub(super) claims: Vec<Claim>,
+    pub(super) devices: Vec<DeviceClaim>,
 }
 
 /// Reads a PodTemplate.
@@ -95,7 +99,8 @@ fn made_from(
     let meta = ObjectMeta { namespace: of.namespace.clone(), labels: meta.labels, ..ObjectMeta::default() };
     let spec = template.spec.ok_or("its template has no spec")?;
     let claims = claims(&spec, of.name.as_deref().unwrap_or_default());
-    Ok(TemplateFacts { spec: Arc::new(pod_spec(&meta, spec, None, true, release)?), claims })
+    let devices = device_claims(&spec, None);
+    Ok(TemplateFacts { spec: Arc::new(pod_spec(&meta, spec, None, true, release)?), claims, devices })
 }
 
 /// A thing that has pods and can have more of them.

@@ -35,7 +35,7 @@ pub(super) fn node_selector(selector: core::NodeSelector, odd: &mut Option<Strin
     NodeSelector(selector.node_selector_terms.into_iter().map(|term| node_term(term, odd)).collect())
 }
 
-fn node_term(term: core::NodeSelectorTerm, odd: &mut Option<String>) -> NodeSelectorTerm {
+pub(super) fn node_term(term: core::NodeSelectorTerm, odd: &mut Option<String>) -> NodeSelectorTerm {
     let labels = term.match_expressions.into_iter().flatten();
     let labels: Vec<_> = labels.map(|r| (Field::Label(r.key.as_str().into()), r)).collect();
     let fields = term.match_fields.into_iter().flatten().map(|r| {

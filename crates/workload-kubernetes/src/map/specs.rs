@@ -1,6 +1,8 @@
 //! What pods ask for, each kind once. Pods of one origin share a spec in memory, so they are told apart by address, and
 //! what was made of a spec is kept from look to look.
 
+use super::capacity::Capacities;
+use super::devices::{DeviceClaim, Devices};
 use super::facts::{Facts, Named};
 use super::pod::{Claim, PodFacts};
 use super::volume::{ClaimFacts, ClassFacts, VolumeFacts, Volumes};
@@ -31,6 +33,8 @@ pub(super) struct Specs {
     by_budgets: BTreeSet<Arc<str>>,
     /// What claims were looked up in.
     storage: Storage,
+    capacities: Capacities,
+    pub(super) devices: Devices,
     /// What was remembered of pods holds for one epoch.
     epoch: u64,
 }
@@ -86,6 +90,12 @@ impl Specs {
             self.claimed = Known::default();
             self.epoch += 1;
         }
+        let capacities = Capacities::of(facts);
+        if self.devices.follow(&facts.devices) || capacities != self.capacities {
+            self.capacities = capacities;
+            self.claimed = Known::default();
+            self.epoch += 1;
+        }
         self.wanted.fill(false);
     }
 
@@ -108,7 +118,8 @@ impl Specs {
         for (spec, _) in self.kinds.iter().filter(|(_, kind)| self.wanted[**kind as usize]) {
             let terms = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.avoids);
             let affine = terms.filter_map(|term| term.selector.as_ref());
-            let spread = spec.spread.iter().filter_map(|spread| spread.selector.as_ref());
+            let spread =
+                spec.spread.iter().chain(&spec.soft_spread).filter_map(|spread| spread.selector.as_ref());
             affine.chain(spread).for_each(|selector| add_keys(selector, &mut asked));
         }
         let whole = asked == self.asked;
@@ -121,11 +132,11 @@ impl Specs {
 
     /// The kind of a pod.
     pub(super) fn of_pod(&mut self, pod: &Arc<PodFacts>) -> Kind {
-        if pod.claims.is_empty() {
+        if pod.claims.is_empty() && pod.devices.is_empty() {
             return self.of_spec(&pod.spec);
         }
         self.claimed.get(pod).unwrap_or_else(|| {
-            let kind = self.kind(self.with_claims(&pod.spec, &pod.claims));
+            let kind = self.kind(self.with_claims(&pod.spec, &pod.claims, &pod.devices));
             self.claimed.put(pod, kind);
             kind
         })
@@ -140,14 +151,20 @@ impl Specs {
     }
 
     /// The kind of pods of a template.
-    pub(super) fn of_template(&mut self, spec: &Arc<PodSpec>, claims: &[Claim]) -> Kind {
-        let spec = if claims.is_empty() { spec.clone() } else { self.with_claims(spec, claims) };
+    pub(super) fn of_template(
+        &mut self,
+        spec: &Arc<PodSpec>,
+        claims: &[Claim],
+        devices: &[DeviceClaim],
+    ) -> Kind {
+        let plain = claims.is_empty() && devices.is_empty();
+        let spec = if plain { spec.clone() } else { self.with_claims(spec, claims, devices) };
         self.kind(spec)
     }
 
-    fn with_claims(&self, spec: &PodSpec, claims: &[Claim]) -> Arc<PodSpec> {
+    fn with_claims(&self, spec: &PodSpec, claims: &[Claim], devices: &[DeviceClaim]) -> Arc<PodSpec> {
         let (claimed, volumes, classes) = &self.storage;
-        let volumes = Volumes { claims: claimed, volumes, classes };
+        let volumes = Volumes { claims: claimed, volumes, classes, capacities: &self.capacities };
         let mut full = spec.clone();
         for claim in claims {
             let (need, odd) = volumes.need(&full.namespace, claim);
@@ -156,6 +173,7 @@ impl Specs {
             full.unjudged = full.unjudged.or(odd);
         }
         full.volumes.sort();
+        self.devices.request(devices, &mut full);
         Arc::new(full)
     }
 

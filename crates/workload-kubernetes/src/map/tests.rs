@@ -1,8 +1,11 @@
 //! Objects as they are in clusters, in; what is made of them, out.
 
+mod capacities;
+mod devices;
 mod joins;
 mod nodes;
 mod pods;
+mod provisioning;
 mod things;
 mod volumes;
 
@@ -53,6 +56,13 @@ impl Facts {
             "PodTemplate" => {
                 keep(&mut self.templates, key, template(object, Release::NEWEST).map(Some), None)
             }
+            "CSIDriver" => keep(&mut self.drivers, key, csi_driver(object), None),
+            "CSIStorageCapacity" => keep(&mut self.capacities, key, capacity(object), None),
+            "ProvisioningRequest" => keep(&mut self.requests, key, request(object), None),
+            "DeviceClass" => keep(&mut self.devices.classes, key, device_class(object), None),
+            "ResourceSlice" => keep(&mut self.devices.slices, key, slice(object), None),
+            "ResourceClaim" => keep(&mut self.devices.claims, key, device_claim(object), None),
+            "ResourceClaimTemplate" => keep(&mut self.devices.templates, key, claim_template(object), None),
             "Deployment" => {
                 let (namespace, name) = key;
                 let at = ScalableRef { group: "apps".into(), kind: "Deployment".into(), namespace, name };

@@ -1,16 +1,17 @@
 //! Volumes: claims, volumes, their classes, and what each node can attach. What a claim means for the place
 //! of a pod is worked out when the facts are joined.
 
+use super::capacity::Capacities;
 use super::pod::Claim;
 use super::quantity::{amounts, nanos};
 use super::selector::{label_selector, node_selector};
 use super::{Named, labels, name_of, typed};
 use k8s_openapi::api::{core::v1 as core, storage::v1 as storage};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use ostler_model::Labels;
 use ostler_model::kube::{
     Field, LabelSelector, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, VolumeNeed,
 };
+use ostler_model::{Labels, Timestamp};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,12 +35,13 @@ pub struct ClaimFacts {
     bound: bool,
     /// It is being deleted, or its volume is lost.
     going: bool,
-    class: Arc<str>,
+    pub(super) created_at: Timestamp,
+    pub(super) class: Arc<str>,
     /// Where the scheduler has decided to have its volume made.
-    node: Option<Arc<str>>,
+    pub(super) node: Option<Arc<str>>,
     modes: BTreeSet<Arc<str>>,
     block: bool,
-    size: i128,
+    pub(super) size: i128,
     selector: Option<LabelSelector>,
 }
 
@@ -67,7 +69,7 @@ pub struct VolumeFacts {
 /// What is kept of a StorageClass.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassFacts {
-    driver: Arc<str>,
+    pub(super) driver: Arc<str>,
     by_hand: bool,
     /// Volumes are made where the first pod is placed.
     waits: bool,
@@ -96,6 +98,7 @@ pub fn volume_claim(object: Value) -> Result<ClaimFacts, String> {
         bound: volume.is_some()
             && super::annotation(&metadata, &["pv.kubernetes.io/bind-completed"]).is_some(),
         going: metadata.deletion_timestamp.is_some() || phase.as_deref() == Some("Lost"),
+        created_at: super::created(&metadata),
         class: class_of(&metadata, spec.storage_class_name),
         node: super::annotation(&metadata, &["volume.kubernetes.io/selected-node"]).map(Arc::from),
         modes: modes(spec.access_modes),
@@ -169,7 +172,7 @@ fn driver(provisioner: &str) -> &str {
 
 // ---- where a volume can be reached ----
 
-fn requirement(label: &str, operator: NodeOperator, values: &[Arc<str>]) -> NodeRequirement {
+pub(super) fn requirement(label: &str, operator: NodeOperator, values: &[Arc<str>]) -> NodeRequirement {
     NodeRequirement { field: Field::Label(label.into()), operator, values: values.to_vec() }
 }
 
@@ -261,6 +264,7 @@ pub(super) struct Volumes<'a> {
     pub(super) claims: &'a Named<ClaimFacts>,
     pub(super) volumes: &'a Named<VolumeFacts>,
     pub(super) classes: &'a Named<ClassFacts>,
+    pub(super) capacities: &'a Capacities,
 }
 
 impl Volumes<'_> {
@@ -354,7 +358,7 @@ impl Volumes<'_> {
         let free = free.filter(|_| facts.node.is_none());
         let free = free.fold(nowhere.clone(), |sum, (_, volume)| either(sum, volume.nodes.clone()));
         let made = if class.by_hand { nowhere.clone() } else { class.nodes.clone() };
-        let nodes = either(free, made);
+        let nodes = either(free, both(made, self.capacities.room_for(facts)));
         if nodes == nowhere {
             let what =
                 format!("no volume matches claim {name}, and its StorageClass does not create volumes")

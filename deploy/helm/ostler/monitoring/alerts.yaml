@@ -37,6 +37,11 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations: {summary: "Pool {{ $labels.pool }} of workload {{ $labels.workload }} has been at its maximum for an hour."}
+      - alert: OstlerEvictionsRefused
+        expr: increase(ostler_evictions_total{outcome="refused"}[15m]) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations: {summary: "Evictions in workload {{ $labels.workload }} have been refused for an hour."}
       - alert: OstlerCannotWriteStore
         expr: increase(ostler_commits_refused_total[10m]) > 3
         labels: {severity: critical}

@@ -57,3 +57,22 @@
 {{- define "ostler.selector" -}}
 {app.kubernetes.io/name: ostler, app.kubernetes.io/instance: {{ .Release.Name }}}
 {{- end }}
+
+{{/* Fails if another release in the namespace holds one of the same Leases. Shadows hold none. */}}
+{{- define "ostler.only_release" -}}
+{{- if and .Release.IsInstall (not .Values.shadow) }}
+{{- $leases := include "ostler.leases" . | fromJsonArray }}
+{{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items }}
+{{- $other := .metadata.name }}
+{{- $ours := eq (dig "metadata" "labels" "app.kubernetes.io/name" "" .) "ostler" }}
+{{- if and $ours (ne $other $.Release.Name) (not (has "--shadow" (first .spec.template.spec.containers).args)) }}
+{{- $config := lookup "v1" "ConfigMap" $.Release.Namespace $other | dig "data" "ostler.yaml" "" | fromYaml }}
+{{- range $config.workloads }}
+{{- if and (hasKey . "lease") (has (dig "lease" "name" "ostler" .) $leases) }}
+{{- fail (printf "release %s already scales this cluster; upgrade that release, or install this one with shadow=true" $other) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,5 +1,6 @@
 {{- $config := include "ostler.config" . -}}
 {{- $replicas := include "ostler.replicas" . | int -}}
+{{- include "ostler.only_release" . }}
 {{- if gt $replicas 1 }}
 {{- if .Values.persistence.enabled }}{{ fail "persistence: only one replica can use the volume; set replicas=1 as well" }}{{ end }}
 {{- if eq (include "ostler.leases" .) "[]" }}{{ fail "replicas: without a Kubernetes workload there is no standby; set replicas=1" }}{{ end }}

@@ -1,6 +1,8 @@
 //! NodeAffinity: the pod's node selector and its required node affinity.
 
-use ostler_model::kube::{Field, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, PodSpec};
+use ostler_model::kube::{
+    Field, KubeNode, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, PodSpec,
+};
 
 /// What a selector can see of a node.
 pub trait Place {
@@ -8,6 +10,16 @@ pub trait Place {
     fn label(&self, key: &str) -> Option<&str>;
     /// The node's name; `None` where selectors of fields see nothing and hold (volumes).
     fn name(&self) -> Option<&str>;
+}
+
+impl Place for KubeNode {
+    fn label(&self, key: &str) -> Option<&str> {
+        self.labels.get(key).map(|value| &**value)
+    }
+
+    fn name(&self) -> Option<&str> {
+        Some(self.id.as_str())
+    }
 }
 
 /// Is the node what the pod's node selector and required affinity ask for?
@@ -41,7 +53,7 @@ pub fn wanted_label<'s>(spec: &'s PodSpec, node: &impl Place) -> &'s str {
 }
 
 /// A term without requirements holds nowhere, nor does one with a requirement that makes no sense.
-fn term_holds(term: &NodeSelectorTerm, node: &impl Place) -> bool {
+pub fn term_holds(term: &NodeSelectorTerm, node: &impl Place) -> bool {
     let mut all = !term.requirements.is_empty();
     for requirement in &term.requirements {
         match holds(requirement, node) {

@@ -71,6 +71,11 @@ impl Spread {
         self.pods.get(place)
     }
 
+    /// How many places have pods.
+    pub(crate) fn occupied(&self) -> usize {
+        self.pods.len()
+    }
+
     /// The fewest pods that any of the scope's places has, were there `more` in one of them.
     pub(crate) fn fewest(&self, scope: &Scope, place: u32, more: u32) -> u32 {
         let empty = (scope.places() as usize).saturating_sub(self.pods.len());

@@ -17,6 +17,8 @@ pub(crate) struct Kind {
     pub(crate) plain: bool,
     /// The count of each of its spread rules, and whether it is of the like itself.
     pub(crate) spread: Vec<(u32, bool)>,
+    /// The same for its soft rules.
+    pub(crate) soft_spread: Vec<(u32, bool)>,
     /// The count of its affinity.
     pub(crate) affinity: Option<u32>,
     /// Its own terms of anti-affinity.
@@ -73,7 +75,8 @@ impl<'a> Found<'a> {
         for (&spec, &group) in specs.iter().zip(groups) {
             let kind = Kind {
                 group,
-                spread: found.spreads_of(spec, group, topology),
+                spread: found.spreads_of(spec, &spec.spread, group, topology),
+                soft_spread: found.spreads_of(spec, &spec.soft_spread, group, topology),
                 affinity: found.affinity_of(spec, topology),
                 anti: spec.anti_affinity.iter().map(|term| found.anti_of(term, topology)).collect(),
                 avoids: spec.avoids.iter().map(|term| found.anti_of(term, topology)).collect(),
@@ -87,8 +90,14 @@ impl<'a> Found<'a> {
         found
     }
 
-    fn spreads_of(&mut self, spec: &'a PodSpec, group: u32, topology: &Topology) -> Vec<(u32, bool)> {
-        let mut keys: Vec<u32> = spec.spread.iter().map(|rule| topology.key(&rule.topology)).collect();
+    fn spreads_of(
+        &mut self,
+        spec: &'a PodSpec,
+        rules: &'a [Spread],
+        group: u32,
+        topology: &Topology,
+    ) -> Vec<(u32, bool)> {
+        let mut keys: Vec<u32> = rules.iter().map(|rule| topology.key(&rule.topology)).collect();
         keys.sort_unstable();
         keys.dedup();
         let asks = !spec.node_selector.is_empty() || spec.node_affinity.is_some();
@@ -114,7 +123,7 @@ impl<'a> Found<'a> {
             });
             (count, spread.selector.as_ref().is_some_and(|selector| selector.matches(&spec.labels)))
         };
-        spec.spread.iter().map(|spread| use_of(spread, self)).collect()
+        rules.iter().map(|spread| use_of(spread, self)).collect()
     }
 
     fn affinity_of(&mut self, spec: &'a PodSpec, topology: &Topology) -> Option<u32> {

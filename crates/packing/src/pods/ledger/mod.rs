@@ -9,6 +9,7 @@ mod counts;
 mod kinds;
 mod moves;
 mod node;
+mod preferences;
 mod scope;
 mod statics;
 mod table;
@@ -18,6 +19,7 @@ pub use moves::Mark;
 pub(super) use counts::{Affinity as AffinityCount, Anti as AntiCount, Spread as SpreadCount};
 pub(super) use kinds::Kind;
 pub(super) use node::{Nameless, Node};
+pub(super) use preferences::Dislike;
 pub(super) use scope::Scope;
 pub(super) use table::{NONE as NO_VALUE, PODS_COLUMN};
 

@@ -77,7 +77,7 @@ impl Topology {
     pub(crate) fn of(specs: &[&PodSpec]) -> Self {
         let mut keys = BTreeSet::new();
         for spec in specs {
-            keys.extend(spec.spread.iter().map(|one| &one.topology));
+            keys.extend(spec.spread.iter().chain(&spec.soft_spread).map(|one| &one.topology));
             let terms = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.avoids);
             keys.extend(terms.map(|one| &one.topology));
         }
@@ -93,6 +93,11 @@ impl Topology {
     /// The value of a key on a node, or [`NONE`].
     pub(crate) fn value(&self, node: usize, key: u32) -> u32 {
         self.of[node * self.keys.len() + key as usize]
+    }
+
+    /// The number of a value of a key, or [`NONE`] if no node ever had it.
+    pub(crate) fn number(&self, key: u32, value: &str) -> u32 {
+        self.values[key as usize].get(value).copied().unwrap_or(NONE)
     }
 
     /// Numbers the values of one more node.

@@ -48,7 +48,7 @@ pub(super) fn outdated<'a>(
                 drop(kept.insert(machine, Keep::DrainBudget))
             }
             Err(Stuck::Pod(pod)) => drop(kept.insert(machine, go.due(sim, machine, cause, pod))),
-            Err(Stuck::Headroom | Stuck::Work) => {}
+            Err(Stuck::Headroom | Stuck::Spread(_) | Stuck::Work) => {}
         }
     }
 }
@@ -87,7 +87,7 @@ pub(super) fn above<'a>(
             }
             Err(Stuck::Work) => break,
             Err(Stuck::Pod(pod)) => drop(kept.insert(machine, go.due(sim, machine, cause, pod))),
-            Err(Stuck::Headroom) => {}
+            Err(Stuck::Headroom | Stuck::Spread(_)) => {}
         }
     }
 }

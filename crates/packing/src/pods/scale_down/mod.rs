@@ -12,6 +12,7 @@ mod coming;
 mod moving;
 mod order;
 mod replace;
+mod spread;
 
 use super::keep::{self, Facts, Sizes, drains::Drains};
 use super::problem::{Decision, Keep, Turn};
@@ -267,6 +268,9 @@ fn candidates<'a>(
                 let keep = waits.unwrap_or_else(|| match stuck {
                     Stuck::Pod(pod) if under => {
                         Keep::NoPlace { pod: sim.problem.cluster.pods[pod as usize].name.clone() }
+                    }
+                    Stuck::Spread(pod) => {
+                        Keep::Spread { pod: sim.problem.cluster.pods[pod as usize].name.clone() }
                     }
                     Stuck::Pod(_) => used(),
                     Stuck::Headroom => Keep::Headroom,

@@ -1,6 +1,7 @@
 //! Takes a machine out of the simulation and finds a place for each of its pods.
 
 use super::order::Values;
+use super::spread::SpreadOut;
 use crate::fleet::MachineIx;
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Keep;
@@ -14,6 +15,8 @@ use ostler_model::kube::{Hindrance, Pod};
 pub(super) enum Stuck {
     /// This pod has no place.
     Pod(u32),
+    /// This pod fits only where all other replicas are.
+    Spread(u32),
     /// Room that is kept free has no other place.
     Headroom,
     /// The work of this plan is used up.
@@ -44,6 +47,7 @@ pub(super) struct Mover {
     replaced: bool,
     /// Of so many targets that would do the one is taken whose room is the most like the pod.
     window: usize,
+    spread_out: SpreadOut,
 }
 
 /// Whether a node takes pods that move.
@@ -148,6 +152,7 @@ impl Mover {
             shut,
             replaced: false,
             window,
+            spread_out: SpreadOut::default(),
         }
     }
 
@@ -190,6 +195,7 @@ impl Mover {
         self.replaced = sim.machine(machine).replaced;
         let pool = sim.machine(machine).pool.unwrap_or(0);
         let pods = moving(sim, machine);
+        self.spread_out = SpreadOut::of(sim, &[machine]);
         let mark = sim.ledger.mark();
         for &(_, spec) in &pods {
             sim.ledger.unplace(spec, node);
@@ -242,7 +248,11 @@ impl Mover {
                     sim.ledger.place(spec, to);
                     moves.push((pod, to));
                 }
-                Ok(None) => return Err(Stuck::Pod(pod)),
+                Ok(None) => {
+                    let at_risk = !core::mem::take(&mut self.spread_out).at_risk(sim, spec).is_empty();
+                    let fits = at_risk && matches!(self.find(sim, spec, None, pool, first), Ok(Some(_)));
+                    return Err(if fits { Stuck::Spread(pod) } else { Stuck::Pod(pod) });
+                }
                 Err(()) => return Err(Stuck::Work),
             }
         }
@@ -252,6 +262,7 @@ impl Mover {
     /// Takes these machines out, and places of their pods what has a place; what each of the others asks for.
     pub(super) fn rest(&mut self, sim: &mut Simulation<'_>, machines: &[MachineIx]) -> Option<Vec<u32>> {
         let cluster = sim.problem.cluster;
+        self.spread_out = SpreadOut::of(sim, machines);
         let mut specs: Vec<u32> = Vec::new();
         for &machine in machines {
             specs.extend(sim.movable(machine).map(|pod| cluster.pods[pod as usize].spec));
@@ -298,8 +309,9 @@ impl Mover {
         let plain = sim.is_plain(spec) && only.is_none();
         let sort = self.sort_of[spec as usize];
         let known = fresh.iter().rev().find(|(other, _)| *other == sort).map(|&(_, at)| at);
+        let at_risk = self.spread_out.at_risk(sim, spec);
         // What is reserved for others was passed over, and may be for the next one.
-        let in_order = plain && !self.reserves;
+        let in_order = plain && !self.reserves && at_risk.is_empty();
         let start = if in_order { known.unwrap_or(self.first[sort]) } else { 0 };
         let (mut best, mut seen) = (None::<(i64, NodeIx)>, 0);
         for at in start..self.targets.len() {
@@ -310,6 +322,7 @@ impl Mover {
             if free.is_empty()
                 || ask.iter().zip(free).any(|(&ask, &free)| ask > 0 && ask > free)
                 || !self.is_open(node)
+                || at_risk.iter().any(|&group| sim.ledger.gathers(group, node))
             {
                 continue;
             }

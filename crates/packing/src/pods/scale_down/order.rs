@@ -86,18 +86,20 @@ pub(super) fn by_name_from(sim: &Simulation<'_>, machines: &mut [MachineIx], fro
 }
 
 /// The greater, the later a machine goes; of equals the first by name.
-type Rank = (bool, Timestamp, bool, i64, u32, Arc<str>);
+type Rank = (bool, Timestamp, bool, i64, u32, (u64, usize), Arc<str>);
 
 pub(super) fn worth_keeping(sim: &Simulation<'_>, values: &Values, machine: MachineIx) -> Rank {
     let record = sim.machine(machine);
     let loaded = sim.movable(machine).next().is_some();
     let since = record.unneeded_since.unwrap_or(Timestamp(u64::MAX));
+    let specs = sim.movable(machine).map(|pod| sim.problem.cluster.pods[pod as usize].spec);
     (
         !record.replaced,
         since,
         loaded,
         values.gives(machine),
         keep::used::share(sim, machine),
+        sim.problem.node(machine).map(|node| sim.ledger.loss(specs, node)).unwrap_or_default(),
         record.name.clone(),
     )
 }

@@ -159,7 +159,16 @@ fn to_drain_first(
 fn candidates(sim: &Simulation<'_>, kept: &BTreeMap<MachineIx, Keep>) -> Vec<MachineIx> {
     let only_pods = |machine: &MachineIx| {
         let keep = kept.get(machine);
-        matches!(keep, Some(Keep::Used { .. } | Keep::NoPlace { .. } | Keep::Due { .. } | Keep::NotLookedAt))
+        matches!(
+            keep,
+            Some(
+                Keep::Used { .. }
+                    | Keep::NoPlace { .. }
+                    | Keep::Spread { .. }
+                    | Keep::Due { .. }
+                    | Keep::NotLookedAt
+            )
+        )
     };
     let mut list: Vec<_> = sim
         .order

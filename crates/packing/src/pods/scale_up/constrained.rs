@@ -6,7 +6,7 @@ use super::new_nodes;
 use super::pending::PendingGroup;
 use super::probe::Probes;
 use crate::pods::binpack;
-use crate::pods::ledger::NodeIx;
+use crate::pods::ledger::{Dislike, NodeIx};
 use crate::pods::simulation::{Checkpoint, Simulation};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -163,7 +163,7 @@ struct Merits {
 }
 
 /// The smallest is the best.
-type Key = (bool, [i128; 3], u64, usize);
+type Key = (bool, [i128; 3], Dislike, u64, usize);
 
 impl Merits {
     fn of(sim: &Simulation<'_>, probes: &Probes, group: &PendingGroup, suits: &[usize]) -> Self {
@@ -196,7 +196,8 @@ impl Merits {
             Expander::Priority => [-i128::from(option.priority), cost, waste],
             Expander::MostPods => [-i128::from(count), cost, 0],
         };
-        (option.recently_failed, chosen, sim.size_of(pool), pool)
+        let dislike = sim.ledger.dislike(&[(group.spec, 1)], &option.template);
+        (option.recently_failed, chosen, dislike, sim.size_of(pool), pool)
     }
 }
 

@@ -55,27 +55,42 @@ pub(super) fn keep(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>,
         let (spec, only) = (group.spec, group.only);
         let before = counts(sim, spec);
         let mut list = [group];
-        // What replaces others is to take their pods.
-        let mut up = existing_nodes::up(sim);
-        up.retain(|&node| !matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces));
-        existing_nodes::place(sim, &mut list, &up);
+        place_on_up(sim, &mut list);
         let [group] = list;
         let left = attempts::bring(sim, probes, &[alloc::vec![group]], LaunchCause::Headroom);
         let left: u64 = left.iter().map(PendingGroup::left).sum();
         if left > 0 {
             short.push((place, u32::try_from(left).unwrap_or(u32::MAX)));
         }
-        for (n, count) in counts(sim, spec).into_iter().enumerate() {
-            let new = count - before.get(n).copied().unwrap_or(0);
-            kept.extend((0..new).map(|_| Kept { node: NodeIx(n as u32), spec, only }));
-        }
+        kept.extend(placed_since(sim, &before, spec, only));
     }
     short.sort_unstable();
     (kept, short)
 }
 
+/// Places what fits on nodes that are up. Those that replace others are left for the pods of these.
+pub(super) fn place_on_up(sim: &mut Simulation<'_>, pending: &mut [PendingGroup]) {
+    let mut up = existing_nodes::up(sim);
+    up.retain(|&node| !matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces));
+    existing_nodes::place(sim, pending, &up);
+}
+
+/// The room that a spec has got since its [`counts`] were `before`.
+pub(super) fn placed_since(
+    sim: &Simulation<'_>,
+    before: &[usize],
+    spec: u32,
+    only: Option<usize>,
+) -> Vec<Kept> {
+    let on_node = |(n, count): (usize, usize)| {
+        let new = count - before.get(n).copied().unwrap_or(0);
+        core::iter::repeat_n(Kept { node: NodeIx(n as u32), spec, only }, new)
+    };
+    counts(sim, spec).into_iter().enumerate().flat_map(on_node).collect()
+}
+
 /// How many of a spec are on each node of the ledger.
-fn counts(sim: &Simulation<'_>, spec: u32) -> Vec<usize> {
+pub(super) fn counts(sim: &Simulation<'_>, spec: u32) -> Vec<usize> {
     let on = |n: usize| sim.ledger.pods_on(NodeIx(n as u32)).filter(|&(on, _)| on == spec).count();
     (0..sim.ledger.len()).map(on).collect()
 }

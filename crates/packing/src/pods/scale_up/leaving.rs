@@ -130,5 +130,10 @@ fn find(sim: &Simulation<'_>, spec: u32) -> Option<NodeIx> {
         .chain(of(|machine| machine.stage == Stage::Up && machine.outdated))
         .chain(of(|machine| machine.stage.is_leaving()))
         .chain(of(|machine| machine.stage.is_coming()));
-    machines.filter_map(|machine| sim.nodes[machine]).find(|&node| sim.ledger.fits(spec, node))
+    let mut nodes =
+        machines.filter_map(|machine| sim.nodes[machine]).filter(|&node| sim.ledger.fits(spec, node));
+    // The scheduler keeps replicas with a soft spread apart if it can.
+    let apart = |&node: &NodeIx| !sim.ledger.soft_spreads(spec).any(|group| sim.ledger.gathers(group, node));
+    let first = nodes.next()?;
+    core::iter::once(first).chain(nodes).find(apart).or(Some(first))
 }

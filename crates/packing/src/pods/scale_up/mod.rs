@@ -16,7 +16,9 @@ mod leaving;
 pub(super) mod new_nodes;
 mod pending;
 mod preempt;
+mod preferred;
 pub(super) mod probe;
+mod requests;
 
 pub(super) use headroom::shapes;
 pub(super) use pending::{Waiting, waiting};
@@ -28,6 +30,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use leaving::Moved;
 use ostler_model::LaunchCause;
+use ostler_model::kube::Provisioning;
 use pending::{Levels, PendingGroup};
 
 /// What growth found, beside what it placed in the simulation.
@@ -42,6 +45,7 @@ pub(super) struct Grown {
     pub(super) headroom_short: Vec<(usize, u32)>,
     /// Nodes with room that is kept free, and what has its place there.
     pub(super) headroom: Vec<headroom::Kept>,
+    pub(super) requests: Vec<Provisioning>,
 }
 
 /// Finds a place for everything that waits.
@@ -69,9 +73,11 @@ pub(super) fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         let to_be = existing_nodes::to_be(sim);
         existing_nodes::place(sim, &mut pending, &to_be);
     }
-    let (headroom, headroom_short) = headroom::keep(sim, &mut probes);
+    let (booked, requests) = requests::serve(sim, &mut probes);
+    let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes);
+    headroom.extend(booked);
     let unplaced = explain::all(sim, &hopeless);
     let displaced = hopeless.iter().any(|group| group.left() > group.waiting());
     let promised = moved.promised(sim);
-    Grown { stays: moved.stays(), promised, unplaced, displaced, headroom_short, headroom }
+    Grown { stays: moved.stays(), promised, unplaced, displaced, headroom_short, headroom, requests }
 }

@@ -2,7 +2,7 @@
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
-use super::{constrained, existing_nodes};
+use super::{constrained, existing_nodes, preferred};
 use crate::pods::binpack::{self, Ask, Choice, Kind};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
@@ -62,14 +62,7 @@ fn open_for_plain(
         total: sim.limits.left_in_total(),
         choice: Choice::from(sim.problem.policy.expander),
     };
-    for batch in binpack::pack(&ask).batches {
-        for _ in 0..batch.count {
-            let node = sim.open(batch.kind, cause);
-            for &(group, count) in &batch.holds {
-                existing_nodes::seat(sim, &merged[group], pending, node, count);
-            }
-        }
-    }
+    preferred::open(sim, &binpack::pack(&ask).batches, &kinds, &merged, pending, cause);
 }
 
 /// The pools as kinds of machines, in their order.

@@ -341,7 +341,7 @@ spec:
   - {name: once, ports: [{containerPort: 8, hostPort: 8}]}
 "#,
         &expect![[r#"
-            spec 0 {affinity: [{namespaces: [infra], selector: {labels: {app: cache}}, topology: topology.kubernetes.io/zone}, {selector: {labels: {app: db}}, topology: kubernetes.io/hostname}], anti_affinity: [{namespaces: [ml], selector: {requirements: [{key: app, operator: in, values: [train]}, {key: rev, operator: in, values: [7]}]}, topology: kubernetes.io/hostname}], labels: {app: train, rev: 7}, namespace: ml, node_affinity: [{requirements: [{field: {label: cpus}, operator: gt, values: [4]}, {field: {label: arch}, operator: not_in, values: [arm64]}, {field: {label: gpu}, operator: exists}]}, {requirements: [{field: name, operator: in, values: [n1]}]}], node_selector: {disk: ssd}, ports: [{port: 8080, protocol: tcp}, {port: 7, protocol: sctp}, {address: 10.0.0.1, port: 53, protocol: udp}], requests: {pods: 1}, scheduler: default-scheduler, spread: [{max_skew: 2, topology: kubernetes.io/hostname}, {honor_affinity: yes, honor_taints: yes, max_skew: 1, min_domains: 3, selector: {labels: {app: train}, requirements: [{key: rev, operator: in, values: [7]}]}, topology: topology.kubernetes.io/zone}], tolerations: [-, {effect: no_schedule, key: gpu, value: yes}, {compare: greater, effect: no_execute, key: sla, value: 950}]}
+            spec 0 {affinity: [{namespaces: [infra], selector: {labels: {app: cache}}, topology: topology.kubernetes.io/zone}, {selector: {labels: {app: db}}, topology: kubernetes.io/hostname}], anti_affinity: [{namespaces: [ml], selector: {requirements: [{key: app, operator: in, values: [train]}, {key: rev, operator: in, values: [7]}]}, topology: kubernetes.io/hostname}], labels: {app: train, rev: 7}, namespace: ml, node_affinity: [{requirements: [{field: {label: cpus}, operator: gt, values: [4]}, {field: {label: arch}, operator: not_in, values: [arm64]}, {field: {label: gpu}, operator: exists}]}, {requirements: [{field: name, operator: in, values: [n1]}]}], node_selector: {disk: ssd}, ports: [{port: 8080, protocol: tcp}, {port: 7, protocol: sctp}, {address: 10.0.0.1, port: 53, protocol: udp}], preferences: [{nodes: {requirements: [{field: {label: x}, operator: exists}]}, weight: 1}], requests: {pods: 1}, scheduler: default-scheduler, soft_spread: [{honor_affinity: yes, max_skew: 1, selector: {labels: {app: train}}, topology: kubernetes.io/hostname}], spread: [{max_skew: 2, topology: kubernetes.io/hostname}, {honor_affinity: yes, honor_taints: yes, max_skew: 1, min_domains: 3, selector: {labels: {app: train}, requirements: [{key: rev, operator: in, values: [7]}]}, topology: topology.kubernetes.io/zone}], tolerations: [-, {effect: no_schedule, key: gpu, value: yes}, {compare: greater, effect: no_execute, key: sla, value: 950}]}
             pod {eviction: {grace: 30000}, name: p}
         "#]],
     );
@@ -380,14 +380,14 @@ spec:
   topologySpreadConstraints: [{topologyKey: z, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchExpressions: [{key: a, operator: Like}]}}]
 "#,
         &expect![[r#"
-            spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: it claims devices (resourceClaims)}
-            spec 1 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: it is placed together with its group (schedulingGroup)}
+            spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: it is placed together with its group (schedulingGroup)}
+            spec 1 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its device claim gpu needs ResourceClaimTemplate gpu, which does not exist}
             spec 2 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its volume d refers to a disk directly (gcePersistentDisk)}
             spec 3 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the selector operator Like of label a is not known}
             spec 4 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the toleration operator Sometimes is not known}
             spec 5 {namespace: default, node_affinity: [{requirements: [{field: {label: a}, operator: unknown, values: [b]}]}], requests: {pods: 1}, scheduler: default-scheduler, unjudged: the node affinity operator Near is not known}
-            pod {eviction: {grace: 30000}, name: a-device}
-            pod {eviction: {grace: 30000}, name: b-group, spec: 1}
+            pod {eviction: {grace: 30000}, name: a-device, spec: 1}
+            pod {eviction: {grace: 30000}, name: b-group}
             pod {eviction: {grace: 30000}, name: c-operator, spec: 5}
             pod {eviction: {grace: 30000}, name: d-toleration, spec: 4}
             pod {eviction: {grace: 30000}, name: e-disk, spec: 2}

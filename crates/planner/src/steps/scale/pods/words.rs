@@ -80,11 +80,15 @@ fn pods(question: &Question<'_>, decision: &Decision) -> PodsReport {
         let (pod, pool) = (problem.cluster.pods.get(pod)?, problem.pools.get(pool)?);
         Some((pod.uid.to_string(), pool.id.clone()))
     });
+    let requests = problem.cluster.requests.iter().map(|request| request.uid.to_string());
     PodsReport {
         waiting: waiting.clone().count() as u64,
         placed: decision.placed.len() as u64,
         bring_nodes: comes_for.take(PODS_NAMED).collect(),
         ignored: waiting.filter_map(ignored).take(PODS_NAMED).collect(),
+        unneeded_nodes: decision.unneeded.len() as u64,
+        requests: requests.zip(decision.requests.iter().copied()).collect(),
+        ..PodsReport::default()
     }
 }
 
@@ -133,6 +137,9 @@ fn pod_name(cluster: &Cluster, pod: &Pod) -> String {
 
 /// Reports what Ostler would do if it were not in shadow mode.
 pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) {
+    if let Some(report) = &mut draft.report.pods {
+        count_shadow(report, &question.problem, decision);
+    }
     for launch in &decision.launches {
         let Some(pool) = question.problem.pools.get(launch.pool) else { continue };
         let nodes = Vocabulary::Kubernetes.nodes(launch.count);
@@ -156,6 +163,21 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
             would(draft, Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
         }
     }
+}
+
+fn count_shadow(report: &mut PodsReport, problem: &Problem<'_>, decision: &Decision) {
+    let launches = decision.launches.iter().map(|launch| (launch.pool, launch.count));
+    for (pool, count) in launches.chain(decision.replacements.iter().flat_map(|one| one.new.iter().copied()))
+    {
+        *report.would_launch.entry(problem.pools[pool].id.clone()).or_default() += count;
+    }
+    let removed = decision.removals.iter().map(|removal| &removal.machine);
+    let gone = removed.chain(decision.replacements.iter().flat_map(|one| &one.old));
+    let named = |&machine: &MachineIx| {
+        let machine = &problem.machines[machine];
+        Some((NodeId::new(&*machine.name), problem.pools[machine.pool?].id.clone()))
+    };
+    report.would_remove = gone.filter_map(named).collect();
 }
 
 /// Written once to the log, and into each report while it applies.

@@ -1,0 +1,50 @@
+//! ProvisioningRequests: headroom that is found for all pods of a request, or for none.
+
+use super::attempts;
+use super::headroom::{Kept, counts, place_on_up, placed_since};
+use super::pending::PendingGroup;
+use super::probe::Probes;
+use crate::pods::simulation::Simulation;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use ostler_model::LaunchCause;
+use ostler_model::kube::{Provisioning, RequestStage};
+
+/// The room that is kept for requests, and the answer to each.
+pub(super) fn serve(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>, Vec<Provisioning>) {
+    let cluster = sim.problem.cluster;
+    let (mut kept, mut answers) = (Vec::new(), Vec::new());
+    for request in &cluster.requests {
+        let sets = request.pod_sets.iter().filter(|(spec, _)| (*spec as usize) < cluster.specs.len());
+        let before = sets.clone().map(|&(spec, _)| (sim.rank[spec as usize], (spec, counts(sim, spec))));
+        let before: BTreeMap<_, _> = before.collect();
+        let pending = sets.map(|&(spec, count)| PendingGroup::of_others(spec, count.into())).collect();
+        answers.push(answer(sim, probes, request.stage, pending));
+        kept.extend(before.values().flat_map(|(spec, before)| placed_since(sim, before, *spec, None)));
+    }
+    (kept, answers)
+}
+
+fn answer(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    stage: RequestStage,
+    mut pending: Vec<PendingGroup>,
+) -> Provisioning {
+    if stage == RequestStage::Expired {
+        return Provisioning::Expired;
+    }
+    let start = sim.mark();
+    place_on_up(sim, &mut pending);
+    pending.retain(|group| group.left() > 0);
+    if pending.is_empty() || stage == RequestStage::Booked {
+        return Provisioning::Provisioned;
+    }
+    if stage == RequestStage::ScaleUp
+        && attempts::bring(sim, probes, &[pending], LaunchCause::Headroom).is_empty()
+    {
+        return Provisioning::Launching;
+    }
+    sim.back_to(&start);
+    Provisioning::NoCapacity
+}

@@ -1,0 +1,65 @@
+//! ProvisioningRequests.
+
+use super::check;
+use expect_test::expect;
+
+#[test]
+fn k14_a_request_gets_all_of_its_nodes_or_none() {
+    check(
+        "pool a cpu=4 mem=16 max=3
+         request scale_up count=4 cpu=3
+         request scale_up count=2 cpu=3",
+        &expect![[r#"
+            launch a x2 for headroom
+            request: no_capacity
+            request: launching
+        "#]],
+    );
+}
+
+#[test]
+fn a_request_is_not_provisioned_before_its_last_node_is_up() {
+    check(
+        "pool a cpu=4 mem=16 max=3
+         node n1 a
+         node n2 a coming
+         request scale_up count=2 cpu=3",
+        &expect![[r#"
+            keep n1: headroom
+            keep n2: coming
+            request: launching
+        "#]],
+    );
+}
+
+#[test]
+fn room_is_promised_once_and_a_check_launches_nothing() {
+    check(
+        "pool a cpu=4 mem=16 max=3
+         node n1 a
+         request check_capacity count=1 cpu=3
+         request check_capacity count=1 cpu=3",
+        &expect![[r#"
+            keep n1: headroom
+            request: provisioned
+            request: no_capacity
+        "#]],
+    );
+}
+
+#[test]
+fn a_booking_keeps_its_node_until_it_expires() {
+    check(
+        "pool a cpu=4 mem=16 max=3
+         node n1 a
+         node n2 a
+         request booked count=1 cpu=3
+         request expired count=1 cpu=3",
+        &expect![[r#"
+            remove n1 as idle
+            keep n2: headroom
+            request: provisioned
+            request: expired
+        "#]],
+    );
+}

@@ -1,0 +1,46 @@
+//! Counts evictions, and how long pods wait for a node.
+
+use crate::map::moment;
+use crate::object::Object;
+use kube::runtime::watcher::Event;
+use ostler_model::Timestamp;
+use ostler_model::kube::PodCounts;
+use std::collections::HashSet;
+
+#[derive(Debug, Default)]
+pub(crate) struct Counts {
+    pub(crate) pods: PodCounts,
+    /// The unique ids of pods that were unschedulable and do not run yet.
+    waiting: HashSet<String>,
+}
+
+impl Counts {
+    /// Takes in an event of the watch of pods.
+    pub(crate) fn see(&mut self, event: &Event<Object>, now: Timestamp) {
+        match event {
+            // Nothing tells which pods were deleted while the watch was broken.
+            Event::Init => self.waiting.clear(),
+            Event::InitApply(pod) | Event::Apply(pod) => self.changed(pod, now),
+            Event::Delete(pod) => drop(self.waiting.remove(uid(pod))),
+            Event::InitDone => {}
+        }
+    }
+
+    fn changed(&mut self, pod: &Object, now: Timestamp) {
+        let status = &pod.value["status"];
+        if status["phase"] != "Running" {
+            let mut conditions = status["conditions"].as_array().into_iter().flatten();
+            if conditions.any(|condition| condition["reason"] == "Unschedulable") {
+                self.waiting.insert(uid(pod).to_owned());
+            }
+        } else if self.waiting.remove(uid(pod))
+            && let Some(created) = pod.text("/metadata/creationTimestamp").and_then(moment)
+        {
+            self.pods.add_wait(now.since(created));
+        }
+    }
+}
+
+fn uid(pod: &Object) -> &str {
+    pod.value["metadata"]["uid"].as_str().unwrap_or_default()
+}

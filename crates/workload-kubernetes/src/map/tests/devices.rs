@@ -1,0 +1,75 @@
+//! Device claims.
+
+use super::look;
+use ostler_model::Quantity;
+
+const GPU: &str = "deviceclass.resource.kubernetes.io/gpu";
+const CLUSTER: &str = r#"
+{kind: Node, metadata: {name: n1}}
+---
+kind: DeviceClass
+metadata: {name: gpu}
+spec: {selectors: [{cel: {expression: "device.driver == 'x.io' && device.attributes['x.io'].type == 'gpu'"}}]}
+---
+kind: ResourceSlice
+metadata: {name: old}
+spec: {driver: x.io, nodeName: n1, pool: {name: p, generation: 1}, devices: [{name: z, attributes: {type: {string: gpu}}}]}
+---
+kind: ResourceSlice
+metadata: {name: new}
+spec:
+  driver: x.io
+  nodeName: n1
+  pool: {name: p, generation: 2}
+  devices:
+  - {name: a, attributes: {type: {string: gpu}}}
+  - {name: b, attributes: {x.io/type: {string: gpu}}}
+  - {name: c, attributes: {type: {string: nic}}}
+  - {name: d, attributes: {type: {string: gpu}}, taints: [{key: broken, effect: NoSchedule}]}
+---
+kind: ResourceClaim
+metadata: {name: other, namespace: ml, annotations: {resource.kubernetes.io/pod-claim-name: card}}
+spec: {devices: {requests: [{name: r, exactly: {deviceClassName: gpu}}]}}
+status: {allocation: {devices: {results: [{request: r, driver: x.io, pool: p, device: a}]}}}
+---
+kind: ResourceClaimTemplate
+metadata: {name: one, namespace: ml}
+spec: {spec: {devices: {requests: [{name: r, exactly: {deviceClassName: gpu, count: 1}}]}}}
+---
+kind: Pod
+metadata: {name: train, namespace: ml}
+spec: {containers: [{name: c}], resourceClaims: [{name: card, resourceClaimTemplateName: one}]}
+"#;
+
+#[test]
+fn k04_devices_of_a_class_are_a_resource() {
+    let cluster = look(CLUSTER).cluster.expect("a cluster");
+    assert_eq!(cluster.nodes[0].allocatable.get(GPU), Quantity::units(2));
+    assert_eq!((cluster.specs[0].requests.get(GPU), &cluster.specs[0].unjudged), (Quantity::ONE, &None));
+}
+
+#[test]
+fn a_device_that_a_shared_claim_holds_is_not_on_offer() {
+    let cluster = look(&CLUSTER.replace("pod-claim-name", "other")).cluster.expect("a cluster");
+    assert_eq!(cluster.nodes[0].allocatable.get(GPU), Quantity::ONE);
+}
+
+#[test]
+fn other_claims_cannot_be_judged() {
+    for (from, to, why) in [
+        ("count: 1", "allocationMode: All", "no exact count"),
+        ("count: 1", "adminAccess: true", "admin access"),
+        ("count: 1", "selectors: [{cel: {expression: x}}]", "has selectors"),
+        ("exactly", "other", "alternatives"),
+        ("resourceClaimTemplateName", "resourceClaimName", "pods can share"),
+        ("TemplateName: one", "TemplateName: two", "two, which does not exist"),
+        ("&&", "||", "unsupported selector"),
+        ("type ==", "type !=", "unsupported selector"),
+        ("name: b,", "name: b, allowMultipleAllocations: true,", "shared or partitioned"),
+        ("nodeName: n1", "allNodes: true", "shared or partitioned"),
+    ] {
+        let cluster = look(&CLUSTER.replace(from, to)).cluster.expect("a cluster");
+        let said = cluster.specs[0].unjudged.as_deref().unwrap_or_default();
+        assert!(said.contains(why), "{to}: {said}");
+    }
+}

@@ -1,0 +1,30 @@
+//! Writes the answers to ProvisioningRequests into their status.
+
+use crate::cache::Cache;
+use crate::drain::written;
+use crate::error::explain;
+use crate::now;
+use crate::object::{self, Object};
+use kube::Client;
+use kube::api::{Api, Patch, PatchParams};
+use ostler_model::kube::Provisioning;
+use ostler_workload::WorkloadError;
+
+/// A request that cannot be written does not hold up the others.
+pub(crate) async fn answer(
+    client: &Client,
+    cache: &Cache,
+    answers: &[(String, Provisioning)],
+) -> Result<(), WorkloadError> {
+    let mut result = Ok(());
+    for ((namespace, name), request) in cache.requests() {
+        let answer = answers.iter().find(|(uid, _)| **uid == *request.uid);
+        let patch = answer.and_then(|&(_, answer)| request.patch(answer, &written(now())));
+        let Some(patch) = patch else { continue };
+        let api: Api<Object> = Api::namespaced_with(client.clone(), &namespace, &object::REQUESTS.resource());
+        if let Err(error) = api.patch_status(&name, &PatchParams::default(), &Patch::Merge(patch)).await {
+            result = Err(explain(&format!("update ProvisioningRequest {namespace}/{name}"), &error));
+        }
+    }
+    result
+}
