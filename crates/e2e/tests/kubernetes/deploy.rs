@@ -8,17 +8,20 @@ pub(crate) fn manifest(name: &str) -> String {
     project(&format!("deploy/{name}"))
 }
 
-fn project(name: &str) -> String {
+pub(crate) fn project(name: &str) -> String {
     format!("{}/../../{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+pub(crate) fn helm() -> Command {
+    let built = Command::new(project("tools/helm/build.sh")).output().expect("a shell");
+    assert!(built.status.success(), "tools/helm/build.sh: {}", String::from_utf8_lossy(&built.stderr));
+    Command::new(String::from_utf8(built.stdout).expect("a path").trim())
 }
 
 /// What Helm makes of the chart, in a file.
 fn rendered(folder: &tempfile::TempDir, values: &[&str]) -> PathBuf {
-    let built = Command::new(project("tools/helm/build.sh")).output().expect("a shell");
-    assert!(built.status.success(), "tools/helm/build.sh: {}", String::from_utf8_lossy(&built.stderr));
-    let helm = String::from_utf8(built.stdout).expect("a path");
     let chart = project("deploy/helm/ostler");
-    let done = Command::new(helm.trim())
+    let done = helm()
         .args(["template", "ostler", &chart, "--namespace", "ostler"])
         .args(values)
         .output()

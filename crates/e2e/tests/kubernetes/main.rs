@@ -3,7 +3,9 @@
 //! could run, no disruption budget was ever broken, no pool was ever over its bound.
 
 mod adoption;
+mod chart;
 mod choice;
+mod claims;
 mod demand;
 mod deploy;
 mod external;
@@ -14,9 +16,11 @@ mod headroom;
 mod leaders;
 mod make;
 mod ostler;
+mod provisioning;
 mod removal;
 mod rights;
 mod shadow;
 mod told;
+mod upgrade;
 mod watch;
 mod world;

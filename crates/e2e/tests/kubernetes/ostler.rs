@@ -1,9 +1,11 @@
 //! One `ostler run`, with a directory of its own: configuration, store, log, API.
 
 use ostler_e2e::ostler_binary;
+use ostler_testkit::kube::wait_until;
 use serde_json::Value;
 use std::fs::{self, OpenOptions};
 use std::net::TcpListener;
+use std::ops::RangeBounds;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -119,6 +121,28 @@ impl Ostler {
         let api = format!("http://{}", self.api);
         let output = Command::new(ostler_binary()).args([command, "--api", &api]).output();
         String::from_utf8_lossy(&output.expect("ostler can be started").stdout).into_owned()
+    }
+
+    /// What its API answers to a client with the token in the file `token`, if there is one.
+    pub(crate) fn get(&self, path: &str) -> Result<String, String> {
+        let mut request = ureq::get(format!("http://{}{path}", self.api));
+        if let Ok(token) = fs::read_to_string(self.path("token")) {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        request
+            .call()
+            .and_then(|mut answer| answer.body_mut().read_to_string())
+            .map_err(|why| why.to_string())
+    }
+
+    /// Waits until a series has a value in this range.
+    pub(crate) async fn until_metric(&self, series: &str, range: impl RangeBounds<f64>) {
+        let look = async || {
+            let text = self.get("/metrics")?;
+            let value = text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse::<f64>().ok());
+            if value.is_some_and(|value| range.contains(&value)) { Ok(()) } else { Err(text) }
+        };
+        wait_until(series, Duration::from_secs(90), look).await;
     }
 
     /// Its last decisions, for people.

@@ -76,6 +76,7 @@ async fn the_rights_of_the_manifest_are_enough_and_all_needed() {
     world.until("one pod on each", |seen| seen.running("web") == 2).await;
     world.scale("ballast", 0).await;
     world.until("one is emptied and goes", |seen| seen.nodes.len() == 1 && seen.running("web") == 2).await;
+    world.ostler.until_metric(r#"ostler_evictions_total{workload="prod",outcome="accepted"}"#, 1.0..).await;
     world.scale("web", 0).await;
     world.until("the last one goes", |seen| seen.nodes.is_empty()).await;
 

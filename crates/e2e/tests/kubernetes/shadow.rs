@@ -25,6 +25,7 @@ async fn a_shadow_says_what_it_would_do_and_does_nothing() {
     world.throughout(Duration::from_secs(2), "no node comes", |seen| seen.nodes.is_empty()).await;
     let status = shadow.says("status");
     assert!(status.contains("would launch 2 nodes for"), "{status}");
+    shadow.until_metric(r#"ostler_shadow_launches_total{workload="prod",pool="general"}"#, 2.0..=2.0).await;
 
     // The other one acts, with an administrator's rights.
     config["workloads"]["prod"]["kubeconfig"] = lab.kubeconfig().display().to_string().into();
@@ -38,6 +39,11 @@ async fn a_shadow_says_what_it_would_do_and_does_nothing() {
     world.throughout(Duration::from_secs(2), "both nodes stay as they are", untouched).await;
     let status = shadow.says("status");
     assert!(status.contains("would be removed"), "{status}");
+    shadow.until_metric(r#"ostler_shadow_removals_total{workload="prod",pool="general"}"#, 2.0..=2.0).await;
+    shadow.until_metric(r#"ostler_nodes_unneeded{workload="prod"}"#, 2.0..=2.0).await;
+    shadow.until_metric(r#"ostler_pod_pending_seconds_count{workload="prod"}"#, 2.0..=2.0).await;
+    lab.kubectl(&["cordon", &world.see(|seen| seen.nodes.keys().next().cloned()).expect("a node")]);
+    shadow.until_metric(r#"ostler_nodes_cordoned{workload="prod"}"#, 1.0..=1.0).await;
     world.start();
     world.until("the other one removes them", |seen| seen.nodes.is_empty()).await;
 
@@ -82,4 +88,27 @@ async fn a_shadow_goes_on_with_nothing() {
     world.start();
     world.until("the drain goes on", |seen| seen.nodes.len() == 1 && seen.running("web") == 2).await;
     world.finish(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_example_of_the_manual_shows_what_it_says() {
+    let page = include_str!("../../../../docs/kubernetes.md");
+    let example = page.split("```").find_map(|block| block.strip_prefix("yaml")).expect("an example");
+    let mut config: serde_json::Value = serde_saphyr::from_str(example).expect("YAML");
+    let mut world = World::without_ostler(&[]).await;
+    config["workloads"]["prod"]["kubeconfig"] = serde_json::json!(world.lab.kubeconfig());
+    config["providers"]["trial"]["kubeconfig"] = serde_json::json!(world.lab.kubeconfig());
+    world.ostler.configure(config);
+    world.start();
+    world.deploy(Deployment::of("web", 1, "6")).await;
+    world.deploy(Deployment::of("huge", 1, "64")).await;
+    for line in [
+        "Ostler is in shadow mode and only reports what it would do [shadow]",
+        "pool gpu: would launch 1 node for pending pods",
+        "general: not enough cpu (64 requested, 3900m per node)",
+    ] {
+        assert!(page.contains(line), "{line}");
+        world.until_ostler_says("status", line).await;
+    }
+    world.finish(&["web", "huge"]).await;
 }

@@ -248,6 +248,11 @@ impl World {
         }
     }
 
+    /// An object, of this namespace if it is of one.
+    pub(crate) async fn get(&self, version: &str, kind: &str, name: &str) -> Value {
+        json!(self.api_of(version, kind).get(name).await.unwrap_or_else(|why| panic!("{kind} {name}: {why}")))
+    }
+
     /// Events of a reason in this namespace, as `object: message`.
     pub(crate) async fn events(&self, reason: &str) -> Vec<String> {
         let events: Api<Event> = Api::namespaced(self.client.clone(), &self.namespace);
