@@ -50,7 +50,8 @@ def plan(xtask, path, plan_path, runs):
 def row(name, line, same):
     up = name.startswith("up")
     price = line["price"] if up else line["price_after"]
-    words = [f"{name:14}", f"{line['plan_s']:9.4f}", f"{price:10.2f}", f"{line['left']:5}"]
+    over = f"{price / line['bound']:.4f}" if line["bound"] else "-"
+    words = [f"{name:14}", f"{line['plan_s']:9.4f}", f"{price:10.2f}", f"{over:>10}", f"{line['left']:5}"]
     words += [f"{line['new_nodes']:6}", f"{line['removed']:8}", f"{line['peak_rss_mb'] or 0:6}"]
     words.append("  yes   " if line["verified"] else "  NO    ")
     recorded = RECORDED.get(name, {})
@@ -70,7 +71,7 @@ def main():
     parser.add_argument("--runs", type=int, default=3)
     given = parser.parse_args()
     print("Ratios are to figures that were recorded elsewhere: as many times faster, and with --files the part of the price.")
-    print(f"{'scenario':14} {'seconds':>9} {'price':>10} {'left':>5} {'new':>6} {'removed':>8} {'MiB':>6} verified")
+    print(f"{'scenario':14} {'seconds':>9} {'price':>10} {'of bound':>10} {'left':>5} {'new':>6} {'removed':>8} {'MiB':>6} verified")
     sound = True
     with tempfile.TemporaryDirectory() as folder:
         for name in RECORDED:

@@ -8,7 +8,8 @@ A file is one problem as JSON, version 1: `types` (machine types with `cpu_m`, `
 `labels`, `taints`), `apps` (pods of an app are equal: `cpu_m`, `mem_mi`, `labels`, `node_selector`, `tolerations`,
 `spread`), `nodes` (`name`, `type`: place in `types`; may override `cpu_m`, `mem_mi`, `pods`, `labels`, `taints`) and
 `pods` (pairs of the app's and the node's place; node -1 is pending). A pod fits a node if CPU, memory and the number of
-pods fit, the node has every label of the selector, and every NoSchedule taint is tolerated.
+pods fit, the node has every label of the selector, and every NoSchedule taint is tolerated. Types and apps may also
+have `gpu_m`, thousandths of a GPU.
 
 Types are c, m and r families (2, 4, 8 GiB per vCPU) on amd64 and arm64 (15 % cheaper), in generations whose prices differ
 by up to 8 % each way. A tenth of the types, and a tenth of the pods, is `special`: tainted, and tolerating it. Growth:

@@ -36,7 +36,7 @@ enum Chore {
     RayPrices(ray_prices::Prices),
     /// Plan the nodes of a Kubernetes cluster for a scenario file.
     Race(race::Race),
-    /// Recompute fit, price and pods left of a plan that `race --plan` wrote, from the two files alone.
+    /// Recompute fit, price, lower bound and pods left of a plan that `race --plan` wrote, from the two files alone.
     RaceVerify(race::Verify),
 }
 
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
         Chore::Play(play) => bad_days::play_file(&play),
         Chore::Oracle(oracle) => oracle::run(oracle),
         Chore::BenchRay(bench) => bench::run(&bench),
-        Chore::RayPrices(prices) => Ok(ray_prices::run(&prices)),
+        Chore::RayPrices(prices) => ray_prices::run(&prices),
         Chore::Race(race) => race::run(&race),
         Chore::RaceVerify(verify) => race::verify(&verify),
     };

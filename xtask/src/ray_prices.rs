@@ -1,13 +1,14 @@
 //! `cargo xtask ray-prices`: what the machines for Ray's demand cost, beside what Ray would launch and a lower bound.
 //!
 //! The problems are generated: node types with prices like those of a cloud, an empty cluster, and tasks of many
-//! shapes. The bound is what the demand would cost if it could be cut at will: no plan can be cheaper.
+//! shapes. Each is also planned as pods, which gives the bound; the checker of `race` confirms it.
 
+use crate::race::{self, cpu_time};
 use clap::Args;
 use ostler_model::{Pool, Price, Quantity, Resources, Shape, Task};
 use ostler_packing::ray::problem::{Decision, PoolOption, Problem};
 use ostler_packing::{ray, ray_exact};
-use std::time::Instant;
+use serde_json::{Value, json};
 
 /// What to generate.
 #[derive(Debug, Args)]
@@ -89,23 +90,23 @@ struct Machine {
 
 /// What became of one problem.
 struct Outcome {
-    /// The price over the lower bound: Ostler's, Ray's.
-    over: [f64; 2],
+    /// The price over the lower bound: Ostler's, Ray's, and Ostler's for pods.
+    over: [f64; 3],
     /// Requests that Ray places and Ostler leaves waiting.
     left: u64,
     seconds: f64,
 }
 
 /// Prints the table; `false` if a plan costs more than Ray's, or leaves waiting what Ray places.
-pub(crate) fn run(prices: &Prices) -> bool {
+pub(crate) fn run(prices: &Prices) -> Result<bool, String> {
     println!(
-        "| node types | requests | Ostler: median, 90 % | Ray: median, 90 % | dearer than Ray | left waiting | time |"
+        "| node types | requests | pods: median, 90 % | tasks: median, 90 % | Ray: median, 90 % | dearer than Ray | left waiting | CPU time |"
     );
-    println!("|---|---|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|---|");
     let mut good = true;
     for (n, class) in CLASSES.iter().enumerate() {
         let seeds = (0..prices.problems).map(|k| (prices.seed << 32) + ((n as u64) << 16) + k);
-        let outcomes: Vec<Outcome> = seeds.map(|seed| outcome(class, seed)).collect();
+        let outcomes: Vec<Outcome> = seeds.map(|seed| outcome(class, seed)).collect::<Result<_, _>>()?;
         let dearer = outcomes.iter().filter(|one| one.over[0] > one.over[1] + 1e-9).count();
         let left: u64 = outcomes.iter().map(|one| one.left).sum();
         good &= dearer == 0 && left == 0;
@@ -114,9 +115,11 @@ pub(crate) fn run(prices: &Prices) -> bool {
             quantile(above.collect(), part)
         };
         println!(
-            "| {} | {} | {:.1} %, {:.1} % | {:.0} %, {:.0} % | {dearer} | {left} | {:.0} ms |",
+            "| {} | {} | {:.2} %, {:.2} % | {:.2} %, {:.2} % | {:.0} %, {:.0} % | {dearer} | {left} | {:.0} ms |",
             class.name,
             class.requests,
+            over(2, 0.5),
+            over(2, 0.9),
             over(0, 0.5),
             over(0, 0.9),
             over(1, 0.5),
@@ -124,7 +127,7 @@ pub(crate) fn run(prices: &Prices) -> bool {
             quantile(outcomes.iter().map(|one| one.seconds * 1000.0).collect(), 0.5),
         );
     }
-    good
+    Ok(good)
 }
 
 fn quantile(mut values: Vec<f64>, part: f64) -> f64 {
@@ -133,22 +136,26 @@ fn quantile(mut values: Vec<f64>, part: f64) -> f64 {
     values.get(at).copied().unwrap_or(f64::NAN)
 }
 
-fn outcome(class: &Class, seed: u64) -> Outcome {
+fn outcome(class: &Class, seed: u64) -> Result<Outcome, String> {
     let mut dice = Dice(seed);
     let machines = machines(class, &mut dice);
     let demand = demand(class, &machines, &mut dice);
     let problem = problem(&machines, &demand);
-    let start = Instant::now();
+    let start = cpu_time();
     let ours = ray::decide(&problem);
-    let seconds = start.elapsed().as_secs_f64();
+    let seconds = (cpu_time() - start).as_secs_f64();
     let rays = ray_exact::adapter::decide(&problem);
     let left = |decision: &Decision| decision.unplaced_tasks.iter().map(|left| left.count).sum::<u64>();
-    let bound = lower_bound(&machines, &demand);
+    let (pods, bound) = race::checked(&as_pods(&machines, &demand))?;
     let price = |decision: &Decision| {
         let each = decision.launches.iter().map(|launch| machines[launch.pool].price * launch.count as f64);
         each.sum::<f64>() / bound
     };
-    Outcome { over: [price(&ours), price(&rays)], left: left(&ours).saturating_sub(left(&rays)), seconds }
+    if ours.quote.is_none_or(|quote| quote.bound.0 as f64 > (pods * 1e6).round()) {
+        return Err(format!("seed {seed}: {:?} is no bound for a plan that costs {pods}", ours.quote));
+    }
+    let over = [price(&ours), price(&rays), pods / bound];
+    Ok(Outcome { over, left: left(&ours).saturating_sub(left(&rays)), seconds })
 }
 
 /// Node types like those of a cloud: what a CPU costs goes by the memory beside it, and GPUs by their kind.
@@ -271,49 +278,22 @@ fn resources(amounts: &Amounts) -> Resources {
     named.filter(|(r, _)| amounts[*r] > 0.0).map(|(r, name)| (name, amount(r))).collect()
 }
 
-/// The most that the demand can be worth while no machine is worth more than its price: a value for a CPU, a GiB and a
-/// GPU each. The best values lie where three of the conditions hold exactly, so all such points are tried.
-fn lower_bound(machines: &[Machine], demand: &[(Amounts, u64)]) -> f64 {
-    let total: Amounts =
-        core::array::from_fn(|r| demand.iter().map(|(shape, count)| shape[r] * *count as f64).sum());
-    let mut planes: Vec<(Amounts, f64)> =
-        machines.iter().map(|machine| (machine.has, machine.price)).collect();
-    planes.extend([([1.0, 0.0, 0.0], 0.0), ([0.0, 1.0, 0.0], 0.0), ([0.0, 0.0, 1.0], 0.0)]);
-    let mut best = 0.0_f64;
-    for a in 0..planes.len() {
-        for b in 0..a {
-            for c in 0..b {
-                let Some(values) = crossing([planes[a], planes[b], planes[c]]) else { continue };
-                let worth = dot(&values, &total);
-                let holds = |machine: &Machine| dot(&values, &machine.has) <= machine.price * (1.0 + 1e-9);
-                if worth > best && values.iter().all(|value| *value >= -1e-12) && machines.iter().all(holds) {
-                    best = worth;
-                }
-            }
+/// The same problem for Kubernetes, as a scenario of `race`.
+fn as_pods(machines: &[Machine], demand: &[(Amounts, u64)]) -> String {
+    let sized = |n: usize, [cpu, memory, gpu]: Amounts, mut entry: Value| {
+        entry["name"] = json!(format!("n{n}"));
+        for (key, amount) in [("cpu_m", cpu * 1000.0), ("mem_mi", memory * 1024.0), ("gpu_m", gpu * 1000.0)] {
+            entry[key] = json!(amount as i64);
         }
-    }
-    best
-}
-
-fn dot(a: &Amounts, b: &Amounts) -> f64 {
-    a.iter().zip(b).map(|(a, b)| a * b).sum()
-}
-
-/// Where three planes meet (Cramer's rule).
-fn crossing(planes: [(Amounts, f64); 3]) -> Option<Amounts> {
-    let rows = planes.map(|(row, _)| row);
-    let whole = determinant(&rows);
-    let column = |r: usize| {
-        let mut rows = rows;
-        (0..3).for_each(|n| rows[n][r] = planes[n].1);
-        determinant(&rows) / whole
+        entry
     };
-    (whole.abs() > 1e-9).then(|| core::array::from_fn(column))
-}
-
-fn determinant([a, b, c]: &[Amounts; 3]) -> f64 {
-    a[0] * (b[1] * c[2] - b[2] * c[1]) - a[1] * (b[0] * c[2] - b[2] * c[0])
-        + a[2] * (b[0] * c[1] - b[1] * c[0])
+    let kind =
+        |price| json!({"price": price, "pods": 1000, "min": 0, "max": 100_000, "labels": {}, "taints": []});
+    let types: Value =
+        machines.iter().enumerate().map(|(n, one)| sized(n, one.has, kind(one.price))).collect();
+    let apps: Value = demand.iter().enumerate().map(|(n, (shape, _))| sized(n, *shape, json!({}))).collect();
+    let pods: Value = (0..demand.len()).flat_map(|n| (0..demand[n].1).map(move |_| json!([n, -1]))).collect();
+    json!({"version": 1, "name": "generated", "kind": "scale_up", "types": types, "apps": apps, "nodes": [], "pods": pods}).to_string()
 }
 
 /// Random numbers that are the same everywhere (SplitMix64).
@@ -348,14 +328,6 @@ mod tests {
 
     #[test]
     fn no_plan_costs_more_than_rays_or_leaves_more_waiting() {
-        assert!(run(&Prices { problems: 2, seed: 7 }));
-    }
-
-    #[test]
-    fn the_lower_bound_of_a_demand_that_fills_machines_is_their_price() {
-        let machines =
-            [Machine { has: [4.0, 16.0, 0.0], price: 1.0 }, Machine { has: [4.0, 16.0, 1.0], price: 3.0 }];
-        assert!((lower_bound(&machines, &[([1.0, 4.0, 0.0], 8)]) - 2.0).abs() < 1e-6);
-        assert!((lower_bound(&machines, &[([1.0, 4.0, 0.0], 8), ([0.0, 0.0, 1.0], 2)]) - 6.0).abs() < 1e-6);
+        assert_eq!(run(&Prices { problems: 2, seed: 7 }), Ok(true));
     }
 }

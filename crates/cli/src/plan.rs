@@ -87,6 +87,9 @@ fn text(snapshot: &Snapshot, plan: &Plan, out: &mut Out) -> io::Result<()> {
     if plan.is_empty() {
         out.line("No changes.")?;
     }
+    if let Some(last) = plan.report.last_launch.filter(|last| last.at == snapshot.now) {
+        out.line(&format!("Cost: {} for {}", words.nodes(last.quote.machines), last.quote))?;
+    }
     for section in sections(plan, words).iter().filter(|section| !section.rows.is_empty()) {
         out.line("")?;
         out.heading(section.title)?;

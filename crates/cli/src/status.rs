@@ -95,6 +95,7 @@ fn workload_text(workload: &WorkloadView, verbose: bool, out: &mut Out) -> io::R
     }
     out.lines(workload.would.iter().map(|what| format!("  {what}")))?;
     out.lines(workload.target.iter().map(|target| format!("  {target}")))?;
+    out.lines(workload.last_launch.iter().map(|launch| format!("  {launch}")))?;
     let warning = |why: &Why| format!("  Warning: {} [{}]", why.text, why.code);
     out.lines(workload.warnings.iter().map(warning))?;
     out.lines(workload.faults.iter().map(|fault| format!("  Warning: {fault}")))?;

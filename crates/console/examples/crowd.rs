@@ -90,6 +90,7 @@ impl ReadModel for Crowd {
             faults: Vec::new(),
             target: None,
             pods: None,
+            last_launch: None,
             would: Vec::new(),
         };
         let workload = WorkloadStatus {

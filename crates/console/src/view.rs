@@ -56,6 +56,9 @@ pub struct WorkloadView {
     pub warnings: Vec<Why>,
     /// What it was asked for last and what became of it, if it is scaled to a number.
     pub target: Option<String>,
+    /// What the last launch costs, and how far that can be from the cheapest possible.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_launch: Option<String>,
     /// Its pools.
     pub pools: Vec<PoolView>,
     /// Its machines.
@@ -195,6 +198,7 @@ fn workload_view(workload: &WorkloadStatus, now: Timestamp) -> WorkloadView {
         hold: hold.map(|hold| Why::new(&hold, words, now)),
         warnings: report.iter().flat_map(|r| &r.warnings).map(|note| warning(note, words, now)).collect(),
         target: report.and_then(|report| Some(target_text(report.target.as_ref()?, now))),
+        last_launch: report.and_then(|report| Some(report.last_launch?.text(words))),
         pools: report.iter().flat_map(|r| &r.pools).map(|pool| pool_view(pool, words, now)).collect(),
         machines: report.iter().flat_map(|r| &r.instances).map(|one| machine_view(one, words, now)).collect(),
         nodes: workload.nodes.iter().map(|line| node_view(line, words)).collect(),

@@ -335,6 +335,12 @@ async fn metrics_for_a_scraper() {
         ostler_price_per_hour{workload="demo",pool="head"} 0.0
         ostler_price_per_hour{workload="demo",pool="cpu"} 0.0
         ostler_price_per_hour{workload="demo",pool="gpu"} 0.0
+        # HELP ostler_last_launch_cost_per_hour What the machines of the last launch for demand cost in an hour.
+        # TYPE ostler_last_launch_cost_per_hour gauge
+        ostler_last_launch_cost_per_hour{workload="demo"} 0.42
+        # HELP ostler_last_launch_bound_per_hour No machines for the same demand cost less than this; 0 if nothing was proven.
+        # TYPE ostler_last_launch_bound_per_hour gauge
+        ostler_last_launch_bound_per_hour{workload="demo"} 0.4175
         # HELP ostler_nodes Nodes as the cluster reports them, without dead ones: `running`, `idle`, `draining`, `drained`, `not_ready` or `unknown`.
         # TYPE ostler_nodes gauge
         ostler_nodes{workload="batch",status="draining"} 0.0

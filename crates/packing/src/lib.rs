@@ -10,6 +10,7 @@ pub mod decision;
 pub mod fleet;
 pub mod limits;
 pub mod pods;
+pub mod quote;
 pub mod ray;
 pub mod ray_exact;
 pub mod target;

@@ -75,6 +75,17 @@ impl Limits {
         change(&mut self.total);
     }
 
+    /// Lets a pool add at most this many machines, and returns its former maximum for [`Self::uncap`].
+    pub(crate) fn cap(&mut self, pool: usize, more: u64) -> u64 {
+        let Limit { max, count } = self.pools[pool];
+        self.pools[pool].max = max.min(count.saturating_add(more));
+        max
+    }
+
+    pub(crate) fn uncap(&mut self, pool: usize, max: u64) {
+        self.pools[pool].max = max;
+    }
+
     /// How many more machines the pool may have, by every limit.
     pub fn left(&self, pool: usize) -> u64 {
         let group = self.group_of[pool].map_or(u64::MAX, |group| self.groups[group].left());

@@ -25,8 +25,8 @@ mod steps;
 mod target_status;
 
 pub use memory::{
-    Idle, KubeMemory, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest, Replacing, Smaller,
-    TakenTurn,
+    Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest, Replacing,
+    Smaller, TakenTurn,
 };
 pub use ostler_packing::pods::problem::Keep as NodeStays;
 pub use plan::{Note, Plan, Severity, Step, Subject, plan};

@@ -1,5 +1,6 @@
 //! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
 
+use crate::reason::Vocabulary;
 use crate::refusal::{Refusal, Shortage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -10,6 +11,7 @@ use ostler_model::{
     InstanceId, Labels, Millis, NodeId, Pool, PoolId, Resources, Shape, Spending, Target, Timestamp,
 };
 use ostler_packing::pods::problem::Turn;
+use ostler_packing::quote::Quote;
 use serde::{Deserialize, Serialize};
 
 /// The planner's memory of one workload.
@@ -54,9 +56,28 @@ pub struct Memory {
     /// A later request that was refused. Polars only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<RefusedRequest>,
+    /// The cost of the last launch for demand.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_launch: Option<LastLaunch>,
     /// Kubernetes only.
     #[serde(default, skip_serializing_if = "KubeMemory::is_empty")]
     pub kube: KubeMemory,
+}
+
+/// What the machines of one plan cost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastLaunch {
+    /// When it was planned.
+    pub at: Timestamp,
+    /// The cost, and its lower bound.
+    pub quote: Quote,
+}
+
+impl LastLaunch {
+    /// `Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible`
+    pub fn text(&self, words: Vocabulary) -> String {
+        alloc::format!("Last planned launch: {} for {}", words.nodes(self.quote.machines), self.quote)
+    }
 }
 
 /// What the planner remembers about the nodes of a Kubernetes cluster.

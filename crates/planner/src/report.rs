@@ -2,7 +2,7 @@
 
 use crate::draft::{Explained, Serial};
 use crate::goes_at::GoesAt;
-use crate::memory::RefusedRequest;
+use crate::memory::{LastLaunch, RefusedRequest};
 use crate::plan::Note;
 use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
@@ -45,6 +45,9 @@ pub struct Report {
     /// Pending pods. Kubernetes only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<PodsReport>,
+    /// The cost of the last launch for demand; in shadow mode, of the one that Ostler would make.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_launch: Option<LastLaunch>,
     /// What Ostler would do now. Shadow mode only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub would: Vec<String>,
@@ -184,6 +187,7 @@ impl Report {
             faults: Vec::new(),
             target: None,
             pods: None,
+            last_launch: snapshot.memory.last_launch,
             would: Vec::new(),
         }
     }
@@ -200,6 +204,7 @@ impl Report {
             faults: Vec::new(),
             target: None,
             pods: None,
+            last_launch: None,
             would: Vec::new(),
         }
     }

@@ -27,6 +27,8 @@ struct Type {
     name: String,
     cpu_m: i64,
     mem_mi: i64,
+    #[serde(default)]
+    gpu_m: i64,
     pods: i64,
     price: f64,
     min: u32,
@@ -48,6 +50,8 @@ struct App {
     name: String,
     cpu_m: i64,
     mem_mi: i64,
+    #[serde(default)]
+    gpu_m: i64,
     #[serde(default)]
     labels: BTreeMap<String, String>,
     #[serde(default)]
@@ -124,13 +128,14 @@ impl Scenario {
     }
 }
 
-fn amounts(cpu_m: i64, mem_mi: i64, pods: i64) -> Resources {
+fn amounts(cpu_m: i64, mem_mi: i64, gpu_m: i64, pods: i64) -> Resources {
     [
         ("cpu", Quantity::ten_thousandths(i128::from(cpu_m) * 10)),
         ("memory", Quantity::units(mem_mi << 20)),
         (PODS, Quantity::units(pods)),
     ]
     .into_iter()
+    .chain((gpu_m > 0).then(|| ("example.com/gpu-m", Quantity::units(gpu_m))))
     .collect()
 }
 
@@ -160,7 +165,7 @@ fn template(kind: &Type) -> Result<KubeNode, String> {
         labels: labels(&kind.labels),
         taints: taints(&kind.taints)?,
         unschedulable: false,
-        allocatable: amounts(kind.cpu_m, kind.mem_mi, kind.pods),
+        allocatable: amounts(kind.cpu_m, kind.mem_mi, kind.gpu_m, kind.pods),
         attach_limits: BTreeMap::new(),
         features: [].into(),
         ready: true,
@@ -228,7 +233,7 @@ fn spec(app: &App) -> PodSpec {
     PodSpec {
         namespace: "default".into(),
         labels: own.clone(),
-        requests: amounts(app.cpu_m, app.mem_mi, 1),
+        requests: amounts(app.cpu_m, app.mem_mi, app.gpu_m, 1),
         node_selector: labels(&app.node_selector),
         tolerations: app.tolerations.iter().map(toleration).collect(),
         spread: app.spread.iter().map(spread).collect(),

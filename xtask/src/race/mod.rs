@@ -2,6 +2,7 @@
 //!
 //! The files are those of `tools/bench-kubernetes/generate.py`, which says what is in them.
 
+mod bound;
 mod load;
 mod run;
 #[cfg(test)]
@@ -11,6 +12,7 @@ mod verify;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use ostler_model::Millis;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -25,6 +27,9 @@ pub(crate) struct Race {
     /// Write the plan here: which machines are new, which are gone, and where each pod is.
     #[arg(long)]
     plan: Option<PathBuf>,
+    /// `cost.search` in milliseconds; 0 gives the first plan.
+    #[arg(long)]
+    search: Option<u64>,
 }
 
 /// What to check.
@@ -38,7 +43,7 @@ pub(crate) struct Verify {
 
 /// Where everything is after a plan. Nodes of the file have their place in it; new ones follow, in the order of
 /// `new_nodes`.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Plan {
     /// The name of the scenario.
     pub(crate) scenario: String,
@@ -48,17 +53,34 @@ pub(crate) struct Plan {
     pub(crate) removed: Vec<usize>,
     /// The node of each pod of the file, -1 if it has none.
     pub(crate) pods: Vec<i64>,
+    /// For growth: no nodes that hold the pods of the new ones cost less, in millionths.
+    pub(crate) bound: u64,
+    /// Apps, and the value of each pod like theirs that proves the bound, in millionths of millionths.
+    pub(crate) proof: Vec<(u32, u64)>,
+    /// By type: the most value that a node is said to hold.
+    pub(crate) ceilings: Vec<u64>,
+}
+
+/// Plans a scenario and checks the plan. Returns the price of the new nodes and its lower bound.
+pub(crate) fn checked(scenario: &str) -> Result<(f64, f64), String> {
+    let outcome = run::run(&load::Scenario::of(scenario)?, None);
+    let verdict = verify::check(scenario, &json!(outcome.plan).to_string())?;
+    if verdict.left > 0 || !verdict.faults.is_empty() {
+        return Err(format!("{}: {}", verdict.line(), verdict.faults.join("; ")));
+    }
+    Ok((units(outcome.price), units(outcome.plan.bound)))
 }
 
 /// Plans a file and prints what came out.
 pub(crate) fn run(race: &Race) -> Result<bool, String> {
     let scenario = load::Scenario::of(&read(&race.file)?).map_err(|e| mistake(&race.file, &e))?;
-    let outcome = run::run(&scenario);
+    let outcome = run::run(&scenario, race.search.map(Millis));
     let line = json!({
         "scenario": scenario.name,
         "plan_s": outcome.seconds,
         "new_nodes": outcome.plan.new_nodes.len(),
         "price": units(outcome.price),
+        "bound": units(outcome.plan.bound),
         "left": outcome.left,
         "removed": outcome.plan.removed.len(),
         "saved": units(outcome.before) - units(outcome.after),
@@ -120,4 +142,9 @@ fn peak_mb() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find(|line| line.starts_with("VmHWM:"))?;
     Some(line.split_whitespace().nth(1)?.parse::<u64>().ok()? / 1024)
+}
+
+/// Of this thread, so that other work on the machine does not count.
+pub(crate) fn cpu_time() -> std::time::Duration {
+    rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ostler_model::kube::{HOSTNAME, KubePolicy};
 use ostler_model::{Millis, Timestamp};
 use ostler_packing::pods::decide;
 use ostler_packing::pods::problem::{Decision, Machine, Place, Problem, Turn, WORK};
 
-use super::Plan;
 use super::load::Scenario;
+use super::{Plan, cpu_time};
 use ostler_packing::fleet::Stage;
 
 /// Decisions at most; a plan that has not come to rest by then is one that moves in circles.
@@ -18,7 +18,7 @@ const DECISIONS: u32 = 100;
 
 /// What came out.
 pub(super) struct Outcome {
-    /// Of the planning alone, from the problem in memory.
+    /// CPU time of the planning alone, from the problem in memory.
     pub(super) seconds: f64,
     pub(super) decisions: u32,
     /// Of the new machines, millionths.
@@ -44,13 +44,14 @@ struct Course {
     replaces: BTreeMap<usize, Vec<usize>>,
 }
 
-pub(super) fn run(scenario: &Scenario) -> Outcome {
-    let policy = KubePolicy {
+pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
+    let mut policy = KubePolicy {
         scale_down: scenario.shrinks,
         unneeded: Millis(0),
         delay_after_add: Millis(0),
         ..KubePolicy::default()
     };
+    policy.cost.search = search.unwrap_or(policy.cost.search);
     let mut course = Course::of(scenario);
     let before = course.price();
     let mut took = Duration::ZERO;
@@ -69,9 +70,9 @@ pub(super) fn run(scenario: &Scenario) -> Outcome {
             work: WORK,
             turn,
         };
-        let start = Instant::now();
+        let start = cpu_time();
         let decision = decide(&problem);
-        took += start.elapsed();
+        took += cpu_time() - start;
         drop(problem);
         decisions += 1;
         let quiet = decision.launches.is_empty()
@@ -84,7 +85,11 @@ pub(super) fn run(scenario: &Scenario) -> Outcome {
         course.apply(&decision);
         turn = decision.turn;
         if !scenario.shrinks {
-            break;
+            let mut outcome = course.outcome(before, took, decisions);
+            outcome.plan.bound = decision.quote.map_or(0, |quote| quote.bound.0);
+            outcome.plan.proof = decision.proof;
+            outcome.plan.ceilings = decision.ceilings;
+            return outcome;
         }
     }
     course.outcome(before, took, decisions)
@@ -238,6 +243,9 @@ impl Course {
                 new_nodes: self.new_nodes,
                 removed: self.removed,
                 pods,
+                bound: 0,
+                proof: Vec::new(),
+                ceilings: Vec::new(),
             },
         }
     }

@@ -8,7 +8,7 @@ fn check(name: &str, expected: &Expect) {
     let path = format!("{}/tests/scenarios/{name}.json", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(&path).expect("the scenario is there");
     let scenario = Scenario::of(&text).expect("it is one");
-    let outcome = run::run(&scenario);
+    let outcome = run::run(&scenario, None);
     let plan = serde_json::to_string(&outcome.plan).expect("plans can be written");
     let verdict = verify::check(&text, &plan).expect("both files can be read");
     assert_eq!(verdict.faults, Vec::<String>::new());
@@ -31,12 +31,29 @@ fn check(name: &str, expected: &Expect) {
 fn growth() {
     check("up-XS-5", &expect!["7 new for 6.5676, 0 removed, 14.1141 after, 0 left"]);
     check("up-XS-50", &expect!["4 new for 0.5796, 0 removed, 3.9163 after, 0 left"]);
-    check("up-S-5", &expect!["139 new for 47.0083, 0 removed, 99.4774 after, 0 left"]);
+    check("up-S-5", &expect!["141 new for 46.9723, 0 removed, 99.4414 after, 0 left"]);
 }
 
 #[test]
 fn growth_with_pods_that_must_lie_evenly() {
-    check("up-XS-5-spread-s4", &expect!["50 new for 11.1297, 0 removed, 18.2783 after, 0 left"]);
+    check("up-XS-5-spread-s4", &expect!["48 new for 10.7049, 0 removed, 17.8535 after, 0 left"]);
+}
+
+#[test]
+fn the_bound_counts_with_maximums() {
+    let path = format!("{}/tests/scenarios/up-S-5.json", env!("CARGO_MANIFEST_DIR"));
+    let text = std::fs::read_to_string(&path).expect("the scenario is there");
+    let mut file: serde_json::Value = serde_json::from_str(&text).unwrap();
+    file["apps"]
+        .as_array_mut()
+        .unwrap()
+        .iter_mut()
+        .for_each(|app| app["node_selector"] = serde_json::json!({}));
+    let (unlimited, _) = super::checked(&file.to_string()).unwrap();
+    // The type with the best value for money.
+    file["types"][1]["max"] = 40.into();
+    let (price, bound) = super::checked(&file.to_string()).unwrap();
+    assert!(unlimited < bound && price < bound * 1.01, "{unlimited} {bound} {price}");
 }
 
 #[test]
@@ -48,19 +65,20 @@ fn shrinking_to_the_end() {
 fn the_verifier_sees_what_is_wrong() {
     let path = format!("{}/tests/scenarios/up-XS-5.json", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(&path).expect("the scenario is there");
-    let outcome = run::run(&Scenario::of(&text).expect("it is one"));
+    let outcome = run::run(&Scenario::of(&text).expect("it is one"), None);
     let faults = |change: &dyn Fn(&mut super::Plan)| {
-        let mut plan = super::Plan {
-            scenario: outcome.plan.scenario.clone(),
-            new_nodes: outcome.plan.new_nodes.clone(),
-            removed: outcome.plan.removed.clone(),
-            pods: outcome.plan.pods.clone(),
-        };
+        let mut plan = outcome.plan.clone();
         change(&mut plan);
         let plan = serde_json::to_string(&plan).expect("plans can be written");
         verify::check(&text, &plan).expect("both files can be read").faults.len()
     };
     assert_eq!(faults(&|_| ()), 0);
+    assert_eq!(faults(&|plan| plan.bound += plan.bound / 100), 1);
+    let inflate = |plan: &mut super::Plan| {
+        plan.bound *= 2;
+        plan.proof.iter_mut().for_each(|(_, value)| *value *= 2);
+    };
+    assert_eq!(faults(&inflate), 1);
     // Everything on one node; a node that is gone; a pod that lost its place.
     assert!(faults(&|plan| plan.pods.iter_mut().for_each(|node| *node = 0)) > 0);
     assert!(faults(&|plan| plan.removed.push(0)) > 0);

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::bound;
+
 /// What a plan comes to.
 #[derive(Debug)]
 pub(super) struct Verdict {
@@ -43,7 +45,7 @@ struct Node<'f> {
     name: String,
     labels: BTreeMap<&'f str, &'f str>,
     taints: Vec<&'f Value>,
-    free: [i64; 3],
+    free: [i64; 4],
     apps: BTreeMap<usize, u64>,
     /// Those that the plan put here.
     added: BTreeMap<usize, u64>,
@@ -82,6 +84,7 @@ pub(super) fn check(scenario: &str, plan: &str) -> Result<Verdict, String> {
     let left = place(&mut nodes, apps, list(&file, "pods")?, list(&plan, "pods")?, &mut faults)?;
     spread(&nodes, existing.len(), apps, &mut faults);
     bounds(&nodes, &kinds, types, &mut faults);
+    faults.extend(lower_bound(&plan, types, apps, &nodes, &kinds[..existing.len()]).err());
     let price = |n: usize| (types[kinds[n]]["price"].as_f64().unwrap_or(0.0) * 10_000.0).round() as i64;
     Ok(Verdict {
         name: file["name"].as_str().unwrap_or_default().to_owned(),
@@ -92,6 +95,51 @@ pub(super) fn check(scenario: &str, plan: &str) -> Result<Verdict, String> {
         price: (existing.len()..nodes.len()).map(price).sum(),
         after: (0..nodes.len()).filter(|&n| nodes[n].there).map(price).sum(),
     })
+}
+
+/// Is the plan's bound for the pods on new nodes true? `existing`: the types of the other nodes.
+fn lower_bound(
+    plan: &Value,
+    types: &[Value],
+    apps: &[Value],
+    nodes: &[Node<'_>],
+    existing: &[usize],
+) -> Result<(), String> {
+    let Some(claimed) = plan["bound"].as_u64().filter(|&bound| bound > 0) else { return Ok(()) };
+    let empty: Vec<Node<'_>> = types.iter().map(|kind| node("", kind, None)).collect();
+    let shape = |app: &Value| (size(app), empty.iter().map(|node| refuses(node, app).is_none()).collect());
+    let shapes: Vec<(bound::Size, Vec<bool>)> = apps.iter().map(shape).collect();
+    let mut pods: BTreeMap<_, bound::Pods> = BTreeMap::new();
+    for (&app, &count) in nodes[existing.len()..].iter().flat_map(|node| &node.added) {
+        let (size, suits) = shapes[app].clone();
+        pods.entry(&shapes[app]).or_insert(bound::Pods { size, suits, count: 0, value: 0.0 }).count +=
+            count as i64;
+    }
+    for entry in list(plan, "proof")? {
+        let shape = &shapes[index(&entry[0], apps.len(), "an app of the proof")?];
+        pods.entry(shape).and_modify(|pods| pods.value = entry[1].as_u64().unwrap_or(0) as f64 / 1e6);
+    }
+    let offer = |n: usize| bound::Offer {
+        size: empty[n].free,
+        ceiling: plan["ceilings"][n].as_f64().unwrap_or(0.0) / 1e6,
+        price: (types[n]["price"].as_f64().unwrap_or(0.0) * 1e6).round() as u64,
+        room: types[n]["max"]
+            .as_u64()
+            .unwrap_or(0)
+            .saturating_sub(existing.iter().filter(|&&kind| kind == n).count() as u64),
+    };
+    let offers: Vec<_> = (0..types.len()).map(offer).collect();
+    let proven = bound::proven(&pods.into_values().collect::<Vec<_>>(), &offers);
+    if claimed > proven {
+        Err(format!("the bound is {claimed} millionths, but only {proven} are proven"))
+    } else {
+        Ok(())
+    }
+}
+
+fn size(app: &Value) -> bound::Size {
+    let amount = |name: &str| app[name].as_i64().unwrap_or(0);
+    [amount("cpu_m"), amount("mem_mi"), amount("gpu_m"), 1]
 }
 
 fn list<'v>(value: &'v Value, name: &str) -> Result<&'v Vec<Value>, String> {
@@ -111,7 +159,7 @@ fn node<'f>(name: &str, kind: &'f Value, own: Option<&'f Value>) -> Node<'f> {
         name: name.to_owned(),
         labels: labels.filter_map(|(key, value)| Some((&**key, value.as_str()?))).collect(),
         taints: field("taints").as_array().into_iter().flatten().collect(),
-        free: [amount("cpu_m"), amount("mem_mi"), amount("pods")],
+        free: [amount("cpu_m"), amount("mem_mi"), amount("gpu_m"), amount("pods")],
         apps: BTreeMap::new(),
         added: BTreeMap::new(),
         there: true,
@@ -149,9 +197,7 @@ fn place(
             faults.push(format!("pod {n} is on {}, which is removed", node.name));
         }
         let of = &apps[app];
-        for (free, name) in node.free.iter_mut().zip(["cpu_m", "mem_mi", ""]) {
-            *free -= of[name].as_i64().unwrap_or(i64::from(name.is_empty()));
-        }
+        node.free.iter_mut().zip(size(of)).for_each(|(free, size)| *free -= size);
         *node.apps.entry(app).or_default() += 1;
         if before != now as i64 {
             changed.insert(now);

@@ -18,6 +18,7 @@ fn status_in_short() {
           cpu        0    3    none   -
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
+          Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible
           Warning: node 09090909 belongs to a node type that is not configured
 
           NODE TYPE  MIN  MAX  NODES                                         PROBLEM
@@ -59,6 +60,7 @@ fn status_with_the_nodes() {
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
           Session session_2026-09-21_10-13-20_1
+          Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible
           Warning: node 09090909 belongs to a node type that is not configured
 
           NODE TYPE  MIN  MAX  NODES                                         PROBLEM

@@ -1,5 +1,6 @@
 //! The nodes of a Kubernetes cluster, and simulated nodes.
 
+mod cost;
 mod pools;
 mod rules;
 
@@ -94,6 +95,8 @@ settings! {
         shadow: bool = false;
         /// How to choose between pools that would all do.
         expander: Expander = "cost";
+        /// What nodes cost beyond their price, and how long to search for the cheapest plan.
+        cost: cost::Cost = ("defaults");
         /// Maximum number of nodes in all pools together.
         max_nodes: Option<u32> = ("the sum of the pools' `max`");
         /// Which nodes to remove, and when.
@@ -219,6 +222,12 @@ settings! {
         startup_taints: Vec<Taint> = ("none");
         /// Price of a node per hour, in any currency as long as it is the same for all pools.
         price: Price = 0;
+        /// The nodes are already paid for, as with reserved instances, so plans count them as free. Set `max` to their number.
+        prepaid: bool = false;
+        /// For spot nodes: interruptions per 100 nodes and month. Each costs `cost.per_interruption`.
+        interruption_rate: u32 = 0;
+        /// How long you pay for a node before it runs pods. Matters if `cost.lifetime` is short.
+        boot_time: Millis [0..=DAY] = "0s";
         /// For `expander: priority`: higher values come first.
         priority: i32 = 0;
         /// How long a machine of this pool may take to become a ready node.
@@ -260,6 +269,12 @@ settings! {
         taints: Option<Vec<Taint>> = ("the pool's");
         /// Price of a node per hour.
         price: Option<Price> = ("the pool's");
+        /// The nodes are already paid for.
+        prepaid: Option<bool> = ("the pool's");
+        /// Interruptions per 100 nodes and month.
+        interruption_rate: Option<u32> = ("the pool's");
+        /// How long you pay for a node before it runs pods.
+        boot_time: Option<Millis> [0..=DAY] = ("the pool's");
         /// The provider's name for this type of machine.
         instance_type: Option<String> = ("the pool's");
         /// Settings for the provider.
@@ -348,6 +363,7 @@ pub(crate) fn workload(
             pools::node_pool(name, pool, &named.key(name), (&id, &settings.tags), providers)
         })
         .collect();
+    settings.cost.check(&at.key("cost"));
     check_total(&at.key("max_nodes"), settings.max_nodes, &pools);
     let own = settings.pools.0.iter().flat_map(|(name, pool)| {
         let offerings = pool.offerings.0.iter().map(move |(offering, _)| format!("{name}/{offering}"));
@@ -394,6 +410,7 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
     let schedulers = settings.schedulers.clone();
     KubePolicy {
         expander: settings.expander,
+        cost: settings.cost.policy(),
         utilization_threshold_percent: down.utilization_threshold,
         unneeded: down.unneeded,
         unready: down.unready,

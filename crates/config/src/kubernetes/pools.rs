@@ -9,7 +9,7 @@ use crate::pools::{Tags, check_bounds, check_pool};
 use crate::providers::Providers;
 use crate::value::Named;
 use crate::yaml::MAX_VALUES;
-use ostler_model::kube::{NodeTemplate, PODS, Taint};
+use ostler_model::kube::{NodeTemplate, PODS, Taint, Terms};
 use ostler_model::{Pool, PoolId, ProviderId, Quantity, WorkloadId};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +56,9 @@ pub(super) fn node_pool(
             resources: own.resources.clone().unwrap_or_else(|| settings.resources.clone()),
             taints: own.taints.clone().unwrap_or_else(|| settings.taints.clone()),
             price: own.price.unwrap_or(settings.price),
+            prepaid: own.prepaid.unwrap_or(settings.prepaid),
+            interruption_rate: own.interruption_rate.unwrap_or(settings.interruption_rate),
+            boot_time: own.boot_time.unwrap_or(settings.boot_time),
             instance_type: own.instance_type.clone().or_else(|| settings.instance_type.clone()),
             template: own.template.clone().unwrap_or_else(|| settings.template.clone()),
             ..common.clone()
@@ -102,6 +105,11 @@ impl Source<'_> {
             taints: settings.taints,
             startup_taints: settings.startup_taints,
             attach_limits: settings.attach_limits,
+            terms: Terms {
+                prepaid: settings.prepaid,
+                interruption_rate: settings.interruption_rate,
+                boot_time: settings.boot_time,
+            },
             group,
             group_max,
         };

@@ -2,7 +2,7 @@
 
 use super::{Habits, flow, load_scenario};
 use ostler_model::calendar::DAYS;
-use ostler_model::kube::{DrainBudget, KubePolicy, PoolRules, Share, Taint, Window};
+use ostler_model::kube::{CostPolicy, Terms, DrainBudget, KubePolicy, PoolRules, Share, Taint, Window};
 use ostler_model::{Millis, Policy, Pool, Price, Quantity, RayPolicy, Resources, Totals, WorkloadPolicy};
 use serde_json::{Map, Value as Json, json};
 use std::fmt::Write as _;
@@ -118,6 +118,7 @@ fn kubernetes(policy: &Policy, kube: &KubePolicy) -> Json {
     json!({
         "shadow": kube.shadow,
         "expander": kube.expander,
+        "cost": cost(&kube.cost),
         "max_nodes": policy.max_workers,
         "scale_down": {
             "enabled": kube.scale_down,
@@ -151,6 +152,17 @@ fn kubernetes(policy: &Policy, kube: &KubePolicy) -> Json {
         "terminate_timeout": write_span(policy.timeouts.terminate),
         "replace_outdated": policy.replace_outdated,
         "drain": { "timeout": write_span(policy.drain_grace) },
+    })
+}
+
+fn cost(cost: &CostPolicy) -> Json {
+    json!({
+        "search": write_span(cost.search),
+        "per_node": number(&cost.per_node.to_string()),
+        "per_interruption": number(&cost.per_interruption.to_string()),
+        "per_move": number(&cost.per_move.to_string()),
+        "lifetime": write_span(cost.lifetime),
+        "max_share": cost.max_share,
     })
 }
 
@@ -214,6 +226,11 @@ fn pool(policy: &Policy, pool: &Pool, boot: Millis) -> Json {
         text["taints"] = json!(words(&node.taints));
         text["startup_taints"] = json!(words(&node.startup_taints));
         text["attach_limits"] = json!(node.attach_limits);
+        if node.terms != Terms::default() {
+            text["prepaid"] = json!(node.terms.prepaid);
+            text["interruption_rate"] = json!(node.terms.interruption_rate);
+            text["boot_time"] = json!(write_span(node.terms.boot_time));
+        }
     }
     let headroom = policy.kubernetes().and_then(|kube| kube.headroom.iter().find(|one| one.pool == pool.id));
     if let Some(headroom) = headroom {

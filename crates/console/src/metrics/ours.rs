@@ -111,6 +111,8 @@ metrics! {
             s.add(&names, price.0 as f64 / 1_000_000.0);
         });
     };
+    "ostler_last_launch_cost_per_hour" Gauge ["workload"] "What the machines of the last launch for demand cost in an hour." => |f, s| last_launch(f, s, |last| last.quote.cost);
+    "ostler_last_launch_bound_per_hour" Gauge ["workload"] "No machines for the same demand cost less than this; 0 if nothing was proven." => |f, s| last_launch(f, s, |last| last.quote.bound);
     "ostler_nodes" Gauge ["workload", "status"] "Nodes as the cluster reports them, without dead ones: `running`, `idle`, `draining`, `drained`, `not_ready` or `unknown`." => |f, s| {
         for workload in &f.status.workloads {
             for (status, count) in by_status(&workload.nodes) {
@@ -201,6 +203,18 @@ fn launches(facts: &Facts, samples: &mut Samples) {
             ("joined", count.joined),
         ] {
             samples.add(&[workload, pool, outcome], count as f64);
+        }
+    }
+}
+
+fn last_launch(
+    facts: &Facts,
+    samples: &mut Samples,
+    price: fn(ostler_planner::LastLaunch) -> ostler_model::Price,
+) {
+    for workload in &facts.status.workloads {
+        if let Some(last) = workload.report.as_ref().and_then(|report| report.last_launch) {
+            samples.add(&[workload.workload.as_str()], price(last).0 as f64 / 1_000_000.0);
         }
     }
 }

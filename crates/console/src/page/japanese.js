@@ -106,6 +106,8 @@ const PATTERNS = [
   [/^pending, not planned yet$/, "Pending。まだ判定していない"],
   [/^pending, a new node of pool (.*) is starting for it$/, "Pending。プール $1 の新しいノードを起動中"],
   [/^pending, and fits on an existing node: .*$/, "Pending。既存のノードに空きがあり、まもなく配置される"],
+  [/^Last planned launch: (\d+) \w+ for (\S+) per hour, (.*)$/, "直近の起動計画: $1 台、1時間 $2。<$3>"],
+  [/^the cheapest possible$/, "これより安い組み合わせはない"], [/^at most (\S+) % above the cheapest possible(.*)$/, "最安との差は $1 % 以内$2"],
   [/^running$/, "稼働中"],
   [/^node pool$/, "ノードプール"], [/^used$/, "使用量"], [/^launched$/, "起動した理由"], [/^machine$/, "マシン"], [/^node$/, "ノード"],
   [/^node status$/, "ノードの状態"], [/^created$/, "作成"], [/^minimum$/, "最小"], [/^maximum$/, "最大"], [/^each node$/, "1台あたり"],

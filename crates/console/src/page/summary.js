@@ -20,6 +20,6 @@ export function drawProblems(place, head) {
   renew(place, [head.problems, failures, notes, t.language], () => [
     ...[...head.problems, ...failures].map((one) =>
       el("p", { className: "problem" }, one.workload ? `${one.workload}: ` : "", say(one.text))),
-    ...notes.map((text) => el("p", { className: "note" }, text)),
+    ...notes.map((text) => el("p", { className: "note" }, say(text))),
   ]);
 }

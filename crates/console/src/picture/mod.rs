@@ -84,7 +84,7 @@ struct Workload {
     /// What its users call a machine and a pool.
     node_term: &'static str,
     pool_term: &'static str,
-    /// What it was asked for, and what would be done if anything might be.
+    /// What it was asked for, what its last launch costs, and what would be done if anything might be.
     notes: Vec<String>,
 }
 
@@ -184,13 +184,14 @@ fn workload(status: &WorkloadStatus, now: Timestamp) -> Workload {
     let words = Vocabulary::of_kind(&status.kind);
     let report = status.report.as_ref();
     let target = report.and_then(|report| report.target.as_ref()).map(|target| target_text(target, now));
+    let launch = report.and_then(|report| Some(report.last_launch?.text(words)));
     let would = report.into_iter().flat_map(|report| report.would.iter().cloned());
     Workload {
         name: status.workload.to_string(),
         kind: status.kind.clone(),
         node_term: words.node(),
         pool_term: words.pool(),
-        notes: target.into_iter().chain(would).take(LISTED_MAX).collect(),
+        notes: target.into_iter().chain(launch).chain(would).take(LISTED_MAX).collect(),
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod budget;
 mod counts;
+mod cost;
 mod node;
 mod pod;
 mod policy;
@@ -15,6 +16,7 @@ mod selector;
 pub use crate::calendar::Window;
 pub use budget::{Disruption, DrainBudget, DrainReason, Share};
 pub use counts::PodCounts;
+pub use cost::{CostPolicy, Terms};
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,

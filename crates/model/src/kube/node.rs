@@ -74,6 +74,9 @@ pub struct NodeTemplate {
     pub startup_taints: Vec<Taint>,
     /// Volumes that can be attached, by the driver's name.
     pub attach_limits: BTreeMap<Arc<str>, u32>,
+    /// What makes a node cost more or less than its price.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub terms: super::Terms,
     /// The pool of the configuration that this is an offering of. Its offerings share `group_max`.
     pub group: Option<Arc<str>>,
     /// The maximum number of nodes over all offerings.

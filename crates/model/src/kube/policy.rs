@@ -1,6 +1,6 @@
 //! How the nodes of a Kubernetes cluster are scaled: every setting with its unit and default.
 
-use super::{Cluster, DrainBudget, PodSpec};
+use super::{Cluster, CostPolicy, DrainBudget, PodSpec};
 use crate::id::PoolId;
 use crate::quantity::Resources;
 use crate::time::Millis;
@@ -15,6 +15,9 @@ use serde::{Deserialize, Serialize};
 pub struct KubePolicy {
     /// How to choose between several suitable pools.
     pub expander: Expander,
+    /// How the costs of plans are compared.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub cost: CostPolicy,
     /// A node may go if it is used strictly less than this; in percent of what it has.
     pub utilization_threshold_percent: u32,
     /// For how long a node must have been unneeded before it goes.
@@ -207,6 +210,7 @@ impl Default for KubePolicy {
     fn default() -> Self {
         Self {
             expander: Expander::Cost,
+            cost: CostPolicy::default(),
             utilization_threshold_percent: 50,
             unneeded: Millis::secs(600),
             unready: Millis::secs(1200),

@@ -1,6 +1,7 @@
 //! The whole decision: growth, then what can be spared.
 
 use super::problem::{Decision, Keep, Place, Problem};
+use super::purchase::Purchase;
 use super::scale_down;
 use super::scale_up;
 use super::simulation::{Simulation, limits};
@@ -19,17 +20,29 @@ use ostler_model::{LaunchCause, Price};
 /// same is asked as if none were, which gives the machines that were bought; what is there is taken off them. The better
 /// answer counts.
 pub fn decide(problem: &Problem<'_>) -> Decision {
+    let (mut decision, purchase) = choose(problem);
+    if let Some(purchase) = purchase.filter(|purchase| !purchase.machines.is_empty()) {
+        purchase.quote(problem, &mut decision);
+    }
+    decision
+}
+
+fn choose(problem: &Problem<'_>) -> (Decision, Option<Purchase>) {
     let onto = decide_once(problem);
-    if !onto.launches.iter().any(|launch| launch.cause == LaunchCause::Demand) {
+    if !onto.0.launches.iter().any(|launch| launch.cause == LaunchCause::Demand) {
         return onto;
     }
     let unused = unused::machines(problem);
     if unused.is_empty() {
         return onto;
     }
-    let anew = bought_anew(problem, &unused);
-    let is_better = cost(problem, &anew) < cost(problem, &onto);
-    if is_better && is_within(problem, &anew) && fits_together(problem, &unused, &anew) { anew } else { onto }
+    let (anew, purchase) = bought_anew(problem, &unused);
+    let is_better = cost(problem, &anew) < cost(problem, &onto.0);
+    if is_better && is_within(problem, &anew) && fits_together(problem, &unused, &anew) {
+        (anew, purchase)
+    } else {
+        onto
+    }
 }
 
 /// Do the limits hold that pools share? Those of the question were widened by what is unused in any of the pools.
@@ -47,8 +60,8 @@ fn cost(problem: &Problem<'_>, decision: &Decision) -> (u64, Price, u64) {
 }
 
 /// Decides as if the unused machines were not there, and takes them off what is launched.
-fn bought_anew(problem: &Problem<'_>, unused: &[MachineIx]) -> Decision {
-    let mut decision = decide_once(&unused::given_up(problem, unused));
+fn bought_anew(problem: &Problem<'_>, unused: &[MachineIx]) -> (Decision, Option<Purchase>) {
+    let (mut decision, mut purchase) = decide_once(&unused::given_up(problem, unused));
     let mut free: BTreeMap<usize, Vec<MachineIx>> = BTreeMap::new();
     for &n in unused {
         free.entry(problem.machines[n].pool.unwrap_or_default()).or_default().push(n);
@@ -74,7 +87,10 @@ fn bought_anew(problem: &Problem<'_>, unused: &[MachineIx]) -> Decision {
     }
     decision.placed.sort_unstable();
     keep(problem, unused, &mut decision);
-    decision
+    if let Some(purchase) = &mut purchase {
+        purchase.machines.retain(|(nth, batch)| *nth >= free.get(&batch.kind).map_or(0, Vec::len));
+    }
+    (decision, purchase)
 }
 
 /// Do pods that look at others fit where they were placed, now that the unused machines are there after all?
@@ -136,7 +152,7 @@ fn keep(problem: &Problem<'_>, unused: &[MachineIx], decision: &mut Decision) {
     decision.unneeded.sort_unstable();
 }
 
-fn decide_once(problem: &Problem<'_>) -> Decision {
+fn decide_once(problem: &Problem<'_>) -> (Decision, Option<Purchase>) {
     let shapes = scale_up::shapes(problem);
     let waiting = scale_up::waiting(problem);
     let mut sim = Simulation::of(problem, &shapes);
@@ -158,7 +174,7 @@ fn decide_once(problem: &Problem<'_>) -> Decision {
     decision.placed.sort_unstable();
     scale_down::shrink(&mut sim, &grown, &mut decision);
     refill(&mut sim, &mut decision);
-    decision
+    (decision, grown.purchase)
 }
 
 /// Machines of an older configuration go also where their pool is at its minimum, and others follow at once.

@@ -2,6 +2,7 @@
 
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
+use crate::quote::Quote;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, Disruption, Hindrance, KubeNode, KubePolicy, PoolRules, Provisioning};
@@ -144,6 +145,13 @@ pub struct Machine {
 pub struct Decision {
     /// New machines; counts above zero, at most one entry for each pool and cause.
     pub launches: Vec<Launch>,
+    /// The cost of the replacements, or of the launches beyond minimums. `None` if there are none, or no prices.
+    pub quote: Option<Quote>,
+    /// For checking the bound of launches: specs, and a value in millionths of a [`Price`] for each pod of the same size
+    /// that suits the same pools.
+    pub proof: Vec<(u32, u64)>,
+    /// By pool: no node holds more of that value. This is its price, unless a maximum makes the pool scarce.
+    pub ceilings: Vec<u64>,
     /// Machines to drain and end, in the order in which to begin.
     pub removals: Vec<Removal>,
     /// Draining machines that stay after all, because their pods no longer fit elsewhere or they are needed again.
@@ -224,6 +232,8 @@ pub enum Keep {
         /// How much, in percent.
         percent: u32,
     },
+    /// Moving its pods would cost more than it saves.
+    MovesCostMore,
     /// A pod on it fits nowhere else.
     NoPlace {
         /// The pod.

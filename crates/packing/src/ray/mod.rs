@@ -26,6 +26,7 @@ mod pack;
 mod pass;
 mod plan;
 pub mod problem;
+mod purchase;
 mod race;
 mod rays;
 mod request;
@@ -92,6 +93,9 @@ fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
     let mut decision = Decision::default();
     for (&(pool, cause), &count) in plan.launches.iter().filter(|(_, count)| **count > 0) {
         decision.launches.push(Launch { pool, count, cause });
+    }
+    if world.has_prices && decision.launches.iter().any(|launch| purchase::is_for_work(launch.cause)) {
+        decision.quote = Some(plan.purchase.quote(&world));
     }
     decision.removals.extend_from_slice(&plan.standing.removals);
     decision.removals.append(&mut world.released);

@@ -7,9 +7,12 @@ use super::world::World;
 use crate::pods::binpack::{self, Batch, Choice, Group, Kind};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::Millis;
 
+/// The time to improve one packing. A decision makes several.
+pub(super) const SEARCH: Millis = Millis(200);
 /// Equal requests beyond this many wait for the next turn, so that sums stay within 64 bits.
-const MOST_REQUESTS: u64 = 1 << 40;
+pub(super) const MOST_REQUESTS: u64 = 1 << 40;
 /// Amounts are brought below this power of two, for the same reason.
 const AMOUNT_BITS: u32 = 50;
 
@@ -42,7 +45,7 @@ fn turn(world: &World<'_>, room: &[u64], total: u64, ask: &Ask) -> Vec<Batch> {
     }
     // Of equals the first is taken.
     pools.sort_by_key(|&pool| Reverse(world.fresh[pool].standing));
-    let columns = Columns::of(world, ask, &items);
+    let columns = Columns::of(world, items.iter().map(|&item| ask.items[item].request));
     // One machine takes all of them.
     let needs_nothing = |item: usize| world.requests.all[ask.items[item].request].need.is_empty();
     let group = |&item: &usize| {
@@ -82,6 +85,7 @@ fn turn(world: &World<'_>, room: &[u64], total: u64, ask: &Ask) -> Vec<Batch> {
         shares: &[],
         total,
         choice: Choice::Cost,
+        search: if world.has_prices { SEARCH } else { Millis(0) },
     });
     let mut batches = packed.batches;
     for batch in &mut batches {
@@ -97,11 +101,11 @@ fn turn(world: &World<'_>, room: &[u64], total: u64, ask: &Ask) -> Vec<Batch> {
 }
 
 /// The resources that are asked for, CPU and memory first, with the bits that are too fine to count.
-struct Columns(Vec<(usize, u32)>);
+pub(super) struct Columns(Vec<(usize, u32)>);
 
 impl Columns {
-    fn of(world: &World<'_>, ask: &Ask, items: &[usize]) -> Self {
-        let needs = items.iter().flat_map(|&item| &world.requests.all[ask.items[item].request].need);
+    pub(super) fn of(world: &World<'_>, requests: impl Iterator<Item = usize>) -> Self {
+        let needs = requests.flat_map(|request| &world.requests.all[request].need);
         let mut resources: Vec<usize> = needs.map(|(resource, _)| *resource).collect();
         resources.sort_unstable();
         resources.dedup();
@@ -114,12 +118,12 @@ impl Columns {
         Self(resources.into_iter().map(|r| (r, too_fine(r))).collect())
     }
 
-    fn free(&self, total: &[i128]) -> Vec<i64> {
+    pub(super) fn free(&self, total: &[i128]) -> Vec<i64> {
         self.0.iter().map(|&(r, bits)| (total[r] >> bits) as i64).collect()
     }
 
     /// Rounded up.
-    fn needed(&self, need: &[(usize, i128)]) -> Vec<i64> {
+    pub(super) fn needed(&self, need: &[(usize, i128)]) -> Vec<i64> {
         let amount = |r: usize| need.iter().find(|(one, _)| *one == r).map_or(0, |(_, amount)| *amount);
         let up = |&(r, bits): &(usize, u32)| {
             let amount = amount(r);

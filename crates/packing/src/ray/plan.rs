@@ -2,6 +2,7 @@
 
 use super::bounds::Standing;
 use super::ledger::Ledger;
+use super::purchase::Purchase;
 use super::world::World;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
@@ -23,6 +24,7 @@ pub(super) struct Plan {
     pub(super) standing: Rc<Standing>,
     /// New machines by pool and cause.
     pub(super) launches: BTreeMap<(usize, LaunchCause), u64>,
+    pub(super) purchase: Purchase,
     /// By machine.
     pub(super) needed: Vec<Need>,
     /// By task: how many of it found no place.
@@ -56,6 +58,7 @@ impl Plan {
             tasks_left: alloc::vec![0; problem.tasks.len()],
             gangs_left: alloc::vec![false; problem.gangs.len()],
             floors_left: alloc::vec![None; problem.floors.len()],
+            purchase: Purchase::within(standing),
             passed_over: 0,
             idle_custom: 0,
             idle_accelerators: 0,

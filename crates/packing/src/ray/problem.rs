@@ -93,6 +93,8 @@ pub struct Up {
 pub struct Decision {
     /// New machines, pool by pool in the order of the configuration; counts above zero.
     pub launches: Vec<Launch>,
+    /// The cost of the new machines for tasks and placement groups. `None` if there are none, or no prices.
+    pub quote: Option<crate::quote::Quote>,
     /// Machines to end, each at most once.
     pub removals: Vec<Removal>,
     /// Independent requests that found no place, by index into `tasks`.

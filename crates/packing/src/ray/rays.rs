@@ -69,6 +69,9 @@ fn read(
                 let cause = cause(placed);
                 let one = new.entry(number).or_insert_with(|| New { pool, cause, requests: Vec::new() });
                 one.requests.extend(&requests);
+                if let Demand::Request(n) = placed.demand {
+                    plan.purchase.hold(one.cause, world.tasks[n], placed.count);
+                }
                 world.fresh[pool].class
             }
             NodeRef::Instance(n) => match n.checked_sub(minimum.len()) {
@@ -85,6 +88,7 @@ fn read(
     }
     for New { pool, cause, requests } in new.into_values() {
         *plan.launches.entry((pool, cause)).or_default() += 1;
+        plan.purchase.launch(world, cause, pool, 1);
         plan.ledger.room[pool] = plan.ledger.room[pool].saturating_sub(1);
         plan.ledger.total_room = plan.ledger.total_room.saturating_sub(1);
         let touched = requests.iter().fold(0, |mask, &n| mask | world.requests.all[n].mask);

@@ -72,6 +72,7 @@ impl Run<'_, '_> {
         for pick in &placed.fresh {
             *plan.launches.entry((pick.slot, cause)).or_default() += pick.count;
         }
+        plan.purchase.book(world, &plan.ledger, ask, placed, cause);
         let needed = &mut plan.needed;
         book(world, &mut plan.ledger, ask, placed, cause, |machine| {
             needed[machine] = needed[machine].max(need);

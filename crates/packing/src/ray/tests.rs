@@ -99,6 +99,14 @@ fn the_cheapest_plan_wins() {
     assert_eq!(launches(100, 500), "4 small");
 }
 
+#[test]
+fn launches_come_with_a_lower_bound() {
+    let pools = [priced("small", "CPU 4", 100_000), priced("large", "CPU 16", 300_000)];
+    let decision = super::decide(&problem(pools.into(), Vec::new(), [wants(36, "CPU 1")].into()));
+    let quote = decision.quote.expect("there are prices");
+    assert_eq!((quote.machines, quote.cost, quote.bound), (3, Price(700_000), Price(700_000)));
+}
+
 /// The price says whether a GPU may lie idle.
 #[test]
 fn a_cheaper_gpu_machine_may_take_plain_tasks() {

@@ -14,6 +14,7 @@ const ROUNDS: usize = 40;
 
 /// All of them.
 pub(crate) fn hold(world: &World, decision: &Decision) {
+    assert!(decision.quote.is_none_or(|quote| quote.bound <= quote.cost), "{:?}", decision.quote);
     within_bounds(world, decision);
     machines_have_one_fate(world, decision);
     places_fit(world, decision);
@@ -237,6 +238,8 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     let specs = world.cluster.specs.len() as u32;
     let mut found = other;
     found.unplaced.iter_mut().for_each(|one| one.spec = specs - 1 - one.spec);
+    // The specs of headroom follow those of the cluster.
+    found.proof.iter_mut().filter(|(spec, _)| *spec < specs).for_each(|(spec, _)| *spec = specs - 1 - *spec);
     assert_eq!(found, expected);
 }
 

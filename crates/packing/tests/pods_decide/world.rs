@@ -243,6 +243,8 @@ impl World {
                 "unneeded" => policy.unneeded = Millis::secs(number().into()),
                 "newpods" => policy.new_pod_delay = Millis::secs(number().into()),
                 "saving" => policy.min_saving_percent = number(),
+                "move" => policy.cost.per_move = price(value),
+                "zone-share" => policy.cost.max_share = [(label_key("zone"), number())].into(),
                 "work" => self.work = Some(number().into()),
                 "max" => self.max_machines = Some(number().into()),
                 "quiet" => self.quiet_until = Some(NOW + Millis::secs(number().into())),

@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// Requests at most.
-const HANDFUL: u64 = 8;
+pub(super) const HANDFUL: u64 = 8;
 /// Steps at most: some milliseconds. What was found by then is the answer.
 const STEPS: u32 = 60_000;
 
@@ -32,8 +32,8 @@ struct Search<'s, 'a> {
     best: Option<(usize, u128, Vec<Machine>)>,
 }
 
-/// The best packing of what is left; nothing if that is more than a handful.
-pub(super) fn best(scene: &Scene<'_>, bounds: &Bounds, packed: &Packed) -> Option<(Packed, Bounds)> {
+/// The best packing of what is left, and whether every way was tried; nothing if that is more than a handful.
+pub(super) fn best(scene: &Scene<'_>, bounds: &Bounds, packed: &Packed) -> Option<(Packed, Bounds, bool)> {
     let served = |g: &usize| scene.kinds.iter().any(|kind| kind.open && kind.takers.binary_search(g).is_ok());
     let groups: Vec<usize> = (0..packed.left.len()).filter(served).collect();
     let count: u64 = groups.iter().map(|&g| packed.left[g]).sum();
@@ -55,7 +55,7 @@ pub(super) fn best(scene: &Scene<'_>, bounds: &Bounds, packed: &Packed) -> Optio
         bounds.take(machine.kind, 1);
         packed.batches.push(Batch { kind: machine.kind, count: 1, holds: holds.into_iter().collect() });
     }
-    Some((packed, bounds))
+    Some((packed, bounds, search.steps > 0))
 }
 
 impl Search<'_, '_> {

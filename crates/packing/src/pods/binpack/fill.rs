@@ -6,6 +6,9 @@ use alloc::vec::Vec;
 /// Fractional bits of a scaled column: the norm of the column is `1 << SCALE`.
 const SCALE: u32 = 20;
 
+/// Higher prices would overflow.
+pub(super) const HIGHEST_PRICE: u64 = 1 << 36;
+
 /// The question, laid out for speed.
 pub(super) struct Scene<'a> {
     pub(super) ask: &'a Ask<'a>,
@@ -77,7 +80,8 @@ impl Sort {
 }
 
 impl<'a> Scene<'a> {
-    pub(super) fn of(ask: &'a Ask<'a>) -> Self {
+    /// `balanced`: kinds that are alike are filled alike.
+    pub(super) fn of(ask: &'a Ask<'a>, balanced: bool) -> Self {
         let width = ask.kinds.first().map_or(0, |kind| kind.has.len());
         let norm: Vec<i64> =
             (0..width).map(|c| ask.kinds.iter().map(|kind| kind.has[c]).max().unwrap_or(0).max(1)).collect();
@@ -88,7 +92,7 @@ impl<'a> Scene<'a> {
         let scale = |columns: &[i64]| -> Vec<i64> {
             columns.iter().enumerate().map(|(c, &amount)| part(amount, c)).collect()
         };
-        let unpriced = ask.kinds.iter().all(|kind| kind.price == 0);
+        let prices = without_currency(ask.kinds);
         let mut kinds: Vec<Sort> = Vec::new();
         for (n, kind) in ask.kinds.iter().enumerate() {
             let fits = |g: &usize| {
@@ -97,11 +101,12 @@ impl<'a> Scene<'a> {
             };
             let scaled = scale(&kind.has);
             // Without any price the sizes stand for it.
-            let price = if unpriced { scaled.iter().take(2).sum::<i64>().unsigned_abs() } else { kind.price };
+            let price =
+                prices.as_ref().map_or(scaled.iter().take(2).sum::<i64>().unsigned_abs(), |prices| prices[n]);
             kinds.push(Sort {
                 fills: kind.has.clone(),
                 scaled,
-                price: price.clamp(1, 1 << 36),
+                price: price.clamp(1, HIGHEST_PRICE),
                 takers: (0..ask.groups.len()).filter(fits).collect(),
                 most: 0,
                 open: false,
@@ -111,7 +116,9 @@ impl<'a> Scene<'a> {
         let asks = ask.groups.iter().flat_map(|group| group.ask.iter().copied()).collect();
         let scaled = ask.groups.iter().flat_map(|group| scale(&group.ask)).collect();
         let mut scene = Self { ask, width, asks, scaled, worth: Vec::new(), kinds };
-        scene.find_alike(&scale);
+        if balanced {
+            scene.find_alike(&scale);
+        }
         scene
     }
 
@@ -179,6 +186,24 @@ impl<'a> Scene<'a> {
             let value: i128 = sort.scaled.iter().zip(&price).map(value).sum();
             sort.most = i64::try_from(value >> SCALE).unwrap_or(i64::MAX >> 16);
         }
+    }
+
+    /// The kinds that take part, and can take something.
+    pub(super) fn usable(&self) -> impl Iterator<Item = usize> {
+        (0..self.kinds.len()).filter(|&k| self.kinds[k].open && !self.kinds[k].takers.is_empty())
+    }
+
+    /// How many of `count` requests of a group fit into this room.
+    pub(super) fn fitting(&self, g: usize, mut count: u64, free: &[i64]) -> u64 {
+        for (&ask, &free) in self.ask_of(g).iter().zip(free) {
+            if count == 0 || ask > free {
+                return 0;
+            }
+            if ask.saturating_mul(count as i64) > free {
+                count = (free / ask).unsigned_abs();
+            }
+        }
+        count
     }
 
     pub(super) fn ask_of(&self, g: usize) -> &[i64] {
@@ -299,6 +324,19 @@ impl<'a> Scene<'a> {
         }
         free
     }
+}
+
+/// Prices in the same proportions, which stay the same if all are multiplied by a factor. `None` if there are none.
+fn without_currency(kinds: &[Kind]) -> Option<Vec<u64>> {
+    let prices = || kinds.iter().map(|kind| kind.price);
+    let coin = prices().fold(0, gcd);
+    // Enough digits for the worth of a small request.
+    let digits = 6_u32.saturating_sub(prices().max()?.checked_div(coin)?.ilog10());
+    Some(prices().map(|price| price / coin * 10_u64.pow(digits)).collect())
+}
+
+pub(super) const fn gcd(a: u64, b: u64) -> u64 {
+    if b == 0 { a } else { gcd(b, a % b) }
 }
 
 /// The share that is left of the scarcest column against that of the most plentiful, after this request.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 /// Ways of opening: which rules fill the machines that compete.
-const WAYS: [Way; 5] = [
+pub(super) const WAYS: [Way; 5] = [
     Way { rules: &[Rule::Level], coarse: 14, large: true },
     Way { rules: &[Rule::Dearest, Rule::Level], coarse: 14, large: true },
     Way { rules: &[Rule::Dearest, Rule::Level], coarse: 0, large: false },
@@ -53,7 +53,8 @@ pub(super) fn best(scene: &Scene<'_>, bounds: &mut Bounds, packed: Packed) -> Pa
     let Some((mut best, mut room, way)) = found else { return packed };
     for part in PARTS {
         let (mut next, mut free) = (best.clone(), room.clone());
-        again(scene, &mut free, &mut next, part, way);
+        give_up(scene, &scene.worth, &mut free, &mut next, part);
+        complete(scene, &mut free, &mut next, way);
         if cheaper(scene, &next, &best) {
             (best, room) = (next, free);
         }
@@ -80,12 +81,18 @@ fn packed_away(scene: &Scene<'_>, packed: &Packed) -> u64 {
     packed.left.iter().enumerate().filter(|(g, _)| !served(*g)).map(|(_, left)| left).sum()
 }
 
-/// Gives up the worst machines, fills the room of the others, and opens new ones for the rest.
-fn again(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed, percent: u64, way: &Way) {
+/// Gives up the worst machines, and returns them.
+pub(super) fn give_up(
+    scene: &Scene<'_>,
+    worth: &[i64],
+    bounds: &mut Bounds,
+    packed: &mut Packed,
+    percent: u64,
+) -> Vec<Batch> {
     let give_up = (packed.machines() * percent).div_ceil(100);
-    packed.batches.sort_by(|a, b| badness(scene, a, b));
+    packed.batches.sort_by(|a, b| badness(scene, worth, a, b));
     let mut count = 0;
-    let mut kept = Vec::new();
+    let (mut kept, mut given_up) = (Vec::new(), Vec::new());
     for mut batch in core::mem::take(&mut packed.batches) {
         let gone = batch.count.min(give_up - count);
         if scene.kinds[batch.kind].open && gone > 0 {
@@ -93,21 +100,27 @@ fn again(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed, percent: u
             bounds.give_back(batch.kind, gone);
             batch.holds.iter().for_each(|&(g, held)| packed.left[g] += held * gone);
             batch.count -= gone;
+            given_up.push(Batch { count: gone, ..batch.clone() });
         }
         if batch.count > 0 {
             kept.push(batch);
         }
     }
     packed.batches = kept;
+    given_up
+}
+
+/// Fills the room of the machines, and opens new ones for the rest.
+pub(super) fn complete(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed, way: &Way) {
     top_up(scene, packed);
     open::all(scene, bounds, packed, way);
     downsize::each(scene, bounds, packed);
 }
 
 /// The least worth for the price first.
-fn badness(scene: &Scene<'_>, a: &Batch, b: &Batch) -> Ordering {
+fn badness(scene: &Scene<'_>, worth: &[i64], a: &Batch, b: &Batch) -> Ordering {
     let worth = |batch: &Batch| -> i128 {
-        batch.holds.iter().map(|&(g, count)| i128::from(scene.worth[g]) * i128::from(count)).sum()
+        batch.holds.iter().map(|&(g, count)| i128::from(worth[g]) * i128::from(count)).sum()
     };
     let price = |batch: &Batch| i128::from(scene.kinds[batch.kind].price);
     (worth(a) * price(b))

@@ -1,15 +1,14 @@
 //! Which new machines hold a merge of plain requests at the lowest total price.
 //!
 //! Equal requests are one [`Group`] with a count, equal machines one [`Batch`] with a count, so that the work
-//! grows with what differs. What one of a group is worth is told by the prices ([`worth`]): the cheapest mix
+//! grows with what differs. What one of a group is worth is told by the prices ([`dual_prices`]): the cheapest mix
 //! of machines for a demand that could be cut at will gives each resource a price, and a machine is good if
 //! what it holds is worth nearly what it costs. The best filled machine is opened again and again ([`open`]);
-//! what came out badly is thrown away and done again with the rest in place ([`renew`]); a handful is tried
-//! every way ([`exact`]); each machine is then the cheapest that holds what is on it ([`trim`]), and ties are
-//! spread over pools that are alike ([`even`]).
+//! what came out badly is thrown away and done again with the rest in place ([`local_search`]); a handful is tried
+//! every way ([`exact`]); each machine is then the cheapest that holds what is on it ([`downsize`]), and ties are
+//! spread over pools that are alike ([`balance`]).
 //!
-//! A planner with a proven bound of the price would be one more [`Choice`] beside the expanders: it gets the
-//! same [`Ask`] and answers with the same [`Packed`].
+//! That is the first plan. Given time, [`lp`] improves it, and proves how close to the cheapest a plan is.
 
 mod balance;
 mod bits;
@@ -18,15 +17,18 @@ mod dual_prices;
 mod exact;
 mod fill;
 mod local_search;
+mod lp;
 mod open;
 mod spare;
 
 pub(crate) use bits::Bits;
 pub(crate) use dual_prices::Prices;
 pub(crate) use fill::are_alike;
+pub(crate) use lp::quote;
 pub(crate) use spare::{Spare, spare};
 
 use alloc::vec::Vec;
+use ostler_model::Millis;
 use ostler_model::kube::Expander;
 
 /// Equal requests.
@@ -41,7 +43,7 @@ pub(crate) struct Group {
 }
 
 /// Machines that can be had.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Kind {
     /// What is free on a new one.
     pub(crate) has: Vec<i64>,
@@ -69,6 +71,8 @@ pub(crate) struct Ask<'a> {
     /// How many more there may be at all.
     pub(crate) total: u64,
     pub(crate) choice: Choice,
+    /// How long to search beyond the first plan.
+    pub(crate) search: Millis,
 }
 
 /// How the next machine is chosen.
@@ -119,15 +123,20 @@ pub(crate) fn pack(ask: &Ask<'_>) -> Packed {
     if packed.left.iter().all(|&left| left == 0) || ask.kinds.is_empty() {
         return packed;
     }
-    let mut scene = fill::Scene::of(ask);
+    let mut scene = fill::Scene::of(ask, true);
     let mut tiers: Vec<(bool, i32)> = ask.kinds.iter().map(|kind| tier(ask, kind)).collect();
     tiers.sort_unstable();
     tiers.dedup();
     let mut bounds = open::Bounds::of(ask);
+    let mut steps = lp::Steps::of(ask);
+    let improves = is_worth_searching(ask.choice, packed.unplaced());
     for turn in tiers {
         // What a better tier could not take goes to the next one, and only there.
         scene.only(ask, |kind| tier(ask, kind) == turn);
         packed = local_search::best(&scene, &mut bounds, packed);
+        if improves {
+            lp::improve(&scene, &mut bounds, &mut packed, &mut steps);
+        }
         if packed.left.iter().all(|&left| left == 0) {
             break;
         }
@@ -135,6 +144,11 @@ pub(crate) fn pack(ask: &Ask<'_>) -> Packed {
     balance::out(&scene, &mut bounds, &mut packed);
     packed.batches.sort_by(|a, b| (a.kind, &a.holds).cmp(&(b.kind, &b.holds)));
     packed
+}
+
+/// Could a search improve the first plan for this many requests?
+pub(crate) fn is_worth_searching(choice: Choice, requests: u64) -> bool {
+    matches!(choice, Choice::Cost | Choice::Priority) && requests > exact::HANDFUL
 }
 
 /// Kinds of a lower tier come first.

@@ -1,7 +1,7 @@
 //! Opens the best filled machine, again and again.
 
 use super::fill::{Load, Rule, Scene, Scratch, Sort};
-use super::{Ask, Batch, Choice, Packed};
+use super::{Ask, Batch, Bits, Choice, Packed};
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -29,6 +29,20 @@ impl Bounds {
     pub(super) fn room(&self, kind: usize) -> u64 {
         let share = self.share_of[kind].map_or(u64::MAX, |share| self.shares[share]);
         self.kinds[kind].min(share).min(self.total)
+    }
+
+    /// Could machines of a `kind` always be exchanged for `other` ones, up to `count` of these?
+    pub(super) fn can_replace(&self, kind: usize, other: usize, count: u64) -> bool {
+        self.kinds[other] >= count && [None, self.share_of[kind]].contains(&self.share_of[other])
+    }
+
+    /// Every limit: the kinds that count toward it, and how many more machines it allows.
+    pub(super) fn limits(&self) -> Vec<(Bits, u64)> {
+        let all = || 0..self.kinds.len();
+        let own = all().map(|kind| (Bits::from_iter([kind]), self.kinds[kind]));
+        let members = |share| all().filter(|&kind| self.share_of[kind] == Some(share)).collect();
+        let shared = self.shares.iter().enumerate().map(|(share, &room)| (members(share), room));
+        own.chain(shared).chain([(all().collect(), self.total)]).collect()
     }
 
     pub(super) fn take(&mut self, kind: usize, count: u64) {

@@ -245,6 +245,12 @@ fn candidates<'a>(
             kept.insert(machine, keep);
             continue;
         }
+        let record = sim.machine(machine);
+        let is_optional = ready && !record.replaced && !record.price.is_zero();
+        if is_optional && policy.cost.of_moves(sim.movable(machine).count()) >= record.price {
+            kept.insert(machine, Keep::MovesCostMore);
+            continue;
+        }
         match mover.empty(sim, machine) {
             Ok(moves) => {
                 if !lost {

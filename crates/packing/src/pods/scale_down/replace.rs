@@ -10,16 +10,17 @@ use super::moving::{Mover, leaves_at_once};
 use super::order::{self, Values};
 use super::{Going, WINDOWS};
 use crate::fleet::{MachineIx, Stage};
-use crate::pods::binpack::{self, Ask, Choice, Group};
+use crate::pods::binpack::{self, Ask, Choice, Group, Kind, Packed};
 use crate::pods::keep;
 use crate::pods::problem::{Decision, Keep, Replacement};
 use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::{new_nodes, probe::Probes};
 use crate::pods::simulation::Simulation;
+use crate::pods::{keep, max_share, purchase};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::EndCause;
 use ostler_model::kube::Expander;
+use ostler_model::{EndCause, Millis, Price};
 
 /// So many machines are looked at one by one: half of them the dearest for their use, the others in turn. The sets of
 /// many look at all.
@@ -29,7 +30,12 @@ const SINGLES: usize = 200;
 struct Exchange {
     old: Vec<MachineIx>,
     new: Vec<(usize, u64)>,
+    /// Per hour, after the cost of the moves.
     saves: u64,
+    /// The pods that need the new machines, the choice of these, and who goes where.
+    groups: Vec<Group>,
+    kinds: Vec<Kind>,
+    packed: Packed,
 }
 
 /// The best exchange, if there is one; at most one in a plan, so that each is seen through before the next.
@@ -39,7 +45,7 @@ pub(super) fn cheaper<'a>(
     grown: &Grown,
     (before, kept): (&BTreeMap<MachineIx, Keep>, &mut BTreeMap<MachineIx, Keep>),
     go: &mut Going<'a>,
-    decision: &Decision,
+    decision: &mut Decision,
 ) -> Vec<Replacement> {
     let restless = |machine: &crate::pods::problem::Machine| {
         machine.replaces || machine.stage.is_coming() || machine.stage.is_leaving()
@@ -103,6 +109,11 @@ pub(super) fn cheaper<'a>(
     }
     if !ripe {
         return Vec::new();
+    }
+    let chosen = scene.improve(sim, chosen);
+    if chosen.kinds.iter().any(|kind| kind.price > 0) {
+        let quote = |ask: &Ask<'_>| binpack::quote(ask, chosen.packed.batches).0;
+        decision.quote = Some(ask(sim, &chosen.groups, &chosen.kinds, purchase::search(sim.problem), quote));
     }
     alloc::vec![Replacement { old: chosen.old, new: chosen.new }]
 }
@@ -219,26 +230,20 @@ fn exchange(
         let least = pools.map(|pool| sim.problem.pools[pool].priority).max();
         kinds.iter_mut().filter(|kind| Some(kind.priority) < least).for_each(|kind| kind.room = 0);
     }
-    let ask = Ask {
-        groups: &groups,
-        kinds: &kinds,
-        shares: &sim.limits.left_in_groups(),
-        total: sim.limits.left_in_total(),
-        // What the expander would not choose it would soon undo.
-        choice: Choice::from(sim.problem.policy.expander),
-    };
-    let packed = binpack::pack(&ask);
-    if packed.unplaced() > 0 {
-        return None;
-    }
-    let mut new: BTreeMap<usize, u64> = BTreeMap::new();
-    for batch in &packed.batches {
-        *new.entry(batch.kind).or_default() += batch.count;
-    }
-    let price: u64 = old.iter().map(|&machine| sim.machine(machine).price.0).sum();
-    let costs = u64::try_from(packed.price(&kinds)).unwrap_or(u64::MAX);
-    let new: Vec<(usize, u64)> = new.into_iter().collect();
-    Some(Exchange { old: old.to_vec(), new, saves: price.saturating_sub(costs) })
+    Exchange::of(sim, old, groups, kinds, Millis(0))
+}
+
+fn ask<T>(
+    sim: &Simulation<'_>,
+    groups: &[Group],
+    kinds: &[Kind],
+    search: Millis,
+    answer: impl FnOnce(&Ask<'_>) -> T,
+) -> T {
+    let (shares, total) = (&sim.limits.left_in_groups(), sim.limits.left_in_total());
+    // What the expander would not choose it would soon undo.
+    let choice = Choice::from(sim.problem.policy.expander);
+    answer(&Ask { groups, kinds, shares, total, choice, search })
 }
 
 /// What exchanges are judged by.
@@ -249,6 +254,15 @@ struct Scene<'s> {
 }
 
 impl Scene<'_> {
+    /// Searches for cheaper machines for the same pods.
+    fn improve(&self, sim: &mut Simulation<'_>, first: Exchange) -> Exchange {
+        let search = purchase::search(sim.problem);
+        let found = Exchange::of(sim, &first.old, first.groups.clone(), first.kinds.clone(), search);
+        found
+            .filter(|one| one.saves > first.saves && one.saves_enough(sim) && self.holds(sim, one))
+            .unwrap_or(first)
+    }
+
     /// Would the plan that comes once the new machines are up find all pods of the old ones a place? It takes the old
     /// ones in an order that may have shifted by then.
     fn holds(&self, sim: &mut Simulation<'_>, exchange: &Exchange) -> bool {
@@ -275,6 +289,38 @@ impl Scene<'_> {
 }
 
 impl Exchange {
+    fn of(
+        sim: &Simulation<'_>,
+        old: &[MachineIx],
+        groups: Vec<Group>,
+        kinds: Vec<Kind>,
+        search: Millis,
+    ) -> Option<Self> {
+        let packed = ask(sim, &groups, &kinds, search, binpack::pack);
+        if packed.unplaced() > 0 {
+            return None;
+        }
+        let mut new: BTreeMap<usize, u64> = BTreeMap::new();
+        for batch in &packed.batches {
+            *new.entry(batch.kind).or_default() += batch.count;
+        }
+        let price: Price = old.iter().map(|&machine| sim.machine(machine).price).sum();
+        let costs = Price(u64::try_from(packed.price(&kinds)).unwrap_or(u64::MAX));
+        let moves = old.iter().map(|&machine| sim.movable(machine).count()).sum();
+        let Price(saves) = price - costs - sim.problem.policy.cost.of_moves(moves);
+        Some(Self { old: old.to_vec(), new: new.into_iter().collect(), saves, groups, kinds, packed })
+    }
+
+    /// Are no more nodes above `max_share` afterwards?
+    fn keeps_shares(&self, sim: &Simulation<'_>) -> bool {
+        let mut sizes = max_share::sizes(sim);
+        let before = max_share::excess(sim, &sizes);
+        self.new.iter().for_each(|&(pool, count)| sizes[pool] += count);
+        let old = self.old.iter().filter_map(|&machine| sim.machine(machine).pool);
+        old.for_each(|pool| sizes[pool] = sizes[pool].saturating_sub(1));
+        max_share::excess(sim, &sizes) <= before
+    }
+
     /// Has every pool its minimum once the old machines are gone?
     fn keeps_minimums(&self, sim: &Simulation<'_>) -> bool {
         sim.problem.pools.iter().enumerate().all(|(pool, option)| {
@@ -291,6 +337,7 @@ impl Exchange {
         self.saves > 0
             && !self.new.is_empty()
             && self.keeps_minimums(sim)
+            && self.keeps_shares(sim)
             && u128::from(self.saves) * 100 >= wanted
     }
 }

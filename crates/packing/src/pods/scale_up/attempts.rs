@@ -8,14 +8,17 @@ use super::{constrained, new_nodes};
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Place;
 use crate::pods::simulation::{Checkpoint, Simulation};
+use crate::pods::{binpack, max_share, purchase};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
-use ostler_model::{LaunchCause, Price};
+use ostler_model::{LaunchCause, Millis, Price};
 
 /// Times that pods are placed anew so that all of them lie evenly over the machines that are there in the end. Once is
 /// nearly always enough.
 const ROUNDS: usize = 4;
+/// Times that pools are capped for `max_share`. Each time, the demand moves on to the next cheapest ones.
+const SHARE_ROUNDS: usize = 24;
 
 /// Opens machines for these groups, given by priority. All at once is the cheapest; only if bounds do not let
 /// everybody in do the higher priorities choose first, or those that missed their place before others of their
@@ -28,7 +31,8 @@ pub(super) fn bring(
 ) -> Vec<PendingGroup> {
     let levels: Vec<Vec<PendingGroup>> =
         levels.iter().filter(|pending| !pending.is_empty()).cloned().collect();
-    let attempts = Attempts { start: sim.mark(), cause, levels };
+    let mut attempts =
+        Attempts { start: sim.mark(), cause, levels, caps: BTreeMap::new(), search: Millis(0) };
     let all = attempts.levels.iter().flatten().cloned().collect();
     let mut best = attempts.run(sim, probes, alloc::vec![all]);
     if attempts.is_contested(sim, probes, &best) {
@@ -46,8 +50,10 @@ pub(super) fn bring(
         }
         best = attempts.run(sim, probes, best.steps);
     }
-    if attempts.has_spread(sim) {
-        best = attempts.settle(sim, probes, best);
+    best = attempts.settle(sim, probes, best);
+    if sim.opened.len() > attempts.start.opened {
+        best = attempts.diversify(sim, probes, best);
+        best = attempts.improve(sim, probes, best);
     }
     best.left
 }
@@ -56,6 +62,10 @@ struct Attempts {
     start: Checkpoint,
     cause: LaunchCause,
     levels: Vec<Vec<PendingGroup>>,
+    /// How many machines these pools may add, unless pods can go nowhere else.
+    caps: BTreeMap<usize, u64>,
+    /// How long each step may search for cheaper machines.
+    search: Millis,
 }
 
 /// One way to serve all groups.
@@ -63,13 +73,50 @@ struct Outcome {
     /// groups that are served together, one step after the other.
     steps: Vec<Vec<PendingGroup>>,
     left: Vec<PendingGroup>,
-    /// How many found no place, the highest priority first; and what the machines cost.
-    score: (Vec<u64>, Price),
+    /// How many found no place, the highest priority first; nodes above `max_share`; and what the machines cost.
+    score: (Vec<u64>, u64, Price),
 }
 
 impl Attempts {
     fn run(&self, sim: &mut Simulation<'_>, probes: &mut Probes, steps: Vec<Vec<PendingGroup>>) -> Outcome {
         self.run_onto(sim, probes, steps, &[])
+    }
+
+    fn repeat(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Outcome) -> Outcome {
+        let again = self.run(sim, probes, outcome.steps.clone());
+        self.settle(sim, probes, again)
+    }
+
+    /// Caps the pools that exceed `max_share`, until none does or nothing changes.
+    fn diversify(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Outcome) -> Outcome {
+        let mut best = (first.score.clone(), BTreeMap::new());
+        for _ in 0..SHARE_ROUNDS {
+            let before = self.caps.clone();
+            max_share::tighten(sim, self.start.opened, &mut self.caps);
+            if self.caps == before {
+                break;
+            }
+            best = best.min((self.repeat(sim, probes, &first).score, self.caps.clone()));
+        }
+        if core::mem::replace(&mut self.caps, best.1).is_empty() {
+            first
+        } else {
+            self.repeat(sim, probes, &first)
+        }
+    }
+
+    /// Only the best way is given time to search for cheaper machines.
+    fn improve(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Outcome) -> Outcome {
+        let plain = self.levels.iter().flatten().filter(|group| sim.is_plain(group.spec));
+        let pods = plain.map(PendingGroup::left).sum();
+        self.search = Millis(purchase::search(sim.problem).0 / first.steps.len() as u64);
+        if self.search.0 == 0 || !binpack::is_worth_searching(sim.problem.policy.expander.into(), pods) {
+            return first;
+        }
+        let found = self.run(sim, probes, first.steps.clone());
+        self.search = Millis(0);
+        let found = self.settle(sim, probes, found);
+        if found.score <= first.score { found } else { self.repeat(sim, probes, &first) }
     }
 
     /// From the start, machines of these pools there before any pod is placed.
@@ -81,14 +128,20 @@ impl Attempts {
         pools: &[usize],
     ) -> Outcome {
         sim.back_to(&self.start);
+        let maximums: Vec<_> =
+            self.caps.iter().map(|(&pool, &cap)| (pool, sim.limits.cap(pool, cap))).collect();
         for &pool in pools {
             sim.open(pool, self.cause);
         }
         let mut left = Vec::new();
         for step in &steps {
             let mut pending = step.clone();
-            new_nodes::open(sim, probes, &mut pending, self.cause);
+            new_nodes::open(sim, probes, &mut pending, self.cause, self.search);
             left.extend(pending.into_iter().filter(|group| group.left() > 0));
+        }
+        if !maximums.is_empty() {
+            maximums.into_iter().for_each(|(pool, max)| sim.limits.uncap(pool, max));
+            new_nodes::open(sim, probes, &mut left, self.cause, Millis(0));
         }
         self.follow(sim, probes, &mut left);
         let score = self.score(sim, &left);
@@ -114,13 +167,14 @@ impl Attempts {
         }
     }
 
-    fn score(&self, sim: &Simulation<'_>, left: &[PendingGroup]) -> (Vec<u64>, Price) {
+    fn score(&self, sim: &Simulation<'_>, left: &[PendingGroup]) -> (Vec<u64>, u64, Price) {
         let missing = |pending: &Vec<PendingGroup>| {
             let specs: BTreeSet<u32> = pending.iter().map(|group| group.spec).collect();
             left.iter().filter(|group| specs.contains(&group.spec)).map(PendingGroup::left).sum()
         };
         let prices = sim.opened[self.start.opened..].iter().map(|one| sim.problem.pools[one.pool].price);
-        (self.levels.iter().map(missing).collect(), prices.sum())
+        let excess = max_share::excess(sim, &max_share::sizes(sim));
+        (self.levels.iter().map(missing).collect(), excess, prices.sum())
     }
 
     /// Did others take the last machine that something without a place could have had?
@@ -158,6 +212,9 @@ impl Attempts {
     /// Pods that must lie evenly were placed before the last machine was opened, and the scheduler will see them all. So
     /// everything is placed anew with those machines there, until no other is wanted.
     fn settle(&self, sim: &mut Simulation<'_>, probes: &mut Probes, mut outcome: Outcome) -> Outcome {
+        if !self.has_spread(sim) {
+            return outcome;
+        }
         for _ in 0..ROUNDS {
             let opened = &sim.opened[self.start.opened..];
             let is_used = |node: NodeIx, pool: usize| sim.ledger.free(node) != probes.free[pool];

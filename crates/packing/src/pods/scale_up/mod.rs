@@ -24,6 +24,7 @@ pub(super) use headroom::shapes;
 pub(super) use pending::{Waiting, waiting};
 
 use super::problem::Unplaced;
+use super::purchase::Purchase;
 use super::simulation::Simulation;
 use crate::fleet::MachineIx;
 use alloc::collections::BTreeSet;
@@ -39,6 +40,7 @@ pub(super) struct Grown {
     pub(super) stays: Vec<MachineIx>,
     /// Machines on which pods of those that leave have their place.
     pub(super) promised: BTreeSet<MachineIx>,
+    pub(super) purchase: Option<Purchase>,
     pub(super) unplaced: Vec<Unplaced>,
     /// Pods that have a node now are among those without a place.
     pub(super) displaced: bool,
@@ -79,5 +81,6 @@ pub(super) fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
     let unplaced = explain::all(sim, &hopeless);
     let displaced = hopeless.iter().any(|group| group.left() > group.waiting());
     let promised = moved.promised(sim);
-    Grown { stays: moved.stays(), promised, unplaced, displaced, headroom_short, headroom, requests }
+    let purchase = Purchase::of(sim, &mut probes);
+    Grown { stays: moved.stays(), promised, purchase, unplaced, displaced, headroom_short, headroom, requests }
 }

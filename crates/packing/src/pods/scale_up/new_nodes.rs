@@ -6,7 +6,7 @@ use super::{constrained, existing_nodes, preferred};
 use crate::pods::binpack::{self, Ask, Choice, Kind};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, Millis};
 
 /// Opens what the pools lack of their minimums, as far as the bounds allow.
 pub(super) fn minimums(sim: &mut Simulation<'_>) {
@@ -27,12 +27,13 @@ pub(super) fn open(
     probes: &mut Probes,
     pending: &mut [PendingGroup],
     cause: LaunchCause,
+    search: Millis,
 ) {
     let order = existing_nodes::hardest_first(sim, pending);
     for &n in &order {
         constrained::open(sim, probes, &mut pending[n], cause);
     }
-    open_for_plain(sim, probes, pending, cause);
+    open_for_plain(sim, probes, pending, cause, search);
 }
 
 /// Plain groups go to machines on their way first; new machines are packed with the rest together.
@@ -41,6 +42,7 @@ fn open_for_plain(
     probes: &mut Probes,
     pending: &mut [PendingGroup],
     cause: LaunchCause,
+    search: Millis,
 ) {
     let to_be = existing_nodes::to_be(sim);
     existing_nodes::place_plain(sim, pending, &to_be);
@@ -61,6 +63,7 @@ fn open_for_plain(
         shares: &sim.limits.left_in_groups(),
         total: sim.limits.left_in_total(),
         choice: Choice::from(sim.problem.policy.expander),
+        search,
     };
     preferred::open(sim, &binpack::pack(&ask).batches, &kinds, &merged, pending, cause);
 }

@@ -192,6 +192,7 @@ fn answer(
     };
     Decision {
         launches: launches(decision),
+        quote: None,
         kept: kept(problem, input, decision, &removals),
         removals,
         unplaced_tasks: unplaced_tasks(problem, &launched, decision),

@@ -2,11 +2,13 @@
 
 use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
+use crate::memory::LastLaunch;
 use crate::reason::Reason;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, InstanceId, LaunchCause, Timestamp};
 use ostler_packing::decision::Launch;
+use ostler_packing::quote::Quote;
 
 /// Do the `limits` allow all of these together? Each is a pool and a number of machines.
 pub(crate) fn within_limits(draft: &Draft<'_>, mut launches: impl Iterator<Item = (usize, u64)>) -> bool {
@@ -39,6 +41,15 @@ pub(crate) fn launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<InstanceId> 
         draft.create(instance, Reason::Wanted { cause });
     }
     queued
+}
+
+/// Reports what the launches of this plan cost, until there are others.
+pub(crate) fn quote(draft: &mut Draft<'_>, quote: Option<Quote>) {
+    let Some(quote) = quote else { return };
+    draft.report.last_launch = Some(LastLaunch { at: draft.snapshot.now, quote });
+    if draft.memory.serial != draft.snapshot.memory.serial {
+        draft.memory.last_launch = draft.report.last_launch;
+    }
 }
 
 /// Removes a machine in the way that its state allows. `seen_at`: when the workload was observed.

@@ -45,7 +45,8 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
             || !policy.shadow && launch_part(draft, &decision.launches);
         if !again {
             not_taken::warn(draft, cluster);
-            return decided(draft, policy, &question, &decision, seen_at);
+            decided(draft, policy, &question, &decision, seen_at);
+            return super::carry_out::quote(draft, decision.quote);
         }
     }
 }

@@ -76,7 +76,7 @@ fn option(draft: &Draft<'_>, pool: &Pool, offerings: &Offerings) -> PoolOption {
     PoolOption {
         id: pool.id.clone(),
         template: template(draft, &pool.id, Some(pool)),
-        price: pool.price,
+        price: cost(draft, pool),
         min: pool.min,
         max: pool.max,
         priority: pool.priority,
@@ -88,13 +88,17 @@ fn option(draft: &Draft<'_>, pool: &Pool, offerings: &Offerings) -> PoolOption {
     }
 }
 
+fn cost(draft: &Draft<'_>, pool: &Pool) -> Price {
+    draft.snapshot.policy.kubernetes().map_or(pool.price, |policy| policy.cost.of_node(pool))
+}
+
 /// A pool that is no longer configured: its nodes go, and none are launched.
 fn gone_option(draft: &Draft<'_>, id: &PoolId) -> PoolOption {
     let known = draft.memory.kube.pools.get(id);
     PoolOption {
         id: id.clone(),
         template: template(draft, id, known),
-        price: known.map_or(Price::ZERO, |pool| pool.price),
+        price: known.map_or(Price::ZERO, |pool| cost(draft, pool)),
         min: 0,
         max: 0,
         priority: known.map_or(0, |pool| pool.priority),

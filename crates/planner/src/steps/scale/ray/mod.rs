@@ -70,6 +70,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     for launch in &decision.launches {
         carry_out::launch(draft, launch);
     }
+    carry_out::quote(draft, decision.quote);
 }
 
 /// Why nothing may be launched or removed.

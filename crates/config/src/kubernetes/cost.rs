@@ -1,0 +1,42 @@
+//! What nodes cost beyond their price.
+
+use crate::cursor::Cursor;
+use crate::service::{DAY, SECOND};
+use crate::settings::settings;
+use ostler_model::kube::CostPolicy;
+use ostler_model::{Millis, Price};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+settings! {
+    /// What counts when Ostler compares plans. Amounts are in the currency of `price`.
+    struct Cost("workloads.NAME.cost (kind: kubernetes)") {
+        /// How long to search for a cheaper plan and its lower bound. Ostler counts steps instead of time, so the plan is
+        /// the same on every machine. With `0s`, it uses the first plan.
+        search: Millis [0..=10 * SECOND] = "500ms";
+        /// What every node costs per hour on top of its price, such as for licenses or monitoring. Favors large nodes.
+        per_node: Price = 0;
+        /// What you lose each time a node is interrupted. See `interruption_rate` of a pool.
+        per_interruption: Price = 0;
+        /// What you lose each time a pod is moved. Removing or replacing a node must earn that back within `lifetime`.
+        per_move: Price = 0;
+        /// How long nodes are usually in use. The cost of moves and of `boot_time` is spread over this time.
+        lifetime: Millis [SECOND..=365 * DAY] = "1h";
+        /// The largest percentage of nodes with the same value of a label, such as `{topology.kubernetes.io/zone: 50}`.
+        /// Pods that can run nowhere else still get their nodes.
+        max_share: BTreeMap<Arc<str>, u32> = ("no limit");
+    }
+}
+
+impl Cost {
+    pub(super) fn check(&self, at: &Cursor<'_>) {
+        for (label, _) in self.max_share.iter().filter(|(_, percent)| !(1..=100).contains(*percent)) {
+            let _: Option<()> = at.key("max_share").key(label).out_of_range(1, 100);
+        }
+    }
+
+    pub(super) fn policy(&self) -> CostPolicy {
+        let Self { search, per_node, per_interruption, per_move, lifetime, max_share } = self.clone();
+        CostPolicy { search, per_node, per_interruption, per_move, lifetime, max_share }
+    }
+}

@@ -1,0 +1,78 @@
+//! The machines that a decision launches for pods, kept until it is clear that they need a quote.
+
+use super::binpack::{self, Ask, Batch, Choice, Group, Kind};
+use super::problem::{Decision, Problem};
+use super::scale_up::{new_nodes, probe::Probes};
+use super::simulation::Simulation;
+use crate::limits::Limits;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use ostler_model::{LaunchCause, Millis};
+
+pub(super) struct Purchase {
+    /// Each with one of its specs. Constraints between pods are left out, which can only lower the bound.
+    groups: Vec<(u32, Group)>,
+    kinds: Vec<Kind>,
+    /// Without these machines.
+    limits: Limits,
+    /// Each with its number among the new ones of its pool.
+    pub(super) machines: Vec<(usize, Batch)>,
+}
+
+impl Purchase {
+    pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes) -> Option<Self> {
+        let opened: Vec<_> = sim.opened.iter().copied().filter(|one| one.cause != LaunchCause::Min).collect();
+        if opened.is_empty() || sim.problem.pools.iter().all(|pool| pool.price.is_zero()) {
+            return None;
+        }
+        let (kinds, limits) = (new_nodes::kinds(sim, probes), sim.limits.clone());
+        let mut this = Self { groups: Vec::new(), kinds, limits, machines: Vec::new() };
+        // Pods fit although daemons overcommit a resource, if they ask for none of it.
+        this.kinds.iter_mut().flat_map(|kind| &mut kind.has).for_each(|has| *has = (*has).max(0));
+        let daemons: BTreeSet<u32> = sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
+        let mut known = BTreeMap::new();
+        for one in opened {
+            let specs = sim.ledger.pods_on(one.node).map(|(spec, _)| spec);
+            let mut specs: Vec<u32> = specs.filter(|spec| !daemons.contains(spec)).collect();
+            specs.sort_by_key(|&spec| sim.rank[spec as usize]);
+            let mut holds: BTreeMap<usize, u64> = BTreeMap::new();
+            for equal in specs.chunk_by(|a, b| a == b) {
+                let (ask, mut kinds) =
+                    (sim.ledger.request(equal[0]).to_vec(), probes.suits(sim, equal[0]).clone());
+                kinds.set(one.pool);
+                let group = known.entry((ask, kinds)).or_insert_with_key(|(ask, kinds)| {
+                    this.groups.push((equal[0], Group { ask: ask.clone(), count: 0, kinds: kinds.clone() }));
+                    this.groups.len() - 1
+                });
+                *holds.entry(*group).or_default() += equal.len() as u64;
+            }
+            this.kinds[one.pool].room += 1;
+            this.limits.remove(Some(one.pool), 1);
+            this.machines
+                .push((one.nth, Batch { kind: one.pool, count: 1, holds: holds.into_iter().collect() }));
+        }
+        Some(this)
+    }
+
+    pub(super) fn quote(self, problem: &Problem<'_>, decision: &mut Decision) {
+        let (specs, mut groups): (Vec<u32>, Vec<Group>) = self.groups.into_iter().unzip();
+        let batches: Vec<Batch> = self.machines.into_iter().map(|(_, batch)| batch).collect();
+        batches.iter().flat_map(|batch| &batch.holds).for_each(|&(g, count)| groups[g].count += count);
+        let ask = Ask {
+            groups: &groups,
+            kinds: &self.kinds,
+            shares: &self.limits.left_in_groups(),
+            total: self.limits.left_in_total(),
+            choice: Choice::Cost,
+            search: search(problem),
+        };
+        let (quote, values) = binpack::quote(&ask, batches);
+        decision.ceilings = values.iter().copied().skip(specs.len()).collect();
+        (decision.quote, decision.proof) = (Some(quote), specs.into_iter().zip(values).collect());
+    }
+}
+
+/// The search for a cheaper plan and that for a bound each get half of the time.
+pub(super) const fn search(problem: &Problem<'_>) -> Millis {
+    Millis(problem.policy.cost.search.0 / 2)
+}

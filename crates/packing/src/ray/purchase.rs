@@ -1,0 +1,97 @@
+//! What a plan buys for tasks and placement groups, and how far that can be from the cheapest possible.
+
+use super::bounds::Standing;
+use super::fit::Ask;
+use super::ledger::Ledger;
+use super::pack::{Columns, MOST_REQUESTS, SEARCH};
+use super::pass::Placed;
+use super::world::World;
+use crate::pods::binpack::{self, Choice, Group, Kind};
+use crate::quote::Quote;
+use alloc::collections::BTreeMap;
+use alloc::rc::Rc;
+use alloc::vec::Vec;
+use ostler_model::{LaunchCause, Millis, Price};
+
+/// Of a plan that was made as if nothing were on its way, this includes the machines on their way.
+#[derive(Clone)]
+pub(super) struct Purchase {
+    standing: Rc<Standing>,
+    machines: u64,
+    cost: Price,
+    /// How many of each request are known to be on them.
+    requests: BTreeMap<usize, u64>,
+}
+
+pub(super) const fn is_for_work(cause: LaunchCause) -> bool {
+    matches!(cause, LaunchCause::Demand | LaunchCause::Gang)
+}
+
+impl Purchase {
+    pub(super) fn within(standing: &Rc<Standing>) -> Self {
+        Self { standing: Rc::clone(standing), machines: 0, cost: Price::ZERO, requests: BTreeMap::new() }
+    }
+
+    pub(super) fn launch(&mut self, world: &World<'_>, cause: LaunchCause, pool: usize, count: u64) {
+        if is_for_work(cause) {
+            self.machines = self.machines.saturating_add(count);
+            self.cost += Price(world.price[pool]).times(count);
+        }
+    }
+
+    /// Requests go to machines that are launched for this cause.
+    pub(super) fn hold(&mut self, cause: LaunchCause, request: usize, count: u64) {
+        if is_for_work(cause) {
+            let held = self.requests.entry(request).or_default();
+            *held = held.saturating_add(count).min(MOST_REQUESTS);
+        }
+    }
+
+    pub(super) fn book(
+        &mut self,
+        world: &World<'_>,
+        ledger: &Ledger,
+        ask: &Ask,
+        placed: &Placed,
+        cause: LaunchCause,
+    ) {
+        placed.fresh.iter().for_each(|pick| self.launch(world, cause, pick.slot, pick.count));
+        let earlier = placed.picks.iter().filter_map(|pick| Some((ledger.slots[pick.slot].cause?, pick)));
+        for (cause, pick) in earlier.chain(placed.fresh.iter().map(|pick| (cause, pick))) {
+            for &(item, each) in &pick.takes {
+                self.hold(cause, ask.items[item].request, each.saturating_mul(pick.count));
+            }
+        }
+    }
+
+    /// The bound ignores preferences and strategies, which can only lower it.
+    pub(super) fn quote(&self, world: &World<'_>) -> Quote {
+        let (columns, pools) = (Columns::of(world, self.requests.keys().copied()), 0..world.fresh.len());
+        let group = |(&request, &count): (&usize, &u64)| Group {
+            ask: columns.needed(&world.requests.all[request].need),
+            count,
+            kinds: pools
+                .clone()
+                .filter(|&pool| world.rank(request, world.fresh[pool].class).is_some())
+                .collect(),
+        };
+        let kind = |pool: usize| Kind {
+            has: columns.free(&world.fresh[pool].total),
+            price: world.price[pool],
+            room: self.standing.room[pool],
+            ..Kind::default()
+        };
+        let ask = binpack::Ask {
+            groups: &self.requests.iter().map(group).collect::<Vec<_>>(),
+            kinds: &pools.map(kind).collect::<Vec<_>>(),
+            shares: &[],
+            total: self.standing.total_room,
+            choice: Choice::Cost,
+            search: SEARCH,
+        };
+        let start = binpack::pack(&binpack::Ask { search: Millis(0), ..ask });
+        let proven = (start.unplaced() == 0).then(|| binpack::quote(&ask, start.batches).0);
+        let (bound, caveat) = proven.map_or((Price::ZERO, None), |quote| (quote.bound, quote.caveat));
+        Quote { machines: self.machines, cost: self.cost, bound, caveat }
+    }
+}
