@@ -1,4 +1,4 @@
-# A day with 1,000 machines and 100,000 tasks, to see how long the simulator takes: less than 30 seconds.
+# A day with 1,000 machines and 100,000 tasks, to see how long the simulator takes. The goal is less than 30 seconds.
 end: 1d
 providers:
   cloud: {boots: 30s, stops: 10s}

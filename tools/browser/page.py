@@ -6,11 +6,12 @@ import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
+from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect, sync_playwright
 
 ENVIRONMENT = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostler" / "browser-env"
 # Debug builds and busy machines are slow; a healthy page needs a tenth of a second.
-PATIENCE_MS = 20_000
+PATIENCE_MS = 60_000
 expect.set_options(timeout=PATIENCE_MS)
 
 
@@ -37,10 +38,18 @@ def chromium():
         browser.close()
 
 
+def accessible(demo):
+    """What axe finds; and nothing sticks out at the side."""
+    result = Axe().run(demo.page)
+    assert result.violations_count == 0, result.generate_report()
+    overflow = demo.page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
+    assert overflow <= 0, f"{overflow} px too wide"
+
+
 class Demo:
     """The page as its users see it: buttons, numbers, machines, what happened."""
 
-    def __init__(self, browser, address, language="en", theme="light", size=(1280, 900), scale=1):
+    def __init__(self, browser, address, language="en", theme="light", size=(1280, 900), scale=1, token=None):
         context = browser.new_context(
             locale=language,
             color_scheme=theme,
@@ -54,17 +63,25 @@ class Demo:
         self.page.on("console", lambda message: self.errors.append(message.text) if message.type == "error" else None)
         self.page.on("pageerror", lambda error: self.errors.append(str(error)))
         self.page.goto(address)
+        if token:
+            self.page.fill("#token", token)
+            self.page.click("#enter")
         self.page.wait_for_selector("#main:not([hidden])")
 
+    @contextmanager
+    def shown(self, presses=1):
+        """Waits until the page shows what comes of so many buttons."""
+        before = int(self.page.get_attribute("body", "data-version"))
+        yield
+        self.page.wait_for_selector(f'body[data-version="{before + presses}"]')
+
     def press(self, key, times=1):
-        """Presses a button and waits until Ostler has answered and the page shows it."""
         for _ in range(times):
-            with self.page.expect_response("**/api/v1/demo"):
-                self.page.click(f'button[data-key="{key}"]')
+            with self.shown():
+                self.page.press(f'button[data-key="{key}"]', "Enter")
 
     def enter(self, world):
         self.press(f"world {world}")
-        self.page.wait_for_selector(f'button[data-key="world {world}"][aria-pressed="true"]')
 
     def expect(self, **numbers):
         """Waits until the numbers at the top are these."""
@@ -83,10 +100,8 @@ class Demo:
         raise AssertionError(f"{what}: not within {limit} steps, {self.numbers()}")
 
     def step(self, times=1):
-        for _ in range(times):
-            before = self.page.get_attribute("body", "data-step")
-            self.press("step")
-            expect(self.page.locator("body")).not_to_have_attribute("data-step", before)
+        with self.shown(times):
+            self.page.eval_on_selector('[data-key="step"]', "(button, times) => { while (times--) button.click(); }", times)
 
     def numbers(self):
         return {name: self.number(name) for name in ("ready", "coming", "waits")}

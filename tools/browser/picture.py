@@ -18,6 +18,7 @@ def main(ostler, file):
         demo.press("add huge")
         demo.step(2)
         demo.press("add small")
+        demo.page.evaluate("document.activeElement.blur()")
         demo.page.wait_for_timeout(500)
         demo.page.screenshot(path=file)
 

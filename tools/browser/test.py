@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Plays `ostler demo` in Chromium as its tutorial tells it, in English and Japanese, and checks each outcome on the page.
+Then tries the actions on a running Ostler.
 
 usage: test.py OSTLER
 """
@@ -7,25 +8,25 @@ usage: test.py OSTLER
 import sys
 import time
 
-from axe_playwright_python.sync_playwright import Axe
-from page import Demo, chromium, served
+import live
+from page import Demo, accessible, chromium, served
 from playwright.sync_api import expect
 
 # What the page says at the decisive moments.
 WORDS = {
     "en": {"empty": "empty", "ready_in": "ready in 3 ticks", "for_pods": "new node for pending pods", "joined": "node joined the cluster",
            "moved": "its pods fit on other nodes", "too_large": "does not fit any node pool", "impossible": "fits no machine",
-           "no_place": "fits on no other node", "pending": "Pending"},
+           "no_place": "fits on no other node", "advice": "Request less"},
     "ja": {"empty": "空", "ready_in": "あと 3 周期で起動", "for_pods": "Pending の Pod のためにノードを追加", "joined": "クラスタに参加",
            "moved": "載っている Pod も他へ移せる", "too_large": "増やさない", "impossible": "どのノードにも収まらない",
-           "no_place": "行き先がない", "pending": "Pending"},
+           "no_place": "行き先がない", "advice": "要求を減らす"},
 }
 
 
 def tutorial(demo, words):
     """Four small pods fill the machine, the fifth waits for a new one, and machines go when their pods fit elsewhere."""
     demo.expect(ready=1, coming=0, waits=0)
-    assert words["empty"] in demo.machine("node-1").inner_text()
+    expect(demo.machine("node-1")).to_contain_text(words["empty"])
     demo.press("add small", 4)
     expect(demo.page.locator(".machine .pod")).to_have_count(4)
     demo.expect(ready=1, waits=0)
@@ -33,19 +34,29 @@ def tutorial(demo, words):
     demo.expect(ready=1, coming=0, waits=1)
     demo.step()
     demo.expect(ready=1, coming=1, waits=1)
-    assert words["ready_in"] in demo.machine("node-2").inner_text()
-    assert words["for_pods"] in demo.log("launch_demand").first.inner_text()
-    demo.step(2)
+    expect(demo.machine("node-2")).to_contain_text(words["ready_in"])
+    expect(demo.log("launch_demand").first).to_contain_text(words["for_pods"])
+    demo.press("step", 2)
     demo.expect(ready=1, coming=1, waits=1)
     demo.step()
     demo.expect(ready=2, coming=0, waits=0)
-    assert words["joined"] in demo.log("node_joined").first.inner_text()
+    expect(demo.log("node_joined").first).to_contain_text(words["joined"])
     demo.step()
-    assert words["no_place"] in demo.machine("node-2").inner_text(), demo.machine("node-2").inner_text()
+    expect(demo.machine("node-2")).to_contain_text(words["no_place"])
+    look_back(demo)
     demo.press("remove")
     demo.step_until("one machine is enough for four pods", ready=1, coming=0, waits=0)
-    assert words["moved"] in demo.log("removed_underused").first.inner_text()
+    expect(demo.log("removed_underused").first).to_contain_text(words["moved"])
     expect(demo.page.locator(".machine .pod")).to_have_count(4)
+
+
+def look_back(demo):
+    """The slider has a position for each of the five steps so far."""
+    expect(demo.page.locator("#time input")).to_have_attribute("max", "5")
+    demo.page.fill("#time input", "2")
+    demo.expect(ready=1, coming=1, waits=1)
+    demo.page.press("#time .past button", "Enter")
+    demo.expect(ready=2, coming=0, waits=0)
 
 
 def too_large(demo, words):
@@ -58,10 +69,11 @@ def too_large(demo, words):
     demo.press("remove", 4)
     demo.step(8)
     demo.expect(ready=2, coming=0, waits=1)
-    assert words["impossible"] in demo.page.inner_text("#waiting")
-    assert words["too_large"] in demo.log("infeasible").first.inner_text()
-    demo.page.click('#waiting button[title*="huge"]')
-    demo.page.wait_for_selector("#why .because")
+    expect(demo.page.locator("#waiting")).to_contain_text(words["impossible"])
+    expect(demo.log("infeasible").first).to_contain_text(words["too_large"])
+    demo.page.locator('#waiting button[title*="huge"]').click()
+    expect(demo.page.locator("#why .advice")).to_contain_text(words["advice"])
+    accessible(demo)
     demo.page.keyboard.press("Escape")
     demo.press("remove", 2)
     demo.step_until("the empty machine goes", ready=1, coming=0, waits=0)
@@ -108,10 +120,15 @@ def sold_out(demo, _):
     assert demo.log("launch_refused").count() > 0
     demo.step_until("machines of the other pool", ready=3, coming=0, waits=0)
     assert demo.page.locator(".pool", has_text="on-demand").locator(".machine").count() == 2
+    refusals = demo.page.locator(".refusals button")
+    refusals.press("Enter")
+    count = int(refusals.inner_text().split()[-1])
+    expect(demo.page.locator("#journal li")).to_have_count(count)
+    expect(demo.log("launch_refused")).to_have_count(count)
 
 
 def slide(demo, value):
-    with demo.page.expect_response("**/api/v1/demo"):
+    with demo.shown():
         demo.page.evaluate("""value => { const dial = document.getElementById("dial"); dial.value = value;
             dial.dispatchEvent(new Event("input")); dial.dispatchEvent(new Event("change")); }""", value)
 
@@ -120,18 +137,8 @@ def figure(demo, name):
     return int(demo.page.text_content(f'[data-figure="{name}"] b'))
 
 
-def accessible(demo):
-    """What axe finds; and nothing sticks out at the side."""
-    result = Axe().run(demo.page)
-    assert result.violations_count == 0, result.generate_report()
-    overflow = demo.page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
-    assert overflow <= 0, f"{overflow} px too wide"
-
-
 def main(ostler):
-    begin = time.monotonic()
     with served([ostler, "demo", "--no-browser"]) as address, chromium() as browser:
-        print(f"the demo is there after {time.monotonic() - begin:.1f} s", flush=True)
         for language, words in WORDS.items():
             demo = Demo(browser, address, language)
             for play in (tutorial, too_large, layers, placeholders, fragmentation, sold_out):
@@ -142,11 +149,14 @@ def main(ostler):
                 accessible(demo)
                 assert not demo.errors, demo.errors
                 print(f"{language} {play.__name__}: ok ({time.monotonic() - began:.1f} s)", flush=True)
+            demo.page.close()
         for theme, size in (("dark", (1280, 900)), ("light", (375, 700)), ("dark", (375, 700))):
             demo = Demo(browser, address, "en", theme, size)
             accessible(demo)
             assert not demo.errors, demo.errors
             print(f"{theme} theme, {size[0]} px wide: ok", flush=True)
+            demo.page.close()
+        live.play(browser, ostler)
 
 
 if __name__ == "__main__":

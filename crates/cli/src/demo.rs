@@ -4,6 +4,7 @@ use crate::exit::{Exit, Trouble};
 use crate::out::Out;
 use crate::run::{runtime, signalled, trouble};
 use clap::Args;
+use ostler_console::Tokens;
 use ostler_demo::Demo;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Command, Stdio};
@@ -35,7 +36,7 @@ pub(crate) fn demo(args: &DemoArgs, out: &mut Out) -> Result<Exit, Trouble> {
         if !args.no_browser {
             open(&page);
         }
-        ostler_console::serve(listener, Arc::new(Demo::default()), None, stopped).await;
+        ostler_console::serve(listener, Arc::new(Demo::default()), Tokens::default(), stopped).await;
         Ok(Exit::Done)
     })
 }

@@ -13,14 +13,11 @@ use ostler_console::explain::{self, Because, Explanation, Found, LogEnd, SHOWN_M
 use ostler_console::{JournalLine, journal_line, utc};
 use ostler_model::WorkloadId;
 use ostler_store::{JournalQuery, Store, Subject};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io;
 use std::path::PathBuf;
 
 /// Entries of the journal that are shown of each.
 const JOURNAL_LINES: u32 = 5;
-/// Lines of a machine's log that are shown, and how much of its end is searched for them.
-const LOG_LINES: usize = 10;
-const LOG_BYTES: u64 = 8 * 1024;
 
 /// Arguments of `ostler explain`.
 #[derive(Debug, Args)]
@@ -139,15 +136,7 @@ fn text(explanations: &[Explanation], out: &mut Out) -> io::Result<()> {
 /// file sees it: logs may hold secrets.
 fn log_of(details: &str) -> Option<LogEnd> {
     let path = PathBuf::from(details.rsplit_once("log ")?.1.trim_end_matches(')'));
-    let mut file = std::fs::File::open(&path).ok().filter(|_| path.is_absolute())?;
-    let length = file.metadata().ok()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(LOG_BYTES))).ok()?;
-    let mut end = Vec::new();
-    file.take(LOG_BYTES).read_to_end(&mut end).ok()?;
-    let text = String::from_utf8_lossy(&end);
-    let lines: Vec<&str> = text.lines().collect();
-    let last = lines[lines.len().saturating_sub(LOG_LINES)..].iter().map(|&line| line.to_owned());
-    Some(LogEnd { path, lines: last.collect() })
+    path.is_absolute().then_some(path).and_then(LogEnd::read)
 }
 
 fn because_text(because: &Because, out: &mut Out) -> io::Result<()> {

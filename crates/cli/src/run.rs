@@ -5,6 +5,7 @@ use crate::configuration::Files;
 use crate::exit::{Exit, Trouble};
 use ostler_config::{Configuration, Overrides};
 use ostler_console::ReadModel;
+use ostler_console::Tokens;
 use ostler_daemon::{
     Claims, Connections, Heartbeat, Loss, Options, RealOutside, Reloads, Standby, StatusStore,
 };
@@ -56,8 +57,10 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let mut shutdown = std::pin::pin!(shutdown);
     let heartbeat = Heartbeat::default();
     let api = configuration.api.clone();
-    let token = api.token_file.map(Token::follow).transpose();
-    let token = token.map_err(|error| trouble(format!("{error} [OSTLER-D011]")))?;
+    let follow = |file: Option<PathBuf>| {
+        file.map(Token::follow).transpose().map_err(|error| trouble(format!("{error} [OSTLER-D011]")))
+    };
+    let tokens = Tokens { read: follow(api.token_file)?, admin: follow(api.admin_token_file)? };
     let listener = TcpListener::bind(api.listen).await.map_err(|error| {
         let reason = error.to_string();
         trouble(ostler_daemon::DaemonError::Listen { address: api.listen, reason })
@@ -66,7 +69,7 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let (stop, stopped) = watch::channel(false);
     let store_file = configuration.store.kubernetes.is_none().then(|| configuration.store.path.clone());
     let standby = Arc::new(Standby::new(store_file));
-    let console = tokio::spawn(ostler_console::serve(listener, standby.clone(), token, until_true(stopped)));
+    let console = tokio::spawn(ostler_console::serve(listener, standby.clone(), tokens, until_true(stopped)));
     let held = tokio::select! {
         held = ostler_daemon::lead(&configuration, &heartbeat, &standby) => held.map_err(trouble)?,
         () = &mut shutdown => return Ok(Exit::Done),

@@ -44,6 +44,8 @@ settings! {
         listen: SocketAddr = "127.0.0.1:8270";
         /// File with the token that clients must send. Required if other hosts can reach the API.
         token_file: Option<PathBuf> = ("no token");
+        /// File with a second token that also allows the console's actions, such as draining a node, and shows the logs of machines.
+        admin_token_file: Option<PathBuf> = ("no actions");
     }
 
     /// How long a call may take before it counts as failed.

@@ -1,6 +1,6 @@
 //! Serves 5,000 machines of which 100 change each second, for `make bench-page`. Prints the address.
 
-use ostler_console::{Counters, ReadModel, serve};
+use ostler_console::{Counters, ReadModel, Tokens, serve};
 use ostler_lifecycle::StateName;
 use ostler_model::{Demand, Millis, Node, NodeStatus, Quantity, Resources, Timestamp, WorkloadId};
 use ostler_planner::{InstanceReport, PoolReport, Report};
@@ -83,6 +83,7 @@ impl ReadModel for Crowd {
         let report = Report {
             at,
             hold: None,
+            overrides: ostler_planner::Overrides::default(),
             warnings: Vec::new(),
             pools: vec![pool_report("cpu", MACHINES * 3 / 4), pool_report("gpu", MACHINES / 4)],
             instances: (0..MACHINES).map(instance).collect(),
@@ -127,6 +128,6 @@ impl ReadModel for Crowd {
 async fn main() -> std::io::Result<()> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     println!("http://{}/", listener.local_addr()?);
-    serve(listener, Arc::new(Crowd(Instant::now())), None, std::future::pending()).await;
+    serve(listener, Arc::new(Crowd(Instant::now())), Tokens::default(), std::future::pending()).await;
     Ok(())
 }

@@ -4,7 +4,7 @@
 mod fixture;
 
 use fixture::Fixture;
-use ostler_console::serve;
+use ostler_console::{Tokens, serve};
 use ostler_http::{Followed, Token};
 use std::sync::Arc;
 
@@ -15,6 +15,6 @@ async fn main() -> std::io::Result<()> {
     let token = args.next().and_then(|text| Token::new(&text)).map(Followed::fixed);
     let listener = tokio::net::TcpListener::bind(&address).await?;
     let model = Fixture { ready: Ok(()), alive: Ok(()) };
-    serve(listener, Arc::new(model), token, std::future::pending()).await;
+    serve(listener, Arc::new(model), Tokens { read: token, admin: None }, std::future::pending()).await;
     Ok(())
 }

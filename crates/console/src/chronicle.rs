@@ -1,8 +1,9 @@
 //! Takes down what the page shows, so that people can look back.
 
-use crate::picture::Picture;
+use crate::picture::{Picture, picture};
+use crate::read_model::ReadModel;
 use crate::routes::Shared;
-use crate::stream::{EVERY, page};
+use crate::stream::page;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ostler_model::{Millis, Timestamp};
@@ -27,7 +28,6 @@ pub(crate) struct Chronicle(Mutex<Chapter>);
 struct Chapter {
     /// `None`: it cannot be written, and the log says why.
     history: Option<History>,
-    begun_at: Timestamp,
     last: Timestamp,
 }
 
@@ -43,27 +43,31 @@ impl Chronicle {
     pub(crate) fn open(path: Option<&Path>) -> Self {
         let history =
             History::open(path).inspect_err(|error| tracing::warn!("cannot record any history: {error}"));
-        Self(Mutex::new(Chapter { history: history.ok(), begun_at: Timestamp(0), last: Timestamp(0) }))
+        Self(Mutex::new(Chapter { history: history.ok(), last: Timestamp(0) }))
     }
 
     fn chapter(&self) -> MutexGuard<'_, Chapter> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a moment, unless it is known.
-    pub(crate) fn keep(&self, picture: &Picture) -> Result<(), StoreError> {
+    /// Keeps the present step of a demo. It is drawn under the lock, so steps arrive in order.
+    pub(crate) fn keep_step(&self, model: &dyn ReadModel) -> Result<(), StoreError> {
         let mut chapter = self.chapter();
-        let (begun_at, at) = (picture.begun_at(), picture.at);
-        let is_new = chapter.begun_at != begun_at || at < chapter.last;
-        let Chapter { history: Some(history), last, .. } = &mut *chapter else { return Ok(()) };
+        model.stage().map_or(Ok(()), |_| Self::add(&mut chapter, &picture(model, None)))
+    }
+
+    /// Keeps a moment, unless it is known.
+    fn add(chapter: &mut Chapter, picture: &Picture) -> Result<(), StoreError> {
+        let at = picture.at;
+        let Chapter { history: Some(history), last } = chapter else { return Ok(()) };
         // A demo began anew: its clock did too.
-        if is_new && picture.is_demo() {
+        if picture.is_start_of_demo() {
             history.clear()?;
         } else if *last == at {
             return Ok(());
         }
         history.add(at, &picture.numbers(), &compressed(picture))?;
-        (chapter.begun_at, chapter.last) = (begun_at, at);
+        *last = at;
         Ok(())
     }
 
@@ -85,19 +89,18 @@ impl Chronicle {
     }
 }
 
-/// Keeps a moment each minute; of a demo, each step.
+/// Keeps a moment of a live cluster each minute.
 pub(crate) async fn keep(shared: Arc<Shared>) {
-    let every = if shared.model.stage().is_some() { EVERY } else { MINUTE };
-    loop {
+    while shared.model.stage().is_none() {
         let from = shared.clone();
         let kept = tokio::task::spawn_blocking(move || {
             let picture = from.pictures.newest(&*from.model);
-            if picture.is_empty() { Ok(()) } else { from.chronicle.keep(&picture) }
+            if picture.is_empty() { Ok(()) } else { Chronicle::add(&mut from.chronicle.chapter(), &picture) }
         });
         if let Ok(Err(error)) = kept.await {
             tracing::warn!("cannot add to the history: {error}");
         }
-        tokio::time::sleep(every).await;
+        tokio::time::sleep(MINUTE).await;
     }
 }
 

@@ -1,7 +1,7 @@
 //! Checks every request, and adds security headers to every answer.
 
 use crate::routes::Shared;
-use crate::{page, problem};
+use crate::{admin, page, problem};
 use axum::extract::{Request, State};
 use axum::http::{HeaderName, HeaderValue};
 use axum::middleware::Next;
@@ -24,7 +24,11 @@ pub(crate) async fn guard(State(shared): State<Arc<Shared>>, request: Request, n
     // Probes of a supervisor have no token, and the files of the page hold no data. The reasons of `/readyz` are for those
     // who have the token.
     let (is_open, is_readiness) = (path == "/healthz" || path.starts_with("/page/"), path == "/readyz");
+    let is_admin = shared.admin.as_ref().is_some_and(|admin| admin.check(&request).is_ok());
+    let needs_admin = path.starts_with(admin::PREFIX);
     let mut response = match shared.access.check(&request) {
+        _ if is_admin => next.run(request).await,
+        _ if needs_admin => disconnect(problem::not_admin(shared.admin.is_some()).into_response()),
         Err(Refusal::Token) if is_readiness => match shared.model.ready() {
             Ok(()) => next.run(request).await,
             Err(_) => problem::not_ready("send the token to see the reason".to_owned()).into_response(),

@@ -1,9 +1,11 @@
-//! The HTTP read model: status, health, readiness, metrics, and the page. It decides nothing and changes nothing.
+//! The HTTP read model: status, health, readiness, metrics, and the page. It decides nothing.
 //!
 //! - [`serve`] answers on a listener what a [`ReadModel`] knows; `docs/reference/api.md` lists the paths.
 //! - [`View`] is a status in words, as the command line shows it. The page in `page/` draws a picture of the same status.
+//! - [`Admin`] takes the actions of operators.
 //! - [`Stage`] is what a demo has in addition: buttons.
 
+mod admin;
 mod chronicle;
 pub mod explain;
 mod guard;
@@ -20,6 +22,7 @@ mod view;
 mod wording;
 mod words;
 
+pub use admin::{ActionError, Admin};
 pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel, ShadowCount};
 pub use search::journal_line;
 pub use stage::{Act, Dial, PodKind, Scene, Stage, Trial};
@@ -38,14 +41,23 @@ use tokio::sync::watch;
 /// A browser opens six connections, a scraper one.
 const CONNECTIONS_MAX: usize = 64;
 
+/// Who may do what.
+#[derive(Debug, Default)]
+pub struct Tokens {
+    /// Reads the status.
+    pub read: Option<Arc<Followed<Token>>>,
+    /// Also acts, and reads the logs of machines. Without one, nobody does.
+    pub admin: Option<Arc<Followed<Token>>>,
+}
+
 /// Serves until `shutdown` is ready, then gives running requests a moment to finish.
 ///
-/// With a token, every path except `/healthz` needs `Authorization: Bearer TOKEN`. Without one, requests must use an IP
+/// With a token to read, every path except `/healthz` needs `Authorization: Bearer TOKEN`. Without one, requests must use an IP
 /// address or `localhost` as the host name, so that web pages of other sites cannot read the API.
 pub async fn serve(
     listener: TcpListener,
     model: Arc<dyn ReadModel>,
-    token: Option<Arc<Followed<Token>>>,
+    tokens: Tokens,
     shutdown: impl Future<Output = ()> + Send,
 ) {
     let limit = ConnectionLimit::new(CONNECTIONS_MAX);
@@ -54,5 +66,5 @@ pub async fn serve(
         shutdown.await;
         let _ = stop.send(true); // nobody may be watching
     };
-    ostler_http::serve(listener, limit, || None, routes::router(model, token, stopped), shutdown).await;
+    ostler_http::serve(listener, limit, || None, routes::router(model, tokens, stopped), shutdown).await;
 }

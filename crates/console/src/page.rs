@@ -23,6 +23,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("journal.js", SCRIPT, include_str!("page/journal.js")),
     ("time.js", SCRIPT, include_str!("page/time.js")),
     ("why.js", SCRIPT, include_str!("page/why.js")),
+    ("actions.js", SCRIPT, include_str!("page/actions.js")),
     ("stage.js", SCRIPT, include_str!("page/stage.js")),
 ];
 

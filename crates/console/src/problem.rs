@@ -26,8 +26,8 @@ pub(crate) fn not_found() -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "OSTLER-A003", detail)
 }
 
-pub(crate) fn read_only() -> Problem {
-    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "OSTLER-A004", "The API is read-only. Use GET or HEAD.")
+pub(crate) fn wrong_method() -> Problem {
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "OSTLER-A004", "This path does not take this method.")
 }
 
 pub(crate) fn not_ready(reason: String) -> Problem {
@@ -60,4 +60,18 @@ pub(crate) fn unavailable(reason: String) -> Problem {
         "OSTLER-A010",
         format!("The history cannot be read: {reason}."),
     )
+}
+
+pub(crate) fn not_admin(has_admin_token: bool) -> Problem {
+    let detail = if has_admin_token {
+        "This needs the token of `api.admin_token_file`."
+    } else {
+        "Actions and logs are turned off. Set `api.admin_token_file` to turn them on."
+    };
+    Problem::new(StatusCode::FORBIDDEN, "OSTLER-A011", detail)
+}
+
+pub(crate) fn unconfirmed() -> Problem {
+    let detail = "The store did not confirm the action. Check the journal, and try again.";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "OSTLER-A012", detail)
 }

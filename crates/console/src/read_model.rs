@@ -1,5 +1,6 @@
 //! What the API serves. The daemon's `StatusStore` implements it.
 
+use crate::admin::Admin;
 use crate::stage::Stage;
 use ostler_model::Timestamp;
 use ostler_model::kube::PodCounts;
@@ -39,6 +40,11 @@ pub trait ReadModel: Send + Sync + Debug {
 
     /// The file of the store, if there is one: its journal is searched, and the history is kept beside it.
     fn store(&self) -> Option<PathBuf> {
+        None
+    }
+
+    /// Who takes actions, if this Ostler leads.
+    fn admin(&self) -> Option<&dyn Admin> {
         None
     }
 

@@ -7,7 +7,7 @@ use crate::page;
 use crate::read_model::ReadModel;
 use crate::stream::{self, PAGE, Pictures};
 use crate::view::view;
-use crate::{metrics, picture, problem, search};
+use crate::{Tokens, admin, metrics, problem, search};
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::StatusCode;
@@ -16,7 +16,7 @@ use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use ostler_http::{Access, Followed, Problem, Secured, Token};
+use ostler_http::{Access, Problem, Secured};
 use ostler_model::{Millis, Timestamp};
 use ostler_store::StoreError;
 use serde::Deserialize;
@@ -32,6 +32,8 @@ const BODY_BYTES_MAX: usize = 4096;
 pub(crate) struct Shared {
     pub(crate) model: Arc<dyn ReadModel>,
     pub(crate) access: Access,
+    /// `None`: there is no admin token.
+    pub(crate) admin: Option<Access>,
     pub(crate) pictures: Pictures,
     pub(crate) chronicle: Chronicle,
     stopped: watch::Receiver<bool>,
@@ -46,15 +48,12 @@ impl Shared {
 
 type Model = State<Arc<Shared>>;
 
-pub(crate) fn router(
-    model: Arc<dyn ReadModel>,
-    token: Option<Arc<Followed<Token>>>,
-    stopped: watch::Receiver<bool>,
-) -> Router {
-    let (networks, secured, host_names) = (Vec::new(), Secured::Plain, Some(Vec::new()));
-    let access = Access { token, networks, secured, host_names };
+pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::Receiver<bool>) -> Router {
+    let with =
+        |token| Access { token, networks: Vec::new(), secured: Secured::Plain, host_names: Some(Vec::new()) };
+    let (access, admin) = (with(tokens.read), tokens.admin.map(|token| with(Some(token))));
     let chronicle = Chronicle::open(model.store().map(|store| store.with_extension("history")).as_deref());
-    let shared = Arc::new(Shared { model, access, pictures: Pictures::default(), chronicle, stopped });
+    let shared = Arc::new(Shared { model, access, admin, pictures: Pictures::default(), chronicle, stopped });
     let keeper = shared.clone();
     tokio::spawn(async move {
         tokio::select! {
@@ -72,13 +71,15 @@ pub(crate) fn router(
         .route("/api/v1/stream", get(stream))
         .route("/api/v1/explain", get(explain))
         .route("/api/v1/demo", post(act))
+        .route("/api/v1/admin/actions", post(admin::act))
+        .route("/api/v1/admin/log", get(admin::log))
         .route("/api/v1/status", get(status))
         .route("/api/v1/view", get(in_words))
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/metrics", get(scrape))
         .fallback(async || problem::not_found())
-        .method_not_allowed_fallback(async || problem::read_only())
+        .method_not_allowed_fallback(async || problem::wrong_method())
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(from_fn_with_state(shared.clone(), guard))
         .with_state(shared)
@@ -117,6 +118,7 @@ const fn day() -> Millis {
 
 /// Numbers for charts.
 async fn history(State(shared): Model, Query(Span { ms }): Query<Span>) -> Result<Response, Problem> {
+    shared.chronicle.keep_step(&*shared.model).map_err(failed)?;
     Ok(Json(shared.chronicle.points(ms).map_err(failed)?).into_response())
 }
 
@@ -154,8 +156,12 @@ struct What {
     workload: Option<String>,
 }
 
-async fn explain(State(shared): Model, Query(What { what, workload }): Query<What>) -> Response {
-    Json(explained(&*shared.model, &what, workload.as_deref())).into_response()
+async fn explain(
+    State(shared): Model,
+    Query(What { what, workload }): Query<What>,
+) -> Result<Response, Problem> {
+    let found = tokio::task::spawn_blocking(move || explained(&*shared.model, &what, workload.as_deref()));
+    Ok(Json(found.await.map_err(|error| problem::internal(error.to_string()))?).into_response())
 }
 
 /// A button of a demo.
@@ -164,7 +170,7 @@ async fn act(State(shared): Model, body: Bytes) -> Result<StatusCode, Problem> {
     let act = serde_json::from_slice(&body).map_err(|error| problem::not_understood(error.to_string()))?;
     stage.act(act).map_err(problem::not_understood)?;
     // However quickly somebody presses, each step can be looked at again.
-    shared.chronicle.keep(&picture::picture(&*shared.model)).map_err(failed)?;
+    shared.chronicle.keep_step(&*shared.model).map_err(failed)?;
     Ok(StatusCode::NO_CONTENT)
 }
 

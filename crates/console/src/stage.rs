@@ -22,6 +22,8 @@ pub struct Scene {
     pub world: String,
     /// All worlds.
     pub worlds: Vec<String>,
+    /// Changes whenever somebody presses a button.
+    pub version: u64,
     /// Steps so far.
     pub step: u64,
     /// The length of one.

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 
 /// The page gets at most ten pictures a second, however much happens.
-pub(crate) const EVERY: Duration = Duration::from_millis(100);
+const EVERY: Duration = Duration::from_millis(100);
 /// Drawing a large cluster takes at most a tenth of the time.
 const REST: u32 = 10;
 /// A proxy between us and the browser sees a sign of life this often.
@@ -65,7 +65,7 @@ impl Pictures {
         if let Some(drawn) = drawn.as_ref().filter(|one| one.version == version || begin < one.rests_until) {
             return drawn.picture.clone();
         }
-        let picture = Arc::new(picture(model));
+        let picture = Arc::new(picture(model, drawn.as_ref().map(|before| &*before.picture)));
         let rests_until = Instant::now() + begin.elapsed() * REST;
         *drawn = Some(Drawn { version, rests_until, picture: picture.clone() });
         picture

@@ -43,10 +43,7 @@ impl Wording {
             code: step.reason.code(),
             message: self.step(step, plan),
         };
-        let note = move |note: &Note| {
-            let (kind, id) = subject(&note.subject);
-            Line { kind, id, code: note.reason.code(), message: note.reason.text(self.terms, at) }
-        };
+        let note = move |note: &Note| Line::note(note, self.terms, at);
         let one_line = |text: String| text.replace(char::is_control, " ");
         let lines = plan.steps.iter().map(step).chain(plan.notes.iter().map(note));
         lines.map(move |line| Line { id: one_line(line.id), message: one_line(line.message), ..line })
@@ -54,6 +51,12 @@ impl Wording {
 }
 
 impl Line {
+    /// What a note says.
+    pub fn note(note: &Note, terms: Vocabulary, at: Timestamp) -> Self {
+        let (kind, id) = subject(&note.subject);
+        Self { kind, id, code: note.reason.code(), message: note.reason.text(terms, at) }
+    }
+
     /// The line as the API shows it before it is stored.
     pub fn of(self, workload: &WorkloadId, at: Timestamp) -> JournalLine {
         JournalLine {

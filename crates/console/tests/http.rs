@@ -4,7 +4,7 @@ mod fixture;
 
 use expect_test::{Expect, expect};
 use fixture::{Fixture, STATUS};
-use ostler_console::serve;
+use ostler_console::{Tokens, serve};
 use ostler_http::{Followed, Token};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +19,12 @@ async fn served(token: Option<&str>, model: Fixture) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("an address");
     let secret = token.and_then(Token::new).map(Followed::fixed);
-    tokio::spawn(serve(listener, Arc::new(model), secret, std::future::pending()));
+    tokio::spawn(serve(
+        listener,
+        Arc::new(model),
+        Tokens { read: secret, admin: None },
+        std::future::pending(),
+    ));
     address
 }
 
@@ -104,6 +109,17 @@ async fn health_and_readiness_say_what_is_missing() {
 }
 
 #[tokio::test]
+async fn without_an_admin_token_nobody_can_act_or_read_logs() {
+    for token in [None, Some("s3cret")] {
+        let address = well(token).await;
+        for line in ["POST /api/v1/admin/actions", "GET /api/v1/admin/log?workload=demo&instance=i-1"] {
+            let (status, _, body) = ask(address, line, "Authorization: Bearer s3cret\r\n").await;
+            assert!(status == 403 && body.contains("turned off"), "{line}: {status} {body}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn with_a_token_nothing_but_health_is_open() {
     let address = well(Some("s3cret")).await;
     check(address, "GET /healthz", "", expect![[r#"200 {"alive":true}"#]]).await;
@@ -168,8 +184,8 @@ async fn the_picture_has_machines_and_what_waits() {
         machine("demo/instance:i-0000002a-6"),
     ];
     expect![[r#"
-        {"coming":2,"leaving":1,"price":0,"ready":4,"troubled":0,"waiting":17}
-        {"count":3,"verdict":"no_room","what":"{CPU: 1, GPU: 1}","why":["gpu: backing off after a failure","head: only for the head node","cpu: no GPU"],"workload":"demo"}
+        {"coming":2,"leaving":1,"price":0,"ready":4,"troubled":0,"waiting":16}
+        {"count":3,"since":1790007500000,"verdict":"no_room","what":"{CPU: 1, GPU: 1}","why":["gpu: backing off after a failure","head: only for the head node","cpu: no GPU"],"workload":"demo"}
         {"id":"instance:i-0000002a-2","load":875,"name":"10.0.0.2","phase":"ready","pool":"cpu","since":1790003900000,"why":{"code":"kept","text":"in use"},"workload":"demo"}
         {"id":"instance:i-0000002a-6","load":0,"name":"i-0000002a-6","phase":"booting","pool":"cpu","ready_at":1790007480500,"since":1790007479000,"why":{"code":"kept","text":"starting"},"workload":"demo"}"#]]
     .assert_eq(&parts.join("\n"));
@@ -221,7 +237,7 @@ async fn a_foreign_name_for_this_host_is_not_answered() {
 async fn what_is_not_there_or_cannot_be_done_has_a_code() {
     let address = well(None).await;
     check(address, "GET /api/v2/status", "", expect![[r#"404 {"code":"OSTLER-A003","detail":"Try /, /api/v1/status, /api/v1/view, /healthz, /readyz or /metrics.","status":404,"title":"Not Found","type":"about:blank"}"#]]).await;
-    check(address, "POST /api/v1/status", "Content-Length: 0\r\n", expect![[r#"405 {"code":"OSTLER-A004","detail":"The API is read-only. Use GET or HEAD.","status":405,"title":"Method Not Allowed","type":"about:blank"}"#]]).await;
+    check(address, "POST /api/v1/status", "Content-Length: 0\r\n", expect![[r#"405 {"code":"OSTLER-A004","detail":"This path does not take this method.","status":405,"title":"Method Not Allowed","type":"about:blank"}"#]]).await;
     let (status, _, body) = ask(address, "HEAD /api/v1/status", "").await;
     assert_eq!((status, body.as_str()), (200, ""));
 }

@@ -7,6 +7,7 @@
 //!        └────────── pokes ◀─────┘
 //! ```
 
+mod admin;
 mod aws;
 mod calls;
 mod clock;

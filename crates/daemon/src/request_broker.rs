@@ -1,7 +1,8 @@
-//! Passes requests for a number of workers from the workloads to the engine, and its answers back.
+//! Passes requests of schedulers and operators to the engine, and its answers back.
 
+use crate::admin::ActionRequest;
 use crate::connections::Connections;
-use ostler_engine::{Declined, Engine, Input, Request};
+use ostler_engine::{Ask, Declined, Engine, Input, Request};
 use ostler_model::{CloudInstance, Millis, Timestamp, WorkloadId};
 use ostler_planner::ScaleRefusal;
 use ostler_workload::{Asked, Outcome, ScaleRequests, Workload};
@@ -50,7 +51,18 @@ impl RequestBroker {
         self.last += 1;
         self.waiting.insert(self.last, asked.answer);
         let give_up_at = now + Millis(u64::try_from(asked.patience.as_millis()).unwrap_or(u64::MAX));
-        Input::Asked { workload, request: Request { id: self.last, scale_to: asked.request, give_up_at } }
+        Input::Asked {
+            workload,
+            request: Request { id: self.last, ask: Ask::ScaleTo(asked.request), give_up_at },
+        }
+    }
+
+    /// An action for the engine.
+    pub(crate) fn take_action(&mut self, request: ActionRequest) -> Input {
+        let ActionRequest { workload, action, give_up_at, answer } = request;
+        self.last += 1;
+        self.waiting.insert(self.last, answer);
+        Input::Asked { workload, request: Request { id: self.last, ask: Ask::Action(action), give_up_at } }
     }
 
     /// The engine's answer.
@@ -116,6 +128,7 @@ fn outcome(answer: Result<(), Declined>) -> Outcome {
              OSTLER_INSTANCE_ID, or with the id of their machine"
         )),
         Err(Declined::Refused(ScaleRefusal::TooManyNames)) => Outcome::TooManyNames,
+        Err(Declined::Impossible(why)) => Outcome::Refused(why.to_owned()),
         Err(Declined::Unavailable) => Outcome::Unavailable,
         Err(Declined::Overloaded) => Outcome::Overloaded,
     }

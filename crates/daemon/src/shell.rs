@@ -1,5 +1,6 @@
 //! The loop: one input at a time into the engine, each output to whoever does it.
 
+use crate::admin::ACTIONS_MAX;
 use crate::clock::{now, until};
 use crate::connections::Connections;
 use crate::error::DaemonError;
@@ -73,7 +74,8 @@ pub async fn run(
     };
     options.connections.learned(known);
     let (sender, mut inputs) = mpsc::channel(INPUTS_MAX);
-    let status = Arc::new(StatusStore::new(options.connections.clone(), options.heartbeat.clone()));
+    let (act, mut actions) = mpsc::channel(ACTIONS_MAX);
+    let status = Arc::new(StatusStore::new(options.connections.clone(), options.heartbeat.clone(), act));
     let (store_writer, lost) = StoreWriter::start(
         options.store,
         options.term,
@@ -119,6 +121,10 @@ pub async fn run(
             },
             Some((workload, asked)) = requests.recv() => {
                 let input = shell.request_broker.take(now(), workload, asked);
+                shell.handle(input);
+            }
+            Some(action) = actions.recv() => {
+                let input = shell.request_broker.take_action(action);
                 shell.handle(input);
             }
             Some(reloaded) = options.reloads.recv() => shell.reconfigure(reloaded),

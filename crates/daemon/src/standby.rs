@@ -2,7 +2,7 @@
 
 use crate::clock::now;
 use crate::status_store::StatusStore;
-use ostler_console::{Counters, JournalLine, ReadModel};
+use ostler_console::{Admin, Counters, JournalLine, ReadModel};
 use ostler_model::Timestamp;
 use ostler_wire::Status;
 use std::path::PathBuf;
@@ -88,6 +88,10 @@ impl ReadModel for Standby {
     /// Before this Ostler leads, the file may not be there.
     fn store(&self) -> Option<PathBuf> {
         self.store.clone()
+    }
+
+    fn admin(&self) -> Option<&dyn Admin> {
+        Some(&**self.status.get()?)
     }
 
     fn recent(&self) -> Vec<JournalLine> {

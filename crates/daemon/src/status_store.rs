@@ -1,5 +1,6 @@
-//! What is known, for everybody who asks. Only the loop writes it.
+//! What is known, for everybody who asks.
 
+use crate::admin::ActionRequest;
 use crate::clock::now;
 use crate::connections::Connections;
 use crate::heartbeat::Heartbeat;
@@ -15,11 +16,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// What is known.
 #[derive(Debug)]
 pub struct StatusStore {
-    connections: Arc<Connections>,
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) actions: mpsc::Sender<ActionRequest>,
     heartbeat: Heartbeat,
     started_at: Timestamp,
     state: Mutex<State>,
@@ -57,9 +60,14 @@ struct Known {
 const RECENT_MAX: usize = 300;
 
 impl StatusStore {
-    pub(crate) fn new(connections: Arc<Connections>, heartbeat: Heartbeat) -> Self {
+    pub(crate) fn new(
+        connections: Arc<Connections>,
+        heartbeat: Heartbeat,
+        actions: mpsc::Sender<ActionRequest>,
+    ) -> Self {
         Self {
             connections,
+            actions,
             heartbeat,
             started_at: now(),
             state: Mutex::default(),
@@ -145,6 +153,20 @@ impl StatusStore {
         }
     }
 
+    /// An action is in the store.
+    pub(crate) fn acted(&self, line: JournalLine) {
+        let mut state = self.learn();
+        // The plan that follows from it may have been quicker.
+        let place = state.recent.partition_point(|later| later.at >= line.at);
+        state.recent.insert(place, line);
+        state.recent.truncate(RECENT_MAX);
+    }
+
+    pub(crate) fn record(&self, workload: &WorkloadId, id: &InstanceId) -> Option<InstanceReport> {
+        let plan = self.lock().workloads.get(workload)?.plan.clone()?;
+        plan.report.instances.iter().find(|one| one.instance == *id).cloned()
+    }
+
     /// Why a changed configuration is not in force; `None` if it is.
     pub(crate) fn refused_configuration(&self, why: Option<String>) {
         self.learn().refused_configuration = why;
@@ -200,8 +222,10 @@ impl StatusStore {
 
     /// What is known, to write down something new.
     fn learn(&self) -> std::sync::MutexGuard<'_, State> {
+        // Under the lock: whoever sees the new version must not read the old state.
+        let state = self.lock();
         self.version.fetch_add(1, Ordering::Relaxed);
-        self.lock()
+        state
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, State> {

@@ -61,7 +61,7 @@ impl ReadModel for Demo {
 
 impl Stage for Demo {
     fn scene(&self) -> Scene {
-        self.play().scene()
+        self.play().scene(self.version())
     }
 
     fn act(&self, act: Act) -> Result<(), String> {

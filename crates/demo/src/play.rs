@@ -245,7 +245,7 @@ impl Play {
         self.log.iter().cloned().collect()
     }
 
-    pub(crate) fn scene(&self) -> Scene {
+    pub(crate) fn scene(&self, version: u64) -> Scene {
         let kind = |kind: &Kind| PodKind {
             name: kind.name.to_owned(),
             requests: format!("{}m / {} MiB", kind.cpu, kind.memory),
@@ -253,6 +253,7 @@ impl Play {
         Scene {
             world: self.world.name.to_owned(),
             worlds: WORLDS.iter().map(|world| world.name.to_owned()).collect(),
+            version,
             step: self.steps,
             step_ms: STEP,
             pods: self.world.pods.iter().map(kind).collect(),
@@ -277,11 +278,16 @@ impl Play {
 
     /// How long nodes take, so that the page can say when one will be there.
     pub(crate) fn counters(&self) -> Counters {
+        let log = self.log();
         let boots = self.site().habits.iter().map(|(pool, habits)| {
             let key = (self.workload().to_string(), pool.to_string());
+            let is_refusal = |line: &&JournalLine| {
+                line.code == "launch_refused" && line.message.starts_with(&format!("{pool}:"))
+            };
             (
                 key,
                 LaunchCount {
+                    refused: log.iter().filter(is_refusal).count() as u64,
                     joined: 1,
                     join_seconds: habits.boot.0 as f64 / 1000.0,
                     ..LaunchCount::default()

@@ -62,7 +62,7 @@ impl Engine {
                 if let Some(session) = self.sessions.get_mut(&workload) {
                     session.version = version;
                     session.records = instances.into_iter().map(|i| (i.id().clone(), i)).collect();
-                    session.memory = memory;
+                    session.remember(memory);
                     session.not_after(now);
                     session.loaded = true;
                     session.stage = Stage::Idle;
@@ -98,11 +98,7 @@ impl Engine {
                 }
             }
             Input::Asked { workload, request } => match self.sessions.get_mut(&workload) {
-                Some(session)
-                    if session.setup.policy.polars().is_some() && session.setup.policy.shutdown.is_none() =>
-                {
-                    session.ask(now, request, &mut outputs)
-                }
+                Some(session) if session.takes(&request.ask) => session.ask(now, request, &mut outputs),
                 _ => outputs.push(Output::Reply { id: request.id, answer: Err(Declined::Unavailable) }),
             },
             Input::EffectEnded { workload, report } => self.effect_ended(&workload, report, &mut outputs),
@@ -149,7 +145,7 @@ impl Engine {
         for setup in setups {
             match self.sessions.get_mut(&setup.workload) {
                 Some(session) => {
-                    session.setup = setup;
+                    session.configure(setup);
                     session.dirty = true;
                 }
                 None => {

@@ -7,7 +7,7 @@ use ostler_model::{
     CloudInstance, EffectReport, Observed, Policy, Pool, ProviderId, ScaleRequest, Timestamp, WorkloadId,
     WorkloadState,
 };
-use ostler_planner::{Memory, Plan};
+use ostler_planner::{Action, Memory, Plan};
 
 /// Something that happened.
 #[allow(clippy::large_enum_variant, reason = "one at a time, and moved once")]
@@ -75,8 +75,7 @@ pub enum Input {
         /// How.
         report: EffectReport,
     },
-    /// A Polars scheduler requests a number of workers. Answered by a [`Reply`](crate::Output::Reply) once its effect
-    /// is on disk.
+    /// A request from outside. Answered by a [`Reply`](crate::Output::Reply) once its effect is on disk.
     Asked {
         /// Of whom.
         workload: WorkloadId,
@@ -87,14 +86,23 @@ pub enum Input {
     Tick,
 }
 
-/// A request for a number of workers.
+/// What a request asks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Ask {
+    /// A Polars scheduler wants a number of workers.
+    ScaleTo(ScaleRequest),
+    /// An operator does something by hand.
+    Action(Action),
+}
+
+/// A request of a scheduler or an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
     /// The daemon's number for it, never reused.
     pub id: u64,
-    /// What the scheduler asks for.
-    pub scale_to: ScaleRequest,
-    /// When the scheduler stops waiting. A request that is older has no effect.
+    /// What it asks for.
+    pub ask: Ask,
+    /// When the caller stops waiting. A request that is older has no effect.
     pub give_up_at: Timestamp,
 }
 

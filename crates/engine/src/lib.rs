@@ -17,5 +17,5 @@ mod requests;
 mod workload_session;
 
 pub use engine::Engine;
-pub use input::{Input, Request, Setup};
+pub use input::{Ask, Input, Request, Setup};
 pub use output::{Alarm, Declined, Output, Source};

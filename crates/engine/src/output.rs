@@ -64,6 +64,8 @@ pub enum Output {
 pub enum Declined {
     /// It cannot be done as it is.
     Refused(ScaleRefusal),
+    /// The action is not possible, for this reason.
+    Impossible(&'static str),
     /// It could not be saved in time, or the workload is no longer configured. Ask again.
     Unavailable,
     /// Too many wait already. Ask again later.

@@ -1,13 +1,13 @@
-//! Requests for a number of workers: judged in order, committed together, and answered once that is on disk. They wait
+//! Requests of schedulers and operators: judged in order, committed together, and answered once that is on disk. They wait
 //! for a plan or commit in progress, but not for machines.
 
-use crate::input::Request;
+use crate::input::{Ask, Request};
 use crate::output::{Declined, Output};
 use crate::workload_session::{Stage, WorkloadSession};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::Timestamp;
-use ostler_planner::{Listings, Plan};
+use ostler_planner::{Listings, Plan, TargetStatus};
 
 /// Waiting requests of one workload. A scheduler sends one at a time, so more than these are its fault.
 const REQUESTS_MAX: usize = 256;
@@ -20,6 +20,12 @@ pub(crate) struct Answered {
 }
 
 impl WorkloadSession {
+    /// Only Polars clusters are scaled by request, and nothing is accepted during `ostler down`.
+    pub(crate) fn takes(&self, ask: &Ask) -> bool {
+        let policy = &self.setup.policy;
+        policy.shutdown.is_none() && (matches!(ask, Ask::Action(_)) || policy.polars().is_some())
+    }
+
     /// Adds a request to the queue.
     pub(crate) fn ask(&mut self, now: Timestamp, request: Request, outputs: &mut Vec<Output>) {
         self.drop_late(now, outputs);
@@ -38,9 +44,9 @@ impl WorkloadSession {
         let mut answered = Vec::new();
         while let Some(request) = self.requests.pop_front() {
             let memory = whole.as_ref().and_then(|plan| plan.memory.as_ref()).unwrap_or(&self.memory);
-            let verdict = self.target_status(now, memory, listings).accept(&request.scale_to);
-            whole = join(whole, verdict.plan);
-            answered.push(Answered { request, answer: verdict.answer.map_err(Declined::Refused) });
+            let (answer, plan) = judge(&self.target_status(now, memory, listings), &request.ask);
+            whole = join(whole, plan);
+            answered.push(Answered { request, answer });
         }
         match whole {
             Some(plan) => {
@@ -107,6 +113,20 @@ impl WorkloadSession {
             }
             !late
         });
+    }
+}
+
+/// The answer, and what to commit before it is given.
+fn judge(status: &TargetStatus<'_>, ask: &Ask) -> (Result<(), Declined>, Option<Plan>) {
+    match ask {
+        Ask::ScaleTo(request) => {
+            let verdict = status.accept(request);
+            (verdict.answer.map_err(Declined::Refused), verdict.plan)
+        }
+        Ask::Action(action) => match status.act(action) {
+            Ok(plan) => (Ok(()), Some(plan)),
+            Err(why) => (Err(Declined::Impossible(why)), None),
+        },
     }
 }
 

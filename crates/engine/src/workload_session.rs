@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::{
-    CloudInstance, EffectOutcome, EffectReport, InstanceId, Millis, Observed, ProviderId, Timestamp,
+    CloudInstance, EffectOutcome, EffectReport, InstanceId, Millis, Observed, Pool, ProviderId, Timestamp,
     WorkloadState,
 };
 use ostler_planner::{Listings, Memory, Plan, Snapshot, TargetStatus};
@@ -17,7 +17,10 @@ use ostler_planner::{Listings, Memory, Plan, Snapshot, TargetStatus};
 /// One workload: its records, the freshest look at it, and what is under way.
 #[derive(Debug)]
 pub(crate) struct WorkloadSession {
+    /// With the caps of operators.
     pub(crate) setup: Setup,
+    /// The pools without those caps.
+    configured: Vec<Pool>,
     pub(crate) version: u64,
     pub(crate) records: BTreeMap<InstanceId, Instance>,
     pub(crate) memory: Memory,
@@ -70,6 +73,7 @@ const REST_MAX: Millis = Millis::secs(30);
 impl WorkloadSession {
     pub(crate) fn new(setup: Setup) -> Self {
         Self {
+            configured: setup.pools.clone(),
             setup,
             version: 0,
             records: BTreeMap::new(),
@@ -87,6 +91,23 @@ impl WorkloadSession {
             requests: VecDeque::new(),
             gave_way: false,
         }
+    }
+
+    pub(crate) fn configure(&mut self, setup: Setup) {
+        self.configured.clone_from(&setup.pools);
+        self.setup = setup;
+        self.cap_pools();
+    }
+
+    pub(crate) fn remember(&mut self, memory: Memory) {
+        let before = core::mem::replace(&mut self.memory, memory);
+        if before.overrides.caps != self.memory.overrides.caps {
+            self.cap_pools();
+        }
+    }
+
+    fn cap_pools(&mut self) {
+        self.setup.pools = self.configured.iter().map(|pool| self.memory.overrides.capped(pool)).collect();
     }
 
     /// Corrects what a clock that has been set back left in the future.
@@ -236,7 +257,7 @@ impl WorkloadSession {
             self.records.remove(id);
         }
         if let Some(memory) = &plan.memory {
-            self.memory = memory.clone();
+            self.remember(memory.clone());
         }
     }
 }

@@ -225,7 +225,8 @@ impl Installer {
         }
     }
 
-    fn path(&self, id: &CloudId) -> PathBuf {
+    /// Where the log of a machine's installation is.
+    pub fn path(&self, id: &CloudId) -> PathBuf {
         self.dir.join(format!("{}.log", file_name(id)))
     }
 

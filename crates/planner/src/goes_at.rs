@@ -26,6 +26,8 @@ impl<'a> GoesAt<'a> {
     pub(crate) fn of(&self, instance: &Instance, why: &Explained) -> Option<Timestamp> {
         let node = instance.state().node()?;
         match (why.kept, &why.reason) {
+            _ if self.memory.overrides.paused => None,
+            (_, Some(Reason::Protected)) => None,
             (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => {
                 let since = self.memory.kube.unneeded_since.get(node)?;
                 let policy = self.snapshot.policy.kubernetes()?;

@@ -9,6 +9,7 @@ extern crate alloc;
 extern crate std;
 
 mod allowance;
+mod action;
 mod crash_loop;
 mod draft;
 mod fleet;
@@ -24,6 +25,7 @@ mod snapshot;
 mod steps;
 mod target_status;
 
+pub use action::{Action, Overrides};
 pub use memory::{
     Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest, Replacing,
     Smaller, TakenTurn,

@@ -1,6 +1,7 @@
 //! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
 
 use crate::reason::Vocabulary;
+use crate::action::Overrides;
 use crate::refusal::{Refusal, Shortage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -47,6 +48,9 @@ pub struct Memory {
     pub announced: BTreeMap<InstanceId, Timestamp>,
     /// What has been reported and still applies, so that it is not repeated.
     pub reported: BTreeSet<String>,
+    /// What operators asked for by hand.
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    pub overrides: Overrides,
     /// The last accepted request for a number of workers. Polars only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<Target>,

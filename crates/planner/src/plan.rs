@@ -120,11 +120,13 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
     steps::nodes(&mut draft, state, seen_at);
     steps::outcomes(&mut draft);
     steps::overdue(&mut draft);
+    steps::drain(&mut draft, seen_at);
     steps::scale(&mut draft, state, seen_at);
     steps::terminate(&mut draft);
     steps::launch(&mut draft);
     steps::reclaim(&mut draft, seen_at);
     steps::install(&mut draft);
+    steps::review_overrides(&mut draft);
     steps::say(&mut draft);
     steps::idle_stop(&mut draft, state, seen_at);
     steps::spend(&mut draft);

@@ -1,5 +1,6 @@
 //! The complete state after a plan, for `status`, `explain` and the workload.
 
+use crate::action::Overrides;
 use crate::draft::{Explained, Serial};
 use crate::goes_at::GoesAt;
 use crate::memory::{LastLaunch, RefusedRequest};
@@ -28,6 +29,9 @@ pub struct Report {
     pub at: Timestamp,
     /// Why nothing is decided for the workload, if nothing is.
     pub hold: Option<HoldReason>,
+    /// What operators asked for by hand.
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    pub overrides: Overrides,
     /// Warnings that still apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Note>,
@@ -180,6 +184,7 @@ impl Report {
         Self {
             at: snapshot.now,
             hold: None,
+            overrides: snapshot.memory.overrides.clone(),
             warnings: Vec::new(),
             pools: snapshot.pools.iter().map(PoolReport::new).collect(),
             instances: Vec::new(),
@@ -197,6 +202,7 @@ impl Report {
         Self {
             at,
             hold: None,
+            overrides: Overrides::default(),
             warnings: Vec::new(),
             pools: Vec::new(),
             instances: Vec::new(),

@@ -183,7 +183,7 @@ impl TargetStatus<'_> {
         notes
     }
 
-    fn plan(&self, memory: crate::Memory, notes: Vec<Note>) -> Plan {
+    pub(crate) fn plan(&self, memory: crate::Memory, notes: Vec<Note>) -> Plan {
         let report = Report::empty(self.now);
         Plan {
             steps: Vec::new(),

@@ -21,7 +21,7 @@ const FRESH: Millis = Millis::secs(15);
 /// What each provider lists.
 pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;
 
-/// One Polars cluster at one moment.
+/// One workload at one moment, for requests from outside. Only Polars clusters have a scale.
 #[derive(Debug)]
 pub struct TargetStatus<'a> {
     /// The moment.
@@ -71,7 +71,8 @@ impl TargetStatus<'_> {
                 continue;
             }
             let name = names.of(instance);
-            let keep = request.is_some_and(|request| request.keep.contains(name));
+            let keep = request.is_some_and(|request| request.keep.contains(name))
+                || self.memory.overrides.protected.contains(instance.id());
             workers.push(Worker {
                 pool: self.pools.iter().position(|pool| pool.id == *instance.pool()),
                 stage,
@@ -127,7 +128,7 @@ impl TargetStatus<'_> {
         self.instances.iter().filter(ready).count()
     }
 
-    fn is_seen(&self, instance: &Instance) -> bool {
+    pub(crate) fn is_seen(&self, instance: &Instance) -> bool {
         let of = self.pools.iter().find(|pool| pool.id == *instance.pool());
         let ok = |look: &Observed<_>| look.result.is_ok();
         match of {

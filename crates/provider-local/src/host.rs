@@ -157,6 +157,10 @@ impl Host {
         Some(format!("{process}log {}", log.display()))
     }
 
+    pub(crate) fn log_file(&self, id: &CloudId) -> Option<std::path::PathBuf> {
+        self.machines().contains_key(id).then(|| self.dir.log(id))
+    }
+
     /// Helps ending machines along; gives the time until it should be called again, if any is left.
     pub(crate) fn tick(&self) -> Option<Duration> {
         let mut machines = self.machines();

@@ -6,6 +6,7 @@ use crate::janitor::{self, Bell};
 use async_trait::async_trait;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Machines that are processes of this host, see the [crate]. A clone is the same provider. Needs a Tokio runtime.
@@ -85,6 +86,10 @@ impl Provider for LocalProvider {
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         let (id, bell) = (id.clone(), self.bell.clone());
         self.run(move |host, config| host.terminate(config, &id).inspect(|()| bell.ring())).await
+    }
+
+    fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
+        self.host.log_file(id)
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {

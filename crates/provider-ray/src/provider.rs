@@ -156,6 +156,10 @@ impl Provider for RayNodesProvider {
         installer.install(&Job { id, host: &host, cluster, recipe: &recipe, variables: &known }).await
     }
 
+    fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
+        Some(self.0.installer.as_ref()?.path(id))
+    }
+
     fn details(&self, id: &CloudId) -> Option<String> {
         let installed = self.0.installer.as_ref().and_then(|installer| installer.details(id));
         installed

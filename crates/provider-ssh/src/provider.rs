@@ -153,6 +153,10 @@ impl Provider for SshProvider {
         configured.into_iter().chain(troubles).map(|error| Problem { pool: None, error }).collect()
     }
 
+    fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
+        Some(self.0.installer.path(id))
+    }
+
     fn details(&self, id: &CloudId) -> Option<String> {
         self.0.installer.details(id)
     }

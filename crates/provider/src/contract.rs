@@ -9,6 +9,7 @@ use ostler_model::{
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 
 /// Where machines come from.
 ///
@@ -84,6 +85,12 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
     /// Where a person finds more about a machine, e.g. its log file; `None` if there is nothing to say.
     /// Answers at once, from what is known.
     fn details(&self, id: &CloudId) -> Option<String> {
+        let _ = id;
+        None
+    }
+
+    /// The log of a machine, if the provider keeps one on this host.
+    fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
         let _ = id;
         None
     }

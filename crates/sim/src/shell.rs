@@ -5,7 +5,7 @@ use crate::call::{Acted, Call, Reply};
 use crate::codec;
 use crate::random::Random;
 use crate::world::World;
-use ostler_engine::{Declined, Engine, Input, Output, Request, Source};
+use ostler_engine::{Ask, Declined, Engine, Input, Output, Request, Source};
 use ostler_lifecycle::{Act, Effect, due_effect};
 use ostler_model::{
     EffectOutcome, EffectReport, FailureClass, Millis, Scale, ScaleRequest, Timestamp, WorkloadId,
@@ -104,7 +104,7 @@ impl Shell {
     pub(crate) fn ask(&mut self, now: Timestamp, workload: &WorkloadId, scale_to: ScaleRequest) -> Input {
         self.requests += 1;
         self.asked.insert(self.requests, workload.clone());
-        let request = Request { id: self.requests, scale_to, give_up_at: now + PATIENCE };
+        let request = Request { id: self.requests, ask: Ask::ScaleTo(scale_to), give_up_at: now + PATIENCE };
         Input::Asked { workload: workload.clone(), request }
     }
 

@@ -21,7 +21,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "busy_nodes_stay",
-        says: "A node at work is asked to go for a bound, a new configuration, its age, an announced end or `ostler down` only, and is always drained first.",
+        says: "A node at work is asked to go for a bound, a new configuration, its age, an announced end, an operator or `ostler down` only, and is always drained first.",
         judge: busy::judge,
     },
     Promise {

@@ -13,7 +13,8 @@ use ostler_model::{LaunchCause, NodeId};
 pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let Some(state) = world.state else { return Vec::new() };
     let demand = &state.demand;
-    let ends = |i: &&&Instance| i.state().end_cause().is_some();
+    let to_drain = &world.snapshot.memory.overrides.to_drain;
+    let ends = |i: &&&Instance| i.state().end_cause().is_some() || to_drain.contains(i.id());
     let ending = world.before.values().filter(ends).filter_map(|instance| instance.state().node());
     // By their machines: they may have no record yet.
     let announced: Vec<&NodeId> =

@@ -207,15 +207,15 @@ fn explain_demand_that_waits() {
     World::serving(None).check(
         "explain demand:GPU",
         expect![[r#"
-        demand {CPU: 1, GPU: 1} of demo
-          waiting for capacity
-          Reason: gpu: backing off after a failure; head: only for the head node; cpu: no GPU [infeasible]
-            The message names the reason for each pool: raise a maximum, add a pool, or request less.
+            demand {CPU: 1, GPU: 1} of demo
+              waiting for capacity
+              Reason: gpu: backing off after a failure; head: only for the head node; cpu: no GPU [infeasible]
+                Ostler tries again after the backoff. Another pool that fits would take over at once.
 
-          count  3
-          gpu    backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)
-        --- exit 0
-    "#]],
+              count  3
+              gpu    backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)
+            --- exit 0
+        "#]],
     );
 }
 
@@ -274,6 +274,7 @@ fn explain_machines() {
             node i-0000002a-2 of demo
               running for 1 h
               Reason: in use [kept]
+                It can go once its tasks and actors have ended and the idle timeout has passed.
 
               node type     cpu
               launched      to reach the minimum
@@ -294,6 +295,7 @@ fn explain_machines() {
             node i-0000002a-3 of demo
               running for 10 min
               Reason: idle for less than the idle timeout [kept]
+                It goes sooner with a shorter idle timeout.
 
               node type     cpu
               launched      for pending tasks and actors

@@ -2,7 +2,7 @@
 
 use crate::fixture::Fixture;
 use expect_test::Expect;
-use ostler_console::{ReadModel, serve};
+use ostler_console::{ReadModel, Tokens, serve};
 use ostler_http::{Followed, Token};
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ impl World {
         runtime.spawn(serve(
             listener,
             model,
-            token.and_then(Token::new).map(Followed::fixed),
+            Tokens { read: token.and_then(Token::new).map(Followed::fixed), admin: None },
             std::future::pending(),
         ));
         Self { served: Some((runtime, address)), ..Self::new() }

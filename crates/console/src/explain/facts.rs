@@ -24,7 +24,7 @@ pub fn explanation(found: &Found<'_>, status: &Status) -> Explanation {
         Found::Workload(workload) => about_workload(workload, &of(workload)),
         Found::Pool(workload, pool) => about_pool(pool, workload, &of(workload)),
         Found::Machine(workload, instance, node) => about_machine(*instance, *node, workload, &of(workload)),
-        Found::Demand(workload, demand) => about_demand(demand, &of(workload)),
+        Found::Demand(workload, demand) => about_demand(demand, workload, &of(workload)),
         Found::Pod(workload, pod) => super::pod::about_pod(pod, workload, &of(workload), status.at),
         Found::Provider(provider) => about_provider(provider, status),
     }
@@ -72,6 +72,8 @@ fn about_pool(pool: &PoolReport, status: &WorkloadStatus, workload: &WorkloadVie
     }
     facts.add("minimum", &pool.min.to_string());
     facts.add("maximum", &pool.max.to_string());
+    let cap = status.report.as_ref().and_then(|report| report.overrides.caps.get(&pool.pool));
+    facts.add("cap", &cap.map_or_else(String::new, |cap| format!("{cap}, set by an operator")));
     target_facts(status, &mut facts);
     let ours = workload.machines.iter().filter(|machine| machine.pool == name);
     facts.list(ours.map(|machine| (machine.instance.clone(), state(machine))));
@@ -178,7 +180,7 @@ fn about_machine(
         None => "not managed by Ostler, which never removes it".to_owned(),
     };
     if let Some(machine) = machine {
-        reasons.extend(machine.why.clone().map(Because::from));
+        reasons.extend(machine.why.clone().map(|why| Because::from(why).of_node(instance)));
         facts.add(workload.pool_term, &machine.pool);
         let words = Vocabulary::of_kind(&workload.kind);
         facts.add("launched", machine.launched_for.map_or("", |cause| words.launch_cause(cause)));
@@ -228,13 +230,15 @@ fn node_facts(node: &NodeView, facts: &mut Facts) {
     facts.add("details", node.details.as_deref().unwrap_or_default());
 }
 
-fn about_demand(demand: &DemandView, workload: &WorkloadView) -> Explanation {
+fn about_demand(demand: &DemandView, status: &WorkloadStatus, workload: &WorkloadView) -> Explanation {
     let mut facts = Facts::default();
     facts.add("count", &demand.count.to_string());
     let mut reasons = held(workload);
     if demand.unplaced > 0 {
         let code = if demand.kind == "pod" { "pod_ignored" } else { "infeasible" };
-        reasons.push(Why { code: code.to_owned(), text: demand.why.join("; ") }.into());
+        let because = Because::from(Why { code: code.to_owned(), text: demand.why.join("; ") });
+        let mut unplaced = status.report.iter().flat_map(|report| &report.unplaced);
+        reasons.push(because.of_demand(unplaced.find(|one| one.demand == demand.what)));
         for pool in workload.pools.iter().filter(|pool| pool.trouble.is_some()) {
             facts.add(&pool.name, pool.trouble.as_deref().unwrap_or_default());
         }

@@ -3,6 +3,7 @@
 use crate::view::{DemandView, demand_views};
 use ostler_planner::{InstanceReport, PoolReport};
 use ostler_wire::{NodeStatusLine, PodStatusLine, ProviderStatus, Status, WorkloadStatus};
+use std::collections::{HashMap, HashSet};
 
 /// What is looked for.
 #[derive(Debug)]
@@ -143,13 +144,15 @@ fn machines<'s>(
                 || node.cloud.as_ref().is_some_and(|id| named(id.as_str())))
     };
     let instances = || workload.report.iter().flat_map(|report| &report.instances);
+    let nodes: HashMap<_, _> = workload.nodes.iter().map(|line| (&line.node.id, line)).collect();
     for one in instances() {
-        let node = workload.nodes.iter().find(|line| one.node.as_ref() == Some(&line.node.id));
+        let node = one.node.as_ref().and_then(|id| nodes.get(id)).copied();
         if instance_named(one) || node.is_some_and(node_named) {
             found.push(Found::Machine(workload, Some(one), node));
         }
     }
-    let alone = |line: &&NodeStatusLine| !instances().any(|one| one.node.as_ref() == Some(&line.node.id));
+    let recorded: HashSet<_> = instances().filter_map(|one| one.node.as_ref()).collect();
+    let alone = |line: &&NodeStatusLine| !recorded.contains(&line.node.id);
     for line in workload.nodes.iter().filter(alone).filter(|line| node_named(line)) {
         found.push(Found::Machine(workload, None, Some(line)));
     }

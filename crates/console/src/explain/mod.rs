@@ -1,5 +1,6 @@
 //! Why something waits, stays, goes, or was refused: what `ostler explain` prints and the page shows.
 
+mod advice;
 mod facts;
 mod find;
 mod pod;
@@ -10,12 +11,16 @@ pub use find::{Found, Wanted, find, nearest};
 use crate::read_model::{JournalLine, ReadModel};
 use crate::words::{Why, meaning};
 use serde::Serialize;
+use std::io::{Read, Seek, SeekFrom};
 use std::path::PathBuf;
 
 /// Things that are explained at one time.
 pub const SHOWN_MAX: usize = 20;
 /// Entries of the journal that the page shows of each.
 const JOURNAL_LINES: usize = 20;
+/// Lines of a machine's log that are shown, and how much of its end is searched for them.
+const LOG_LINES: usize = 10;
+const LOG_BYTES: u64 = 8 * 1024;
 
 /// What there is to say about one thing.
 #[derive(Debug, Serialize)]
@@ -52,6 +57,21 @@ pub struct LogEnd {
     pub path: PathBuf,
     /// The lines.
     pub lines: Vec<String>,
+}
+
+impl LogEnd {
+    /// `None` if the file cannot be read.
+    pub fn read(path: PathBuf) -> Option<Self> {
+        let mut file = std::fs::File::open(&path).ok()?;
+        let length = file.metadata().ok()?.len();
+        file.seek(SeekFrom::Start(length.saturating_sub(LOG_BYTES))).ok()?;
+        let mut end = Vec::new();
+        file.take(LOG_BYTES).read_to_end(&mut end).ok()?;
+        let text = String::from_utf8_lossy(&end);
+        let lines: Vec<&str> = text.lines().collect();
+        let last = lines[lines.len().saturating_sub(LOG_LINES)..].iter().map(|&line| line.to_owned());
+        Some(Self { path, lines: last.collect() })
+    }
 }
 
 /// A reason, with what its code means.

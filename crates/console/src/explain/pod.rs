@@ -92,7 +92,8 @@ fn pending(
         return "pending, and Ostler launches no node for it".to_owned();
     }
     if let Some(left) = report.unplaced.iter().find(|left| left.index == pod.spec as usize) {
-        reasons.push(Why::new(&Reason::Infeasible { why: left.why.clone() }, WORDS, now).into());
+        let why = Why::new(&Reason::Infeasible { why: left.why.clone() }, WORDS, now);
+        reasons.push(Because::from(why).of_demand(Some(left)));
         return "pending, and Ostler cannot launch a node for it".to_owned();
     }
     let Some(pool) = &pod.new_node_in else {

@@ -6,16 +6,16 @@ let token = "";
 export const setToken = (text) => { token = text.trim(); };
 export const hasToken = () => token !== "";
 
-const fields = () => (token ? { Authorization: `Bearer ${token}` } : {});
+const fields = (bearer = token) => (bearer ? { Authorization: `Bearer ${bearer}` } : {});
 
 /** A request that answers JSON, or the reason why not as an error. */
-export async function ask(path, body) {
-  const options = { headers: fields(), cache: "no-store" };
+export async function ask(path, body, bearer) {
+  const options = { headers: fields(bearer), cache: "no-store" };
   if (body !== undefined) Object.assign(options, { method: "POST", body: JSON.stringify(body) });
   const answer = await fetch(path, options);
   if (answer.status === 204) return null;
   const json = await answer.json();
-  if (!answer.ok) throw new Error(json.detail || `status ${answer.status}`);
+  if (!answer.ok) throw Object.assign(new Error(json.detail || `status ${answer.status}`), { status: answer.status });
   return json;
 }
 

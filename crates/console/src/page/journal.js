@@ -13,6 +13,7 @@ const DETAILS = new Set(["launch_turn", "machine_appeared", "machine_renamed", "
 const SIGNS = [
   { codes: /^launch_(refused|given_up|unanswered|vanished)|^pool_rests/, mark: "!", kind: "refused" },
   { codes: /^infeasible|failed|overdue|lost|dead|vanished|illegal|rejected|never/, mark: "!", kind: "trouble" },
+  { codes: /^action$/, mark: "›", kind: "action" },
   { codes: /^launch_/, mark: "+", kind: "coming" },
   { codes: /^node_joined/, mark: "✓", kind: "ready" },
   { codes: /^removed/, mark: "−", kind: "leaving" },
@@ -20,9 +21,9 @@ const SIGNS = [
 ];
 const sign = (line) => SIGNS.find(({ codes }) => codes.test(line.code));
 
-export function drawJournal(place, { log }) {
+export function drawJournal(place, { log, pools }) {
   if (!place.firstChild) begin(place);
-  const { search, kind, details, output, lines, older } = place.parts;
+  const { search, kind, details, output, refusals, lines, older } = place.parts;
   const wanted = search.value.trim().toLowerCase();
   const matches = (line) => (details.checked || !DETAILS.has(line.code)) && (!kind.value || sign(line).kind === kind.value) && (!wanted || text(line).toLowerCase().includes(wanted));
   const matching = once(place.found ?? log).filter(matches);
@@ -31,8 +32,16 @@ export function drawJournal(place, { log }) {
   const said = wanted ? t.found(matching.length) : "";
   write(output, said);
   older.hidden = Boolean(clock.tick) || (place.found ? !place.hasMore : !log.length);
+  const refused = pools.filter((pool) => pool.refused > 0).map(({ name, refused }) => [name, refused]);
+  renew(refusals, [refused, t.language], () => refused.length > 0 && [el("span", null, t.refusals), ...refused.map(([name, count]) =>
+    el("button", { type: "button", "data-key": name, onclick: () => showRefusals(place, name) }, `${name}: ${count}`))]);
   renew(lines, [shown, clock.begin, t.language], () =>
     shown.length ? shown.map(entry) : el("li", { className: "none" }, wanted ? t.found(0) : t.nothingYet));
+}
+
+function showRefusals({ parts: { kind, search } }, pool) {
+  [kind.value, search.value] = ["refused", `${pool}: launch failed`];
+  search.oninput();
 }
 
 /** A removal has several steps with the same reason; the first one tells it. */
@@ -65,19 +74,21 @@ function begin(place) {
   const output = el("output", { className: "found" });
   const lines = el("ol", { className: "lines", tabIndex: 0 });
   const older = el("button", { type: "button", onclick: () => find(place, place.found?.at(-1)?.seq ?? 0) });
-  place.parts = { search, kind, details, output, lines, older };
+  const refusals = el("p", { className: "refusals" });
+  place.parts = { search, kind, details, output, refusals, lines, older };
   const named = (element, text) => () => write(element, text());
   const kinds = () => renew(kind, t.language, () => Object.entries(t.kinds).map(([value, text]) => el("option", { value, selected: value === kind.value }, text)));
   place.names = [kinds, () => { kind.ariaLabel = t.kind; }, named(title, () => t.journal), named(searchLabel, () => t.search), named(detailsLabel, () => t.all), named(older, () => t.older)];
   place.append(el("div", { className: "title" }, title, output, kind, el("span", { className: "filter" }, searchLabel, search),
-    el("span", { className: "filter" }, details, detailsLabel)), lines, older);
+    el("span", { className: "filter" }, details, detailsLabel)), refusals, lines, older);
 }
 
 /** What it is about, and what happened. */
-export function about({ subject, message }) {
+export function about({ subject, message, workload }) {
+  if (/^workload:?$/.test(subject)) return [workload, message];
   const [kind, id] = [subject.slice(0, subject.indexOf(":")), subject.slice(subject.indexOf(":") + 1)];
-  // The message begins with the pool of the machine.
-  if (kind === "instance") return [machineName(subject), message.slice(message.indexOf(": ") + 2)];
+  // The message of a step begins with the pool of the machine.
+  if (kind === "instance") return [machineName(subject), message.replace(/^\S+: /, "")];
   const pod = kind === "demand" && /^pods? (?:like )?(\S+) /.exec(id);
   return [pod ? podName(pod[1]) : kind === "node" ? machineName(subject) : id, message];
 }

@@ -34,8 +34,10 @@ export function drawMachines(place, { head, machines }, ask) {
     none.textContent = members.length ? "" : t.noMachines;
     [bars.hidden, map.hidden] = [view !== "bars", view !== "map" || !members.length];
     if (view === "map") return drawMap(map, members, machines.size, ask);
+    // Polars does not say how busy a worker is.
+    const hasLoad = !head.workloads.some(({ name, kind }) => name === pool.workload && kind === "polars");
     const cards = new Map(members.sort(([a], [b]) => a.localeCompare(b, "en", { numeric: true })));
-    list(bars, [...cards.keys()], () => el("li", { className: "machine" }), (card, id) => drawMachine(card, cards.get(id), ask));
+    list(bars, [...cards.keys()], () => el("li", { className: "machine" }), (card, id) => drawMachine(card, cards.get(id), hasLoad, ask));
   });
 }
 
@@ -47,7 +49,7 @@ function byPool(head, machines) {
     if (!groups.has(key)) groups.set(key, { pool: { name: entry[1].pool || t.others, workload: entry[1].workload }, members: [] });
     groups.get(key).members.push(entry);
   }
-  for (const [key, { pool, members }] of groups) if (!members.length && !pool.max) groups.delete(key);
+  for (const [key, { pool, members }] of groups) if (!members.length && !pool.max && pool.cap !== 0) groups.delete(key);
   return groups;
 }
 
@@ -55,7 +57,7 @@ function poolTitle(pool, ask) {
   const known = pool.max !== undefined;
   return [
     el("h3", null, known ? el("button", { type: "button", className: "link", "data-key": "pool", onclick: () => ask(`pool:${pool.name}`, pool.workload, pool.name) }, pool.name) : pool.name),
-    known && el("p", null, [pool.max && t.bounds(pool), pool.each, pool.price ? t.perHour(price(pool.price)) : ""].filter(Boolean).join(" · ")),
+    known && el("p", null, [pool.max && t.bounds(pool), Number.isInteger(pool.cap) && t.capped(pool.cap), pool.each, pool.price ? t.perHour(price(pool.price)) : ""].filter(Boolean).join(" · ")),
     pool.trouble && el("p", { className: "trouble" }, say(pool.trouble)),
   ];
 }
@@ -69,10 +71,11 @@ export function tint(name) {
   return `tint${tints.get(kind)}`;
 }
 
-function drawMachine(card, machine, ask) {
+function drawMachine(card, machine, hasLoad, ask) {
   const left = machine.phase === "booting" ? coming(machine) : null;
-  if (card.machine === machine && card.left === left?.text && card.language === t.language) return;
-  Object.assign(card, { machine, left: left?.text, language: t.language });
+  const countdown = machine.goes_at ? span(machine.goes_at - now()) : left?.text;
+  if (card.machine === machine && card.countdown === countdown && card.language === t.language) return;
+  Object.assign(card, { machine, countdown, language: t.language });
   const name = machineName(machine.id);
   const percent = Math.round(machine.load / 10);
   const isUp = ["ready", "cordoned", "draining", "not_ready"].includes(machine.phase);
@@ -84,8 +87,8 @@ function drawMachine(card, machine, ask) {
       el("button", { type: "button", className: "link", "data-key": "name", onclick: () => ask(machine.id, machine.workload, name) },
         el("span", { "aria-hidden": "true", className: "symbol" }, SYMBOLS[machine.phase]), name),
       machine.phase !== "ready" && el("span", { className: "phase" }, left ? left.text : t.phase[machine.phase]),
-      isUp && el("span", { className: "load" }, t.used(percent))),
-    bar(machine, left, ask),
+      isUp && hasLoad && el("span", { className: "load" }, t.used(percent))),
+    (hasLoad || left) && bar(machine, left, ask),
     reason(machine),
   ].filter(Boolean));
   if (focused) card.querySelector(`[data-key="${CSS.escape(focused)}"]`)?.focus({ preventScroll: true });
@@ -125,4 +128,4 @@ export function pod(name, isPlaceholder, workload, ask) {
 }
 
 /** Do any of them change as time goes by? */
-export const ticks = (machines) => !clock.tick && machines.size <= 200 && [...machines.values()].some((one) => one.phase === "booting");
+export const ticks = (machines) => !clock.tick && machines.size <= 200 && [...machines.values()].some((one) => one.phase === "booting" || one.goes_at);

@@ -1,5 +1,6 @@
 // Takes in what changes, and draws at the next frame whatever it touches.
 
+import { drawWorkloads } from "./actions.js";
 import { follow, hasToken, setToken } from "./connection.js";
 import { byId, write } from "./dom.js";
 import { drawJournal } from "./journal.js";
@@ -56,23 +57,26 @@ function paint() {
   write(byId("theme"), t.theme[theme()]);
   write(byId("link"), t.link[link]);
   byId("link").className = link;
+  write(byId("token-label"), t.token);
+  write(byId("enter"), t.signIn);
   if (!head) return;
   Object.assign(clock, { at: shown.at, still: shown !== state, begin: head.started_at, tick: head.scene?.step_ms ?? null });
   write(byId("about"), head.scene ? t.demo : t.about(head.ostler));
   byId("main").hidden = false;
-  if (head.scene) document.body.dataset.step = `${head.scene.world} ${head.scene.step}`;
+  if (head.scene) document.body.dataset.version = head.scene.version;
   drawStage(byId("stage"), head.scene, draw);
+  drawWorkloads(byId("workloads"), head, why);
   drawProblems(byId("problems"), shown.head);
   drawSummary(byId("summary"), shown.head);
   drawMachines(byId("machines"), shown, why);
   drawWaiting(byId("waiting"), shown.head, why);
   drawTime(byId("time"), state, draw);
   byId("journal").redraw = draw;
-  drawJournal(byId("journal"), { log: state.log.filter((line) => line.at <= shown.at || shown === state) });
+  drawJournal(byId("journal"), { pools: shown.head.pools, log: state.log.filter((line) => line.at <= shown.at || shown === state) });
   refresh(byId("why"));
 }
 
-const why = (subject, workload, name) => openWhy(byId("why"), subject, workload, name);
+const why = (subject, workload, name) => openWhy(byId("why"), state, { subject, workload, name });
 
 function told(news) {
   link = news === "token" && hasToken() ? "wrong" : news;
@@ -94,7 +98,7 @@ byId("door").addEventListener("submit", (event) => {
   setToken(byId("token").value);
   follow(take, told);
 });
-document.addEventListener("keydown", (event) => event.key === "Escape" && closeWhy(byId("why")));
+document.addEventListener("keydown", (event) => event.key === "Escape" && !document.querySelector("dialog") && closeWhy(byId("why")));
 addEventListener("resize", draw);
 // Ages grow while nothing happens.
 setInterval(() => !clock.tick && (state.head?.waiting.length || ticks(state.machines)) && draw(), 1000);

@@ -56,11 +56,11 @@ function begin(place, redraw) {
 
 /** In a demo each step is a moment, and whoever goes on is back in the present. */
 async function load(now, redraw) {
-  const of = clock.tick ? now.at : Math.floor(now.at / FRESH_MS);
+  const of = clock.tick ? now.head.scene.version : Math.floor(now.at / FRESH_MS);
   if (state.of === of) return;
   if (clock.tick) state.past = null;
   state.of = of;
-  const points = await ask(`api/v1/history?ms=${clock.tick ? SPANS.day : SPANS[state.span]}`).catch(() => []);
+  const points = await ask(`api/v1/history?ms=${SPANS[state.span]}`).catch(() => []);
   if (state.of !== of) return;
   Object.assign(state, { points, version: state.version + 1 });
   redraw();
@@ -95,7 +95,7 @@ function spent(points) {
 /** Areas on top of each other, in steps: nothing is known of the time between two moments. */
 function draw(name, { areas, text, overlap }, points, marked, whole) {
   const all = points.map((point) => point.numbers);
-  const width = Math.max(160, Math.floor((whole - 48) / (whole > 620 ? 4 : whole > 400 ? 2 : 1)));
+  const width = Math.max(160, Math.floor(whole > 632 ? whole / 2 : whole));
   const scale = window.devicePixelRatio || 1;
   const canvas = el("canvas", { width: width * scale, height: HEIGHT * scale, role: "img", ariaLabel: `${t.charts[name]}: ${text(all, points)}` });
   canvas.style.height = `${HEIGHT}px`;
@@ -110,9 +110,9 @@ function draw(name, { areas, text, overlap }, points, marked, whole) {
   for (const area of areas) {
     context.fillStyle = fill[area];
     all.forEach((one, n) => {
-      const [from, to] = [x(points[n].at), n + 1 < points.length ? x(points[n + 1].at) : width];
+      const [from, to] = [x(points[n].at), n + 1 < points.length ? x(points[n + 1].at) : width].map(Math.round);
       const [low, high] = [below[n], below[n] + (one[area] || 0)].map((value) => (value / highest) * (HEIGHT - 4));
-      if (high > low) context.fillRect(from, HEIGHT - high, Math.max(1, to - from + 0.3), high - low);
+      if (high > low) context.fillRect(from, HEIGHT - high, Math.max(1, to - from), high - low);
       if (!overlap) below[n] += one[area];
     });
   }
@@ -120,5 +120,8 @@ function draw(name, { areas, text, overlap }, points, marked, whole) {
     context.fillStyle = palette.trouble;
     context.fillRect(x(marked) - 1, 0, 2, HEIGHT);
   }
-  return el("figure", null, el("figcaption", null, el("b", null, t.charts[name]), ` ${text(all, points)}`), canvas);
+  return el("figure", null, el("figcaption", null, el("b", null, t.charts[name]), ` ${text(all, points)}`), canvas,
+    el("p", { className: "axis" }, [first, last].map((at) => el("span", null, moment(at)))),
+    areas.length > 1 && el("p", { className: "legend" }, areas.map((area) =>
+      el("span", null, el("i", { style: { background: fill[area] } }), t[area] ?? area.replace("wait_", "")))));
 }

@@ -21,8 +21,11 @@ function row(group, age, ask) {
   const blocks = names.length > 0 && el("ul", { className: "blocks", style: { "--machine": `${100000 / scale}%` } },
     names.map((name) => el("li", { style: { "--share": `${(100 * share) / scale}%` } }, pod(name, false, workload, ask))),
     count > names.length && el("li", { className: "more" }, t.moreParts(count - names.length)));
+  const subject = names.length ? `pod:${names[0]}` : `demand:${what}`;
+  const title = el("button", { type: "button", className: "link", "data-key": `${workload} ${what} ${verdict}`, onclick: () => ask(subject, workload, what) },
+    count > 1 ? `${count} × ` : "", what);
   return el("li", { className: `group ${verdict}`, "data-verdict": verdict },
-    el("p", { className: "what" }, el("b", null, count > 1 ? `${count} × ` : "", what), el("span", null, age)),
+    el("p", { className: "what" }, title, el("span", null, age)),
     blocks,
     el("p", { className: "verdict" }, t.verdict[verdict], share > 1000 ? ` · ${t.size(Math.round(share / 10))}` : ""),
     why.map((text) => el("p", { className: "reason" }, say(text))));

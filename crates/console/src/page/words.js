@@ -23,7 +23,7 @@ const english = {
     node_coming: "a new node is coming", fits: "will be scheduled soon", new: "not checked yet" },
   size: (percent) => `takes ${percent}% of a machine`,
   journal: "What happened", nothingYet: "Nothing has happened yet.", search: "Search", all: "All details",
-  kind: "Show", kinds: { "": "Everything", coming: "Launches", leaving: "Removals", refused: "Refusals", trouble: "Problems" },
+  kind: "Show", kinds: { "": "Everything", coming: "Launches", leaving: "Removals", refused: "Refusals", trouble: "Problems", action: "Actions" },
   found: (n) => `${n} entr${n === 1 ? "y" : "ies"}`, tick: (n) => `t=${n}`,
   why: "Why?", close: "Close", loading: "Asking …", history: "History", facts: "Facts", gone: "It no longer exists.",
   placeholder: "placeholder", removePod: "Remove this pod",
@@ -44,7 +44,19 @@ const english = {
   present: "now", asItWas: (moment) => `as it was at ${moment}`, back: "Back to now",
   charts: { machines: "Machines", waits: "Pending", wait: "Waiting time", price: "Cost per hour" },
   spent: (price) => `${price} in total`, waited: (median, most) => `p50 ${median} · p95 ${most}`,
-  older: "Older",
+  older: "Older", soldOut: "sold out", refusals: "Refused launches", advice: "What would change this", capped: (n) => `capped at ${n}`,
+  token: "API token", signIn: "Sign in", adminToken: "Admin token", maximum: "Maximum number of machines", cancel: "Cancel",
+  emptyLog: "The log is empty.", noLog: "Ostler has no log of this machine. Its provider may have one.",
+  actions: {
+    pause: ["Pause scaling", "Ostler launches and removes no nodes until you resume. Launches and drains in progress finish."],
+    resume: ["Resume scaling", "Ostler launches and removes nodes again."],
+    drain: ["Drain", "The node takes no new work and is terminated once it is empty. Pods are evicted; Ray tasks may finish. You cannot undo this."],
+    protect: ["Protect", "Ostler does not scale this node down until you remove the protection."],
+    unprotect: ["Remove protection", "Ostler may remove the node right away if nothing needs it."],
+    cap: ["Set cap", "This lowers the maximum of the pool. Nodes above it are drained, even busy ones."],
+    uncap: ["Remove cap", "The pool may grow to its configured maximum again."],
+    log: ["Show log", "Logs may contain sensitive data, so they need the admin token."],
+  },
   trials: "Cost and waiting time", setting: "Placeholders", wait: "Average wait per pod", cost: "Cost per hour",
 };
 
@@ -56,8 +68,8 @@ export let t = language === "ja" ? japanese.page : english;
 /** What Ostler says, in the chosen language. */
 export function say(text) {
   // In a demo, an app has one pod, and the number after its name says nothing.
-  const short = clock.tick ? text.replace(/(?<=\w)-\d{5}\b/g, "") : text;
-  return language === "ja" ? japanese.say(short) : short;
+  const short = clock.tick ? text.replace(/(?<=\w)-\d{5}\b/g, "").replace(/refused, as the scenario says .*\(out_of_capacity\)/, t.soldOut) : text;
+  return (language === "ja" ? japanese.say(short) : short).replaceAll("`", "");
 }
 
 export function switchLanguage() {

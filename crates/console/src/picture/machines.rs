@@ -38,6 +38,8 @@ pub(crate) struct Machine {
     /// Parts that are not listed.
     #[serde(skip_serializing_if = "is_zero")]
     more: usize,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    protected: bool,
     /// Why it waits, stays or goes.
     #[serde(skip_serializing_if = "Option::is_none")]
     why: Option<Why>,
@@ -117,6 +119,10 @@ impl<'s> Machines<'s> {
             load: 0,
             parts: Vec::new(),
             more: 0,
+            protected: of
+                .report
+                .as_ref()
+                .is_some_and(|report| report.overrides.protected.contains(&record.instance)),
             why: why.map(|why| Why::new(why, Vocabulary::of_kind(&of.kind), self.status.at)),
             goes_at: record.goes_at.filter(|_| self.is_detailed).map(full_second),
         };
@@ -142,6 +148,7 @@ impl<'s> Machines<'s> {
             load: 0,
             parts: Vec::new(),
             more: 0,
+            protected: false,
             why: None,
             goes_at: None,
         };
@@ -227,9 +234,9 @@ fn phase(state: StateName, line: Option<&NodeStatusLine>) -> Phase {
     }
 }
 
-/// Nodes of Kubernetes have names. Ray's have long numbers, and people go by the address.
+/// Nodes of Kubernetes and Polars have names. Ray's have long numbers, and people go by the address.
 fn name(node: &Node, of: &WorkloadStatus) -> String {
-    let has_name = of.kind == "kubernetes" || node.address.is_empty();
+    let has_name = of.kind != "ray" || node.address.is_empty();
     if has_name { node.id.to_string() } else { node.address.clone() }
 }
 

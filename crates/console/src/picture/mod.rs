@@ -3,7 +3,7 @@
 mod machines;
 mod waiting;
 
-use crate::read_model::{JournalLine, ReadModel};
+use crate::read_model::{Counters, JournalLine, ReadModel};
 use crate::stage::Scene;
 use crate::view::{pool_trouble, problems, target_text};
 use crate::words::Why;
@@ -81,6 +81,7 @@ struct Problem {
 struct Workload {
     name: String,
     kind: String,
+    paused: bool,
     /// What its users call a machine and a pool.
     node_term: &'static str,
     pool_term: &'static str,
@@ -101,6 +102,10 @@ struct Pool {
     /// What each costs in an hour, in millionths.
     price: u64,
     trouble: Option<String>,
+    /// The maximum that an operator set.
+    cap: Option<u32>,
+    /// Launches that its provider refused since Ostler started.
+    refused: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -111,13 +116,8 @@ struct Provider {
 }
 
 impl Picture {
-    /// When the world in it began.
-    pub(crate) fn begun_at(&self) -> Timestamp {
-        self.head.started_at
-    }
-
-    pub(crate) fn is_demo(&self) -> bool {
-        self.head.scene.is_some()
+    pub(crate) fn is_start_of_demo(&self) -> bool {
+        self.head.scene.as_ref().is_some_and(|scene| scene.step == 0)
     }
 
     /// Nothing is scaled here: another Ostler leads.
@@ -147,12 +147,15 @@ impl Picture {
 }
 
 /// Draws the present moment.
-pub(crate) fn picture(model: &dyn ReadModel) -> Picture {
-    let (status, counters, scene) =
-        (model.status(), model.counters(), model.stage().map(|stage| stage.scene()));
+pub(crate) fn picture(model: &dyn ReadModel, before: Option<&Picture>) -> Picture {
+    // The scene first, so that nothing in the picture is older than its version.
+    let scene = model.stage().map(|stage| stage.scene());
+    let (status, counters) = (model.status(), model.counters());
     let machines = Machines::new(&status, &counters).drawn();
-    let waiting: Vec<Waiting> = status.workloads.iter().flat_map(waiting::groups).collect();
-    let pools: Vec<Pool> = status.workloads.iter().flat_map(|workload| pools(workload, status.at)).collect();
+    let mut waiting: Vec<Waiting> = status.workloads.iter().flat_map(waiting::groups).collect();
+    waiting::date(&mut waiting, before.map_or(&[], |before| &before.head.waiting), status.at);
+    let pools: Vec<Pool> =
+        status.workloads.iter().flat_map(|workload| pools(workload, &counters, status.at)).collect();
     let counts = counts(&machines, &pools, &waiting);
     let head = Head {
         counts,
@@ -189,19 +192,22 @@ fn workload(status: &WorkloadStatus, now: Timestamp) -> Workload {
     Workload {
         name: status.workload.to_string(),
         kind: status.kind.clone(),
+        paused: report.is_some_and(|report| report.overrides.paused),
         node_term: words.node(),
         pool_term: words.pool(),
         notes: target.into_iter().chain(launch).chain(would).take(LISTED_MAX).collect(),
     }
 }
 
-fn pools(workload: &WorkloadStatus, now: Timestamp) -> Vec<Pool> {
+fn pools(workload: &WorkloadStatus, counters: &Counters, now: Timestamp) -> Vec<Pool> {
     let words = Vocabulary::of_kind(&workload.kind);
     let each = |pool: &PoolReport| {
         let mut resources = pool.resources.clone();
         resources.0.remove("pods");
         if resources.0.is_empty() { String::new() } else { words.resources(&resources) }
     };
+    let launches =
+        |pool: &PoolReport| counters.launches.get(&(workload.workload.to_string(), pool.pool.to_string()));
     let pool = |pool: &PoolReport| Pool {
         workload: workload.workload.to_string(),
         name: pool.pool.to_string(),
@@ -211,6 +217,8 @@ fn pools(workload: &WorkloadStatus, now: Timestamp) -> Vec<Pool> {
         each: each(pool),
         price: pool.price.0,
         trouble: pool_trouble(pool, words, now),
+        cap: workload.report.as_ref().and_then(|report| report.overrides.caps.get(&pool.pool)).copied(),
+        refused: launches(pool).map_or(0, |launches| launches.refused),
     };
     workload.report.iter().flat_map(|report| &report.pools).map(pool).collect()
 }

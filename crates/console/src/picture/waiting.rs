@@ -56,6 +56,14 @@ pub(super) fn groups(workload: &WorkloadStatus) -> Vec<Waiting> {
     if workload.kind == "kubernetes" { pods(workload) } else { requests(workload) }
 }
 
+/// Ray does not say how old its requests are, so a group counts from the first picture that had it.
+pub(super) fn date(groups: &mut [Waiting], before: &[Waiting], now: Timestamp) {
+    for group in groups.iter_mut().filter(|group| group.since.is_none()) {
+        let known = before.iter().find(|old| old.workload == group.workload && old.what == group.what);
+        group.since = known.and_then(|old| old.since).or(Some(now));
+    }
+}
+
 /// What Ray and others ask for.
 fn requests(workload: &WorkloadStatus) -> Vec<Waiting> {
     let unplaced = workload.report.iter().flat_map(|report| &report.unplaced);
@@ -76,7 +84,9 @@ fn requests(workload: &WorkloadStatus) -> Vec<Waiting> {
         names: Vec::new(),
         why: view.why,
     };
-    let mut groups: Vec<Waiting> = demand_views(workload).into_iter().map(group).collect();
+    // `request_resources` stays in the demand after it has been met.
+    let waits = |view: &crate::DemandView| view.kind != "floor" || view.unplaced > 0;
+    let mut groups: Vec<Waiting> = demand_views(workload).into_iter().filter(waits).map(group).collect();
     groups.sort_by_key(|group| group.verdict);
     groups
 }

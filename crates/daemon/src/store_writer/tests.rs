@@ -59,7 +59,11 @@ fn status(dir: &Path) -> Arc<StatusStore> {
         dir.display()
     );
     let connections = Connections::new(Arc::new(RealOutside::default()), configuration(&text));
-    Arc::new(StatusStore::new(Arc::new(connections.expect("it can be used")), Heartbeat::default()))
+    Arc::new(StatusStore::new(
+        Arc::new(connections.expect("it can be used")),
+        Heartbeat::default(),
+        tokio::sync::mpsc::channel(1).0,
+    ))
 }
 
 fn wording() -> Wording {

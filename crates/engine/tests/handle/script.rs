@@ -1,7 +1,7 @@
 //! Drives an engine and writes down what it asks for.
 
 use expect_test::Expect;
-use ostler_engine::{Alarm, Engine, Input, Output, Request, Setup, Source};
+use ostler_engine::{Alarm, Ask, Engine, Input, Output, Request, Setup, Source};
 use ostler_lifecycle::{Act, Instance};
 use ostler_model::{
     CloudInstance, CloudPhase, Demand, EffectOutcome, EffectReport, Failure, FailureClass, Millis, Node,
@@ -126,7 +126,7 @@ impl Loop {
     pub(crate) fn asked(&mut self, id: u64, amount: u32, keep: &[&str], patience: u64) {
         let keep = keep.iter().map(|name| (*name).into()).collect();
         let scale_to = ScaleRequest { amount, keep, ..ScaleRequest::default() };
-        let request = Request { id, scale_to, give_up_at: Timestamp(self.now + patience) };
+        let request = Request { id, ask: Ask::ScaleTo(scale_to), give_up_at: Timestamp(self.now + patience) };
         let words = format!("request {id}: {amount} workers");
         self.happened(&words, Input::Asked { workload: "target".into(), request });
         self.shown();

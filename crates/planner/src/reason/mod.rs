@@ -6,6 +6,7 @@ mod words;
 
 pub use vocabulary::Vocabulary;
 
+use crate::action::Action;
 use alloc::string::String;
 use ostler_lifecycle::StateName;
 use ostler_model::{EndCause, Failure, InstanceId, LaunchCause, Millis, NodeId, PoolId, Timestamp, Total};
@@ -257,6 +258,13 @@ pub enum Reason {
         /// Since when it is idle.
         since: Timestamp,
     },
+    /// An operator did something by hand.
+    Acted {
+        /// What.
+        action: Action,
+    },
+    /// An operator protects the node.
+    Protected,
     /// A pool has machines and has left the configuration.
     PoolGone,
     /// What would be done, were it not that nothing may be.
@@ -390,6 +398,8 @@ pub enum HoldReason {
     },
     /// The workload has no head that is up.
     NoHead,
+    /// An operator paused scaling.
+    Paused,
     /// Another autoscaler launches nodes for the workload.
     OtherAutoscaler {
         /// Which.
@@ -479,7 +489,7 @@ reasons! {
     Self::Removed { cause: E::PendingIdle } => "removed_pending_idle", "The node was still starting, and nothing needs it any longer.", "";
     Self::Removed { cause: E::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
     Self::Removed { cause: E::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
-    Self::Removed { cause: E::Asked } => "removed_asked", "The scheduler asked to delete this worker.", "";
+    Self::Removed { cause: E::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
     Self::Removed { cause: E::Underused } => "removed_underused", "The node was underutilized, and its pods fit on other nodes.", "";
     Self::Removed { cause: E::Consolidated } => "removed_consolidated", "Cheaper nodes replace this one.", "";
     Self::Removed { cause: E::Unready } => "removed_unready", "The node was not ready for too long.", "";
@@ -520,6 +530,9 @@ reasons! {
         "The cluster has been idle for `idle_stop.after`. Ostler runs the command or calls the webhook.",
         "If the cluster keeps running, read Ostler's log.";
     Self::PoolGone => "pool_gone", "A pool that still has nodes is no longer configured. Its nodes go once their pods fit on other nodes.", "To keep them, put the pool back into the configuration.";
+    Self::Acted { .. } => "action", "An operator paused or resumed scaling, drained or protected a node, or capped a pool.", "";
+    Self::Protected => "protected", "The node is not scaled down, even if it is idle, outdated or above a maximum.", "Remove its protection in the console.";
+    Self::WorkloadHeld { why: H::Paused } => "paused", "Nothing is launched or removed because an operator paused scaling.", "Resume scaling in the console.";
     Self::Would { .. } => "would", "What Ostler would do if it were not in shadow mode.", "";
     Self::WorkloadHeld { why: H::Shadow } => "shadow", "Ostler is in shadow mode: it reports what it would do, and changes nothing.", "Remove `shadow` from the configuration, or `--shadow` from the command line.";
     Self::WorkloadHeld { why: H::NoHead } => "held_no_head", "Nothing is launched or removed because the cluster has no running head node.", "Start the head node.";

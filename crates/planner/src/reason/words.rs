@@ -115,6 +115,8 @@ impl Reason {
                     "{unready} of {nodes} nodes are not ready; not removing or replacing any of them for now"
                 )
             }
+            Self::Acted { action } => action.text(),
+            Self::Protected => "protected by an operator".to_string(),
             Self::PoolGone => {
                 "no longer configured; its nodes go once their pods fit on other nodes".to_string()
             }
@@ -188,6 +190,7 @@ impl HoldReason {
             Self::ProviderUnseen => "its provider cannot be reached".to_string(),
             Self::Unobserved { failure: Some(failure) } => format!("cannot observe {cluster}: {failure}"),
             Self::Unobserved { failure: None } => format!("{cluster} has not been observed yet"),
+            Self::Paused => "scaling is paused".to_string(),
             Self::NoHead => format!("{cluster} has no running head node"),
             Self::OtherAutoscaler { name } => {
                 format!("{name} launches nodes for {cluster} too; stop it, or stop this Ostler")
@@ -242,7 +245,8 @@ impl Vocabulary {
             (EndCause::Vanished, _) => "the machine is gone, and Ostler did not terminate it",
             (EndCause::Replaced, Self::Polars) => "another worker is now running on its machine",
             (EndCause::Replaced, _) => "another node is now running on its machine",
-            (EndCause::Asked, _) => "the scheduler asked to delete it",
+            (EndCause::Asked, Self::Polars) => "the scheduler asked to delete it",
+            (EndCause::Asked, _) => "drained at an operator's request",
             (EndCause::Surplus, _) => "more workers than requested",
             (EndCause::Underused, _) => "underutilized, and its pods fit on other nodes",
             (EndCause::Consolidated, _) => "replaced by cheaper nodes",

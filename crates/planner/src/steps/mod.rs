@@ -15,6 +15,8 @@
 //! 13. `spend`: what the month has cost.
 //! 14. `forget`: final records that have been kept for long enough.
 //!
+//! `overrides` begins the drains that operators asked for before `scale`, and reviews the other actions before `say`.
+//!
 //! `ostler down` replaces steps 6 to 12 by `shutdown` and `terminate`.
 
 mod forget;
@@ -25,6 +27,7 @@ mod machines;
 mod nodes;
 mod outcomes;
 mod overdue;
+mod overrides;
 mod reclaim;
 mod say;
 mod scale;
@@ -41,6 +44,7 @@ pub(crate) use machines::machines;
 pub(crate) use nodes::nodes;
 pub(crate) use outcomes::outcomes;
 pub(crate) use overdue::overdue;
+pub(crate) use overrides::{drain, review_overrides};
 pub(crate) use reclaim::reclaim;
 pub(crate) use say::say;
 pub(crate) use scale::scale;

@@ -32,7 +32,7 @@ pub(crate) fn shutdown(draft: &mut Draft<'_>, due: bool) {
 }
 
 /// Why nodes cannot be drained at the moment, if they cannot.
-fn hold(draft: &Draft<'_>) -> Option<HoldReason> {
+pub(super) fn hold(draft: &Draft<'_>) -> Option<HoldReason> {
     let Some((state, _)) = draft.snapshot.seen() else {
         let look = draft.snapshot.state.as_ref();
         return Some(HoldReason::Unobserved {

@@ -4,6 +4,7 @@
 #[path = "../scenario/mod.rs"]
 mod scenario;
 
+mod actions;
 mod decisions;
 mod docs;
 mod faults;

@@ -10,7 +10,7 @@ mod world;
 
 use expect_test::Expect;
 use ostler_model::ScaleRequest;
-use ostler_planner::{Plan, ScaleRefusal, Snapshot, TargetStatus, Vocabulary, plan};
+use ostler_planner::{Action, Plan, ScaleRefusal, Snapshot, TargetStatus, Vocabulary, plan};
 use std::sync::Arc;
 
 /// Plans one snapshot.
@@ -42,8 +42,23 @@ pub(crate) fn impossible(text: &str) -> Vec<String> {
 
 /// The answer to somebody who asks for so many workers and names some to keep.
 pub(crate) fn asks(text: &str, amount: u32, keep: &[&str]) -> Result<(), ScaleRefusal> {
-    let snapshot = read::snapshot(text);
-    let status = TargetStatus {
+    let keep = keep.iter().map(|&name| name.into()).collect();
+    status(&read::snapshot(text)).accept(&ScaleRequest { amount, keep, ..ScaleRequest::default() }).answer
+}
+
+/// The plan after an operator's actions, or why one of them is refused.
+pub(crate) fn after(text: &str, actions: &[Action]) -> Result<Plan, &'static str> {
+    let mut snapshot = read::snapshot(text);
+    for action in actions {
+        let plan = status(&snapshot).act(action)?;
+        world::apply(&mut snapshot, &plan);
+    }
+    snapshot.pools = snapshot.pools.iter().map(|pool| snapshot.memory.overrides.capped(pool)).collect();
+    Ok(planned(&snapshot))
+}
+
+fn status(snapshot: &Snapshot) -> TargetStatus<'_> {
+    TargetStatus {
         now: snapshot.now,
         workload: &snapshot.workload,
         policy: &snapshot.policy,
@@ -52,9 +67,7 @@ pub(crate) fn asks(text: &str, amount: u32, keep: &[&str]) -> Result<(), ScaleRe
         instances: snapshot.instances.iter().collect(),
         listings: &snapshot.listings,
         state: snapshot.state.as_ref(),
-    };
-    let keep = keep.iter().map(|&name| name.into()).collect();
-    status.accept(&ScaleRequest { amount, keep, ..ScaleRequest::default() }).answer
+    }
 }
 
 /// What somebody should look at.

@@ -54,6 +54,12 @@ pub(crate) fn quote(draft: &mut Draft<'_>, quote: Option<Quote>) {
 
 /// Removes a machine in the way that its state allows. `seen_at`: when the workload was observed.
 pub(crate) fn remove(draft: &mut Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestamp) {
+    // Protection does not stop a provider from taking a machine away.
+    if cause != EndCause::Reclaimed
+        && draft.memory.overrides.protected.contains(draft.instances[&serial].id())
+    {
+        return;
+    }
     let event = match draft.instances[&serial].state().name() {
         StateName::Queued => Some(Event::Withdrawn { cause }),
         // A launch in flight cannot be cancelled. Its record stays, and counts toward the limits, until the machine

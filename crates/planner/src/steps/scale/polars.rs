@@ -7,6 +7,7 @@ use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use crate::report::TargetReport;
+use crate::steps::overrides::hold_if_paused;
 use crate::target_status::TargetStatus;
 use alloc::vec::Vec;
 use ostler_model::Timestamp;
@@ -35,6 +36,9 @@ pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {
     draft.displaced = answer.short > 0;
     for (worker, serial) in question.workers.iter().zip(&serials) {
         draft.explain(*serial, Some(why_it_stays(worker)), None);
+    }
+    if hold_if_paused(draft) {
+        return;
     }
     for (&n, &cause) in &answer.removals {
         carry_out::remove(draft, serials[n], cause, seen_at);

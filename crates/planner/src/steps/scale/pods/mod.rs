@@ -21,6 +21,7 @@ use super::carry_out::launch_part;
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
+use crate::steps::overrides::hold_if_paused;
 use ostler_lifecycle::{Event, StateName};
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{EndCause, Timestamp};
@@ -66,6 +67,9 @@ fn decided(
         words::shadow(draft, question, decision);
         draft.report.hold = Some(HoldReason::Shadow);
         draft.note(Subject::Workload, Severity::Info, Reason::WorkloadHeld { why: HoldReason::Shadow });
+        return;
+    }
+    if hold_if_paused(draft) {
         return;
     }
     answer::carry_out(draft, question, decision, seen_at);

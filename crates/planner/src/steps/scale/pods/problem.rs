@@ -150,6 +150,9 @@ fn keep(
     if !draft.is_seen(instance.pool()) || !draft.has_provider(instance.pool()) {
         return Some(Keep::Unseen);
     }
+    if draft.memory.overrides.protected.contains(instance.id()) {
+        return Some(Keep::Held);
+    }
     node.and_then(|node| held(node).or_else(|| failed(node)))
 }
 

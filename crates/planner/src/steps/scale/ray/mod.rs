@@ -16,6 +16,7 @@ use crate::fleet::exists;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason, Vocabulary};
 use crate::report::DemandReport;
+use crate::steps::overrides::hold_if_paused;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use impossible::Hosts;
@@ -65,6 +66,9 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     if policy.scoring == Scoring::Ray {
         memory::remember_needed(draft, state, &question, &decision);
         not_taken::notice(draft, state);
+    }
+    if hold_if_paused(draft) {
+        return;
     }
     removals(draft, &question, &decision, seen_at);
     for launch in &decision.launches {

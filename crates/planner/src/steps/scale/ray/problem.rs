@@ -247,7 +247,7 @@ fn machine(draft: &Draft<'_>, instance: &Instance, node: Option<&Node>) -> Machi
         kind: instance.kind(),
         stage: draft.notices.stage(instance),
         outdated: draft.pool(instance.pool()).is_some_and(|pool| is_outdated(instance, pool)),
-        keep: !draft.is_seen(instance.pool()),
+        keep: !draft.is_seen(instance.pool()) || draft.memory.overrides.protected.contains(instance.id()),
         up: node.filter(|node| node.status.is_up()).map(up),
     }
 }

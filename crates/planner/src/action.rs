@@ -1,0 +1,164 @@
+//! What an operator does by hand. An action only changes the memory; the next plan follows it.
+
+use crate::memory::Memory;
+use crate::plan::{Note, Plan, Severity, Subject};
+use crate::reason::Reason;
+use crate::target_status::TargetStatus;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use ostler_lifecycle::{Instance, StateName};
+use ostler_model::{CloudInstance, InstanceId, NodeKind, Pool, PoolId};
+use serde::{Deserialize, Serialize};
+
+/// What an operator asks of one workload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Action {
+    /// Launch and remove nothing.
+    Pause,
+    /// Scale again.
+    Resume,
+    /// Drain this node, and then terminate its machine.
+    Drain(InstanceId),
+    /// Do not scale this node down.
+    Protect(InstanceId),
+    /// Treat this node like any other again.
+    Unprotect(InstanceId),
+    /// Lower the maximum of a pool.
+    Cap {
+        /// Which.
+        pool: PoolId,
+        /// Its new maximum.
+        max: u32,
+    },
+    /// Go back to the configured maximum.
+    Uncap(PoolId),
+}
+
+/// The actions that are in force.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Overrides {
+    /// Nothing is launched or removed.
+    pub paused: bool,
+    /// Nodes whose drain has yet to begin.
+    pub to_drain: BTreeSet<InstanceId>,
+    /// Nodes that are not scaled down.
+    pub protected: BTreeSet<InstanceId>,
+    /// Lowered maximums.
+    pub caps: BTreeMap<PoolId, u32>,
+}
+
+impl Overrides {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// A pool with its cap as the maximum. A minimum that was raised since then wins.
+    pub fn capped(&self, pool: &Pool) -> Pool {
+        let max = self.caps.get(&pool.id).map_or(pool.max, |&cap| pool.max.min(cap.max(pool.min)));
+        Pool { max, ..pool.clone() }
+    }
+}
+
+impl Action {
+    /// Its entry in the journal.
+    pub fn note(&self) -> Note {
+        let subject = match self {
+            Self::Pause | Self::Resume => Subject::Workload,
+            Self::Drain(id) | Self::Protect(id) | Self::Unprotect(id) => Subject::Instance(id.clone()),
+            Self::Cap { pool, .. } | Self::Uncap(pool) => Subject::Pool(pool.clone()),
+        };
+        Note { subject, severity: Severity::Info, reason: Reason::Acted { action: self.clone() } }
+    }
+
+    pub(crate) fn text(&self) -> String {
+        match self {
+            Self::Pause => "an operator paused scaling",
+            Self::Resume => "an operator resumed scaling",
+            Self::Drain(_) => "an operator asked to drain it",
+            Self::Protect(_) => "an operator protected it",
+            Self::Unprotect(_) => "an operator removed its protection",
+            Self::Cap { max, .. } => return format!("an operator capped it at {max}"),
+            Self::Uncap(_) => "an operator removed its cap",
+        }
+        .to_string()
+    }
+}
+
+impl TargetStatus<'_> {
+    /// What to commit for an action.
+    ///
+    /// # Errors
+    /// Why it is not possible.
+    pub fn act(&self, action: &Action) -> Result<Plan, &'static str> {
+        let mut overrides = self.memory.overrides.clone();
+        match action {
+            Action::Pause => overrides.paused = true,
+            Action::Resume => overrides.paused = false,
+            Action::Drain(id) => overrides.to_drain.extend(self.drainable(id)?),
+            Action::Protect(id) => {
+                overrides.protected.extend(self.running(id)?);
+                overrides.to_drain.retain(|id| !overrides.protected.contains(id));
+            }
+            Action::Unprotect(id) => {
+                let slice = self.slice(self.record(id)?);
+                overrides.protected.retain(|id| !slice.contains(id));
+            }
+            Action::Cap { pool, max } if *max < self.configured(pool)?.min => {
+                return Err("the cap is below the minimum of the pool");
+            }
+            Action::Cap { pool, max } => drop(overrides.caps.insert(pool.clone(), *max)),
+            Action::Uncap(pool) => drop(overrides.caps.remove(&self.configured(pool)?.id)),
+        }
+        Ok(self.plan(Memory { overrides, ..self.memory.clone() }, [action.note()].into()))
+    }
+
+    fn configured(&self, id: &PoolId) -> Result<&Pool, &'static str> {
+        self.pools.iter().find(|pool| pool.id == *id).ok_or("there is no such pool")
+    }
+
+    fn record(&self, id: &InstanceId) -> Result<&Instance, &'static str> {
+        self.instances.iter().copied().find(|one| one.id() == id).ok_or("Ostler manages no such node")
+    }
+
+    fn drainable(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
+        if self.policy.polars().is_some() {
+            return Err("Polars workers cannot be drained, because only the scheduler knows which are busy");
+        }
+        if self.policy.is_shadow() {
+            return Err("Ostler is in shadow mode");
+        }
+        let slice = self.running(id)?;
+        if slice.iter().any(|id| self.memory.overrides.protected.contains(id)) {
+            return Err("the node is protected");
+        }
+        Ok(slice)
+    }
+
+    fn running(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
+        let record = self.record(id)?;
+        match (record.kind(), record.state().name()) {
+            (NodeKind::Head, _) => Err("Ostler never removes the head node"),
+            // Only the listing says which machines belong together.
+            _ if !self.is_seen(record) => Err("the node's provider cannot be reached"),
+            (_, StateName::Running) => Ok(self.slice(record)),
+            _ => Err("the node is not running"),
+        }
+    }
+
+    /// The record, and those whose machines can only end together with it.
+    fn slice(&self, record: &Instance) -> Vec<InstanceId> {
+        let listed = self.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
+        let of_pool = |one: &&CloudInstance| one.workload == *self.workload && one.pool == *record.pool();
+        let slices: BTreeMap<_, _> =
+            listed.filter(of_pool).filter_map(|one| Some((&one.id, one.slice.as_ref()?))).collect();
+        let slice_of = |one: &Instance| slices.get(one.state().cloud()?).copied();
+        let Some(slice) = slice_of(record) else { return [record.id().clone()].into() };
+        let together =
+            self.instances.iter().filter(|one| one.pool() == record.pool() && slice_of(one) == Some(slice));
+        together.map(|one| one.id().clone()).collect()
+    }
+}
