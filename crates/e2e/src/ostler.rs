@@ -71,6 +71,12 @@ impl<'a> Ostler<'a> {
         fs::write(&new, yaml).expect("the configuration can be written");
         fs::rename(new, self.dir.join("cluster.yaml")).expect("the configuration can be replaced");
     }
+    /// Starts from this `ostler.yaml` instead, which may refer to `cluster.yaml`.
+    pub fn use_own_file(&mut self, yaml: &str) {
+        let path = self.dir.join("ostler.yaml");
+        fs::write(&path, yaml).expect("the configuration can be written");
+        self.arguments.splice(1..3, ["--file".into(), path.display().to_string()]);
+    }
     /// Starts it. Its log goes on where it ended.
     pub fn start(&mut self) {
         let path = self.dir.join("ostler.log");

@@ -8,8 +8,8 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod allowance;
 mod action;
+mod allowance;
 mod crash_loop;
 mod draft;
 mod fleet;
@@ -27,8 +27,8 @@ mod target_status;
 
 pub use action::{Action, Overrides};
 pub use memory::{
-    Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest, Replacing,
-    Smaller, TakenTurn,
+    Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest,
+    Replacing, Smaller, TakenTurn,
 };
 pub use ostler_packing::pods::problem::Keep as NodeStays;
 pub use plan::{Note, Plan, Severity, Step, Subject, plan};

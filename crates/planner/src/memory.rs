@@ -1,7 +1,7 @@
 //! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
 
-use crate::reason::Vocabulary;
 use crate::action::Overrides;
+use crate::reason::Vocabulary;
 use crate::refusal::{Refusal, Shortage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;

@@ -2,7 +2,7 @@
 
 use super::{Habits, flow, load_scenario};
 use ostler_model::calendar::DAYS;
-use ostler_model::kube::{CostPolicy, Terms, DrainBudget, KubePolicy, PoolRules, Share, Taint, Window};
+use ostler_model::kube::{CostPolicy, DrainBudget, KubePolicy, PoolRules, Share, Taint, Terms, Window};
 use ostler_model::{Millis, Policy, Pool, Price, Quantity, RayPolicy, Resources, Totals, WorkloadPolicy};
 use serde_json::{Map, Value as Json, json};
 use std::fmt::Write as _;

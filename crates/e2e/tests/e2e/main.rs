@@ -6,6 +6,7 @@ mod bad_input;
 mod drain;
 mod faults;
 mod growth;
+mod idle_stop;
 mod kill;
 mod random;
 mod refused;

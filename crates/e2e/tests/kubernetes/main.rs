@@ -2,6 +2,7 @@
 //! the real controllers, and run by a simulated kubelet. After each scenario: no pod is lost, none waits that
 //! could run, no disruption budget was ever broken, no pool was ever over its bound.
 
+mod actions;
 mod adoption;
 mod chart;
 mod choice;

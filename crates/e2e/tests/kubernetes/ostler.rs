@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub(crate) struct Ostler {
     dir: tempfile::TempDir,
-    api: String,
+    pub(crate) api: String,
     child: Option<Child>,
 }
 

@@ -5,8 +5,8 @@
 //! (init and sidecar containers, overhead, pod-level requests) is worked out at the border.
 
 mod budget;
-mod counts;
 mod cost;
+mod counts;
 mod node;
 mod pod;
 mod policy;
@@ -15,8 +15,8 @@ mod selector;
 
 pub use crate::calendar::Window;
 pub use budget::{Disruption, DrainBudget, DrainReason, Share};
-pub use counts::PodCounts;
 pub use cost::{CostPolicy, Terms};
+pub use counts::PodCounts;
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,

@@ -53,7 +53,5 @@ fn counted(site: &Site, pool: Option<&PoolId>, then: Timestamp) -> u64 {
 }
 
 fn is_expected(site: &Site, machine: &CloudInstance) -> bool {
-    let names =
-        |i: &&Instance| i.state().cloud() == Some(&machine.id) && i.state().name() != StateName::Terminated;
-    asked_for(site, machine).is_some() || site.records.values().any(|i| names(&i))
+    record_of(site, machine).is_some_and(|record| record.state().name() != StateName::Terminated)
 }

@@ -3,7 +3,8 @@
 use super::affinity::{affinity, ports, spread, tolerations};
 use super::devices::{DeviceClaim, device_claims};
 use super::names::{
-    CONSUMES, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY,
+    CONSUMES, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES,
+    SCALE_UP_DELAY,
 };
 use super::quantity::duration;
 use super::requests::effective;

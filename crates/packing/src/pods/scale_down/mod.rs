@@ -247,7 +247,7 @@ fn candidates<'a>(
         }
         let record = sim.machine(machine);
         let is_optional = ready && !record.replaced && !record.price.is_zero();
-        if is_optional && policy.cost.of_moves(sim.movable(machine).count()) >= record.price {
+        if is_optional && sim.problem.policy.cost.of_moves(sim.movable(machine).count()) >= record.price {
             kept.insert(machine, Keep::MovesCostMore);
             continue;
         }

@@ -11,7 +11,6 @@ use super::order::{self, Values};
 use super::{Going, WINDOWS};
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::binpack::{self, Ask, Choice, Group, Kind, Packed};
-use crate::pods::keep;
 use crate::pods::problem::{Decision, Keep, Replacement};
 use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::{new_nodes, probe::Probes};
@@ -99,7 +98,7 @@ pub(super) fn cheaper<'a>(
         }
         found.sort_by(|a, b| b.saves.cmp(&a.saves).then(a.old.len().cmp(&b.old.len())));
     }
-    let Some(chosen) = found.into_iter().take(8).find(|one| scene.holds(sim, one)) else {
+    let Some(chosen) = found.into_iter().take(8).find(|one| scene.holds(sim, &one.old, &one.new)) else {
         return Vec::new();
     };
     let ripe = is_due || chosen.old.iter().all(|&machine| keep::long_enough(sim, machine));
@@ -134,7 +133,7 @@ fn for_due(
         let by_priority =
             matches!(kept[&machine], Keep::Due { cause: EndCause::Outdated | EndCause::Expired, .. });
         let one = exchange(sim, mover, probes, &[machine], by_priority)?;
-        (!one.new.is_empty() && scene.holds(sim, &one)).then_some(one)
+        (!one.new.is_empty() && scene.holds(sim, &one.old, &one.new)).then_some(one)
     })
 }
 
@@ -161,8 +160,7 @@ fn to_drain_first(
     };
     let due: Vec<_> = sim.order.iter().filter_map(due).take(SINGLES).collect();
     due.into_iter().find_map(|(machine, pool, cause)| {
-        let exchange = Exchange { old: alloc::vec![machine], new: alloc::vec![(pool, 1)], saves: 0 };
-        scene.holds(sim, &exchange).then_some((machine, cause))
+        scene.holds(sim, &[machine], &[(pool, 1)]).then_some((machine, cause))
     })
 }
 
@@ -259,14 +257,16 @@ impl Scene<'_> {
         let search = purchase::search(sim.problem);
         let found = Exchange::of(sim, &first.old, first.groups.clone(), first.kinds.clone(), search);
         found
-            .filter(|one| one.saves > first.saves && one.saves_enough(sim) && self.holds(sim, one))
+            .filter(|one| {
+                one.saves > first.saves && one.saves_enough(sim) && self.holds(sim, &one.old, &one.new)
+            })
             .unwrap_or(first)
     }
 
     /// Would the plan that comes once the new machines are up find all pods of the old ones a place? It takes the old
     /// ones in an order that may have shifted by then.
-    fn holds(&self, sim: &mut Simulation<'_>, exchange: &Exchange) -> bool {
-        let mut order = exchange.old.clone();
+    fn holds(&self, sim: &mut Simulation<'_>, old: &[MachineIx], new: &[(usize, u64)]) -> bool {
+        let mut order = old.to_vec();
         order.sort_by_cached_key(|&machine| order::worth_keeping(sim, self.values, machine));
         let orders = [order.clone(), order.into_iter().rev().collect()];
         let ways = WINDOWS.iter().flat_map(|&window| orders.iter().map(move |order| (window, order)));
@@ -274,7 +274,7 @@ impl Scene<'_> {
             let mark = sim.ledger.mark();
             let mut mover = Mover::of(sim, self.values, self.kept, self.grown, window);
             let mut nodes = Vec::new();
-            for &(pool, count) in &exchange.new {
+            for &(pool, count) in new {
                 let template = &sim.problem.pools[pool].template;
                 nodes.extend((0..count).map(|_| sim.ledger.add_node(template)));
             }

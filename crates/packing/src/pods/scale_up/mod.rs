@@ -82,5 +82,14 @@ pub(super) fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
     let displaced = hopeless.iter().any(|group| group.left() > group.waiting());
     let promised = moved.promised(sim);
     let purchase = Purchase::of(sim, &mut probes);
-    Grown { stays: moved.stays(), promised, purchase, unplaced, displaced, headroom_short, headroom, requests }
+    Grown {
+        stays: moved.stays(),
+        promised,
+        purchase,
+        unplaced,
+        displaced,
+        headroom_short,
+        headroom,
+        requests,
+    }
 }

@@ -21,7 +21,8 @@ pub(crate) fn within_limits(draft: &Draft<'_>, mut launches: impl Iterator<Item 
 /// If the `limits` allow only a part of these launches, queues that part, minimums first, and returns `true`. The policy
 /// must then be asked again, because smaller machines may still fit. Each time, one more pool has no room left.
 pub(crate) fn launch_part(draft: &mut Draft<'_>, launches: &[Launch]) -> bool {
-    if within_limits(draft, launches.iter().map(|one| (one.pool, one.count))) {
+    if draft.memory.overrides.paused || within_limits(draft, launches.iter().map(|one| (one.pool, one.count)))
+    {
         return false;
     }
     let mut launches: Vec<&Launch> = launches.iter().collect();
