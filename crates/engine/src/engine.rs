@@ -253,6 +253,7 @@ impl Engine {
                 && session.providers().iter().all(|provider| self.listings.contains_key(*provider));
             if idle && looked_at && session.wants_plan(now) {
                 (session.dirty, session.again) = (false, false);
+                session.skip_ids_in_doubt(&self.listings);
                 let snapshot = Arc::new(session.snapshot(now, &self.listings));
                 session.stage = Stage::Planning(snapshot.clone());
                 outputs.push(Output::Plan { snapshot });

@@ -69,6 +69,8 @@ const REPORTS_MAX: usize = 10_000;
 const REST: u64 = 200;
 /// A plan that took long, perhaps because the host was busy, must not put off the next one for minutes.
 const REST_MAX: Millis = Millis::secs(30);
+/// More machines than are launched between a backup and its restore.
+const IDS_IN_DOUBT: u64 = 100_000;
 
 impl WorkloadSession {
     pub(crate) fn new(setup: Setup) -> Self {
@@ -136,6 +138,15 @@ impl WorkloadSession {
     /// Providers that must have been looked at once before anything is decided.
     pub(crate) fn providers(&self) -> BTreeSet<&ProviderId> {
         self.setup.pools.iter().map(|pool| &pool.provider).collect()
+    }
+
+    /// A store that has just been read may be an old copy, and only listings show which ids were used since. If one
+    /// fails, new ids start well beyond them.
+    pub(crate) fn skip_ids_in_doubt(&mut self, listings: &Listings) {
+        let fails = |provider: &&ProviderId| listings.get(*provider).is_some_and(|look| look.result.is_err());
+        if !self.reconciled && self.memory.serial > 0 && self.providers().iter().any(fails) {
+            self.memory.serial += IDS_IN_DOUBT;
+        }
     }
 
     /// Takes in a look at the workload.

@@ -308,7 +308,7 @@ impl Memory {
         let KubeMemory { unneeded_since, unready_since, .. } = &mut self.kube;
         let watched = unneeded_since.values_mut().chain(unready_since.values_mut());
         let watched = watched.chain(self.passed_over.values_mut().map(|one| &mut one.since));
-        for since in watched.chain(self.missing_since.values_mut()) {
+        for since in watched.chain(self.missing_since.values_mut()).chain(self.announced.values_mut()) {
             *since = now.min(*since + span);
         }
     }

@@ -1,6 +1,7 @@
 //! Accepts or refuses requests of a Polars scheduler. The result is a plan that only changes the memory; the next plan
 //! launches and removes workers.
 
+use crate::fleet::stays;
 use crate::memory::RefusedRequest;
 use crate::plan::{Note, Plan, Severity, Subject};
 use crate::reason::Reason;
@@ -10,7 +11,6 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, PoolId, ScaleRequest, Target, Timestamp};
-use ostler_packing::fleet::Stage;
 use ostler_packing::target::{Bounds, Question};
 use serde::{Deserialize, Serialize};
 
@@ -72,7 +72,7 @@ impl TargetStatus<'_> {
         let silent = last.is_some_and(|last| self.fell_silent(&request, last.accepted_at));
         // A larger number means that a query is about to start, on any worker that is free.
         let grows = last.is_some_and(|last| request.amount > last.request.amount);
-        let fewer = !grows && self.ready() > request.keep.len().max(request.amount as usize);
+        let fewer = !grows && self.workers() > request.keep.len().max(request.amount as usize);
         let again = last.is_some_and(|last| last.request == request);
         if again && self.memory.refused.is_none() && !silent && !fewer {
             return Verdict { answer: Ok(()), plan: None };
@@ -85,9 +85,9 @@ impl TargetStatus<'_> {
         Verdict { answer: Ok(()), plan: Some(self.plan(memory, notes)) }
     }
 
-    /// How many workers may run a query.
-    fn ready(&self) -> usize {
-        self.question().0.workers.iter().filter(|worker| worker.stage == Stage::Up).count()
+    /// How many workers are starting or running.
+    fn workers(&self) -> usize {
+        self.instances.iter().filter(|instance| stays(instance.state().name())).count()
     }
 
     /// Has a worker that is not to be kept stopped answering since then, or will it be taken away? Then it makes a

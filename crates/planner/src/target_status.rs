@@ -10,13 +10,18 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, State};
 use ostler_model::{
     CloudInstance, FailureClass, InstanceId, Millis, NodeId, Observed, Policy, Pool, ProviderId, Scale,
-    Target, Timestamp, WorkloadId, WorkloadState,
+    Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::target::{self, Bounds, Question, Worker};
 
 /// For so long after a request for fewer workers, those that it does not keep have no query.
 const FRESH: Millis = Millis::secs(15);
+
+/// Only then is it safe to terminate the workers that the request does not keep.
+pub(crate) fn just_asked_for_fewer(memory: &Memory, now: Timestamp) -> bool {
+    memory.target.as_ref().is_some_and(|target| target.fewer && now.since(target.accepted_at) <= FRESH)
+}
 
 /// What each provider lists.
 pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;
@@ -50,8 +55,9 @@ impl TargetStatus<'_> {
         let available = u32::try_from(self.available()).unwrap_or(u32::MAX);
         // What is too many and may be busy counts until the scheduler asks for fewer. It would not if it did not know.
         let answer = target::decide(&question);
-        let stays =
-            |(n, worker): &(usize, &Worker)| worker.stage == Stage::Up && !answer.removals.contains_key(n);
+        let stays = |(n, worker): &(usize, &Worker)| {
+            (worker.stage == Stage::Up || !worker.unseen) && !answer.removals.contains_key(n)
+        };
         let staying = question.workers.iter().enumerate().filter(stays).count();
         Scale { desired: answer.goal.max(u32::try_from(staying).unwrap_or(u32::MAX)), available, min, max }
     }
@@ -86,8 +92,7 @@ impl TargetStatus<'_> {
             Allowance::new(self.policy, self.pools, self.memory, self.now, self.instances.iter().copied());
         let pools = self.pools.iter().map(|pool| self.pool(pool, &allowance)).collect();
         let amount = request.map(|request| request.amount).or(self.memory.found);
-        let is_stale = |target: &Target| !target.fewer || self.now.since(target.accepted_at) > FRESH;
-        let stale = self.memory.target.as_ref().is_none_or(is_stale);
+        let stale = !just_asked_for_fewer(self.memory, self.now);
         (Question { amount, stale, max_total: self.policy.max_workers, pools, workers }, records)
     }
 

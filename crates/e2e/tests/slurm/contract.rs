@@ -121,7 +121,7 @@ async fn a_requeued_job_stays_the_same_machine(lab: &Lab) {
 async fn a_job_that_is_held_later_is_a_refusal(lab: &Lab) {
     let provider = lab.provider("ours");
     let alone = json!({"partitions": ["short"], "options": ["--exclusive"]});
-    let runs = launch(&provider, "runs", alone.clone()).await.expect("it runs");
+    let runs = launch(&provider, "runs", json!({"partitions": ["short"]})).await.expect("it runs");
     lab.wait_for("the first job", |lab| {
         lab.run("squeue", &["-h", "-o", "%T", "-j", runs.as_str()]).trim() == "RUNNING"
     });

@@ -35,7 +35,8 @@ pub(super) fn plan(world: &World<'_>, standing: &Rc<Standing>) -> Plan {
         let head = limit(world, n) - u64::from(world.problem.pools[n].pool.max);
         (pool.min_workers, pool.max_workers, pool.idle_timeout_s) = (0, most.saturating_sub(head), None);
     }
-    let now = standing.count(world, None).saturating_add(minimum.len() as u64);
+    // Ray does not count machines whose node type is no longer configured.
+    let now = (there.iter().filter(|&&n| world.pool_of[n].is_some()).count() + minimum.len()) as u64;
     input.max_nodes = world.problem.max_machines.map(|_| now.saturating_add(standing.total_room));
     (input.idle_timeout_s, input.pending_idle, input.disable_launch_config_check) = (None, None, true);
     let (decision, _) = ray::decide(&input, &ray::Memory::default());

@@ -177,7 +177,7 @@ fn a_worker_that_was_ready_only_for_a_moment_counts_as_crashed() {
         "
         policy target
         pool a
-        inst i1 a running age=3 unlisted
+        inst i1 a running age=3 unlisted lost
         wish 1
         ",
         expect![[r#"
@@ -208,7 +208,7 @@ fn a_worker_that_was_ready_only_for_a_moment_counts_as_crashed() {
         "
         policy target
         pool a
-        inst i1 a running age=30 unlisted
+        inst i1 a running age=30 unlisted lost
         wish 1
         ",
         expect![[r#"
