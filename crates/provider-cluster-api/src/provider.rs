@@ -40,6 +40,9 @@ pub struct ClusterApiProvider {
     site: String,
     place: Place,
     pools: RwLock<Vec<ServedPool>>,
+    /// Cluster API deletes any machine that is marked. If two were marked for one lower number of replicas, it could
+    /// take the one that is not counted yet, and the other would stay.
+    terminating: tokio::sync::Mutex<()>,
 }
 
 impl fmt::Debug for ClusterApiProvider {
@@ -55,7 +58,7 @@ impl ClusterApiProvider {
     /// `OSTLER-P645` if there is no way to connect.
     pub fn open(config: ClusterApiConfig) -> Result<Self, ProviderError> {
         let place = Place::open(&config)?;
-        Ok(Self { site: config.site, place, pools: RwLock::default() })
+        Ok(Self { site: config.site, place, pools: RwLock::default(), terminating: Default::default() })
     }
 
     fn pools(&self) -> Vec<ServedPool> {
@@ -160,6 +163,10 @@ impl ClusterApiProvider {
         if group.book.awaits_machines() {
             return Ok(false);
         }
+        // Marked now, this machine could go in place of the previous one.
+        if group.book.awaits_ends() {
+            return Ok(false);
+        }
         let replicas = group.replicas().saturating_sub(1);
         if let Some(min) = group.bound("min")?.filter(|min| replicas < *min) {
             let message = format!(
@@ -234,8 +241,9 @@ impl Provider for ClusterApiProvider {
 
     async fn terminate(&self, machine: &CloudId) -> Result<(), ProviderError> {
         let is_it = |one: &&DynamicObject| id(one) == *machine || one.name_any() == machine.as_str();
+        let deadline = Instant::now() + PATIENCE;
+        let _turn = self.terminating.lock().await;
         for pool in self.pools() {
-            let deadline = Instant::now() + PATIENCE;
             loop {
                 let group = match self.group(&pool).await {
                     Err(error) if error.code == MISSING => break,
