@@ -41,6 +41,9 @@ pub(crate) struct Point {
 impl Chronicle {
     /// In this file, or in memory.
     pub(crate) fn open(path: Option<&Path>) -> Self {
+        if let Some(directory) = path.and_then(Path::parent) {
+            let _ = std::fs::create_dir_all(directory); // opening the file reports any problem
+        }
         let history =
             History::open(path).inspect_err(|error| tracing::warn!("cannot record any history: {error}"));
         Self(Mutex::new(Chapter { history: history.ok(), last: Timestamp(0) }))
