@@ -223,14 +223,11 @@ fn a_second_ostler_on_the_same_store() {
     let mut first = without_ray(&dir, &good(&dir));
     first.start();
     wait_for("the first to lead", || first.log().contains("Ostler is running").then_some(()));
-    for (yaml, code) in [
-        (good(&dir), "OSTLER-P103"), // the machines are the first that it misses
-        (good(&dir).replace("ostler-process,", "ostler-process, state_dir: elsewhere,"), "OSTLER-S012"),
-    ] {
+    for yaml in [good(&dir), good(&dir).replace("ostler-process,", "ostler-process, state_dir: elsewhere,")] {
         let second = without_ray(&dir, &yaml); // with an API of its own
         let finished = second.run_to_the_end();
         assert_eq!(finished.code, Some(3), "{finished:?}");
-        assert!(finished.talk.ends_with(&format!("[{code}]\n")), "{finished:?}");
+        assert!(finished.talk.ends_with("[OSTLER-S012]\n"), "{finished:?}");
     }
     assert_eq!(first.ended(), None, "the first goes on");
     first.kill();

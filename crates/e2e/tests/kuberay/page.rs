@@ -25,14 +25,13 @@ async fn the_cluster_of_the_page_is_scaled() {
     };
     wait_until("a worker for each task", PATIENCE, async || {
         let status = status().await;
-        if status.contains("4 running") {
+        if status.contains("small") && rig.pods("worker").await.len() == 4 {
             Ok(())
         } else {
             Err(format!("{status}\n{}", rig.autoscaler_log().await))
         }
     })
     .await;
-    assert_eq!(rig.pods("worker").await.len(), 4);
     let _ = program.kill(); // the work is not waited for
     let _ = program.wait();
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tokio::sync::{Mutex, MutexGuard};
 
 /// On a loaded machine, a Ray node takes half a minute to start.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
@@ -18,6 +19,9 @@ pub(crate) const IMAGE: &str = "registry.example/ostler:0.1.0";
 /// Pods of the group `first` need one of these.
 const SPECIAL: &str = "example.com/special";
 
+/// One cluster at a time: Ray gives up on nodes that start slowly.
+static TURN: Mutex<()> = Mutex::const_new(());
+
 pub(crate) struct Rig {
     pub(crate) operator: Controller,
     pub(crate) podlet: Podlet,
@@ -25,10 +29,12 @@ pub(crate) struct Rig {
     pub(crate) client: Client,
     python: PathBuf,
     _image: tempfile::TempDir,
+    _turn: MutexGuard<'static, ()>,
 }
 
 impl Rig {
     pub(crate) async fn start() -> Self {
+        let turn = TURN.lock().await;
         let image = unpacked_image();
         let lab = Lab::start().await;
         let ray = environment("2.60.0").join("bin");
@@ -36,7 +42,7 @@ impl Rig {
         let podlet = Podlet::start(&lab, vec![machine]).await;
         let operator = Controller::kuberay(&lab).await;
         let client = lab.client().await;
-        Self { operator, podlet, lab, client, python: ray.join("python"), _image: image }
+        Self { operator, podlet, lab, client, python: ray.join("python"), _image: image, _turn: turn }
     }
 
     /// Creates a RayCluster and waits for its head. The group `second` has GPUs, so other work prefers `first`, which can have `quota` pods.

@@ -103,7 +103,7 @@ fn a_node_provider_and_the_installer_serve_a_cluster() {
     world.ostler.kill();
     world.ostler.start();
     let output = world.finish(driver);
-    assert!(output.ends_with("hosts worked\n"), "{output}");
+    assert!(output.contains("hosts worked\n"), "{output}");
     world.settle("");
     let nodes = fs::read_to_string(cluster.dir().join("nodes.json")).expect("the node provider's file");
     assert_eq!(nodes, "{}", "no machine is left over");

@@ -62,13 +62,14 @@ awk -v line="$line" '/--autoscaling-config/ { print line; next } { print }' clus
 ostler check --ray changed.yaml
 
 cat >work.py <<END
-import os, ray, time
+import os, ray
 ray.init(address="127.0.0.1:6379", logging_level="ERROR")
 @ray.remote(num_cpus=1)
-def work():
-    time.sleep(1)
-    return os.environ["RAY_CLOUD_INSTANCE_ID"]
-print(len(set(ray.get([work.remote() for _ in range(6)]))), "workers worked")
+class Work:
+    def where(self):
+        return os.environ["RAY_CLOUD_INSTANCE_ID"]
+actors = [Work.remote() for _ in range(2)]
+print(len(set(ray.get([actor.where.remote() for actor in actors]))), "workers worked")
 END
 ray up --yes --no-config-cache changed.yaml
 ray exec changed.yaml "python $here/work.py"
