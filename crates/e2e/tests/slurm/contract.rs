@@ -125,7 +125,7 @@ async fn a_job_that_is_held_later_is_a_refusal(lab: &Lab) {
     lab.wait_for("the first job", |lab| {
         lab.run("squeue", &["-h", "-o", "%T", "-j", runs.as_str()]).trim() == "RUNNING"
     });
-    let waits = launch(&provider, "waits", alone.clone()).await.expect("it may wait");
+    let waits = launch(&provider, "held", alone.clone()).await.expect("it may wait");
     lab.run("scontrol", &["update", "PartitionName=short", "State=DOWN"]);
     lab.wait_for("the reason", |lab| lab.jobs().iter().any(|job| job.ends_with("PartitionDown")));
     let listed = provider.list().await.expect("a listing").instances;
