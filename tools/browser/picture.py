@@ -11,7 +11,7 @@ from page import Demo, chromium, served
 
 def main(ostler, file):
     with served([ostler, "demo", "--no-browser"]) as address, chromium() as browser:
-        demo = Demo(browser, address, size=(1280, 716), scale=1.5)
+        demo = Demo(browser, address, size=(1280, 776), scale=1.5)
         demo.press("add small", 5)
         demo.step(5)
         demo.press("add large", 2)
