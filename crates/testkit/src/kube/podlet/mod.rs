@@ -15,6 +15,7 @@
 //! server, its service account and the Services whose pods run here. `env`, `initContainers`, `restartPolicy`, exit codes and grace periods
 //! work as usual. Images are ignored: containers see the files of this host, unless [`Machine::image`] gives an image a root directory.
 //! Volumes, probes and resource limits do not exist; a pod is ready while all of its containers run.
+#![allow(clippy::print_stderr, reason = "a test that fails shows why its pods did not start")]
 
 mod container;
 mod network;
@@ -28,7 +29,6 @@ use network::Network;
 use pod::RunningPod;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -203,17 +203,11 @@ impl World {
                     .patch_status(&machine.name, &PatchParams::default(), &Patch::Strategic(status))
                     .await;
                 if let Err(error) = patched {
-                    self.complain(&format!("node {}: {error}", machine.name));
+                    eprintln!("node {}: {error}", machine.name);
                 }
             }
             tokio::time::sleep(HEARTBEAT).await;
         }
-    }
-
-    /// In `pods/podlet.log` of the control plane's directory.
-    fn complain(&self, text: &str) {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(self.dir.join("podlet.log"));
-        let _ = log.and_then(|mut log| writeln!(log, "{text}")); // the directory goes with the test
     }
 
     async fn follow_pods(self: Arc<Self>, running: &Pods) {

@@ -61,8 +61,10 @@ impl Network {
         let (name, outside, bridge) =
             (format!("podlet-{pid}-{number}"), format!("p{pid}x{number}"), bridge(pid));
         let address = format!("{}{number}", self.prefix);
+        // Addresses are reused, and the other pods remember which MAC address each one had.
+        let mac = format!("02:00:00:00:00:{number:02x}");
         shell(&format!(
-            "ip netns add {name} && ip link add {outside} type veth peer name eth0 netns {name} && \
+            "ip netns add {name} && ip link add {outside} type veth peer name eth0 address {mac} netns {name} && \
              ip link set {outside} master {bridge} up && ip -n {name} addr add {address}/24 dev eth0 && \
              ip -n {name} link set eth0 up && ip -n {name} link set lo up && ip -n {name} route add default via {}",
             self.host()
@@ -72,18 +74,19 @@ impl Network {
     }
 
     pub(super) async fn leave(&self, name: &str) {
-        let _ = shell(&format!("ip netns del {name}")).await; // its end of the veth takes ours with it
+        // A namespace outlives its name while it has sockets that are closing. Its veth would block the next pod with this number.
+        let _ = shell(&format!("ip -n {name} link del eth0 || true; ip netns del {name}")).await;
         let number = name.rsplit('-').next().and_then(|number| number.parse().ok());
         self.used.lock().unwrap_or_else(PoisonError::into_inner).retain(|used| Some(*used) != number);
     }
 
     pub(super) async fn remove(&self) {
         let pid = std::process::id();
-        let _ = shell(&format!(
-            "for name in $(ip netns list | grep -o '^podlet-{pid}-[0-9]*'); do ip netns del $name; done; ip link del {}",
-            bridge(pid)
-        ))
-        .await; // what is left goes with the next start
+        let used = self.used.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        for number in used {
+            self.leave(&format!("podlet-{pid}-{number}")).await;
+        }
+        let _ = shell(&format!("ip link del {}", bridge(pid))).await; // what is left goes with the next start
     }
 
     /// Of processes that were killed.

@@ -64,7 +64,7 @@ impl RunningPod {
         let running = this.clone();
         tokio::spawn(async move {
             if let Err(error) = running.run(&world, &machine).await {
-                world.complain(&format!("pod {}: {error}", running.name()));
+                eprintln!("pod {}: {error}", running.name());
             }
             let network = running.parts().identity.network.clone();
             world.network.leave(&network).await;
@@ -312,7 +312,7 @@ impl RunningPod {
         if let Err(error) = reported
             && self.ending.borrow().is_none()
         {
-            world.complain(&format!("pod {}: {error}", self.name()));
+            eprintln!("pod {}: {error}", self.name());
         }
     }
 }
