@@ -1,6 +1,6 @@
 //! A MachineDeployment or MachineSet with its machines.
 
-use crate::book::{BOOK, Book};
+use crate::book::{BOOK, Book, is_deleted};
 use crate::place::{Place, failed};
 use kube::ResourceExt;
 use kube::api::{Api, DynamicObject, Patch, PatchParams};
@@ -9,6 +9,9 @@ use ostler_model::Timestamp;
 use ostler_provider::ProviderError;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+
+/// The value of `delete-machine`, which tells Ostler's marks from those that people set.
+const OUR_MARK: &str = "ostler";
 
 /// The group of a pool, as it is now.
 pub(crate) struct Group {
@@ -56,7 +59,15 @@ impl Group {
 
     /// Has Cluster API delete this machine when the number of replicas falls.
     pub(crate) async fn choose(&self, machine: &DynamicObject) -> Result<bool, ProviderError> {
-        self.annotate(machine, json!({ (format!("{}/delete-machine", self.place.api_group)): "yes" })).await
+        let key = format!("{}/delete-machine", self.place.api_group);
+        // A machine that was marked just before a crash could be deleted instead.
+        for other in self.machines.iter().filter(|other| other.name_any() != machine.name_any()) {
+            let is_marked = other.annotations().get(&key).is_some_and(|mark| mark == OUR_MARK);
+            if is_marked && !is_deleted(other) && !self.annotate(other, json!({ (&key): null })).await? {
+                return Ok(false);
+            }
+        }
+        self.annotate(machine, json!({ (key): OUR_MARK })).await
     }
 }
 
