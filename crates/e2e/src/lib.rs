@@ -9,6 +9,7 @@ mod hosts;
 mod ostler;
 mod picture;
 mod queries;
+mod random;
 mod world;
 
 pub use binary::ostler_binary;
@@ -17,4 +18,5 @@ pub use hosts::{Host, Hosts};
 pub use ostler::{Entry, Finished, Ostler};
 pub use picture::Picture;
 pub use queries::{Scheduler, WORKER, WORKERS_MAX};
+pub use random::Random;
 pub use world::{Gate, Machine, World, alone, pools, step};

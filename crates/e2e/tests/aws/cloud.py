@@ -17,6 +17,7 @@ import io
 import json
 import os
 import re
+import runpy
 import shutil
 import signal
 import subprocess
@@ -33,6 +34,7 @@ from werkzeug.serving import WSGIRequestHandler, make_server
 
 import boto3
 
+runpy.run_path(os.path.join(os.path.dirname(__file__), "../../../../tools/moto/fast_tags.py"))
 moto = DomainDispatcherApplication(create_backend_app)
 launching = threading.Lock()
 launched, lost, interrupted, machines = {}, set(), {}, {}

@@ -8,7 +8,6 @@ mod faults;
 mod growth;
 mod idle_stop;
 mod kill;
-mod random;
 mod refused;
 mod shown;
 mod tls;

@@ -3,6 +3,8 @@
 mod page;
 mod rig;
 
+use ostler_e2e::Random;
+use ostler_testkit::kube::wait_until;
 use rig::{IMAGE, PATIENCE, Rig};
 use serde_json::json;
 use std::io::{BufRead, BufReader, Write};
@@ -34,7 +36,7 @@ async fn workers_come_and_go_with_the_work() {
     let mut output = BufReader::new(program.stdout.take().expect("a pipe"));
 
     rig.wait_for_workers("the first worker", |pods| !pods.is_empty()).await;
-    assert!(rig.kill_ostler().await, "it runs:\n{}", rig.autoscaler_log().await);
+    crash(&rig).await;
     rig.operator.revive();
     let workers = rig.wait_for_workers("four workers", |pods| pods.len() == 4).await;
     let of = |group: &str| workers.iter().filter(|pod| pod.contains(group)).count();
@@ -50,7 +52,7 @@ async fn workers_come_and_go_with_the_work() {
 
     input.write_all(b"\n").expect("it reads");
     rig.wait_for_workers("an idle worker to go", |pods| pods.len() < 4).await;
-    assert!(rig.kill_ostler().await, "it runs:\n{}", rig.autoscaler_log().await);
+    crash(&rig).await;
     let left = rig.wait_for_workers("the busy worker to be alone", |pods| pods.len() == 1).await;
     assert_eq!(left, [busy].into());
 
@@ -60,4 +62,18 @@ async fn workers_come_and_go_with_the_work() {
     assert!(rig.pods("worker").await.is_empty(), "nobody creates them again");
     assert_eq!(rig.created(), 4, "one pod for each worker");
     let _ = program.wait();
+}
+
+/// `kill -9` of Ostler, now and at a random moment after that.
+#[allow(clippy::print_stdout, reason = "a test that fails shows its seed")]
+async fn crash(rig: &Rig) {
+    let mut random = Random::of_this_run();
+    println!("kills with {random}");
+    for life in [0, random.below(4000)] {
+        tokio::time::sleep(Duration::from_millis(life)).await;
+        wait_until("Ostler to run", PATIENCE, async || {
+            if rig.kill_ostler().await { Ok(()) } else { Err(rig.autoscaler_log().await) }
+        })
+        .await;
+    }
 }

@@ -6,3 +6,19 @@ mod nodeclaims;
 #[path = "../kubernetes/ostler.rs"]
 mod ostler;
 mod pods;
+
+use ostler::Ostler;
+use ostler_e2e::Random;
+use std::time::Duration;
+
+/// `kill -9` now and at three random moments after that, with a restart each time.
+#[allow(clippy::print_stdout, reason = "a test that fails shows its seed")]
+async fn crash(ostler: &mut Ostler) {
+    let mut random = Random::of_this_run();
+    println!("kills with {random}");
+    for life in [0, random.below(400), random.below(1000), random.below(2500)] {
+        tokio::time::sleep(Duration::from_millis(life)).await;
+        ostler.kill();
+        ostler.start(&[]);
+    }
+}

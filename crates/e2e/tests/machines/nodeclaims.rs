@@ -203,19 +203,20 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
         if cluster.claims().await.is_empty() { Err(ostler.last_words()) } else { Ok(()) }
     })
     .await;
-    ostler.kill();
-    ostler.start(&[]);
+    crate::crash(&mut ostler).await;
     until("a node for each pod", 3, &|claims| claims.len() == 3).await;
     assert!(ostler.decisions().contains("scarce"), "the cheaper pool was refused:\n{}", ostler.decisions());
 
     let before = cluster.claims().await;
     let lost = before.first().expect("three").clone();
     assert!(cluster.lab.kubectl(&["delete", "nodeclaim", &lost, "--wait=false"]).status.success());
+    crate::crash(&mut ostler).await;
     until("a node in place of the interrupted one", 3, &|claims| {
         claims.len() == 3 && !claims.contains(&lost)
     })
     .await;
 
     app(0);
+    crate::crash(&mut ostler).await;
     until("no node", 0, &BTreeSet::is_empty).await;
 }

@@ -268,8 +268,7 @@ async fn polars_workers_come_and_go_as_pods() {
 
     ask(8, &BTreeSet::new()).await;
     until_some(&cluster).await;
-    ostler.kill();
-    ostler.start(&[]);
+    crate::crash(&mut ostler).await;
     until(8).await;
     let all = workers(&cluster).await;
     assert!(all.iter().all(|name| name.starts_with("i-")), "the chart's own name is replaced: {all:?}");
@@ -277,8 +276,7 @@ async fn polars_workers_come_and_go_as_pods() {
     let busy: BTreeSet<_> = all.iter().rev().step_by(3).cloned().collect();
     assert_eq!(busy.len(), 3);
     ask(3, &busy).await;
-    ostler.kill();
-    ostler.start(&[]);
+    crate::crash(&mut ostler).await;
     until(3).await;
     assert_eq!(workers(&cluster).await, busy, "exactly those that the scheduler keeps");
 

@@ -192,8 +192,7 @@ async fn nodes_come_and_go_with_their_machines() {
         if machines().await.0.is_empty() { Err(ostler.last_words()) } else { Ok(()) }
     })
     .await;
-    ostler.kill();
-    ostler.start(&[]);
+    crate::crash(&mut ostler).await;
     until("a node for each pod", &ostler, 6, &|cheap, spare| (cheap.len(), spare.len()) == (5, 1)).await;
 
     let (before, _) = machines().await;
@@ -204,6 +203,10 @@ async fn nodes_come_and_go_with_their_machines() {
     let first =
         ["annotate", "-n", cluster.namespace, "pod", &pod, "controller.kubernetes.io/pod-deletion-cost=-1"];
     assert!(cluster.lab.kubectl(&first).status.success());
+    // Marks like the one that a crash leaves before the number of replicas is lowered.
+    let marks =
+        ["annotate", "-n", cluster.namespace, "machines", "--all", "cluster.x-k8s.io/delete-machine=ostler"];
+    assert!(cluster.lab.kubectl(&marks).status.success());
     app(5);
     wait_until("a drain", PATIENCE, async || {
         let nodes: Api<Node> = Api::all(cluster.admin.clone());
@@ -211,8 +214,7 @@ async fn nodes_come_and_go_with_their_machines() {
         if found.as_ref().is_none_or(is_drained) { Ok(()) } else { Err(ostler.last_words()) }
     })
     .await;
-    ostler.kill();
-    ostler.start(&[]);
+    crate::crash(&mut ostler).await;
     let left: BTreeSet<_> = before.iter().filter(|name| **name != node).cloned().collect();
     until("exactly the empty node to go", &ostler, 5, &|cheap, spare| *cheap == left && spare.len() == 1)
         .await;
