@@ -45,7 +45,7 @@ picture: browser-env ## Update the picture in the README
 	cargo build --bin ostler
 	$(CACHE)/browser-env/bin/python tools/browser/picture.py $(DEBUG)/ostler docs/demo.png
 
-test: lint test-rust test-browser test-ray test-polars test-kubernetes test-providers test-dist ## Run all checks and tests, as CI does
+test: lint test-rust test-browser test-ray test-polars test-kubernetes test-kuberay test-providers test-dist ## Run all checks and tests, as CI does
 
 lint: ## Check formatting and lints
 	$(call step,format)
@@ -61,7 +61,7 @@ test-rust: ## All tests that need no other system
 test-binary:
 	cargo build --bin ostler --test cli
 
-test-ray test-kubernetes test-providers: export OSTLER_BIN := $(DEBUG)/ostler
+test-ray test-kubernetes test-kuberay test-providers: export OSTLER_BIN := $(DEBUG)/ostler
 
 test-browser: test-binary browser-env ## Test the demo in Chromium, in both languages
 	$(call step,the page in Chromium)
@@ -73,17 +73,24 @@ test-ray: test-binary ray-env ssh-env moto-env ## Tests with real Ray clusters
 	$(call step,Ostler in front of real Rays and schedulers)
 	cargo test --test e2e --test ssh --test polars_workers
 
-test-kubernetes: test-binary controllers ray-env helm ## Tests with a real Kubernetes control plane
-	$(call step,the control plane and simulated nodes)
-	cargo test --test kube_lab --test kwok --test kube_client
-	$(call step,Ostler in front of a real Kubernetes control plane)
-	cargo test --test kubernetes --test machines
+# Each test program has a control plane of its own and mostly waits for it, so two run at a time.
+test-kubernetes: test-binary controllers helm ## Tests with a real Kubernetes control plane
+	cargo test --no-run $(SCENARIOS) $(PARTS)
+	$(MAKE) --jobs 2 --output-sync test-kubernetes-scenarios test-kubernetes-parts
+
+SCENARIOS := --test kubernetes --test kube_lab --test kwok --test deploy
+test-kubernetes-scenarios:
+	$(call step,Ostler and its chart with a real control plane)
+	cargo test $(SCENARIOS)
+
+PARTS := --test kube_client --test machines --test worlds
+test-kubernetes-parts:
+	$(call step,the client and the providers; 100 random worlds with the real scheduler)
+	cargo test $(PARTS)
+
+test-kuberay: test-binary controllers ray-env ## Tests with the real KubeRay operator and real Ray workers
 	$(call step,Ostler as the autoscaler of a RayCluster)
 	cargo test --test kuberay
-	$(call step,the chart)
-	cargo test --test deploy
-	$(call step,100 random worlds in front of the real scheduler)
-	cargo test --test worlds -- --nocapture
 
 test-polars: test-binary polars-env ## Tests of the Polars scaling service: a client in another language, a fuzzer
 	$(call step,clients of another language)
@@ -100,7 +107,8 @@ test-providers: test-binary ray-env moto-env ## Tests of providers that need oth
 
 test-dist: ## Install the packages of `make dist` (debug build) on an empty system
 	$(call step,the wheel and the tarball)
-	tools/dist/package.sh $(CARGO_TARGET_DIR)/dist --profile dev --strip=false --compatibility linux
+	tools/dist/package.sh $(CARGO_TARGET_DIR)/dist --profile dev --strip=false --compatibility linux \
+		$(foreach crate,packing planner sim,--config profile.dev.package.ostler-$(crate).opt-level=0)
 	tools/dist/test.sh $(CARGO_TARGET_DIR)/dist
 
 polars-env: ## The Python environment with gRPC tools and an HTTP fuzzer, outside of the clone
@@ -201,5 +209,5 @@ bench-idle: ## CPU time and memory of Ostler with 100 idle nodes (two minutes)
 docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs
 
-.PHONY: help bench-page picture browser-env test-browser demo demo-polars demo-kubernetes dist test lint test-rust test-binary test-ray test-polars test-kubernetes test-providers test-dist polars-env kube-lab controllers helm ray-env ssh-env moto-env \
-	fuzz-ray oracle-kube bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-kubernetes bench-kubernetes-load bench-kubernetes-idle docs
+.PHONY: help bench-page picture browser-env test-browser demo demo-polars demo-kubernetes dist test lint test-rust test-binary test-ray test-polars test-kubernetes test-kuberay test-providers test-dist polars-env kube-lab controllers helm ray-env ssh-env moto-env \
+	test-kubernetes-scenarios test-kubernetes-parts fuzz-ray oracle-kube bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-kubernetes bench-kubernetes-load bench-kubernetes-idle docs
