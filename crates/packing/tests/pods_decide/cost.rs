@@ -235,3 +235,24 @@ fn a_removal_must_pay_for_its_moves() {
     "#]],
     );
 }
+
+/// Full nodes of the wrong proportions. The cheapest plan sorts their pods into two pools, which no scheduler would do.
+#[test]
+fn a_replacement_does_not_count_on_a_perfect_scheduler() {
+    let mut text = String::from(
+        "pool memory cpu=16 mem=128 price=1
+        pool general cpu=16 mem=64 price=0.75
+        pool compute cpu=8 mem=16 price=0.25
+        pool small cpu=2 mem=16 price=0.125\n",
+    );
+    for n in 0..12 {
+        writeln!(text, "node n{n} memory").unwrap();
+        writeln!(text, "pods 4 cache{n} cpu=1 mem=8 on=n{n}\npods 6 web{n} cpu=2 mem=4 on=n{n}").unwrap();
+    }
+    let world = World::of(&text);
+    let problem = world.problem();
+    let [replacement] = &decide(&problem).replacements[..] else { panic!("nothing is replaced") };
+    let new: Price =
+        replacement.new.iter().map(|&(pool, count)| problem.pools[pool].price.times(count)).sum();
+    assert!(replacement.old.len() as u64 * 1_000_000 - new.0 >= 2_250_000, "{replacement:?}");
+}

@@ -1,12 +1,9 @@
-//! Which new machines hold a merge of plain requests at the lowest total price.
+//! Finds the cheapest new machines for requests that do not depend on each other.
 //!
-//! Equal requests are one [`Group`] with a count, equal machines one [`Batch`] with a count, so that the work
-//! grows with what differs. What one of a group is worth is told by the prices ([`dual_prices`]): the cheapest mix
-//! of machines for a demand that could be cut at will gives each resource a price, and a machine is good if
-//! what it holds is worth nearly what it costs. The best filled machine is opened again and again ([`open`]);
-//! what came out badly is thrown away and done again with the rest in place ([`local_search`]); a handful is tried
-//! every way ([`exact`]); each machine is then the cheapest that holds what is on it ([`downsize`]), and ties are
-//! spread over pools that are alike ([`balance`]).
+//! Equal requests form a [`Group`] and equal machines a [`Batch`], so only variety takes time. [`dual_prices`] gives each
+//! request a worth: a machine is good if its load is worth nearly its price. [`open`] adds the best machine until nothing is
+//! left, [`local_search`] repacks the worst ones, and [`exact`] tries all ways for a few requests. Then [`downsize`] picks the
+//! cheapest machine for each load, and [`balance`] spreads ties over similar pools.
 //!
 //! That is the first plan. Given time, [`lp`] improves it, and proves how close to the cheapest a plan is.
 
@@ -144,6 +141,13 @@ pub(crate) fn pack(ask: &Ask<'_>) -> Packed {
     balance::out(&scene, &mut bounds, &mut packed);
     packed.batches.sort_by(|a, b| (a.kind, &a.holds).cmp(&(b.kind, &b.holds)));
     packed
+}
+
+/// What one request of each group costs on the cheapest mix of machines, in a unit that is the same for all groups.
+pub(crate) fn worth(ask: &Ask<'_>) -> Vec<i64> {
+    let mut scene = fill::Scene::of(ask, false);
+    scene.only(ask, |_| true);
+    scene.worth
 }
 
 /// Could a search improve the first plan for this many requests?

@@ -15,7 +15,7 @@ mod replace;
 mod spread;
 
 use super::keep::{self, Facts, Sizes, drains::Drains};
-use super::problem::{Decision, Keep, Turn};
+use super::problem::{Decision, Keep, Machine, Turn};
 use super::scale_up::Grown;
 use super::simulation::Simulation;
 use crate::decision::Removal;
@@ -161,7 +161,9 @@ impl<'a> Going<'a> {
         moves: &[(u32, MachineIx)],
     ) -> Option<Keep> {
         self.unneeded.push(machine);
-        if waits_for_machine(sim, moves) {
+        let is_starting = |new: &Machine| new.replaces && new.stage.is_coming();
+        let is_early = sim.machine(machine).replaced && sim.problem.machines.iter().any(is_starting);
+        if is_early || waits_for_machine(sim, moves) {
             return Some(Keep::ReplacementComing);
         }
         // That its successor has just come is no reason to wait.

@@ -115,7 +115,7 @@ impl Mover {
                 let node = sim.nodes[machine].filter(|_| sim.takes[machine])?;
                 let record = sim.machine(machine);
                 let stands_in = record.stage.is_coming() && record.replaces;
-                let there = !record.stage.is_coming();
+                let there = !record.stage.is_coming() && !record.replaced;
                 // What was bought for this comes first, what is to go itself last. Those that stay whatever happens
                 // cost nothing more; the others are filled from the best on.
                 let stays = kept.contains_key(&machine);
@@ -289,9 +289,10 @@ impl Mover {
         Some(rest)
     }
 
-    /// These nodes are targets too, before all others.
-    pub(super) fn prefer(&mut self, nodes: &[NodeIx]) {
-        self.targets.splice(0..0, nodes.iter().copied());
+    /// The old nodes take no pods, and the new ones come before all others.
+    pub(super) fn replace(&mut self, old: impl Iterator<Item = NodeIx>, new: &[NodeIx]) {
+        old.for_each(|node| self.shut[node.0 as usize] = Shut::Emptied);
+        self.targets.splice(0..0, new.iter().copied());
         self.first.iter_mut().for_each(|first| *first = 0);
     }
 

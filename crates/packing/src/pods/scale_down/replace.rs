@@ -1,10 +1,8 @@
-//! Cheaper machines in the place of dearer ones: one for one, or a few for many.
+//! Replaces machines by cheaper ones, when nothing else is launched or removed.
 //!
-//! Looked for when nothing else moves: no machine could just go, none is on its way in or out. The machines
-//! that are worth the least for their price are given up together, one, two, four and so on; their pods go
-//! where there is room, and for the rest new machines are packed as the expander would. The set that saves
-//! the most is taken, if it saves enough of what it replaces, and only if the plan that comes after it would
-//! indeed find all pods a place. Prices fall with every replacement, so there is no way back to where it began.
+//! The most overpriced machines for their pods are tried together: one, two, four and so on. Their pods go where there is
+//! room, and new machines are packed for the rest. The set that saves the most wins, if it saves enough and the next plan
+//! will find a place for every pod. Each replacement lowers the price, so there are no cycles.
 
 use super::moving::{Mover, leaves_at_once};
 use super::order::{self, Values};
@@ -18,12 +16,16 @@ use crate::pods::simulation::Simulation;
 use crate::pods::{keep, max_share, purchase};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use ostler_model::kube::Expander;
 use ostler_model::{EndCause, Millis, Price};
 
-/// So many machines are looked at one by one: half of them the dearest for their use, the others in turn. The sets of
-/// many look at all.
+/// How many machines are tried on their own: half of them the most overpriced, the others in turn.
 const SINGLES: usize = 200;
+/// The most machines that are replaced at once. Until they are drained, old and new ones both cost money.
+const LARGEST_SET: usize = 128;
+/// How many exchanges are checked pod by pod.
+const FINALISTS: usize = 10;
 
 /// A set of machines, and what would stand for it.
 struct Exchange {
@@ -71,8 +73,9 @@ pub(super) fn cheaper<'a>(
     if !is_due {
         let mut order = candidates(sim, kept);
         order.retain(|&machine| sim.problem.consolidates(machine));
+        most_overpriced_first(sim, &mut probes, &mut order);
         let mut size = 2;
-        while size / 2 < order.len() {
+        while size / 2 < order.len().min(LARGEST_SET) {
             let set = &order[..size.min(order.len())];
             found.extend(
                 exchange(sim, &mut mover, &mut probes, set, true).filter(|one| one.saves_enough(sim)),
@@ -96,20 +99,21 @@ pub(super) fn cheaper<'a>(
                 exchange(sim, &mut mover, &mut probes, single, true).filter(|one| one.saves_enough(sim)),
             );
         }
-        found.sort_by(|a, b| b.saves.cmp(&a.saves).then(a.old.len().cmp(&b.old.len())));
     }
-    let Some(chosen) = found.into_iter().take(8).find(|one| scene.holds(sim, &one.old, &one.new)) else {
-        return Vec::new();
+    let Some(chosen) = scene.best(sim, found) else { return Vec::new() };
+    go.unneeded.extend(&chosen.old);
+    kept.extend(chosen.old.iter().map(|&machine| (machine, Keep::NotLongEnough)));
+    // In a busy cluster, some machine of a large set has always just received a pod.
+    let mut ripe = chosen.old.clone();
+    ripe.retain(|&machine| is_due || keep::long_enough(sim, machine));
+    let chosen = if ripe.len() == chosen.old.len() {
+        Some(chosen)
+    } else {
+        let part = exchange(sim, &mut mover, &mut probes, &ripe, true).filter(|one| one.saves_enough(sim));
+        scene.best(sim, part.into_iter().filter(|part| part.saves * 2 > chosen.saves).collect())
     };
-    let ripe = is_due || chosen.old.iter().all(|&machine| keep::long_enough(sim, machine));
-    for &machine in &chosen.old {
-        go.unneeded.push(machine);
-        kept.insert(machine, if ripe { Keep::ReplacementComing } else { Keep::NotLongEnough });
-    }
-    if !ripe {
-        return Vec::new();
-    }
-    let chosen = scene.improve(sim, chosen);
+    let Some(chosen) = chosen.map(|chosen| scene.improve(sim, chosen)) else { return Vec::new() };
+    kept.extend(chosen.old.iter().map(|&machine| (machine, Keep::ReplacementComing)));
     if chosen.kinds.iter().any(|kind| kind.price > 0) {
         let quote = |ask: &Ask<'_>| binpack::quote(ask, chosen.packed.batches).0;
         decision.quote = Some(ask(sim, &chosen.groups, &chosen.kinds, purchase::search(sim.problem), quote));
@@ -133,7 +137,7 @@ fn for_due(
         let by_priority =
             matches!(kept[&machine], Keep::Due { cause: EndCause::Outdated | EndCause::Expired, .. });
         let one = exchange(sim, mover, probes, &[machine], by_priority)?;
-        (!one.new.is_empty() && scene.holds(sim, &one.old, &one.new)).then_some(one)
+        (!one.new.is_empty() && scene.stuck(sim, &one.old, &one.new).is_none()).then_some(one)
     })
 }
 
@@ -160,11 +164,11 @@ fn to_drain_first(
     };
     let due: Vec<_> = sim.order.iter().filter_map(due).take(SINGLES).collect();
     due.into_iter().find_map(|(machine, pool, cause)| {
-        scene.holds(sim, &[machine], &[(pool, 1)]).then_some((machine, cause))
+        scene.stuck(sim, &[machine], &[(pool, 1)]).is_none().then_some((machine, cause))
     })
 }
 
-/// Machines that nothing but their pods keeps, those first whose pods are worth the least for the price.
+/// Machines that only their pods keep, the least used first.
 fn candidates(sim: &Simulation<'_>, kept: &BTreeMap<MachineIx, Keep>) -> Vec<MachineIx> {
     let only_pods = |machine: &MachineIx| {
         let keep = kept.get(machine);
@@ -179,21 +183,44 @@ fn candidates(sim: &Simulation<'_>, kept: &BTreeMap<MachineIx, Keep>) -> Vec<Mac
             )
         )
     };
-    let mut list: Vec<_> = sim
-        .order
-        .iter()
-        .copied()
-        .filter(only_pods)
-        .enumerate()
-        .map(|(rank, machine)| {
-            let price = u64::from(keep::used::share(sim, machine)).saturating_mul(1_000_000);
-            // Used for its price: by the share of it, and what that share costs.
-            let dear = sim.machine(machine).price.0.max(1);
-            ((price / dear, rank), machine)
-        })
-        .collect();
-    list.sort_unstable();
-    list.into_iter().map(|(_, machine)| machine).collect()
+    let mut list: Vec<_> = sim.order.iter().copied().filter(only_pods).collect();
+    list.sort_by_cached_key(|&machine| keep::used::share(sim, machine));
+    list
+}
+
+/// Compares the price of each machine with what its pods would cost on the cheapest mix of new machines.
+fn most_overpriced_first(sim: &mut Simulation<'_>, probes: &mut Probes, machines: &mut [MachineIx]) {
+    let pods = &sim.problem.cluster.pods;
+    let spec = |pod: u32| pods[pod as usize].spec;
+    let specs = machines.iter().flat_map(|&machine| sim.movable(machine)).map(spec).collect();
+    let ((groups, group_of), kinds) = (grouped(sim, probes, specs), new_nodes::kinds(sim, probes));
+    let worth = ask(sim, &groups, &kinds, Millis(0), binpack::worth);
+    // No new machine takes a pod without a worth, so its machine comes last.
+    let worth = |pod| Some(worth[group_of[&spec(pod)]]).filter(|&worth| worth > 0).unwrap_or(i64::MAX);
+    machines.sort_by_cached_key(|&machine| {
+        let load: i128 = sim.movable(machine).map(worth).map(i128::from).sum();
+        (load << 32) / i128::from(sim.machine(machine).price.0.max(1))
+    });
+}
+
+/// Groups of equal pods, and the group of each spec. Constraints between pods are checked later.
+fn grouped(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    mut specs: Vec<u32>,
+) -> (Vec<Group>, BTreeMap<u32, usize>) {
+    specs.sort_unstable_by_key(|&spec| sim.rank[spec as usize]);
+    let (mut groups, mut known, mut group_of) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    for equal in specs.chunk_by(|a, b| a == b) {
+        let key = (sim.ledger.nature(equal[0]), sim.ledger.request(equal[0]).to_vec());
+        let group = *known.entry(key).or_insert_with_key(|(_, ask)| {
+            groups.push(Group { ask: ask.clone(), count: 0, kinds: probes.suits(sim, equal[0]).clone() });
+            groups.len() - 1
+        });
+        groups[group].count += equal.len() as u64;
+        group_of.insert(equal[0], group);
+    }
+    (groups, group_of)
 }
 
 /// The cheapest machines for what of these has no place elsewhere. `by_priority`: as the expander prefers pools, no worse
@@ -208,19 +235,7 @@ fn exchange(
     let mark = sim.ledger.mark();
     let rest = mover.rest(sim, old);
     sim.ledger.back_to(mark);
-    let rest = rest?;
-    // Pods that look at other pods are judged one by one afterwards; here they count by their size.
-    let mut groups: BTreeMap<(u32, Vec<i64>), (u32, u64)> = BTreeMap::new();
-    for spec in rest {
-        let key = (sim.ledger.nature(spec), sim.ledger.request(spec).to_vec());
-        groups.entry(key).or_insert((spec, 0)).1 += 1;
-    }
-    let mut list = Vec::new();
-    for ((_, ask), (spec, count)) in groups {
-        list.push((sim.rank[spec as usize], Group { ask, count, kinds: probes.suits(sim, spec).clone() }));
-    }
-    list.sort_by_key(|(rank, _)| *rank);
-    let groups: Vec<Group> = list.into_iter().map(|(_, group)| group).collect();
+    let (groups, _) = grouped(sim, probes, rest?);
     let mut kinds = new_nodes::kinds(sim, probes);
     if by_priority && sim.problem.policy.expander == Expander::Priority {
         // What was preferred is not given up for what is not, however cheap.
@@ -252,25 +267,53 @@ struct Scene<'s> {
 }
 
 impl Scene<'_> {
+    /// The feasible exchange that saves the most. A mix of pools may hold the pods only if each lands on the right node,
+    /// which no scheduler promises. So each exchange is also tried with a single pool.
+    fn best(&self, sim: &mut Simulation<'_>, mut found: Vec<Exchange>) -> Option<Exchange> {
+        let uniform = found.iter().filter_map(|one| one.of_one_pool(sim, Millis(0)));
+        let mut uniform: Vec<_> = uniform.filter(|one| one.saves_enough(sim)).collect();
+        for list in [&mut found, &mut uniform] {
+            list.sort_by_key(|one| (Reverse(one.saves), one.old.len()));
+            list.truncate(FINALISTS);
+        }
+        let mut best: Option<Exchange> = None;
+        for one in found.into_iter().chain(uniform) {
+            let is_better = |one: &Exchange| best.as_ref().is_none_or(|best| one.saves > best.saves);
+            if is_better(&one) {
+                best = self.feasible(sim, one).filter(is_better).or(best);
+            }
+        }
+        best
+    }
+
     /// Searches for cheaper machines for the same pods.
     fn improve(&self, sim: &mut Simulation<'_>, first: Exchange) -> Exchange {
         let search = purchase::search(sim.problem);
-        let found = Exchange::of(sim, &first.old, first.groups.clone(), first.kinds.clone(), search);
-        found
-            .filter(|one| {
-                one.saves > first.saves && one.saves_enough(sim) && self.holds(sim, &one.old, &one.new)
-            })
-            .unwrap_or(first)
+        let mixed = Exchange::of(sim, &first.old, first.groups.clone(), first.kinds.clone(), search);
+        let uniform = mixed.as_ref().and_then(|mixed| mixed.of_one_pool(sim, search));
+        let found = mixed.into_iter().chain(uniform).filter(|one| one.saves_enough(sim)).collect();
+        self.best(sim, found).filter(|one| one.saves > first.saves).unwrap_or(first)
     }
 
-    /// Would the plan that comes once the new machines are up find all pods of the old ones a place? It takes the old
-    /// ones in an order that may have shifted by then.
-    fn holds(&self, sim: &mut Simulation<'_>, old: &[MachineIx], new: &[(usize, u64)]) -> bool {
+    /// Pods move one machine at a time, which packs less tightly than planned. Leaves out the machines that would be stuck.
+    fn feasible(&self, sim: &mut Simulation<'_>, mut exchange: Exchange) -> Option<Exchange> {
+        while let Some(machine) = self.stuck(sim, &exchange.old, &exchange.new) {
+            exchange.old.retain(|&old| old != machine);
+            exchange.saves = exchange.saves.saturating_sub(sim.machine(machine).price.0);
+            if !exchange.saves_enough(sim) {
+                return None;
+            }
+        }
+        Some(exchange)
+    }
+
+    /// An old machine that could not be emptied once the new ones are up. Their order may have changed by then.
+    fn stuck(&self, sim: &mut Simulation<'_>, old: &[MachineIx], new: &[(usize, u64)]) -> Option<MachineIx> {
         let mut order = old.to_vec();
         order.sort_by_cached_key(|&machine| order::worth_keeping(sim, self.values, machine));
         let orders = [order.clone(), order.into_iter().rev().collect()];
-        let ways = WINDOWS.iter().flat_map(|&window| orders.iter().map(move |order| (window, order)));
-        let mut all_go = |(window, order): (usize, &Vec<MachineIx>)| {
+        let mut ways = WINDOWS.iter().flat_map(|&window| orders.iter().map(move |order| (window, order)));
+        ways.find_map(|(window, order)| {
             let mark = sim.ledger.mark();
             let mut mover = Mover::of(sim, self.values, self.kept, self.grown, window);
             let mut nodes = Vec::new();
@@ -278,13 +321,11 @@ impl Scene<'_> {
                 let template = &sim.problem.pools[pool].template;
                 nodes.extend((0..count).map(|_| sim.ledger.add_node(template)));
             }
-            mover.prefer(&nodes);
-            let all = order.iter().all(|&machine| mover.empty(sim, machine).is_ok());
+            mover.replace(old.iter().filter_map(|&machine| sim.nodes[machine]), &nodes);
+            let stuck = order.iter().copied().find(|&machine| mover.empty(sim, machine).is_err());
             sim.ledger.back_to(mark);
-            all
-        };
-        let mut ways = ways;
-        ways.all(&mut all_go)
+            stuck
+        })
     }
 }
 
@@ -309,6 +350,31 @@ impl Exchange {
         let moves = old.iter().map(|&machine| sim.movable(machine).count()).sum();
         let Price(saves) = price - costs - sim.problem.policy.cost.of_moves(moves);
         Some(Self { old: old.to_vec(), new: new.into_iter().collect(), saves, groups, kinds, packed })
+    }
+
+    /// The same with new machines of only one pool: the cheapest for the sum of the pods.
+    fn of_one_pool(&self, sim: &Simulation<'_>, search: Millis) -> Option<Self> {
+        let price = |pool: usize| {
+            let kind = &self.kinds[pool];
+            let takes =
+                |g: &Group| g.kinds.has(pool) && g.ask.iter().zip(&kind.has).all(|(ask, has)| ask <= has);
+            let sum =
+                |c: usize| self.groups.iter().map(|g| g.ask[c] as u128 * u128::from(g.count)).sum::<u128>();
+            let count =
+                kind.has.iter().enumerate().map(|(c, &has)| sum(c).div_ceil(has.max(1) as u128)).max()?;
+            let suits = count <= kind.room.into() && !kind.recently_failed && self.groups.iter().all(takes);
+            // Each machine adds 0.1 %, or hundreds of tiny ones would win by a rounding error.
+            suits.then(|| ((count * u128::from(kind.price)).saturating_mul(1000 + count), count, pool))
+        };
+        let (.., cheapest) = (0..self.kinds.len()).filter(|_| self.new.len() > 1).filter_map(price).min()?;
+        let mut kinds = self.kinds.clone();
+        kinds
+            .iter_mut()
+            .enumerate()
+            .filter(|(pool, _)| *pool != cheapest)
+            .for_each(|(_, kind)| kind.room = 0);
+        let one = Self::of(sim, &self.old, self.groups.clone(), kinds, search)?;
+        Some(Self { kinds: self.kinds.clone(), ..one })
     }
 
     /// Are no more nodes above `max_share` afterwards?
