@@ -44,6 +44,9 @@ pub struct Promise {
 
 /// Every promise that the plan would break; none for a good plan.
 pub fn check(snapshot: &Snapshot, plan: &Plan) -> Vec<Finding> {
+    if plan.steps.is_empty() && plan.is_empty() {
+        return Vec::new();
+    }
     let world = match world::World::replay(snapshot, plan) {
         Ok(world) => world,
         Err(message) => {

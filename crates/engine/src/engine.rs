@@ -9,7 +9,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::Act;
 use ostler_model::{
-    CloudInstance, EffectOutcome, EffectReport, Millis, Observed, ProviderId, Scale, Timestamp, WorkloadId,
+    CloudInstance, CloudPhase, EffectOutcome, EffectReport, Millis, Observed, ProviderId, Scale, Timestamp,
+    WorkloadId,
 };
 use ostler_planner::Plan;
 
@@ -49,7 +50,16 @@ impl Engine {
     pub fn scale(&self, now: Timestamp, workload: &WorkloadId) -> Option<Scale> {
         let session = self.sessions.get(workload).filter(|session| session.loaded)?;
         session.setup.policy.polars()?;
-        Some(session.target_status(now, &session.memory, &self.listings).scale())
+        let scale = session.target_status(now, &session.memory, &self.listings).scale();
+        if session.reconciled || session.memory.serial > 0 || session.memory.target.is_some() {
+            return Some(scale);
+        }
+        // With a new store, only the providers know how many workers there are. A scheduler keeps the first number it reads.
+        let machines = self.listings.values().flat_map(|look| look.result.iter().flatten());
+        let found =
+            machines.filter(|one| one.workload == *workload && one.phase != CloudPhase::Stopping).count();
+        let desired = scale.desired.max(u32::try_from(found).unwrap_or(u32::MAX));
+        Some(Scale { desired, ..scale })
     }
 
     /// Handles one input, and returns what to do.
@@ -63,7 +73,7 @@ impl Engine {
                     session.version = version;
                     session.records = instances.into_iter().map(|i| (i.id().clone(), i)).collect();
                     session.remember(memory);
-                    session.not_after(now);
+                    session.correct_times(now);
                     session.loaded = true;
                     session.stage = Stage::Idle;
                     session.dirty = true;
@@ -84,7 +94,7 @@ impl Engine {
                 for session in
                     self.sessions.values_mut().filter(|session| session.providers().contains(&provider))
                 {
-                    session.noticed(as_before);
+                    session.listed(as_before);
                 }
                 self.listings.insert(provider, look);
             }
@@ -206,6 +216,7 @@ impl Engine {
         let stage = core::mem::replace(&mut session.stage, Stage::Idle);
         if let Stage::Accepting(plan, answered) = stage {
             session.accepted(&plan, version, answered, outputs);
+            session.correct_times(now);
             return;
         }
         let Stage::Committing(plan, snapshot) = stage else {
@@ -213,7 +224,7 @@ impl Engine {
             return;
         };
         session.apply(&plan, version);
-        session.not_after(now);
+        session.correct_times(now);
         session.drop_reports(&snapshot);
         session.reconciled = true;
         run_due(now, session, outputs);

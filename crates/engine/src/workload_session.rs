@@ -7,7 +7,7 @@ use crate::requests::Answered;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_lifecycle::Instance;
+use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
     CloudInstance, EffectOutcome, EffectReport, InstanceId, Millis, Observed, Pool, ProviderId, Timestamp,
     WorkloadState,
@@ -38,6 +38,8 @@ pub(crate) struct WorkloadSession {
     pub(crate) again: bool,
     /// Time alone is worth a plan from then on.
     pub(crate) rests_until: Timestamp,
+    /// How long the host slept while the records were being read or written.
+    slept: Option<Millis>,
     /// Its records have been read once.
     pub(crate) loaded: bool,
     /// Requests that wait for their turn, in the order in which they came.
@@ -89,6 +91,7 @@ impl WorkloadSession {
             dirty: false,
             again: false,
             rests_until: Timestamp(0),
+            slept: None,
             loaded: false,
             requests: VecDeque::new(),
             gave_way: false,
@@ -112,17 +115,21 @@ impl WorkloadSession {
         self.setup.pools = self.configured.iter().map(|pool| self.memory.overrides.capped(pool)).collect();
     }
 
-    /// Corrects what a clock that has been set back left in the future.
-    pub(crate) fn not_after(&mut self, now: Timestamp) {
+    /// Nothing lies in the future after the clock was set back, and time that nobody observed counts toward no timeout.
+    pub(crate) fn correct_times(&mut self, now: Timestamp) {
         self.records.values_mut().for_each(|record| record.not_after(now));
         self.memory.not_after(now);
+        let Some(slept) = self.slept.take() else { return };
+        self.records.values_mut().for_each(|record| record.skip(slept, now));
+        self.memory.skip(slept, now);
     }
 
     /// Goes on from the records alone, as after a restart. Nothing was observed for as long as it `slept`.
     pub(crate) fn start_again(&mut self, now: Timestamp, slept: Millis) {
-        self.not_after(now);
-        self.records.values_mut().for_each(|record| record.skip(slept, now));
-        self.memory.skip(slept, now);
+        self.slept = Some(Millis(self.slept.unwrap_or_default().0.saturating_add(slept.0)));
+        if matches!(self.stage, Stage::Idle | Stage::Planning(_)) {
+            self.correct_times(now);
+        }
         self.state = None;
         self.ahead = Millis(0);
         self.reports.clear();
@@ -174,8 +181,16 @@ impl WorkloadSession {
         }
     }
 
+    /// The same listing as before matters only to machines that come or go. The workload is observed often enough for timers.
+    pub(crate) fn listed(&mut self, as_before: bool) {
+        let mut states = self.records.values().map(|record| record.state().name());
+        if !as_before || states.any(|state| state != StateName::Running && !state.is_final()) {
+            self.noticed(as_before);
+        }
+    }
+
     /// Something was seen: as before, or not.
-    pub(crate) fn noticed(&mut self, as_before: bool) {
+    fn noticed(&mut self, as_before: bool) {
         *(if as_before { &mut self.again } else { &mut self.dirty }) = true;
     }
 

@@ -20,6 +20,9 @@ pub(crate) fn rests_until<'i>(
 ) -> Option<Timestamp> {
     let backoff = policy.launch_backoff;
     let here: Vec<&Instance> = instances.filter(|i| i.pool() == pool).collect();
+    if !here.iter().any(|i| ended_by_itself(i)) {
+        return None;
+    }
     let stayed = |i: &&Instance| {
         let up = came_up(i)?;
         (left(i).unwrap_or(now).since(up) >= backoff).then_some(up)

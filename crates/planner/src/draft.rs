@@ -86,6 +86,10 @@ impl<'a> Draft<'a> {
         }
     }
 
+    pub(crate) fn has_cancelled_a_drain(&self) -> bool {
+        self.steps.iter().any(|step| step.event == Some(Event::DrainCancelled))
+    }
+
     /// Adds a new record.
     pub(crate) fn create(&mut self, instance: Instance, reason: Reason) {
         let serial = instance.serial();
@@ -168,14 +172,10 @@ impl<'a> Draft<'a> {
 
     /// Who owns which machine.
     pub(crate) fn owners(&self) -> Owners {
-        let mut owners = Owners::default();
-        for instance in self.instances.values() {
-            if let Some(cloud) = instance.state().cloud() {
-                let of_cloud = owners.0.entry(cloud.clone()).or_default();
-                of_cloud.insert(instance.pool().clone(), instance.serial());
-            }
-        }
-        owners
+        let owner = |i: &Instance| Some((i.state().cloud()?.clone(), i.pool().clone(), i.serial()));
+        let mut owners: Vec<_> = self.instances.values().filter_map(owner).collect();
+        owners.sort();
+        Owners(owners)
     }
 
     /// Has this node a status that we do not know?
@@ -276,21 +276,26 @@ impl<'a> Draft<'a> {
 }
 
 /// Which record owns which machine. Ids are unique only within a provider, and each pool has one provider.
-#[derive(Default)]
-pub(crate) struct Owners(BTreeMap<CloudId, BTreeMap<PoolId, Serial>>);
+pub(crate) struct Owners(Vec<(CloudId, PoolId, Serial)>);
 
 impl Owners {
     /// The owner of a machine of this pool.
     pub(crate) fn of(&self, cloud: &CloudId, pool: &PoolId) -> Option<Serial> {
-        self.0.get(cloud)?.get(pool).copied()
+        self.with(cloud).iter().rfind(|(_, of, _)| of == pool).map(|(.., serial)| *serial)
     }
 
     /// The owner of the machine under a node, which may not know its pool, or call it something else.
     pub(crate) fn under(&self, node: &Node) -> Option<Serial> {
-        let owners = self.0.get(node.cloud.as_ref()?)?;
-        let of_pool = node.pool.as_ref().and_then(|pool| owners.get(pool));
-        let only = owners.values().next().filter(|_| owners.len() == 1);
-        of_pool.or(only).copied()
+        let cloud = node.cloud.as_ref()?;
+        match self.with(cloud) {
+            [(.., only)] => Some(*only),
+            _ => self.of(cloud, node.pool.as_ref()?),
+        }
+    }
+
+    fn with(&self, cloud: &CloudId) -> &[(CloudId, PoolId, Serial)] {
+        let rest = &self.0[self.0.partition_point(|(id, ..)| id < cloud)..];
+        &rest[..rest.iter().take_while(|(id, ..)| id == cloud).count()]
     }
 }
 

@@ -120,6 +120,10 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
     steps::nodes(&mut draft, state, seen_at);
     steps::outcomes(&mut draft);
     steps::overdue(&mut draft);
+    if draft.has_cancelled_a_drain() {
+        // Another node may have started on the machine meanwhile.
+        steps::nodes(&mut draft, state, seen_at);
+    }
     steps::drain(&mut draft, seen_at);
     steps::scale(&mut draft, state, seen_at);
     steps::terminate(&mut draft);

@@ -153,7 +153,9 @@ impl TargetStatus<'_> {
             return (request.clone(), Vec::new());
         }
         let known = self.known_names();
-        let keep: BTreeSet<InstanceId> = request.keep.intersection(&known).cloned().collect();
+        // A worker that a listing has left out may be back in the next one.
+        let may_exist = |name: &&InstanceId| known.contains(*name) || crate::Memory::may_have_issued(name);
+        let keep: BTreeSet<InstanceId> = request.keep.iter().filter(may_exist).cloned().collect();
         let delete =
             request.delete.intersection(&known).filter(|name| !keep.contains(*name)).cloned().collect();
         let unknown =

@@ -73,7 +73,9 @@ impl TargetStatus<'_> {
                 Stage::Allocated | Stage::Installing => Stage::Up,
                 stage => stage,
             };
-            if stage > Stage::Up {
+            if stage > Stage::Up
+                || self.memory.announced.contains_key(instance.id()) && !names.lists(instance)
+            {
                 continue;
             }
             let name = names.of(instance);
@@ -197,6 +199,13 @@ impl<'a> Names<'a> {
     pub(crate) fn of_machine(&self, id: &str) -> Option<&'a InstanceId> {
         let is_it = |machine: &str| machine == id || machine.rsplit('/').next() == Some(id);
         self.0.iter().find(|((machine, _), _)| is_it(machine)).map(|(_, name)| *name)
+    }
+
+    pub(crate) fn lists(&self, instance: &Instance) -> bool {
+        instance
+            .state()
+            .cloud()
+            .is_some_and(|cloud| self.0.contains_key(&(cloud.as_str(), instance.pool().as_str())))
     }
 
     pub(crate) fn of<'b>(&self, instance: &'b Instance) -> &'b InstanceId

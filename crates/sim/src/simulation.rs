@@ -313,6 +313,10 @@ impl Simulation {
             }
             event => {
                 if self.world.happen(happening.workload.as_ref(), event) {
+                    // Checks compare it with the times of records.
+                    let (now, clock) = (self.world.now, self.clock());
+                    let changed = self.world.sites.values_mut().filter(|site| site.reconfigured_at == now);
+                    changed.for_each(|site| site.reconfigured_at = clock);
                     self.reconfigured();
                 }
             }

@@ -246,7 +246,16 @@ impl KubePolicy {
 
     /// The number of unready nodes, if there are too many to believe that all of them are broken.
     pub fn too_many_unready(&self, cluster: &Cluster) -> Option<u32> {
-        let lost = cluster.nodes.iter().filter(|node| node.is_lost()).count();
+        let (lost, young): (Vec<_>, Vec<_>) =
+            cluster.nodes.iter().filter(|node| !node.ready).partition(|node| node.is_lost());
+        let mut lost = lost.len();
+        // However young a node is, it is not booting any more if it has been given pods.
+        let mut young: BTreeSet<_> = young.into_iter().map(|node| &node.id).collect();
+        if !young.is_empty() {
+            let hosts =
+                cluster.pods.iter().filter(|pod| pod.is_movable()).filter_map(|pod| pod.node.as_ref());
+            lost += hosts.filter(|node| young.remove(node)).count();
+        }
         let too_many = lost > self.ok_unready as usize
             && lost * 100 > self.max_unready_percent as usize * cluster.nodes.len();
         too_many.then(|| u32::try_from(lost).unwrap_or(u32::MAX))

@@ -132,6 +132,7 @@ fn fits_together(problem: &Problem<'_>, unused: &[MachineIx], decision: &Decisio
 /// Why the unused machines stay.
 fn keep(problem: &Problem<'_>, unused: &[MachineIx], decision: &mut Decision) {
     decision.kept.retain(|(n, _)| unused.binary_search(n).is_err());
+    let first = decision.placed.iter().map(|&(pod, _)| &problem.cluster.pods[pod].name).min();
     let places = decision.placed.iter();
     let awaited: BTreeSet<MachineIx> = places
         .filter_map(|&(_, place)| if let Place::Machine(machine) = place { Some(machine) } else { None })
@@ -142,8 +143,7 @@ fn keep(problem: &Problem<'_>, unused: &[MachineIx], decision: &mut Decision) {
             _ if awaited.contains(&n) => Keep::NeededByPending,
             _ => {
                 decision.unneeded.push(n);
-                let pod = decision.placed.first().map(|&(pod, _)| problem.cluster.pods[pod].name.clone());
-                Keep::PendingPod { pod: pod.unwrap_or_default() }
+                Keep::PendingPod { pod: first.cloned().unwrap_or_default() }
             }
         };
         decision.kept.push((n, keep));

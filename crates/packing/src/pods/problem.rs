@@ -234,6 +234,8 @@ pub enum Keep {
     },
     /// Moving its pods would cost more than it saves.
     MovesCostMore,
+    /// It was launched because the pods of a drained node did not fit on the others after all.
+    Bounced,
     /// A pod on it fits nowhere else.
     NoPlace {
         /// The pod.

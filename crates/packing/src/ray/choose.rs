@@ -39,12 +39,17 @@ pub(super) fn best(world: &World<'_>, candidates: Candidates) -> Plan {
     let nothing_coming = coming.iter().all(Vec::is_empty);
     let mut plans: Vec<Plan> = Vec::new();
     if candidates == Candidates::All || nothing_coming {
-        plans.extend([scored, run(world, Way::Packed, &standing, &free), ray.clone()]);
+        plans.push(scored);
+        plans.extend(Way::others(world).map(|way| run(world, way, &standing, &free)));
+        plans.push(ray.clone());
     }
     if !nothing_coming {
         let standing_anew = Rc::new(standing.without(world, &coming));
         let free = slots(world, &standing_anew.stays, false);
-        let ways = [Way::Scored, Way::Packed].into_iter().map(|way| run(world, way, &standing_anew, &free));
+        let ways = [Way::Scored]
+            .into_iter()
+            .chain(Way::others(world))
+            .map(|way| run(world, way, &standing_anew, &free));
         let anew = ways.chain(rays(&standing_anew));
         plans.extend(anew.filter_map(|plan| anew::take_off(world, &standing, &coming, plan)));
     }

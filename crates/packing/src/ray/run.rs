@@ -21,6 +21,17 @@ pub(super) enum Way {
     Scored,
     /// All at once at the lowest price.
     Packed,
+    /// As `Scored`, but `STRICT_PACK` groups come first: others may take a piece of the only machines that hold them.
+    StrictPackFirst,
+}
+
+impl Way {
+    /// Those that are worth trying after `Scored`.
+    pub(super) fn others(world: &World<'_>) -> impl Iterator<Item = Self> {
+        let gangs = &world.problem.gangs;
+        let packs = gangs.iter().filter(|gang| gang.strategy == Strategy::StrictPack).count();
+        [Self::Packed].into_iter().chain((1..gangs.len()).contains(&packs).then_some(Self::StrictPackFirst))
+    }
 }
 
 pub(super) struct Run<'r, 'a> {
@@ -42,7 +53,9 @@ pub(super) fn run(world: &World<'_>, way: Way, standing: &Rc<Standing>, free: &[
             run.tasks();
         }
     } else {
-        gang::place_all(&mut run, |_| true);
+        let is_first = |strategy| way == Way::StrictPackFirst && strategy == Strategy::StrictPack;
+        gang::place_all(&mut run, is_first);
+        gang::place_all(&mut run, |strategy| !is_first(strategy));
         run.tasks();
     }
     run.finish()

@@ -28,7 +28,7 @@ fn a_lowered_maximum_moves_pods_to_another_pool() {
          pods 1 a cpu=3 mem=1 on=n1
          pods 1 b cpu=3 mem=1 on=n2",
         &expect![[r#"
-            keep n1: replacement_coming
+            keep n1: replacement_coming, unneeded
             keep n2: used percent 75
             keep m: coming
         "#]],

@@ -12,6 +12,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Worlds that are tried; `OSTLER_SEEDS=1000..9000` tries others.
 const SEEDS: std::ops::Range<u64> = 0..400;
+/// The pod that a kept node names depended on the order; NotReady nodes made up a minimum.
+const ONCE_BROKEN: [u64; 2] = [11409, 12092];
 
 #[test]
 fn random_worlds_keep_the_laws() {
@@ -20,7 +22,7 @@ fn random_worlds_keep_the_laws() {
         from.parse().expect("a number")..to.parse().expect("a number")
     });
     let mut broken = String::new();
-    for seed in seeds {
+    for seed in seeds.chain(ONCE_BROKEN) {
         let lines = world(seed);
         if let Err(why) = breaks(&lines) {
             let lines = smallest(lines);

@@ -304,6 +304,7 @@ impl Vocabulary {
             }
             NodeStays::Replacing => "replaces nodes that are still draining",
             NodeStays::ReplacementComing => "waiting for its replacement",
+            NodeStays::Bounced => "pods needed it right after a consolidation, so it stays for 30 minutes",
             NodeStays::MovesCostMore => "moving its pods would cost more than it saves (`cost.per_move`)",
             NodeStays::NotLookedAt => "will be checked in a later pass",
             NodeStays::CannotJudge { what } => return format!("cannot tell whether it is needed: {what}"),

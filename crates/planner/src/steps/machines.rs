@@ -20,10 +20,21 @@ pub(crate) fn machines(draft: &mut Draft<'_>, state: &WorkloadState) {
     say_held_providers(draft);
     let mut machines = listed(draft);
     machines.sort_by(|a, b| a.id.cmp(&b.id));
+    if are_as_recorded(draft, &machines) {
+        return;
+    }
     catch_up(draft, &machines);
     claim(draft, &machines);
     end_vanished(draft, &machines, state);
     adopt(draft, &machines);
+}
+
+/// The usual case, in which there is nothing to do.
+fn are_as_recorded(draft: &Draft<'_>, machines: &[&CloudInstance]) -> bool {
+    let mut recorded: Vec<_> =
+        draft.instances.values().filter_map(|i| Some((i.state().cloud()?, i.pool()))).collect();
+    recorded.sort();
+    recorded.into_iter().eq(machines.iter().map(|machine| (&machine.id, &machine.pool)))
 }
 
 fn say_held_providers(draft: &mut Draft<'_>) {
@@ -124,7 +135,9 @@ fn best_claim<'m>(
     instance: &Instance,
     machines: Option<&Vec<&'m CloudInstance>>,
 ) -> Option<&'m CloudInstance> {
-    let claimable = machines?.iter().filter(|machine| attempt_of(machine) <= instance.attempt());
+    let claimable = machines?
+        .iter()
+        .filter(|machine| machine.pool == *instance.pool() && attempt_of(machine) <= instance.attempt());
     claimable.max_by_key(|machine| attempt_of(machine)).copied()
 }
 

@@ -57,14 +57,16 @@ fn follow_known(draft: &mut Draft<'_>, by_id: &BTreeMap<&NodeId, &Node>) {
 
 /// Records that wait for a node, and machines on which another node has come up.
 fn join_new(draft: &mut Draft<'_>, nodes: &[&Node], state: &WorkloadState) {
-    let owners = draft.owners();
-    let promises = Promises::of(state);
-    let known: Vec<NodeId> = draft.instances.values().filter_map(|i| i.state().node().cloned()).collect();
-    let known: BTreeSet<NodeId> = known.into_iter().collect();
+    let known: BTreeSet<&NodeId> = draft.instances.values().filter_map(|i| i.state().node()).collect();
+    let new: Vec<&Node> = nodes.iter().copied().filter(|node| !known.contains(&node.id)).collect();
+    if new.is_empty() {
+        return;
+    }
+    let (owners, promises) = (draft.owners(), Promises::of(state));
     let up: BTreeSet<&NodeId> =
         nodes.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect();
     let machines = Machines::of(draft, nodes);
-    for node in nodes.iter().filter(|node| !known.contains(&node.id)) {
+    for node in new {
         let Some(serial) = owners.under(node) else { continue };
         let is_up = matches!(node.status, NodeStatus::Running | NodeStatus::Idle);
         if is_up && !promises.are_kept(draft, serial, node) {

@@ -15,8 +15,12 @@ use ostler_model::{
 pub(crate) fn overdue(draft: &mut Draft<'_>) {
     let timeouts = draft.snapshot.policy.timeouts.clone();
     let blind = sees_few_nodes(draft);
+    let waiting = draft.serials(|i| !i.state().name().is_final() && i.state().name() != StateName::Running);
+    if waiting.is_empty() {
+        return;
+    }
     let started = started(draft);
-    for serial in draft.serials(|i| !i.state().name().is_final()) {
+    for serial in waiting {
         let instance = &draft.instances[&serial];
         if blind && instance.state().name() == StateName::Allocated {
             continue;
@@ -33,12 +37,14 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
         // A repeated effect may still be waiting for its turn.
         let asked_at = due_effect(instance).map_or(instance.since(), |effect| effect.not_before);
         let mut after = draft.snapshot.now.since(asked_at);
+        // The machine may have appeared since the last listing, and another attempt would make a second one.
+        if instance.state().name() == StateName::Requested {
+            after = listed_at.map_or(Millis(0), |listed_at| listed_at.since(asked_at));
+        }
         // A node may have come up since the last look, and have work; or its machine may have got another id.
         if instance.state().name() == StateName::Allocated {
             let seen = draft.snapshot.seen().map(|(_, seen_at)| seen_at).min(listed_at);
             after = seen.map_or(Millis(0), |seen_at| seen_at.since(asked_at));
-        }
-        if instance.state().name() == StateName::Allocated {
             match instance.state().cloud().and_then(|cloud| started.get(&(cloud, instance.pool()))) {
                 Some(None) => continue,
                 Some(Some(at)) => after = after.min(draft.snapshot.now.since(*at)),

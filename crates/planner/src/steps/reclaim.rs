@@ -6,7 +6,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
-use crate::target_status::just_asked_for_fewer;
+use crate::target_status::{Names, just_asked_for_fewer};
 use ostler_lifecycle::Instance;
 use ostler_model::{EndCause, Millis, NodeId, Timestamp};
 
@@ -16,6 +16,13 @@ const NOTICE_MIN: Millis = Millis::secs(120);
 /// Running → DrainRequested for announced ends. Polars workers are terminated.
 pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
     let before = core::mem::take(&mut draft.memory.announced);
+    if !before.is_empty() {
+        // A listing that fails, or lacks the machine, does not take the notice back.
+        let names = Names::of_listings(&draft.snapshot.listings, &draft.snapshot.workload);
+        let unlisted = draft.instances.values().filter(|i| i.state().cloud().is_some() && !names.lists(i));
+        draft.memory.announced =
+            unlisted.filter_map(|i| Some((i.id().clone(), *before.get(i.id())?))).collect();
+    }
     for serial in draft.serials(|i| draft.notices.get(i).is_some()) {
         let (instance, now) = (&draft.instances[&serial], draft.snapshot.now);
         let (id, Some(notice)) = (instance.id().clone(), draft.notices.get(instance)) else { continue };

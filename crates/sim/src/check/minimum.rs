@@ -26,7 +26,10 @@ impl Check for Minimum {
                 let key = (id.clone(), pool.id.clone());
                 let count = site.live_machines().filter(|machine| machine.pool == pool.id).count();
                 let below = (count as u64) < u64::from(pool.min.min(pool.max)) && is_possible(site);
-                if !below || !world.is_calm(Millis(0)) {
+                // Busy machines of other pools are not ended to make room.
+                let is_full =
+                    site.setup.policy.max_workers.is_some_and(|max| site.machines.len() >= max as usize);
+                if !below || is_full && site.cluster.is_busy() || !world.is_calm(Millis(0)) {
                     self.below_since.remove(&key);
                     continue;
                 }

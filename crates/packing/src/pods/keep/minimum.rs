@@ -19,7 +19,11 @@ impl Sizes {
         let (mut up, mut all) = (alloc::vec![0; pools.len()], alloc::vec![0; pools.len()]);
         for (machine, _) in sim.problem.machines.iter().zip(&sim.lost).filter(|(_, lost)| !**lost) {
             let Some(pool) = machine.pool.filter(|&pool| pool < pools.len()) else { continue };
-            up[pool] += u64::from(machine.stage == Stage::Up);
+            // While too many nodes are not ready, none counts as lost, but none can stand in for a ready one either.
+            let is_silent = machine
+                .node
+                .is_some_and(|node| sim.problem.cluster.nodes.get(node).is_some_and(|node| !node.ready));
+            up[pool] += u64::from(machine.stage == Stage::Up && !(sim.too_many_unready && is_silent));
             all[pool] += u64::from(machine.stage == Stage::Up || machine.stage.is_coming());
         }
         Self { up, all, min: pools.iter().map(|pool| pool.min.into()).collect() }

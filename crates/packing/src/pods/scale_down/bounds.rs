@@ -81,6 +81,8 @@ pub(super) fn above<'a>(
             Ok(moves) => {
                 go.sizes.take(pool);
                 limits.remove(Some(pool), 1);
+                // If it cannot go yet, the next plan picks it again.
+                go.unneeded.push(machine);
                 if let Some(keep) = go.force(sim, machine, cause, &moves) {
                     kept.insert(machine, keep);
                 }

@@ -8,7 +8,7 @@ use crate::pods::keep;
 use crate::pods::problem::{Decision, Keep};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
-use ostler_model::EndCause;
+use ostler_model::{EndCause, LaunchCause};
 
 /// Withdraws them once nothing has needed them for long enough.
 pub(super) fn unneeded<'a>(
@@ -17,13 +17,14 @@ pub(super) fn unneeded<'a>(
     kept: &mut BTreeMap<MachineIx, Keep>,
     go: &mut Going<'a>,
 ) {
+    let grows = decision.launches.iter().any(|launch| launch.cause != LaunchCause::Min);
     for &machine in &sim.order {
         let record = sim.machine(machine);
         let Some(pool) = record.pool.filter(|_| record.stage.is_coming()) else { continue };
         let Some(node) = sim.nodes[machine] else { continue };
         let needed =
             sim.ledger.pods_on(node).count() > sim.base[machine] || sim.foreign(machine).next().is_some();
-        if record.replaces || record.keep.is_some() || needed || !decision.launches.is_empty() {
+        if record.replaces || record.keep.is_some() || needed || grows {
             continue;
         }
         if let Some(keep) = go.sizes.keep_coming(pool) {

@@ -36,6 +36,9 @@ pub(super) fn carry_out(
             remove(draft, serial, removal.cause, seen_at);
             if ran && !runs(draft) {
                 rules::count_drain(draft, &question.problem, removal);
+                let node = NodeId::new(&*question.problem.machines[removal.machine].name);
+                draft.memory.kube.unneeded_since.remove(&node);
+                draft.memory.kube.used.remove(&node);
             }
         }
     }

@@ -5,6 +5,7 @@
 //! why.
 
 mod answer;
+mod bounced;
 mod drains;
 mod not_taken;
 mod overhead;
@@ -22,9 +23,11 @@ use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::steps::overrides::hold_if_paused;
+use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{EndCause, Timestamp};
+use ostler_packing::fleet::Stage;
 use ostler_packing::pods::{self, problem::Decision};
 
 /// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
@@ -36,11 +39,15 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         let nodes = u32::try_from(cluster.nodes.len()).unwrap_or(u32::MAX);
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready, nodes });
     }
+    problem::forget_replacements(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);
     // Pods that a node has not taken for long are placed anew, until each has a place that it may really get.
     loop {
         let seen = not_taken::avoided(draft, cluster);
         let question = problem::question(draft, policy, &seen);
+        if withdraw_surplus(draft, &question) {
+            continue;
+        }
         let decision = pods::decide(&question.problem);
         let again = not_taken::notice(draft, cluster, &question, &decision)
             || !policy.shadow && launch_part(draft, &decision.launches);
@@ -84,4 +91,27 @@ fn withdraw_resting(draft: &mut Draft<'_>) {
             draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
         }
     }
+}
+
+/// So would launches in a pool that has filled up since, for example with adopted machines. Returns whether there were any.
+fn withdraw_surplus(draft: &mut Draft<'_>, question: &problem::Question<'_>) -> bool {
+    let problem = &question.problem;
+    let mut room: Vec<i64> = draft.snapshot.pools.iter().map(|pool| pool.max.into()).collect();
+    let mut queued = Vec::new();
+    for (machine, serial) in problem.machines.iter().zip(&question.serials) {
+        let Some(pool) = machine.pool.filter(|&pool| pool < room.len()) else { continue };
+        let is_ready = machine.stage == Stage::Up && machine.unready_since.is_none();
+        room[pool] -= i64::from(is_ready || machine.stage.is_coming());
+        queued.extend(serial.filter(|_| machine.stage == Stage::Queued).map(|serial| (pool, serial)));
+    }
+    let mut any = false;
+    for (pool, serial) in queued.into_iter().rev() {
+        if room[pool] < 0 {
+            let cause = EndCause::MaxPerPool;
+            draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
+            room[pool] += 1;
+            any = true;
+        }
+    }
+    any
 }

@@ -1,6 +1,6 @@
 //! Describes records, nodes and pools as a question for `packing::pods`.
 
-use super::{pools, rules};
+use super::{bounced, pools, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::TakenTurn;
@@ -40,6 +40,11 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         turn: turn(draft),
     };
     rules::apply(draft, &mut problem);
+    let bounced = bounced::nodes(draft, cluster);
+    for machine in problem.machines.iter_mut().filter(|machine| !machine.outdated && machine.keep.is_none()) {
+        let node = machine.node.map(|node| &cluster.nodes[node]);
+        machine.keep = node.filter(|node| node.ready && bounced.contains(&node.id)).map(|_| Keep::Bounced);
+    }
     Question { problem, serials }
 }
 
@@ -56,6 +61,8 @@ fn machines(
     let replacing = replacing(draft);
     let under_way = &draft.memory.kube.replacing;
     let replaced: BTreeSet<&NodeId> = under_way.iter().flat_map(|replacing| &replacing.old).collect();
+    // A node may have recovered since it was observed, so that time does not count against it.
+    let unobserved = draft.snapshot.seen().map(|(_, at)| draft.snapshot.now.since(at)).unwrap_or_default();
     let mut known: BTreeSet<usize> = BTreeSet::new();
     let (mut machines, mut serials) = (Vec::new(), Vec::new());
     for instance in draft.instances.values().filter(|i| !i.state().name().is_final()) {
@@ -91,7 +98,8 @@ fn machines(
                 .and_then(|node| draft.memory.kube.unneeded_since.get(node).copied()),
             was_used: instance.state().node().is_some_and(|node| draft.memory.kube.used.contains(node)),
             unready_since: node
-                .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id).copied()),
+                .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id))
+                .map(|&since| since + unobserved),
             replaces: replacing.contains(instance.id()),
             replaced: instance.state().node().is_some_and(|node| replaced.contains(node)),
             leaving_for: leaving_for(instance).filter(|_| draft.notices.get(instance).is_none()),
@@ -152,6 +160,13 @@ fn keep(
     }
     if draft.memory.overrides.protected.contains(instance.id()) {
         return Some(Keep::Held);
+    }
+    // It cannot be drained before the next observation, so its pods must not take the room of others.
+    if is_outdated(draft, instance)
+        && draft.snapshot.seen().is_some_and(|(_, at)| at <= instance.since())
+        && instance.state().name() == StateName::Running
+    {
+        return Some(Keep::Coming);
     }
     node.and_then(|node| held(node).or_else(|| failed(node)))
 }
@@ -229,11 +244,14 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());
     let all_seen = from == Turn::default() && next == Turn::default();
     draft.memory.kube.turn = (!all_seen).then_some(TakenTurn { at: now, from, next });
-    forget_replacements(draft, &nodes, question.problem.policy);
 }
 
 /// Ends replacements whose old nodes are gone, whose new machines all failed, or that took too long.
-fn forget_replacements(draft: &mut Draft<'_>, nodes: &BTreeSet<&NodeId>, policy: &KubePolicy) {
+pub(super) fn forget_replacements(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePolicy) {
+    if draft.memory.kube.replacing.is_empty() {
+        return;
+    }
+    let nodes: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
     let alive = draft.instances.values().filter(|i| !i.state().name().is_final());
     let alive: BTreeSet<InstanceId> = alive.map(|i| i.id().clone()).collect();
     let timeouts = &draft.snapshot.policy.timeouts;

@@ -7,7 +7,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet::is_outdated;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_lifecycle::{Instance, State};
+use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{
     CloudId, Demand, InstanceId, LaunchCause, Millis, Node, NodeId, NodeKind, NodeStatus, Pool, PoolId,
     Quantity, RayPolicy, Scoring, Task, Timestamp, WorkloadState,
@@ -175,10 +175,9 @@ fn machines(
     let by_id: BTreeMap<&NodeId, &Node> = state.nodes.iter().map(|node| (&node.id, node)).collect();
     let records = draft.instances.values().filter(|i| !i.state().name().is_final());
     let uses = uses(draft, policy, state);
-    let mut known: BTreeSet<&NodeId> = BTreeSet::new();
+    let known: BTreeSet<&NodeId> = records.clone().filter_map(|i| i.state().node()).collect();
     let mut found: Vec<(Machine, Option<Serial>)> = Vec::new();
     for instance in records {
-        known.extend(instance.state().node());
         let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
         let mut machine = machine(draft, instance, node);
         if let (Some(up), Some(&(busy, idle))) = (&mut machine.up, uses.get(&instance.serial())) {
@@ -186,7 +185,7 @@ fn machines(
         }
         found.push((machine, Some(instance.serial())));
     }
-    let left = left_machines(draft);
+    let left = core::cell::LazyCell::new(|| left_machines(draft));
     let on_left = |node: &Node| node.cloud.as_ref().is_some_and(|cloud| left.contains(cloud));
     let other = |n: &&Node| n.status.is_up() && !known.contains(&n.id) && (n.head || !on_left(n));
     let mut others: Vec<&Node> = state.nodes.iter().filter(other).collect();
@@ -194,19 +193,34 @@ fn machines(
     // The head first, as the oldest machine; nodes that are not ours last.
     let (heads, foreign): (Vec<&Node>, Vec<&Node>) = others.into_iter().partition(|node| node.head);
     let heads = heads.into_iter().map(|node| (not_ours(policy, node), None));
-    let foreign = foreign.into_iter().map(|node| (not_ours(policy, node), None));
+    let foreign = without_early(draft, foreign).into_iter().map(|node| (not_ours(policy, node), None));
     heads.chain(found).chain(foreign).unzip()
+}
+
+/// A node can join before its provider lists the machine under its final id. Its record already counts for it.
+fn without_early<'n>(draft: &Draft<'_>, mut nodes: Vec<&'n Node>) -> Vec<&'n Node> {
+    let starts = |i: &&Instance| i.state().name() == StateName::Allocated;
+    let mut starting: Vec<&PoolId> = draft.instances.values().filter(starts).map(Instance::pool).collect();
+    nodes.retain(|node| {
+        let record =
+            starting.iter().position(|&pool| node.cloud.is_some() && node.pool.as_ref() == Some(pool));
+        record.map(|n| starting.swap_remove(n)).is_none()
+    });
+    nodes
 }
 
 /// Is the machine of each record at work, and for how long has it been idle? Several nodes may run on one machine, and
 /// all of them go with it. So do the other machines of its slice.
 fn uses(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadState) -> BTreeMap<Serial, (bool, Millis)> {
     let owners = draft.owners();
+    let seen_at = draft.snapshot.seen().map(|(_, at)| at);
     let mut uses = BTreeMap::new();
     for node in state.nodes.iter().filter(|node| !node.head && node.status.is_up()) {
         let Some(serial) = owners.under(node) else { continue };
         let unneeded = match policy.scoring {
             Scoring::RayExact => node.idle,
+            // It cannot be drained before the next observation, so nothing may count on its room.
+            Scoring::Ray if seen_at <= Some(draft.instances[&serial].since()) => Millis(0),
             Scoring::Ray => memory::idle(draft, node),
         };
         let (busy, idle) = uses.entry(serial).or_insert((false, unneeded));
