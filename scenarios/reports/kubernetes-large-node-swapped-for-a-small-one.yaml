@@ -17,4 +17,5 @@ timeline:
   - {at: 10min, event: pods, app: big, replicas: 0}
 expect:
   machines: {large: 0, small: 1}
-  available: {web: 1}
+  reasons: [launch_replacement]
+  launched: 2

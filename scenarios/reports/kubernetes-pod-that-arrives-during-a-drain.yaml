@@ -7,7 +7,7 @@ providers:
 workloads:
   web:
     kind: kubernetes
-    scale_down: {unneeded: 1min, delay_after_add: 1min}
+    scale_down: {unneeded: 1min, delay_after_add: 1min, consolidate: false}
     pools:
       node: {provider: cloud, resources: {cpu: 4, memory: 16Gi}, max: 5, price: 0.2}
 timeline:

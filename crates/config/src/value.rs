@@ -18,7 +18,7 @@ use std::sync::Arc;
 const CENTURY: u64 = 3_200_000_000_000;
 /// Longest name of a pool, provider or workload: what a DNS name and the tags of clouds allow.
 const MAX_NAME: usize = 200;
-const DURATION: &str = r"^[0-9]+(\.[0-9]+)? ?(ms|s|min|m|h|d)$";
+const DURATION: &str = r"^([0-9]+(\.[0-9]+)? ?(ms|s|min|m|h|d))+$";
 
 /// The type of a setting.
 pub(crate) trait Value: Sized {

@@ -12,7 +12,7 @@ use ostler_provider::fake::{Answer, FakeCloud};
 use ostler_provider::{LaunchSpec, ProviderError};
 use ostler_store::{Commit, CommitError, Records, StoreError};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A call on its way.
@@ -183,12 +183,12 @@ impl World {
             template: template.unwrap_or_default(),
             environment: BTreeMap::new(),
         };
-        let before = cloud.existing().len();
+        let before = cloud.launched();
         let mut answer = cloud.launch(&spec, token);
         if let (Some(class), Err(error)) = (refused, &mut answer.result) {
             *error = ProviderError::new(class, "OSTLER-P002", "refused, as the scenario says");
         }
-        self.tally.machines += (cloud.existing().len() - before) as u64;
+        self.tally.machines += (cloud.launched() - before) as u64;
         if let (Ok(id), true) = (&answer.result, habits.fleeting > 0) {
             habits.fleeting -= 1;
             cloud.kill(id);
@@ -221,7 +221,7 @@ impl World {
     }
 }
 
-fn running(cloud: &FakeCloud) -> Vec<CloudId> {
+fn running(cloud: &FakeCloud) -> BTreeSet<CloudId> {
     let machines = cloud.existing().into_iter();
     machines.filter(|machine| machine.phase != CloudPhase::Stopping).map(|machine| machine.id).collect()
 }

@@ -4,6 +4,9 @@ use crate::end::End;
 use crate::score::Score;
 use crate::simulation::Simulation;
 use ostler_config::scenario::Expect;
+use ostler_model::PoolId;
+use ostler_planner::Vocabulary;
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 impl Simulation {
@@ -16,7 +19,10 @@ impl Simulation {
         for (pool, expected) in machines {
             let found = end.machines.get(pool).copied().unwrap_or(0);
             if found != u64::from(*expected) {
-                unmet.push(format!("pool {pool} has {found} machines, expected {expected}"));
+                unmet.push(format!("machines in pool {pool}: {found}, expected {expected}"));
+                if found > u64::from(*expected) {
+                    unmet.extend(self.why_kept(pool));
+                }
             }
         }
         let all = |count: Option<u32>| count.map(u64::from);
@@ -38,6 +44,17 @@ impl Simulation {
         let missing = reasons.iter().filter(|reason| !self.trace.reasons.contains(&***reason));
         unmet.extend(missing.map(|reason| format!("Ostler never gave the reason `{reason}`")));
         unmet
+    }
+
+    fn why_kept(&self, pool: &PoolId) -> BTreeSet<String> {
+        let mut reasons = BTreeSet::new();
+        for (workload, plan) in &self.plans {
+            let words = Vocabulary::of(&self.world.sites[workload].setup.policy);
+            let here = plan.report.instances.iter().filter(|one| one.pool == *pool && !one.state.is_final());
+            let why = here.filter_map(|one| one.reason.as_ref());
+            reasons.extend(why.map(|why| format!("  {}", why.text(words, plan.report.at))));
+        }
+        reasons
     }
 }
 

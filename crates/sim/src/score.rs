@@ -75,11 +75,7 @@ impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "simulated  {}", self.simulated)?;
         writeln!(f, "requests   {} served, {} waiting", self.served, self.waiting)?;
-        writeln!(
-            f,
-            "wait       {} in the median, {} for 95 %, {} at most",
-            self.wait_p50, self.wait_p95, self.wait_max
-        )?;
+        writeln!(f, "wait       median {}, p95 {}, max {}", self.wait_p50, self.wait_p95, self.wait_max)?;
         writeln!(
             f,
             "machines   {} launched, {} machine-seconds, cost {}",

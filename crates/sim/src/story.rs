@@ -33,7 +33,12 @@ impl Trace {
         let Some(story) = &mut self.story else { return };
         let mut told: Vec<(String, u32)> = Vec::new();
         for step in plan.steps.iter().filter(|step| !is_detail(&step.reason) && !is_gone(step)) {
-            let text = format!("{}: {}", step.pool, step.reason.text(words, plan.report.at));
+            let action = match (&step.event, &step.reason) {
+                (Some(Event::Withdrawn { .. }), _) => " cancelled",
+                (_, Reason::Removed { .. }) => " removed",
+                _ => "",
+            };
+            let text = format!("{}{action}: {}", step.pool, step.reason.text(words, plan.report.at));
             match told.iter_mut().find(|(known, _)| *known == text) {
                 Some((_, count)) => *count += 1,
                 None => told.push((text, 1)),

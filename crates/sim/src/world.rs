@@ -182,7 +182,7 @@ impl World {
             }
         }
         self.now = self.now.max(now);
-        self.clouds.values_mut().for_each(|cloud| cloud.set_now(now));
+        self.clouds.values_mut().filter(|cloud| cloud.now() < now).for_each(|cloud| cloud.set_now(now));
     }
 
     /// Lets happen in the clusters what is due: controllers make pods, schedulers place them.
@@ -267,7 +267,7 @@ fn named(provider: &ProviderId, machine: CloudInstance) -> CloudInstance {
 }
 
 pub(crate) fn named_id(provider: &ProviderId, id: &CloudId) -> CloudId {
-    CloudId::new(format!("{provider}/{id}"))
+    CloudId::new([provider.as_str(), id.as_str()].join("/"))
 }
 
 pub(crate) fn named_all(provider: &ProviderId, machines: Vec<CloudInstance>) -> Vec<CloudInstance> {

@@ -102,7 +102,7 @@ timeline:
               - {at: 0s, event: pods, app: app-1, replicas: 3, requests: {cpu: 3}, tolerations: [label-1=value-1:NoSchedule], min_available: 0}
               - {at: 32s, event: pods, app: app-1, replicas: 3, requests: {cpu: 3}, tolerations: [label-1=value-1:NoSchedule], min_available: 1}
               - {at: 50s, event: pods, app: app-2, replicas: 4, requests: {cpu: 0.5}, spread: kubernetes.io/hostname}
-              - {at: 470s, event: pods, app: app-1, replicas: 1, requests: {cpu: 3}, tolerations: [label-1=value-1:NoSchedule]}
+              - {at: 470s, event: pods, app: app-1, replicas: 1, requests: {cpu: 3}, tolerations: [label-1=value-1:NoSchedule], min_available: 1}
             # first: 12 served, 7 launched
             # again: 12 served, 7 launched
         "#]],

@@ -50,7 +50,7 @@ timeline:
         expect![[r#"
             simulated  10 min
             requests   40 served, 0 waiting
-            wait       31.2 s in the median, 35.8 s for 95 %, 35.8 s at most
+            wait       median 31.2 s, p95 35.8 s, max 35.8 s
             machines   32 launched, 4895 machine-seconds, cost 0.332588
             failures   0 by Ostler, 1 by others
         "#]],

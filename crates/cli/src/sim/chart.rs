@@ -19,7 +19,7 @@ const MEASURES: [Measure; 4] = [
         |row| (row.score.machines + row.removed) as f64,
         |row| format!("{} + {}", row.score.machines, row.removed),
     ),
-    ("Machines in use", |row| row.score.utilization as f64, |row| format!("{} %", row.score.utilization)),
+    ("Utilization", |row| row.score.utilization as f64, |row| format!("{} %", row.score.utilization)),
 ];
 
 const STYLE: &str = "text{font:13px system-ui,sans-serif;fill:#1c1e21}.title{font-weight:600}.bar{fill:#2f6fb2}\

@@ -3,12 +3,12 @@
 use super::chart;
 use super::variant::{Settings, Variant, Variants};
 use crate::args::Format;
-use crate::exit::{Exit, Trouble};
+use crate::exit::{Exit, Trouble, say};
 use crate::files;
 use crate::out::Out;
 use crate::table::table;
 use ostler_config::scenario::Habits;
-use ostler_config::{Configuration, Overrides};
+use ostler_config::{Configuration, Overrides, WorkloadKind};
 use ostler_model::{Millis, WorkloadId};
 use ostler_sim::recorded::{self, Names};
 use ostler_sim::{Scenario, Score, Simulation, load_changed_scenario};
@@ -83,7 +83,21 @@ fn scenario(path: &Path, text: &str, variant: &Variant) -> Result<Scenario, Trou
         load_changed_scenario(text, path, changes).map_err(|all| Trouble::Configuration(all.to_string()))
     };
     match &variant.settings {
-        Settings::Changed(changes) => load(changes),
+        Settings::Changed(changes) => {
+            let scenario = load(changes)?;
+            let has = |kind: &&str| {
+                scenario.workloads.iter().any(|one| match one.kind {
+                    WorkloadKind::Ray(_) => *kind == "ray",
+                    WorkloadKind::Kubernetes(_) => *kind == "kubernetes",
+                    WorkloadKind::Polars(..) => *kind == "polars",
+                })
+            };
+            if let Some(kind) = changes.iter().filter_map(|change| change.kind).find(|kind| !has(kind)) {
+                let (name, file) = (&variant.name, path.display());
+                say(&format!("warning: `{name}` has no effect: {file} has no workload of kind `{kind}`"));
+            }
+            Ok(scenario)
+        }
         Settings::File(other) => {
             let mut scenario = load(&[])?;
             configure(&mut scenario, &configuration(other)?);

@@ -40,7 +40,7 @@ impl Variants {
         let mut variants = split(text, ',').into_iter().map(Variant::read).collect::<Result<Vec<_>, _>>()?;
         if variants.len() == 1 {
             let settings = Settings::Changed(Vec::new());
-            variants.insert(0, Variant { name: "as it is".to_owned(), settings });
+            variants.insert(0, Variant { name: "baseline".to_owned(), settings });
         }
         Ok(Self(variants))
     }
@@ -107,7 +107,7 @@ mod tests {
             read("ray-exact,ray"),
             ["ray-exact: policy.scoring = \"ray-exact\"", "ray: policy.scoring = \"ray\""]
         );
-        assert_eq!(read("other.yaml"), ["as it is: ", "other.yaml: file other.yaml"]);
+        assert_eq!(read("other.yaml"), ["baseline: ", "other.yaml: file other.yaml"]);
         assert_eq!(
             read("pools.a.max=0+policy.idle_timeout=1min, pools.b={max: 1, price: 0.5}"),
             [

@@ -41,29 +41,29 @@ fn a_timeline() {
     world(&[("spot.yaml", SPOT)]).check(
         "sim spot.yaml",
         expect![[r#"
-          0:00:00  ● refuse: pool spot, lasts 5min
-          0:00:30  ● tasks: count 10, shape {CPU: 1}, lasts 2min
-          0:00:31    3 × spot: new node for pending tasks and actors
-          0:00:31    1 × spot: launch failed: refused, as the scenario says [OSTLER-P002] (out_of_capacity)
-          0:00:31    2 × spot: its node type is backing off after a failure
-          0:00:31    3 × on-demand: new node for pending tasks and actors
-          0:01:03    1 × on-demand: node joined the cluster
-          0:01:04    1 × on-demand: node joined the cluster
-          0:01:05    1 × on-demand: node joined the cluster
-          0:04:03    1 × on-demand: idle for longer than the idle timeout
-          0:04:04    1 × on-demand: idle for longer than the idle timeout
-          0:04:05    1 × on-demand: idle for longer than the idle timeout
+              0:00:00  ● refuse: pool spot, lasts 5min
+              0:00:30  ● tasks: count 10, shape {CPU: 1}, lasts 2min
+              0:00:31    3 × spot: new node for pending tasks and actors
+              0:00:31    1 × spot: launch failed: refused, as the scenario says [OSTLER-P002] (out_of_capacity)
+              0:00:31    2 × spot cancelled: its node type is backing off after a failure
+              0:00:31    3 × on-demand: new node for pending tasks and actors
+              0:01:03    1 × on-demand: node joined the cluster
+              0:01:04    1 × on-demand: node joined the cluster
+              0:01:05    1 × on-demand: node joined the cluster
+              0:04:03    1 × on-demand removed: idle for longer than the idle timeout
+              0:04:04    1 × on-demand removed: idle for longer than the idle timeout
+              0:04:05    1 × on-demand removed: idle for longer than the idle timeout
 
-        simulated  10 min
-        requests   10 served, 0 waiting
-        wait       33.4 s in the median, 34.6 s for 95 %, 34.6 s at most
-        machines   3 launched, 669 machine-seconds, cost 0.037187
-        failures   0 by Ostler, 0 by others
-        in use     44 %
+            simulated  10 min
+            requests   10 served, 0 waiting
+            wait       median 33.4 s, p95 34.6 s, max 34.6 s
+            machines   3 launched, 669 machine-seconds, cost 0.037187
+            failures   0 by Ostler, 0 by others
+            in use     44 %
 
-        1 passed, 0 failed
-        --- exit 0
-    "#]],
+            1 passed, 0 failed
+            --- exit 0
+        "#]],
     );
 }
 
@@ -80,27 +80,27 @@ fn a_directory() {
     world.check(
         "sim s",
         expect![[r#"
-        FAILED  s/broken.yml
-                error: `timeline.event`: unknown event `refuze` [OSTLER-C016]
-                  --> s/broken.yml:13:21
-                13 |   - {at: 0s, event: refuze, pool: spot, lasts: 5min}
-                   |                     ^^^^^^
-                 hint: did you mean `refuse`?
-        
-                error: `timeline.at`: `-30s` is not a valid duration [OSTLER-C015]
-                  --> s/broken.yml:14:10
-                14 |   - {at: -30s, event: tasks, count: 10, shape: {CPU: 1}, lasts: 2min}
-                   |          ^^^^
-                 hint: write a number and a unit, such as `500ms`, `30s`, `5min`, `1h30m` or `1d`
-        
-                2 errors
-        passed  s/good.yaml
-        FAILED  s/more/wrong.yaml
-                pool spot has 0 machines, expected 3
-                longest wait: 34.6 s, expected at most 1 s
-        1 passed, 2 failed
-        --- exit 1
-    "#]],
+            FAILED  s/broken.yml
+                    error: `timeline.event`: unknown event `refuze` [OSTLER-C016]
+                      --> s/broken.yml:13:21
+                    13 |   - {at: 0s, event: refuze, pool: spot, lasts: 5min}
+                       |                     ^^^^^^
+                     hint: did you mean `refuse`?
+
+                    error: `timeline.at`: `-30s` is not a valid duration [OSTLER-C015]
+                      --> s/broken.yml:14:10
+                    14 |   - {at: -30s, event: tasks, count: 10, shape: {CPU: 1}, lasts: 2min}
+                       |          ^^^^
+                     hint: write a number and a unit, such as `500ms`, `30s`, `5min`, `1h30m` or `1d`
+
+                    2 errors
+            passed  s/good.yaml
+            FAILED  s/more/wrong.yaml
+                    machines in pool spot: 0, expected 3
+                    longest wait: 34.6 s, expected at most 1 s
+            1 passed, 2 failed
+            --- exit 1
+        "#]],
     );
     world.check("sim s/good.yaml --format json", expect![[r#"
         {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"wait_p50":33400,"wait_p95":34600,"wait_max":34600,"machines":3,"machine_seconds":669,"cost":37187,"utilization":44,"failures_by_us":0,"failures_by_world":0}}

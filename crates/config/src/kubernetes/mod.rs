@@ -224,7 +224,7 @@ settings! {
         price: Price = 0;
         /// The nodes are already paid for, as with reserved instances, so plans count them as free. Set `max` to their number.
         prepaid: bool = false;
-        /// For spot nodes: interruptions per 100 nodes and month. Each costs `cost.per_interruption`.
+        /// For spot nodes: interruptions per 100 nodes per month. Each costs `cost.per_interruption`.
         interruption_rate: u32 = 0;
         /// How long you pay for a node before it runs pods. Matters if `cost.lifetime` is short.
         boot_time: Millis [0..=DAY] = "0s";
@@ -271,7 +271,7 @@ settings! {
         price: Option<Price> = ("the pool's");
         /// The nodes are already paid for.
         prepaid: Option<bool> = ("the pool's");
-        /// Interruptions per 100 nodes and month.
+        /// Interruptions per 100 nodes per month.
         interruption_rate: Option<u32> = ("the pool's");
         /// How long you pay for a node before it runs pods.
         boot_time: Option<Millis> [0..=DAY] = ("the pool's");

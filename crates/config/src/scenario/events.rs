@@ -13,7 +13,7 @@ use std::sync::Arc;
 settings! {
     /// A world, and what happens in it.
     struct World("Scenario files") {
-        /// Draws what varies, such as how long calls take. The same file always gives the same run.
+        /// Random seed, for example for how long calls take. The same file always gives the same run.
         seed: u32 [0..=4_294_967_295] = 0;
         /// How long the scenario lasts.
         end: Millis [1000..=30 * DAY] = "10min";
@@ -64,17 +64,17 @@ settings! {
     struct Expect("expect") {
         /// Number of machines of each pool at the end.
         machines: BTreeMap<PoolId, u32> = ("not checked");
-        /// Most requests (tasks, pods, queries) that still wait at the end.
+        /// Maximum number of requests (tasks, pods, queries) that still wait at the end.
         waiting: Option<u32> = ("not checked");
-        /// Most requests that fail because Ostler ended their machine.
+        /// Maximum number of requests that fail because Ostler ended their machine.
         failed: Option<u32> = ("not checked");
-        /// Most machines that are launched.
+        /// Maximum number of machines launched.
         launched: Option<u32> = ("not checked");
-        /// Most attempts to launch a machine, including those that the provider refuses.
+        /// Maximum number of launch attempts, including those that the provider refuses.
         attempts: Option<u32> = ("not checked");
         /// The longest that a request waits.
         wait: Option<Millis> = ("not checked");
-        /// Most that all machines cost, in the currency of `price`.
+        /// Maximum total cost, in the currency of `price`.
         cost: Option<Price> = ("not checked");
         /// For apps in a Kubernetes cluster: how many pods of each always run, once all of them have.
         available: BTreeMap<String, u32> = ("not checked");
@@ -146,7 +146,7 @@ settings! {
         /// What each pod requests.
         requests: NodeResources = ("as before");
         /// Replicas that must be available, as in a PodDisruptionBudget.
-        min_available: Option<u32> = ("no budget");
+        min_available: Option<u32> = ("as before");
         /// They belong to a Job, and are not moved.
         job: bool = false;
         /// Labels that the node must have (`nodeSelector`).

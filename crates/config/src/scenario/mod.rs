@@ -48,7 +48,7 @@ const LOOK_AT_LEAST_EVERY: Millis = Millis::secs(30);
 /// A scenario that can be played.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scenario {
-    /// Draws what varies.
+    /// The random seed.
     pub seed: u64,
     /// How long it lasts.
     pub end: Millis,

@@ -3,7 +3,7 @@
 use super::fault::{self, Call, Fault, Trouble};
 use crate::{LaunchSpec, Listing, ProviderError, tags};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Millis, PoolId, Timestamp,
+    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Millis, Timestamp,
 };
 use std::collections::BTreeMap;
 
@@ -56,7 +56,8 @@ pub struct FakeCloud {
 
 #[derive(Debug, Clone)]
 struct Machine {
-    tags: BTreeMap<String, String>,
+    /// What [`tags::read`] makes of its tags.
+    tags: Option<Result<tags::Tagged, String>>,
     created_at: Timestamp,
     appears_at: Timestamp,
     runs_at: Timestamp,
@@ -131,11 +132,7 @@ impl FakeCloud {
     /// [`Provider::terminate`](crate::Provider::terminate)
     pub fn terminate(&mut self, id: &CloudId) -> Answer<()> {
         self.calls.terminate += 1;
-        let pool = self
-            .machines
-            .get(id)
-            .and_then(|m| m.tags.get(tags::POOL))
-            .map(|pool| PoolId::from(pool.as_str()));
+        let pool = self.machines.get(id).and_then(|m| m.tags.clone()?.ok()).map(|tags| tags.pool);
         let trouble = fault::take(&mut self.faults, Call::Terminate, pool.as_ref());
         self.answer(trouble, "terminate", |cloud, lag| {
             cloud.end(id, lag);
@@ -165,6 +162,11 @@ impl FakeCloud {
         self.listing(|_| true).instances
     }
 
+    /// How many machines it has ever launched.
+    pub fn launched(&self) -> usize {
+        self.tokens.len()
+    }
+
     /// A machine dies by itself, at once.
     pub fn kill(&mut self, id: &CloudId) {
         self.changes += 1;
@@ -182,7 +184,7 @@ impl FakeCloud {
     /// Puts in a machine with these tags, as somebody else would; it runs until it is killed.
     pub fn insert(&mut self, id: CloudId, tags: BTreeMap<String, String>) {
         self.changes += 1;
-        let now = self.now;
+        let (now, tags) = (self.now, tags::read(&self.site, &tags));
         let machine =
             Machine { tags, created_at: now, appears_at: now, runs_at: now, gone_at: None, notice: None };
         self.machines.insert(id, machine);
@@ -229,7 +231,7 @@ impl FakeCloud {
         if let Some(class) = refusal(spec) {
             return Err(refused(class, "launch"));
         }
-        let tags = tags::write(&self.site, spec, token)?;
+        let tags = tags::read(&self.site, &tags::write(&self.site, spec, token)?);
         let id = CloudId::new(format!("fake-{}", self.tokens.len() + 1));
         let machine = Machine {
             tags,
@@ -247,8 +249,8 @@ impl FakeCloud {
 
     /// What the machine is called now.
     fn shown(&self, id: &CloudId) -> CloudId {
-        let starts = self.machines.get(id).is_some_and(|machine| self.now < machine.runs_at);
-        match id.as_str().strip_prefix("fake-").filter(|_| self.renames && starts) {
+        let starts = self.renames && self.machines.get(id).is_some_and(|machine| self.now < machine.runs_at);
+        match id.as_str().strip_prefix("fake-").filter(|_| starts) {
             Some(number) => CloudId::new(format!("pending-{number}")),
             None => id.clone(),
         }
@@ -258,7 +260,7 @@ impl FakeCloud {
         self.changes += 1;
         let gone_at = self.now + self.habits.stops_in + lag;
         let id = &CloudId::new(id.as_str().replace("pending-", "fake-"));
-        let ours = |machine: &&mut Machine| tags::read(&self.site, &machine.tags).is_some();
+        let ours = |machine: &&mut Machine| machine.tags.is_some();
         if let Some(machine) = self.machines.get_mut(id).filter(ours) {
             machine.gone_at.get_or_insert(gone_at);
         }
@@ -268,7 +270,7 @@ impl FakeCloud {
     fn listing(&self, seen: impl Fn(&Machine) -> bool) -> Listing {
         let mut listing = Listing::default();
         for (id, machine) in self.machines.iter().filter(|(_, machine)| seen(machine)) {
-            match tags::read(&self.site, &machine.tags) {
+            match machine.tags.clone() {
                 None => {}
                 Some(Ok(tagged)) => {
                     listing.instances.push(machine.describe(&self.shown(id), tagged, self.now))
@@ -297,7 +299,7 @@ impl Machine {
             notice: self.notice.clone(),
             slice: None,
             created_at: Some(self.created_at),
-            address: id.to_string(),
+            address: id.as_str().to_owned(),
         }
     }
 }

@@ -25,6 +25,9 @@ fn within(world: &World, site: &Site) -> Result<(), String> {
     let new = site.machines.iter().filter(|machine| machine.created_at == Some(world.now));
     for machine in new.filter(|machine| is_expected(site, machine) && !is_older_wish(site, machine)) {
         let Some(pool) = site.pool(&machine.pool) else { continue };
+        if site.machines.len() <= site.setup.policy.max_workers.unwrap_or(u32::MAX).min(pool.max) as usize {
+            continue;
+        }
         let asked_at = asked_for(site, machine).map_or(world.now, Instance::since);
         let count = counted(site, Some(&pool.id), asked_at);
         if count > u64::from(pool.max) {

@@ -221,7 +221,7 @@ impl VirtualKube {
         let new = || App::new(&event.app, 0, 0, 0);
         let app = self.apps.entry(event.app.as_str().into()).or_insert_with(new);
         app.replicas = event.replicas as usize;
-        app.min_available = event.min_available.map(|least| least as usize);
+        app.min_available = event.min_available.map(|least| least as usize).or(app.min_available);
         app.owner = Some(if event.job { "Job" } else { "ReplicaSet" });
         app.spec.requests.0.extend(event.requests.0.0.clone());
         app.ignored = event.gated.then_some("it has a scheduling gate");

@@ -151,6 +151,8 @@ impl VirtualKube {
                 if self.placed(&app) > self.apps.get(&app).and_then(|app| app.min_available).unwrap_or(0) {
                     self.pods.remove(&name);
                     self.evictions += 1;
+                    let left = self.placed(&app);
+                    self.fewest.entry(app).and_modify(|fewest| *fewest = left.min(*fewest));
                 }
             }
         }
