@@ -31,6 +31,10 @@ use exit::{Exit, Trouble};
 use out::Out;
 use std::process::ExitCode;
 
+/// Planning allocates a lot, and is a quarter faster than with the system's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,

@@ -6,7 +6,7 @@ use crate::document::section_schema;
 use crate::quantity::{node_resource, quantity};
 use crate::settings::{Range, Section, Settings};
 use crate::yaml;
-use ostler_model::{Millis, Price, Resources};
+use ostler_model::{Labels, Millis, Price, Resources};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -310,6 +310,23 @@ impl<K: Ord + for<'a> From<&'a str>, V: Value> Value for BTreeMap<K, V> {
     }
     fn read(at: &Cursor<'_>) -> Option<Self> {
         at.map_of(V::read)
+    }
+    fn unset(_: &Cursor<'_>) -> Self {
+        Self::new()
+    }
+}
+
+type Texts = BTreeMap<Arc<str>, Arc<str>>;
+
+impl Value for Labels {
+    fn what() -> String {
+        Texts::what()
+    }
+    fn schema(range: Range) -> Json {
+        Texts::schema(range)
+    }
+    fn read(at: &Cursor<'_>) -> Option<Self> {
+        Texts::read(at).map(Self::from)
     }
     fn unset(_: &Cursor<'_>) -> Self {
         Self::new()

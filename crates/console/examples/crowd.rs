@@ -2,7 +2,7 @@
 
 use ostler_console::{Counters, ReadModel, Tokens, serve};
 use ostler_lifecycle::StateName;
-use ostler_model::{Demand, Millis, Node, NodeStatus, Quantity, Resources, Timestamp, WorkloadId};
+use ostler_model::{Demand, Labels, Millis, Node, NodeStatus, Quantity, Resources, Timestamp, WorkloadId};
 use ostler_planner::{InstanceReport, PoolReport, Report};
 use ostler_wire::{NodeStatusLine, Status, WorkloadStatus};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ impl Crowd {
             idle: Millis(0),
             total: of(16),
             available: of(16 - used),
-            labels: BTreeMap::new(),
+            labels: Labels::new(),
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),

@@ -5,7 +5,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod, PodCondition};
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Client, Resource, ResourceExt};
-use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis, Quantity, Resources};
+use ostler_model::{CloudId, CloudPhase, FailureClass, Labels, LaunchToken, Millis, Quantity, Resources};
 use ostler_provider::{LaunchSpec, Provider, conformance};
 use ostler_provider_kwok::{FAULT, KwokProvider, NodeSpec};
 use ostler_testkit::kube::{Component, Lab, wait_until};
@@ -87,7 +87,7 @@ impl Place {
 }
 
 fn spec(site: &str, instance: &str) -> LaunchSpec {
-    let amount = |name: &str, n| (name.into(), Quantity::units(n));
+    let amount = |name, n| (name, Quantity::units(n));
     LaunchSpec {
         workload: "w".into(),
         pool: "general".into(),
@@ -95,12 +95,8 @@ fn spec(site: &str, instance: &str) -> LaunchSpec {
         attempt: 1,
         kind: Default::default(),
         instance_type: "m.large".into(),
-        resources: Resources(BTreeMap::from([
-            amount("cpu", 4),
-            amount("memory", 1 << 34),
-            amount("pods", 110),
-        ])),
-        labels: BTreeMap::from([("place".into(), site.into())]),
+        resources: Resources::from_iter([amount("cpu", 4), amount("memory", 1 << 34), amount("pods", 110)]),
+        labels: Labels::from([("place".into(), site.into())]),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         template: json!({"boot": "0s"}),
         environment: BTreeMap::new(),

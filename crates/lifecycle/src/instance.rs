@@ -2,6 +2,7 @@
 
 use crate::state::{State, StateName};
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::{CloudId, InstanceId, LaunchCause, LaunchToken, Millis, NodeKind, PoolId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -10,10 +11,16 @@ use serde::{Deserialize, Serialize};
 /// goes round Terminating and TerminationFailed for as long as it refuses, and must not grow the record.
 pub const HISTORY_MAX: usize = 32;
 
-/// The record of one machine, from the decision to launch it to its end.
+/// The record of one machine, from the decision to launch it to its end. It is cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Instance {
+#[serde(transparent)]
+pub struct Instance(pub(crate) Arc<Fields>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fields {
     pub(crate) id: InstanceId,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<InstanceId>,
     pub(crate) serial: u64,
     pub(crate) pool: PoolId,
     pub(crate) kind: NodeKind,
@@ -54,25 +61,33 @@ impl Instance {
         Self::born(id, serial, pool, kind, None, State::Allocated { cloud }, now)
     }
 
+    /// The same for a machine that was launched for another record, and goes by the id of that.
+    #[must_use]
+    pub fn named(mut self, name: Option<&InstanceId>) -> Self {
+        Arc::make_mut(&mut self.0).name = name.filter(|name| *name != self.id()).cloned();
+        self
+    }
+
     /// Replaces times after `now` by `now`. They were taken before the clock was set back, and timeouts that start at
     /// them would last too long.
     pub fn not_after(&mut self, now: Timestamp) {
-        let ahead = self.since.since(now);
+        let ahead = self.0.since.since(now);
         if ahead.0 == 0 {
             return;
         }
-        self.since = now;
-        for entered in &mut self.history {
+        let fields = Arc::make_mut(&mut self.0);
+        fields.since = now;
+        for entered in &mut fields.history {
             entered.at = entered.at.min(now);
         }
-        if let State::DrainRequested { deadline: Some(deadline), .. } = &mut self.state {
+        if let State::DrainRequested { deadline: Some(deadline), .. } = &mut fields.state {
             *deadline = *deadline - ahead;
         }
     }
 
     /// Leaves out a span that just went by unobserved: nothing became overdue in it.
     pub fn skip(&mut self, span: Millis, now: Timestamp) {
-        self.since = now.min(self.since + span);
+        Arc::make_mut(&mut self.0).since = now.min(self.0.since + span);
     }
 
     fn born(
@@ -85,8 +100,9 @@ impl Instance {
         now: Timestamp,
     ) -> Self {
         let history = alloc::vec![Entered { state: state.name(), at: now }];
-        Self {
+        Self(Arc::new(Fields {
             id,
+            name: None,
             serial,
             pool,
             kind,
@@ -97,55 +113,68 @@ impl Instance {
             state,
             since: now,
             history,
-        }
+        }))
     }
 
     /// Its id.
-    pub const fn id(&self) -> &InstanceId {
-        &self.id
+    #[inline]
+    pub fn id(&self) -> &InstanceId {
+        &self.0.id
+    }
+    /// What its worker is called: the id of the record that the machine was launched for.
+    pub fn name(&self) -> &InstanceId {
+        self.0.name.as_ref().unwrap_or(&self.0.id)
     }
     /// Position in the order of creation, unique within the workload.
-    pub const fn serial(&self) -> u64 {
-        self.serial
+    #[inline]
+    pub fn serial(&self) -> u64 {
+        self.0.serial
     }
     /// Its pool.
-    pub const fn pool(&self) -> &PoolId {
-        &self.pool
+    #[inline]
+    pub fn pool(&self) -> &PoolId {
+        &self.0.pool
     }
     /// Head or worker.
-    pub const fn kind(&self) -> NodeKind {
-        self.kind
+    #[inline]
+    pub fn kind(&self) -> NodeKind {
+        self.0.kind
     }
     /// The pool's launch hash when it was last asked for; empty before that and for an adopted machine.
     pub fn launch_hash(&self) -> &str {
-        &self.launch_hash
+        &self.0.launch_hash
     }
     /// Why it was launched; `None` for an adopted machine.
-    pub const fn launched_for(&self) -> Option<LaunchCause> {
-        self.launched_for
+    #[inline]
+    pub fn launched_for(&self) -> Option<LaunchCause> {
+        self.0.launched_for
     }
     /// How often the provider has been asked; 0 before the first time.
-    pub const fn attempt(&self) -> u32 {
-        self.attempt
+    #[inline]
+    pub fn attempt(&self) -> u32 {
+        self.0.attempt
     }
     /// The number of its transitions. Effects and their reports refer to it.
-    pub const fn epoch(&self) -> u32 {
-        self.epoch
+    #[inline]
+    pub fn epoch(&self) -> u32 {
+        self.0.epoch
     }
     /// Where it is.
-    pub const fn state(&self) -> &State {
-        &self.state
+    #[inline]
+    pub fn state(&self) -> &State {
+        &self.0.state
     }
     /// Since when it is there.
-    pub const fn since(&self) -> Timestamp {
-        self.since
+    #[inline]
+    pub fn since(&self) -> Timestamp {
+        self.0.since
     }
     /// The last [`HISTORY_MAX`] states with the time of entry, the present one last.
     pub fn history(&self) -> &[Entered] {
-        &self.history
+        &self.0.history
     }
     /// The token of its present attempt.
     pub fn token(&self) -> LaunchToken {
-        LaunchToken::of(&self.id, self.attempt)
+        LaunchToken::of(&self.0.id, self.0.attempt)
     }
 }

@@ -3,6 +3,7 @@
 use crate::event::Event;
 use crate::instance::{Entered, HISTORY_MAX, Instance};
 use crate::state::{State, StateName};
+use alloc::sync::Arc;
 use core::fmt;
 use ostler_model::{EndCause, InstanceId, Timestamp};
 
@@ -30,28 +31,29 @@ impl Instance {
     /// # Errors
     /// [`IllegalTransition`] if the table has no such edge; the record is then unchanged.
     pub fn transition(&mut self, event: &Event, now: Timestamp) -> Result<(), IllegalTransition> {
-        let Some(next) = next(&self.state, event) else {
+        let Some(next) = next(&self.0.state, event) else {
             return Err(IllegalTransition {
-                instance: self.id.clone(),
-                from: self.state.name(),
+                instance: self.0.id.clone(),
+                from: self.0.state.name(),
                 event: event.code(),
             });
         };
+        let fields = Arc::make_mut(&mut self.0);
         if let Event::LaunchRequested { launch_hash } = event {
-            self.attempt += 1;
-            self.launch_hash.clone_from(launch_hash);
+            fields.attempt += 1;
+            fields.launch_hash.clone_from(launch_hash);
         }
-        self.state = next;
-        self.epoch += 1;
+        fields.state = next;
+        fields.epoch += 1;
         if let Event::Renamed { .. } = event {
             return Ok(()); // it is where it was
         }
         // A clock that was set back must not make a later state look older than an earlier one.
-        self.since = now.max(self.since);
-        if self.history.len() == HISTORY_MAX {
-            self.history.remove(0);
+        fields.since = now.max(fields.since);
+        if fields.history.len() == HISTORY_MAX {
+            fields.history.remove(0);
         }
-        self.history.push(Entered { state: self.state.name(), at: self.since });
+        fields.history.push(Entered { state: fields.state.name(), at: fields.since });
         Ok(())
     }
 }

@@ -1,13 +1,13 @@
 //! Labels of machines and the selectors that ask for them (Ray's label selectors: `in` and `not in`).
 
-use alloc::collections::BTreeMap;
+use crate::shared_map::SharedMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
 /// Key to value.
-pub type Labels = BTreeMap<Arc<str>, Arc<str>>;
+pub type Labels = SharedMap<Arc<str>>;
 
 /// All terms must hold; no terms hold everywhere.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]

@@ -20,6 +20,7 @@ pub mod policy;
 pub mod pool;
 pub mod price;
 pub mod quantity;
+pub mod shared_map;
 pub mod target;
 pub mod time;
 pub mod totals;
@@ -39,6 +40,7 @@ pub use policy::{
 pub use pool::{NodeKind, Pool};
 pub use price::Price;
 pub use quantity::{Quantity, Resources};
+pub use shared_map::SharedMap;
 pub use target::{Scale, ScaleRequest, Target};
 pub use time::{Millis, Timestamp};
 pub use totals::{Spending, Total, Totals};

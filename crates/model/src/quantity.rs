@@ -1,6 +1,6 @@
 //! Amounts of a resource, as integers. No float decides anything outside `packing::ray_exact`.
 
-use alloc::collections::BTreeMap;
+use crate::shared_map::SharedMap;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use core::fmt;
@@ -159,7 +159,7 @@ impl<'de> Deserialize<'de> for Quantity {
 /// Amounts by the name of the resource. A name that is absent is an amount of zero.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Resources(pub BTreeMap<Arc<str>, Quantity>);
+pub struct Resources(pub SharedMap<Quantity>);
 
 impl Resources {
     /// The amount under a name, zero if absent.
@@ -169,6 +169,20 @@ impl Resources {
     /// Names and amounts, by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, Quantity)> {
         self.0.iter().map(|(name, &amount)| (name, amount))
+    }
+    /// Takes over the amounts that `other` has.
+    pub fn overwrite(&mut self, other: &Self) {
+        self.0.extend(other.iter().map(|(name, amount)| (name.clone(), amount)));
+    }
+    /// Leaves out the names whose amount is zero.
+    pub fn drop_zeros(&mut self) {
+        if self.0.values().any(|amount| amount.is_zero()) {
+            *self = self
+                .iter()
+                .filter(|(_, amount)| !amount.is_zero())
+                .map(|(name, amount)| (name.clone(), amount))
+                .collect();
+        }
     }
     /// Adds another set, name by name.
     pub fn add(&mut self, other: &Self) {

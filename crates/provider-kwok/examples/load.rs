@@ -7,7 +7,7 @@
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams, Patch, PatchParams};
-use ostler_model::{CloudId, LaunchToken, Quantity, Resources};
+use ostler_model::{CloudId, Labels, LaunchToken, Quantity, Resources};
 use ostler_provider::{LaunchSpec, Provider};
 use ostler_provider_kwok::KwokProvider;
 use ostler_testkit::kube::{Lab, wait_until};
@@ -113,8 +113,8 @@ async fn launch_all(provider: &Arc<KwokProvider>, count: usize) -> Vec<CloudId> 
         attempt: 1,
         kind: Default::default(),
         instance_type: String::new(),
-        resources: Resources(BTreeMap::from(amounts)),
-        labels: BTreeMap::new(),
+        resources: Resources(amounts.into()),
+        labels: Labels::new(),
         tags: BTreeMap::new(),
         template: json!({"boot": "2s"}),
         environment: BTreeMap::new(),

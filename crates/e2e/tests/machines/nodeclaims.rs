@@ -7,7 +7,7 @@ use kube::api::{Api, DynamicObject, ListParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
 use ostler_kube_client::Connection;
-use ostler_model::{CloudId, FailureClass, LaunchToken, Quantity};
+use ostler_model::{CloudId, FailureClass, Labels, LaunchToken, Quantity};
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_provider_nodeclaims::{NodeClaimsConfig, NodeClaimsProvider};
@@ -98,7 +98,7 @@ fn spec(instance: &str, class: &str) -> LaunchSpec {
         kind: Default::default(),
         instance_type: "c-4x-amd64-linux".into(),
         resources: [(Arc::from("cpu"), Quantity::units(3))].into_iter().collect(),
-        labels: BTreeMap::from([
+        labels: Labels::from([
             (SITE.into(), KUBELETS.into()),
             ("karpenter.sh/capacity-type".into(), "spot".into()),
         ]),

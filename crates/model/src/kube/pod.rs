@@ -7,7 +7,7 @@ use crate::id::NodeId;
 use crate::label::Labels;
 use crate::quantity::Resources;
 use crate::time::{Millis, Timestamp};
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ pub struct PodSpec {
     /// The effective request, including one of [`super::PODS`].
     pub requests: Resources,
     /// Labels that the node must have (`spec.nodeSelector`).
-    pub node_selector: BTreeMap<Arc<str>, Arc<str>>,
+    pub node_selector: Labels,
     /// Required node affinity.
     pub node_affinity: Option<NodeSelector>,
     /// Taints that it tolerates.

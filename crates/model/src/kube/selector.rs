@@ -1,7 +1,6 @@
 //! Selectors of nodes and of pods, with every operator that Kubernetes has.
 
 use crate::label::Labels;
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -63,7 +62,7 @@ pub enum NodeOperator {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct LabelSelector {
     /// These labels have these values.
-    pub labels: BTreeMap<Arc<str>, Arc<str>>,
+    pub labels: Labels,
     /// And these conditions hold.
     pub requirements: Vec<LabelRequirement>,
 }

@@ -52,6 +52,8 @@ pub struct FakeCloud {
     renames: bool,
     /// Counts changes of machines.
     changes: u64,
+    /// Machines may be about to end.
+    some_end: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -78,6 +80,7 @@ impl FakeCloud {
             calls: Calls::default(),
             renames: false,
             changes: 0,
+            some_end: false,
         }
     }
 
@@ -88,12 +91,17 @@ impl FakeCloud {
     /// Moves its time forward; an earlier time changes nothing.
     pub fn set_now(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
+        if !self.some_end {
+            return;
+        }
         let (now, before) = (self.now, self.machines.len());
         self.machines.retain(|_, machine| {
             let taken_away = machine.notice.as_ref().and_then(|notice| notice.at);
             machine.gone_at.into_iter().chain(taken_away).all(|at| now < at)
         });
         self.changes += (before - self.machines.len()) as u64;
+        self.some_end =
+            self.machines.values().any(|machine| machine.gone_at.is_some() || machine.notice.is_some());
     }
     /// While this is the same, [`existing`](Self::existing) is too.
     pub fn version(&self) -> (u64, usize) {
@@ -178,6 +186,7 @@ impl FakeCloud {
         self.changes += 1;
         if let Some(machine) = self.machines.get_mut(id) {
             machine.notice = Some(notice);
+            self.some_end = true;
         }
     }
 
@@ -263,12 +272,14 @@ impl FakeCloud {
         let ours = |machine: &&mut Machine| machine.tags.is_some();
         if let Some(machine) = self.machines.get_mut(id).filter(ours) {
             machine.gone_at.get_or_insert(gone_at);
+            self.some_end = true;
         }
         self.set_now(self.now);
     }
 
     fn listing(&self, seen: impl Fn(&Machine) -> bool) -> Listing {
         let mut listing = Listing::default();
+        listing.instances.reserve(self.machines.len());
         for (id, machine) in self.machines.iter().filter(|(_, machine)| seen(machine)) {
             match machine.tags.clone() {
                 None => {}

@@ -86,7 +86,7 @@ pub(super) fn worker(
     let id = &facts.node.id;
     let status = status(facts, load, odd.is_some(), now);
     let mut available = facts.node.allocatable.clone();
-    for (name, amount) in &mut available.0 {
+    for (name, amount) in available.0.iter_mut() {
         *amount = amount.saturating_sub(load.requests.get(name));
     }
     let since = idle_since.get(id).filter(|_| status == NodeStatus::Idle);

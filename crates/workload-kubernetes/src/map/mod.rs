@@ -49,7 +49,7 @@ pub use volume::{
 };
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use ostler_model::Timestamp;
+use ostler_model::{Labels, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -76,7 +76,7 @@ fn created(meta: &ObjectMeta) -> Timestamp {
     time(meta.creation_timestamp.as_ref()).unwrap_or_default()
 }
 
-fn labels(map: Option<BTreeMap<String, String>>) -> BTreeMap<Arc<str>, Arc<str>> {
+fn labels(map: Option<BTreeMap<String, String>>) -> Labels {
     map.into_iter().flatten().map(|(key, value)| (Arc::from(key), Arc::from(value))).collect()
 }
 
