@@ -7,9 +7,10 @@ use super::scale_up;
 use super::simulation::{Simulation, limits};
 use super::unused;
 use crate::decision::{Launch, Removal};
-use crate::fleet::MachineIx;
+use crate::fleet::{MachineIx, Stage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use ostler_model::kube::Cluster;
 use ostler_model::{LaunchCause, Price};
 
 /// Which nodes should exist for these pods. The same for any order of the lists, but for the order of the pools.
@@ -33,16 +34,31 @@ fn choose(problem: &Problem<'_>) -> (Decision, Option<Purchase>) {
         return onto;
     }
     let unused = unused::machines(problem);
-    if unused.is_empty() {
-        return onto;
+    let mut best = onto;
+    for last in last_purchases(problem, unused.clone()) {
+        let (anew, purchase) = bought_anew(problem, &unused, &last);
+        let is_better = cost(problem, &anew) < cost(problem, &best.0);
+        if is_better && is_within(problem, &anew) && fits_together(problem, &unused, &anew) {
+            best = (anew, purchase);
+        }
     }
-    let (anew, purchase) = bought_anew(problem, &unused);
-    let is_better = cost(problem, &anew) < cost(problem, &onto.0);
-    if is_better && is_within(problem, &anew) && fits_together(problem, &unused, &anew) {
-        (anew, purchase)
-    } else {
-        onto
-    }
+    best
+}
+
+/// Which of the unused machines may have been bought together: all of them, or all but the first few. The difference
+/// matters to pods that keep apart, and is worth the time in a small cluster.
+fn last_purchases(problem: &Problem<'_>, mut unused: Vec<MachineIx>) -> impl Iterator<Item = Vec<MachineIx>> {
+    const SMALL: usize = 500;
+    const TRIES: usize = 4;
+    let Cluster { pods, specs, .. } = problem.cluster;
+    let matters = pods.len() <= SMALL
+        && specs.iter().any(|spec| !spec.spread.is_empty() || !spec.anti_affinity.is_empty());
+    unused.sort_by_key(|&machine| &problem.machines[machine].name);
+    (0..unused.len().min(if matters { TRIES } else { 1 })).map(move |earlier| {
+        let mut last = unused[earlier..].to_vec();
+        last.sort_unstable();
+        last
+    })
 }
 
 /// Do the limits hold that pools share? Those of the question were widened by what is unused in any of the pools.
@@ -59,11 +75,21 @@ fn cost(problem: &Problem<'_>, decision: &Decision) -> (u64, Price, u64) {
     (left, price.sum(), decision.launches.iter().map(|launch| launch.count).sum())
 }
 
-/// Decides as if the unused machines were not there, and takes them off what is launched.
-fn bought_anew(problem: &Problem<'_>, unused: &[MachineIx]) -> (Decision, Option<Purchase>) {
-    let (mut decision, mut purchase) = decide_once(&unused::given_up(problem, unused));
+/// Decides as if the `last` of the unused machines were not there and the others on their way, and takes them off what is
+/// launched.
+fn bought_anew(
+    problem: &Problem<'_>,
+    unused: &[MachineIx],
+    last: &[MachineIx],
+) -> (Decision, Option<Purchase>) {
+    let mut before = unused::given_up(problem, last);
+    for &earlier in unused.iter().filter(|machine| last.binary_search(machine).is_err()) {
+        let machine = &mut before.machines[earlier];
+        (machine.stage, machine.keep) = (Stage::Allocated, Some(Keep::Coming));
+    }
+    let (mut decision, mut purchase) = decide_once(&before);
     let mut free: BTreeMap<usize, Vec<MachineIx>> = BTreeMap::new();
-    for &n in unused {
+    for &n in last {
         free.entry(problem.machines[n].pool.unwrap_or_default()).or_default().push(n);
     }
     for list in free.values_mut() {

@@ -143,7 +143,8 @@ impl<'a> Simulation<'a> {
             }
             match machine.stage {
                 Stage::Up => {
-                    self.takes[n] = problem.node(n).is_some_and(|node| node.ready && !node.draining);
+                    // The mark of a cancelled drain is about to be removed.
+                    self.takes[n] = problem.node(n).is_some_and(|node| node.ready);
                 }
                 Stage::DrainRequested | Stage::Draining => {}
                 Stage::Ending => {

@@ -12,8 +12,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Worlds that are tried; `OSTLER_SEEDS=1000..9000` tries others.
 const SEEDS: std::ops::Range<u64> = 0..400;
-/// The pod that a kept node names depended on the order; NotReady nodes made up a minimum.
-const ONCE_BROKEN: [u64; 2] = [11409, 12092];
+/// Seeds beyond those that have broken a law.
+const ONCE_BROKEN: [u64; 10] = [10810, 11409, 12092, 18512, 23993, 26419, 31011, 42538, 45283, 46271];
 
 #[test]
 fn random_worlds_keep_the_laws() {

@@ -6,8 +6,7 @@ use ostler_model::kube::{
     NodeSelector, NodeSelectorTerm, PODS, PodSpec, Preference, Protocol, Spread, Taint, TaintEffect,
     Toleration, VolumeNeed, ZONE,
 };
-use ostler_model::{EndCause, Millis, Price, Quantity, Resources, Timestamp};
-use std::collections::BTreeMap;
+use ostler_model::{EndCause, Labels, Millis, Price, Quantity, Resources, Timestamp};
 use std::sync::Arc;
 
 /// The words of one line.
@@ -54,7 +53,7 @@ impl<'t> Words<'t> {
     }
 
     /// `select.key=value` and the like: what follows a prefix.
-    fn pairs(&self, prefix: &str) -> BTreeMap<Arc<str>, Arc<str>> {
+    fn pairs(&self, prefix: &str) -> Labels {
         let pair = |word: &&str| {
             let (key, value) = word.strip_prefix(prefix)?.split_once('=')?;
             Some((label_key(key), value.into()))

@@ -117,7 +117,7 @@ impl From<Expander> for Choice {
 pub(crate) fn pack(ask: &Ask<'_>) -> Packed {
     let mut packed =
         Packed { batches: Vec::new(), left: ask.groups.iter().map(|group| group.count).collect() };
-    if packed.left.iter().all(|&left| left == 0) || ask.kinds.is_empty() {
+    if packed.left.iter().all(|&left| left == 0) || ask.kinds.iter().all(|kind| kind.room == 0) {
         return packed;
     }
     let mut scene = fill::Scene::of(ask, true);

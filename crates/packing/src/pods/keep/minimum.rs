@@ -17,12 +17,11 @@ impl Sizes {
     pub(in crate::pods) fn of(sim: &Simulation<'_>) -> Self {
         let pools = &sim.problem.pools;
         let (mut up, mut all) = (alloc::vec![0; pools.len()], alloc::vec![0; pools.len()]);
-        for (machine, _) in sim.problem.machines.iter().zip(&sim.lost).filter(|(_, lost)| !**lost) {
+        for n in sim.problem.each_machine().filter(|&n| !sim.lost[n]) {
+            let machine = sim.machine(n);
             let Some(pool) = machine.pool.filter(|&pool| pool < pools.len()) else { continue };
             // While too many nodes are not ready, none counts as lost, but none can stand in for a ready one either.
-            let is_silent = machine
-                .node
-                .is_some_and(|node| sim.problem.cluster.nodes.get(node).is_some_and(|node| !node.ready));
+            let is_silent = sim.problem.node(n).is_some_and(|node| !node.ready);
             up[pool] += u64::from(machine.stage == Stage::Up && !(sim.too_many_unready && is_silent));
             all[pool] += u64::from(machine.stage == Stage::Up || machine.stage.is_coming());
         }

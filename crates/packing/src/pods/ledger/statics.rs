@@ -8,6 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
+use ostler_model::Labels;
 use ostler_model::kube::{Field, HOSTNAME, KubeNode, NodeSelector, PodSpec, Taint, Toleration};
 
 /// What is known about a pair, bit by bit.
@@ -76,8 +77,7 @@ struct ClassKey<'a> {
     features: &'a BTreeSet<Arc<str>>,
 }
 
-type GroupKey<'a> =
-    (&'a BTreeMap<Arc<str>, Arc<str>>, &'a Option<NodeSelector>, &'a [Toleration], &'a BTreeSet<Arc<str>>);
+type GroupKey<'a> = (&'a Labels, &'a Option<NodeSelector>, &'a [Toleration], &'a BTreeSet<Arc<str>>);
 
 impl<'a> Statics<'a> {
     /// The group of each spec.

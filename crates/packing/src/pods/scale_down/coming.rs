@@ -24,7 +24,7 @@ pub(super) fn unneeded<'a>(
         let Some(node) = sim.nodes[machine] else { continue };
         let needed =
             sim.ledger.pods_on(node).count() > sim.base[machine] || sim.foreign(machine).next().is_some();
-        if record.replaces || record.keep.is_some() || needed || grows {
+        if record.replaces || record.keep.is_some() || needed || grows || sim.too_many_unready {
             continue;
         }
         if let Some(keep) = go.sizes.keep_coming(pool) {

@@ -82,6 +82,9 @@ fn best_window(
     grown: &Grown,
 ) -> usize {
     let pods: usize = sim.pods.iter().map(Vec::len).sum();
+    if sim.problem.machines.len() < kept.len() + 2 || pods == 0 {
+        return WINDOWS[0];
+    }
     if pods > MANY_PODS {
         return WINDOWS[1];
     }

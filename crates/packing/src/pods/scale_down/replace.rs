@@ -52,6 +52,9 @@ pub(super) fn cheaper<'a>(
         machine.replaces || machine.stage.is_coming() || machine.stage.is_leaving()
     };
     if go.holds.gate.is_some()
+        || !kept.iter().any(|(&machine, keep)| {
+            is_candidate(keep) && (matches!(keep, Keep::Due { .. }) || sim.problem.consolidates(machine))
+        })
         || !go.holds.useful.is_empty()
         || !decision.launches.is_empty()
         || !go.removals.is_empty()
@@ -170,22 +173,17 @@ fn to_drain_first(
 
 /// Machines that only their pods keep, the least used first.
 fn candidates(sim: &Simulation<'_>, kept: &BTreeMap<MachineIx, Keep>) -> Vec<MachineIx> {
-    let only_pods = |machine: &MachineIx| {
-        let keep = kept.get(machine);
-        matches!(
-            keep,
-            Some(
-                Keep::Used { .. }
-                    | Keep::NoPlace { .. }
-                    | Keep::Spread { .. }
-                    | Keep::Due { .. }
-                    | Keep::NotLookedAt
-            )
-        )
-    };
+    let only_pods = |machine: &MachineIx| kept.get(machine).is_some_and(is_candidate);
     let mut list: Vec<_> = sim.order.iter().copied().filter(only_pods).collect();
     list.sort_by_cached_key(|&machine| keep::used::share(sim, machine));
     list
+}
+
+const fn is_candidate(keep: &Keep) -> bool {
+    matches!(
+        keep,
+        Keep::Used { .. } | Keep::NoPlace { .. } | Keep::Spread { .. } | Keep::Due { .. } | Keep::NotLookedAt
+    )
 }
 
 /// Compares the price of each machine with what its pods would cost on the cheapest mix of new machines.

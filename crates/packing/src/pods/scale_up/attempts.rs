@@ -7,7 +7,7 @@ use super::probe::Probes;
 use super::{constrained, new_nodes};
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Place;
-use crate::pods::simulation::{Checkpoint, Simulation};
+use crate::pods::simulation::{Checkpoint, Opened, Simulation};
 use crate::pods::{binpack, max_share, purchase};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -31,6 +31,9 @@ pub(super) fn bring(
 ) -> Vec<PendingGroup> {
     let levels: Vec<Vec<PendingGroup>> =
         levels.iter().filter(|pending| !pending.is_empty()).cloned().collect();
+    if levels.is_empty() {
+        return Vec::new();
+    }
     let mut attempts =
         Attempts { start: sim.mark(), cause, levels, caps: BTreeMap::new(), search: Millis(0) };
     let all = attempts.levels.iter().flatten().cloned().collect();
@@ -58,6 +61,7 @@ pub(super) fn bring(
     best.left
 }
 
+#[derive(Clone)]
 struct Attempts {
     start: Checkpoint,
     cause: LaunchCause,
@@ -215,14 +219,45 @@ impl Attempts {
         if !self.has_spread(sim) {
             return outcome;
         }
+        let mut needless = BTreeMap::new();
         for _ in 0..ROUNDS {
-            let opened = &sim.opened[self.start.opened..];
-            let is_used = |node: NodeIx, pool: usize| sim.ledger.free(node) != probes.free[pool];
-            let pools: Vec<usize> =
-                opened.iter().filter(|one| is_used(one.node, one.pool)).map(|one| one.pool).collect();
-            if pools.len() == opened.len() && self.lies_evenly(sim) {
+            let opened = sim.opened[self.start.opened..].iter();
+            let (used, unused): (Vec<&Opened>, Vec<_>) =
+                opened.partition(|one| sim.ledger.free(one.node) != probes.free[one.pool]);
+            let pools: Vec<usize> = used.iter().map(|one| one.pool).collect();
+            needless.extend(
+                unused
+                    .iter()
+                    .map(|one| (one.pool, pools.iter().filter(|&&pool| pool == one.pool).count() as u64)),
+            );
+            if unused.is_empty() && self.lies_evenly(sim) {
+                return outcome;
+            }
+            outcome = self.run_onto(sim, probes, outcome.steps, &pools);
+        }
+        if self.lies_evenly(sim) { outcome } else { self.break_cycle(sim, probes, outcome.steps, needless) }
+    }
+
+    /// A machine for other pods adds a domain, so fewer of the spread pods fit, so the others take their room and the machine
+    /// is needless again. Then the others try different pools, or choose first.
+    fn break_cycle(
+        &self,
+        sim: &mut Simulation<'_>,
+        probes: &mut Probes,
+        steps: Vec<Vec<PendingGroup>>,
+        caps: BTreeMap<usize, u64>,
+    ) -> Outcome {
+        let outcome = Self { caps, ..self.clone() }.run(sim, probes, steps);
+        if self.lies_evenly(sim) {
+            return outcome;
+        }
+        let (spread, others) = outcome.steps.concat().into_iter().partition(|group| spreads(sim, group.spec));
+        let mut outcome = self.run(sim, probes, alloc::vec![others, spread]);
+        for _ in 0..ROUNDS {
+            if self.lies_evenly(sim) {
                 break;
             }
+            let pools: Vec<usize> = sim.opened[self.start.opened..].iter().map(|one| one.pool).collect();
             outcome = self.run_onto(sim, probes, outcome.steps, &pools);
         }
         outcome

@@ -1,6 +1,6 @@
 //! Machines that are leaving: what is on them finds a place, or they stay.
 
-use super::existing_nodes::seek;
+use super::existing_nodes::{self, seek};
 use super::pending::{Levels, PendingGroup};
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::ledger::NodeIx;
@@ -8,6 +8,7 @@ use crate::pods::problem::Machine;
 use crate::pods::simulation::{Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use ostler_model::EndCause;
 
 /// Machines that are leaving, and where their pods go.
@@ -22,6 +23,48 @@ impl Moved {
     /// Moves everything off the machines that are leaving. Those whose pods have no place stay, if their end
     /// can be taken back; otherwise the pods are demand like any other.
     pub(super) fn away(&mut self, sim: &mut Simulation<'_>, levels: &mut Levels) {
+        let mark = sim.ledger.mark();
+        let mut without = self.in_turn(sim);
+        if !self.stays.is_empty() && without.is_empty() {
+            // The plan that began these drains may have packed the pods more tightly.
+            sim.ledger.back_to(mark);
+            core::mem::take(self).stays.into_iter().for_each(|machine| sim.takes[machine] = false);
+            *self = Self::at_once(sim).unwrap_or_default();
+            if self.gone.is_empty() {
+                sim.ledger.back_to(mark);
+                without = self.in_turn(sim);
+            }
+        }
+        without.into_iter().for_each(|spec| levels.add(sim, spec, 1));
+    }
+
+    /// The largest pods of all machines first, each where it leaves the least room. `None` if one has no place.
+    fn at_once(sim: &mut Simulation<'_>) -> Option<Self> {
+        let (mut moved, mut pods) = (Self::default(), Vec::new());
+        for machine in sim.order.clone() {
+            let Some(from) = sim.nodes[machine].filter(|_| sim.machine(machine).stage.is_leaving()) else {
+                continue;
+            };
+            sim.ledger.remove_node(from);
+            moved.gone.insert(machine, Vec::new());
+            pods.extend(
+                sim.movable(machine).map(|pod| (sim.problem.cluster.pods[pod as usize].spec, machine)),
+            );
+        }
+        pods.sort_by_key(|&(spec, _)| Reverse((sim.ledger.request(spec), sim.rank[spec as usize])));
+        let targets = existing_nodes::all(sim);
+        for (spec, machine) in pods {
+            let fitting = targets.iter().copied().filter(|&node| sim.ledger.fits(spec, node));
+            let to = fitting.min_by_key(|&node| sim.ledger.free(node))?;
+            sim.ledger.place(spec, to);
+            moved.gone.entry(machine).or_default().push((spec, to));
+        }
+        Some(moved)
+    }
+
+    /// One machine after the other. Returns the specs of the pods that have no place.
+    fn in_turn(&mut self, sim: &mut Simulation<'_>) -> Vec<u32> {
+        let mut left = Vec::new();
         for machine in sim.order.clone() {
             if !sim.machine(machine).stage.is_leaving() {
                 continue;
@@ -32,10 +75,7 @@ impl Moved {
             sim.ledger.remove_node(from);
             let mut specs: Vec<u32> =
                 sim.movable(machine).map(|pod| sim.problem.cluster.pods[pod as usize].spec).collect();
-            specs.sort_by(|&a, &b| {
-                let key = |spec: u32| (sim.ledger.request(spec), sim.rank[spec as usize]);
-                key(b).cmp(&key(a))
-            });
+            specs.sort_by_key(|&spec| Reverse((sim.ledger.request(spec), sim.rank[spec as usize])));
             let mut moved = Vec::new();
             let mut without = Vec::new();
             for spec in specs {
@@ -52,11 +92,10 @@ impl Moved {
                 self.stay(sim, machine);
                 continue;
             }
-            for spec in without {
-                levels.add(sim, spec, 1);
-            }
+            left.extend(without);
             self.gone.insert(machine, moved);
         }
+        left
     }
 
     /// Machines whose room these pods need stay.

@@ -69,11 +69,17 @@ pub(super) fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         bring.push(old);
         young.push(new);
     }
-    let hopeless = attempts::bring(sim, &mut probes, &bring, LaunchCause::Demand);
+    let mut hopeless = attempts::bring(sim, &mut probes, &bring, LaunchCause::Demand);
     // Young ones wait for the scheduler to look at them first.
-    for mut pending in young {
+    for mut pending in young.into_iter().filter(|pending| !pending.is_empty()) {
         let to_be = existing_nodes::to_be(sim);
         existing_nodes::place(sim, &mut pending, &to_be);
+        // Others may have to run next to them.
+        let follows =
+            |group: &PendingGroup| sim.ledger.spec(group.spec).is_some_and(|spec| !spec.affinity.is_empty());
+        if hopeless.iter().any(follows) {
+            hopeless = attempts::bring(sim, &mut probes, &[hopeless], LaunchCause::Demand);
+        }
     }
     let (booked, requests) = requests::serve(sim, &mut probes);
     let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes);
