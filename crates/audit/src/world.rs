@@ -146,7 +146,8 @@ fn born(made: &Instance, snapshot: &Snapshot) -> Result<Instance, String> {
             Ok(Instance::queued(id, serial, pool, cause, snapshot.now))
         }
         (Some(StateName::Allocated), None, Some(cloud)) => {
-            Ok(Instance::adopted(id, serial, pool, made.kind(), cloud.clone(), snapshot.now))
+            Ok(Instance::adopted(id, serial, pool, made.kind(), cloud.clone(), snapshot.now)
+                .named(Some(made.name())))
         }
         _ => Err(format!("{} begins neither queued nor allocated", made.id())),
     }

@@ -29,6 +29,8 @@ pub struct Engine {
 pub(crate) const ADJUSTMENT: Millis = Millis::secs(1);
 /// Inputs come every few seconds. After a longer silence, the host was suspended or its clock was set forward.
 const ASLEEP: Millis = Millis::secs(60);
+/// After a silence this long, a Polars scheduler may have given up on a request.
+const DEAF: Millis = Millis::secs(10);
 
 impl Engine {
     /// An engine that knows nothing yet; begin with [`Input::Configured`].
@@ -56,8 +58,11 @@ impl Engine {
         }
         // With a new store, only the providers know how many workers there are. A scheduler keeps the first number it reads.
         let machines = self.listings.values().flat_map(|look| look.result.iter().flatten());
-        let found =
-            machines.filter(|one| one.workload == *workload && one.phase != CloudPhase::Stopping).count();
+        let found = machines
+            .filter(|one| {
+                one.workload == *workload && one.phase != CloudPhase::Stopping && one.notice.is_none()
+            })
+            .count();
         let desired = scale.desired.max(u32::try_from(found).unwrap_or(u32::MAX));
         Some(Scale { desired, ..scale })
     }
@@ -73,7 +78,11 @@ impl Engine {
                     session.version = version;
                     session.records = instances.into_iter().map(|i| (i.id().clone(), i)).collect();
                     session.remember(memory);
+                    if !session.loaded {
+                        session.was_deaf(now);
+                    }
                     session.correct_times(now);
+                    session.restart_timeouts(now);
                     session.loaded = true;
                     session.stage = Stage::Idle;
                     session.dirty = true;
@@ -91,8 +100,10 @@ impl Engine {
             Input::Listed { provider, mut look } => {
                 by_our_clock(now, self.listings.get(&provider), &mut look);
                 let as_before = self.listings.get(&provider).is_some_and(|known| known.result == look.result);
-                for session in
-                    self.sessions.values_mut().filter(|session| session.providers().contains(&provider))
+                for session in self
+                    .sessions
+                    .values_mut()
+                    .filter(|session| session.providers().any(|one| *one == provider))
                 {
                     session.listed(as_before);
                 }
@@ -135,6 +146,9 @@ impl Engine {
         let slept = now.since(self.latest);
         let awake = slept < ASLEEP || self.latest == Timestamp(0);
         if awake && self.latest.since(now) < ADJUSTMENT {
+            if slept > DEAF {
+                self.sessions.values_mut().for_each(|session| session.was_deaf(now));
+            }
             self.latest = self.latest.max(now);
             return self.latest;
         }
@@ -172,9 +186,12 @@ impl Engine {
     fn planned(&mut self, now: Timestamp, workload: &WorkloadId, plan: Plan, outputs: &mut Vec<Output>) {
         let Some(session) = self.sessions.get_mut(workload) else { return };
         let stage = core::mem::replace(&mut session.stage, Stage::Idle);
-        let Stage::Planning(snapshot) = stage else {
-            session.stage = stage; // the answer is late
-            return;
+        let snapshot = match stage {
+            Stage::Planning(snapshot) if snapshot.now == plan.report.at => snapshot,
+            _ => {
+                session.stage = stage; // the answer is late
+                return;
+            }
         };
         if session.gives_way(now, &self.listings, outputs) {
             return;
@@ -260,9 +277,8 @@ impl Engine {
     fn plan_what_is_due(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
         for session in self.sessions.values_mut() {
             let idle = matches!(session.stage, Stage::Idle);
-            let looked_at = session.state.is_some()
-                && session.providers().iter().all(|provider| self.listings.contains_key(*provider));
-            if idle && looked_at && session.wants_plan(now) {
+            let listed = |provider| self.listings.contains_key(provider);
+            if idle && session.wants_plan(now) && session.state.is_some() && session.providers().all(listed) {
                 (session.dirty, session.again) = (false, false);
                 session.skip_ids_in_doubt(&self.listings);
                 let snapshot = Arc::new(session.snapshot(now, &self.listings));

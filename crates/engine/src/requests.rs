@@ -106,6 +106,9 @@ impl WorkloadSession {
     }
 
     fn drop_late(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
+        if self.requests.iter().any(|request| request.give_up_at <= now) {
+            self.was_deaf(now);
+        }
         self.requests.retain(|request| {
             let late = request.give_up_at <= now;
             if late {

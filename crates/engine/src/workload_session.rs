@@ -40,6 +40,8 @@ pub(crate) struct WorkloadSession {
     pub(crate) rests_until: Timestamp,
     /// How long the host slept while the records were being read or written.
     slept: Option<Millis>,
+    /// Until then, requests may have been missed.
+    deaf_until: Timestamp,
     /// Its records have been read once.
     pub(crate) loaded: bool,
     /// Requests that wait for their turn, in the order in which they came.
@@ -92,6 +94,7 @@ impl WorkloadSession {
             again: false,
             rests_until: Timestamp(0),
             slept: None,
+            deaf_until: Timestamp(0),
             loaded: false,
             requests: VecDeque::new(),
             gave_way: false,
@@ -106,6 +109,7 @@ impl WorkloadSession {
 
     pub(crate) fn remember(&mut self, memory: Memory) {
         let before = core::mem::replace(&mut self.memory, memory);
+        self.memory.missed_requests(self.deaf_until);
         if before.overrides.caps != self.memory.overrides.caps {
             self.cap_pools();
         }
@@ -124,12 +128,40 @@ impl WorkloadSession {
         self.memory.skip(slept, now);
     }
 
+    /// Timeouts that can end running work start again if they ran out unobserved. The clock may just have been set forward.
+    pub(crate) fn restart_timeouts(&mut self, now: Timestamp) {
+        let policy = &self.setup.policy;
+        for record in self.records.values_mut().filter(|record| record.state().name() == StateName::Allocated)
+        {
+            let waited = now.since(record.since());
+            if waited > *policy.start_timeouts.get(record.pool()).unwrap_or(&policy.timeouts.allocate) {
+                record.skip(waited, now);
+            }
+        }
+        if let Some(policy) = policy.kubernetes() {
+            self.memory.kube.unready_since.retain(|_, since| now.since(*since) < policy.unready);
+        }
+        if policy.polars().is_some() {
+            self.memory.announced.values_mut().for_each(|since| *since = now);
+        }
+    }
+
+    /// Requests may have been missed until now, so a plan that is in progress may rest on an outdated one.
+    pub(crate) fn was_deaf(&mut self, now: Timestamp) {
+        self.deaf_until = now;
+        self.memory.missed_requests(now);
+        if self.memory.target.is_some() && matches!(self.stage, Stage::Planning(_)) {
+            (self.stage, self.dirty) = (Stage::Idle, true);
+        }
+    }
+
     /// Goes on from the records alone, as after a restart. Nothing was observed for as long as it `slept`.
     pub(crate) fn start_again(&mut self, now: Timestamp, slept: Millis) {
         self.slept = Some(Millis(self.slept.unwrap_or_default().0.saturating_add(slept.0)));
         if matches!(self.stage, Stage::Idle | Stage::Planning(_)) {
             self.correct_times(now);
         }
+        self.was_deaf(now);
         self.state = None;
         self.ahead = Millis(0);
         self.reports.clear();
@@ -143,15 +175,15 @@ impl WorkloadSession {
     }
 
     /// Providers that must have been looked at once before anything is decided.
-    pub(crate) fn providers(&self) -> BTreeSet<&ProviderId> {
-        self.setup.pools.iter().map(|pool| &pool.provider).collect()
+    pub(crate) fn providers(&self) -> impl Iterator<Item = &ProviderId> {
+        self.setup.pools.iter().map(|pool| &pool.provider)
     }
 
     /// A store that has just been read may be an old copy, and only listings show which ids were used since. If one
     /// fails, new ids start well beyond them.
     pub(crate) fn skip_ids_in_doubt(&mut self, listings: &Listings) {
-        let fails = |provider: &&ProviderId| listings.get(*provider).is_some_and(|look| look.result.is_err());
-        if !self.reconciled && self.memory.serial > 0 && self.providers().iter().any(fails) {
+        let fails = |provider: &ProviderId| listings.get(provider).is_some_and(|look| look.result.is_err());
+        if !self.reconciled && self.version > 0 && self.providers().any(fails) {
             self.memory.serial += IDS_IN_DOUBT;
         }
     }
@@ -236,6 +268,10 @@ impl WorkloadSession {
     /// Drops the reports that a plan has seen. That a launch was accepted is told until its record moves on: the
     /// listing that must show the machine may be yet to come. After a restart launches are asked again, and so told.
     pub(crate) fn drop_reports(&mut self, seen: &Snapshot) {
+        let unobserved = seen.state.as_ref().is_none_or(|look| look.result.is_err());
+        if unobserved && seen.policy.shutdown.is_none() {
+            return; // such a plan decides nothing
+        }
         let key = |report: &EffectReport| (report.instance.clone(), report.epoch, report.at);
         let seen: BTreeSet<_> = seen.reports.iter().map(key).collect();
         let records = &self.records;
@@ -255,11 +291,13 @@ impl WorkloadSession {
         let ours = |look: &Observed<Vec<CloudInstance>>| Observed {
             at: look.at,
             result: look.result.as_ref().map_err(Clone::clone).map(|machines| {
-                machines.iter().filter(|machine| machine.workload == *workload).cloned().collect()
+                let mut ours = Vec::with_capacity(machines.len());
+                ours.extend(machines.iter().filter(|machine| machine.workload == *workload).cloned());
+                ours
             }),
         };
         let mut instances: Vec<Instance> = self.records.values().cloned().collect();
-        instances.sort_by_key(Instance::serial);
+        instances.sort_by_cached_key(Instance::serial);
         Snapshot {
             now,
             workload: workload.clone(),

@@ -6,6 +6,7 @@
 //! the fastest probes would lead to the most restarts.
 
 use crate::fleet::stays;
+use crate::steps::KEEP_FOR;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Millis, Policy, PoolId, Timestamp};
@@ -13,16 +14,18 @@ use ostler_model::{EndCause, Millis, Policy, PoolId, Timestamp};
 /// Until when the pool backs off because its machines fail during startup, if it does. The time doubles with each
 /// failure in a row, until a machine stays up. Machines that fail together count as one failure.
 pub(crate) fn rests_until<'i>(
-    instances: impl Iterator<Item = &'i Instance>,
+    instances: impl Iterator<Item = &'i Instance> + Clone,
     pool: &PoolId,
     policy: &Policy,
     now: Timestamp,
 ) -> Option<Timestamp> {
     let backoff = policy.launch_backoff;
-    let here: Vec<&Instance> = instances.filter(|i| i.pool() == pool).collect();
-    if !here.iter().any(|i| ended_by_itself(i)) {
+    let is_forgotten = |i: &Instance| i.state().name().is_final() && now.since(i.since()) > KEEP_FOR;
+    let here = instances.filter(|i| i.pool() == pool && !is_forgotten(i));
+    if !here.clone().any(ended_by_itself) {
         return None;
     }
+    let here: Vec<&Instance> = here.collect();
     let stayed = |i: &&Instance| {
         let up = came_up(i)?;
         (left(i).unwrap_or(now).since(up) >= backoff).then_some(up)

@@ -8,7 +8,8 @@ use crate::reason::{HoldReason, Reason};
 use crate::refusal::Unavailable;
 use crate::report::Report;
 use crate::snapshot::Snapshot;
-use crate::target_status::Names;
+use crate::target_status::{Names, just_asked_for_fewer};
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -22,12 +23,14 @@ use ostler_packing::ray::problem::Keep;
 /// snapshot.
 pub(crate) type Serial = u64;
 
+#[derive(Clone)]
 pub(crate) struct Draft<'a> {
     pub(crate) snapshot: &'a Snapshot,
     pub(crate) instances: BTreeMap<Serial, Instance>,
     pub(crate) memory: Memory,
     pub(crate) report: Report,
     looks: Looks<'a>,
+    nodes: BTreeMap<&'a NodeId, &'a Node>,
     pub(crate) notices: Notices<'a>,
     /// Something on machines that are on their way out has no place elsewhere.
     pub(crate) displaced: bool,
@@ -42,16 +45,18 @@ pub(crate) struct Draft<'a> {
 }
 
 /// Why a record stays, and what it waits for.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub(crate) struct Explained {
     pub(crate) kept: Option<Keep>,
-    pub(crate) reason: Option<Reason>,
+    pub(crate) reason: Option<Box<Reason>>,
 }
 
 impl<'a> Draft<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
+        let nodes = snapshot.seen().map(|(state, _)| state.nodes.as_slice()).unwrap_or_default();
         Self {
             snapshot,
+            nodes: nodes.iter().map(|node| (&node.id, node)).collect(),
             instances: snapshot.instances.iter().map(|i| (i.serial(), i.clone())).collect(),
             memory: snapshot.memory.clone(),
             report: Report::new(snapshot),
@@ -84,6 +89,11 @@ impl<'a> Draft<'a> {
                 Reason::Illegal { message: error.to_string() },
             ),
         }
+    }
+
+    /// What has been decided so far.
+    pub(crate) fn steps(&self) -> &[Step] {
+        &self.steps
     }
 
     pub(crate) fn has_cancelled_a_drain(&self) -> bool {
@@ -139,12 +149,12 @@ impl<'a> Draft<'a> {
     pub(crate) fn explain(&mut self, serial: Serial, kept: Option<Keep>, reason: Option<Reason>) {
         let entry = self.explained.entry(serial).or_default();
         entry.kept = kept.or(entry.kept);
-        entry.reason = reason.or(entry.reason.take());
+        entry.reason = reason.map(Box::new).or(entry.reason.take());
     }
 
     /// Is it a launch that waits until others are terminated?
     pub(crate) fn waits_for_room(&self, serial: Serial) -> bool {
-        let reason = self.explained.get(&serial).and_then(|explained| explained.reason.as_ref());
+        let reason = self.explained.get(&serial).and_then(|explained| explained.reason.as_deref());
         matches!(reason, Some(Reason::LaunchHeld { why: HoldReason::RoomTaken }))
     }
 
@@ -159,10 +169,11 @@ impl<'a> Draft<'a> {
     }
 
     /// May a query run on this worker, which has not answered or is to end since then? The scheduler names busy workers
-    /// only with its next request.
+    /// only with its next request, and a request for more means that a query is about to start.
     pub(crate) fn may_be_busy(&self, serial: Serial, silent_since: Timestamp) -> bool {
         let asked_since = self.memory.target.as_ref().is_some_and(|target| target.accepted_at > silent_since);
-        self.is_protected(serial) || (self.snapshot.policy.polars().is_some() && !asked_since)
+        let spared = asked_since && just_asked_for_fewer(&self.memory, self.snapshot.now);
+        self.is_protected(serial) || (self.snapshot.policy.polars().is_some() && !spared)
     }
 
     /// Serials of the records for which `wanted` holds, oldest first.
@@ -176,6 +187,28 @@ impl<'a> Draft<'a> {
         let mut owners: Vec<_> = self.instances.values().filter_map(owner).collect();
         owners.sort();
         Owners(owners)
+    }
+
+    /// The node of a record, if the workload lists it.
+    pub(crate) fn node_of(&self, instance: &Instance) -> Option<&'a Node> {
+        self.nodes.get(instance.state().node()?).copied()
+    }
+
+    /// Listed nodes that no record names, in order of their ids.
+    pub(crate) fn unknown_nodes(&self) -> Vec<&'a Node> {
+        let mut known: Vec<&NodeId> = self.instances.values().filter_map(|i| i.state().node()).collect();
+        known.sort();
+        let mut known = known.into_iter().peekable();
+        let is_unknown = |node: &&Node| {
+            while known.next_if(|id| **id < node.id).is_some() {}
+            known.peek() != Some(&&node.id)
+        };
+        self.nodes.values().copied().filter(is_unknown).collect()
+    }
+
+    /// Was the workload observed since the record last changed? Until then, its node cannot be drained.
+    pub(crate) fn is_observed(&self, instance: &Instance) -> bool {
+        self.snapshot.seen().is_some_and(|(_, at)| at > instance.since())
     }
 
     /// Has this node a status that we do not know?
@@ -300,6 +333,7 @@ impl Owners {
 }
 
 /// When the machines of each pool were last listed.
+#[derive(Clone)]
 struct Looks<'a> {
     pools: BTreeMap<&'a PoolId, &'a Pool>,
     /// Pools that the configuration no longer has: when a provider that lists machines of it was looked at.

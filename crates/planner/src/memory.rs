@@ -3,6 +3,7 @@
 use crate::action::Overrides;
 use crate::reason::Vocabulary;
 use crate::refusal::{Refusal, Shortage};
+use crate::target_status::FRESH;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -266,6 +267,9 @@ const fn is_zero(number: &u32) -> bool {
 impl Memory {
     /// Takes times after `now` for now, see [`Instance::not_after`](ostler_lifecycle::Instance::not_after).
     pub fn not_after(&mut self, now: Timestamp) {
+        if self.target.as_ref().is_some_and(|target| target.accepted_at > now) {
+            self.expire_request();
+        }
         let KubeMemory {
             unneeded_since,
             unready_since,
@@ -305,11 +309,28 @@ impl Memory {
     /// Leaves out a span in which nothing was observed: whatever must be seen for long enough was not seen in it.
     pub fn skip(&mut self, span: Millis, now: Timestamp) {
         self.idle = None;
-        let KubeMemory { unneeded_since, unready_since, .. } = &mut self.kube;
+        self.expire_request();
+        let KubeMemory { unneeded_since, unready_since, replacing, .. } = &mut self.kube;
         let watched = unneeded_since.values_mut().chain(unready_since.values_mut());
         let watched = watched.chain(self.passed_over.values_mut().map(|one| &mut one.since));
+        let watched = watched.chain(replacing.iter_mut().map(|one| &mut one.since));
         for since in watched.chain(self.missing_since.values_mut()).chain(self.announced.values_mut()) {
             *since = now.min(*since + span);
+        }
+    }
+
+    /// Requests may have been missed until then. The scheduler may have put workers back to use that it gave up earlier.
+    pub fn missed_requests(&mut self, until: Timestamp) {
+        if let Some(target) = self.target.as_mut().filter(|target| until.since(target.accepted_at) > FRESH) {
+            target.request.delete.clear();
+        }
+    }
+
+    /// No worker is terminated for the last request any more.
+    fn expire_request(&mut self) {
+        if let Some(target) = &mut self.target {
+            target.fewer = false;
+            target.request.delete.clear();
         }
     }
 

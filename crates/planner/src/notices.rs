@@ -8,6 +8,7 @@ use ostler_model::{CloudId, EndNotice, Policy, PoolId};
 use ostler_packing::fleet::Stage;
 
 /// By machine and pool, since ids are unique within a provider only.
+#[derive(Clone)]
 pub(crate) struct Notices<'a>(BTreeMap<(&'a CloudId, &'a PoolId), &'a EndNotice>);
 
 impl<'a> Notices<'a> {

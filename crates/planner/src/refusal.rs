@@ -89,7 +89,7 @@ impl Memory {
     pub(crate) fn unavailable<'m, 'i>(
         &'m self,
         pool: &'m Pool,
-        instances: impl Iterator<Item = &'i Instance>,
+        instances: impl Iterator<Item = &'i Instance> + Clone,
         policy: &Policy,
         now: Timestamp,
     ) -> Option<Unavailable<'m>> {

@@ -222,17 +222,18 @@ impl Report {
         mut explained: BTreeMap<Serial, Explained>,
         goes_at: &GoesAt<'_>,
     ) {
+        self.instances.reserve(explained.len());
         for (serial, instance) in instances.iter().filter(|(_, i)| !i.state().name().is_final()) {
             if let Some(pool) = self.pools.iter_mut().find(|p| p.pool == *instance.pool()) {
                 *pool.states.entry(instance.state().name()).or_insert(0) += 1;
             }
-            let why = explained.remove(serial).unwrap_or_default();
+            let why = explained.get_mut(serial).map(core::mem::take).unwrap_or_default();
             let goes_at = goes_at.of(instance, &why);
             let Explained { kept, reason } = why;
             let ending = instance.state().end_cause().map(|cause| Reason::Removed { cause });
             self.instances.push(InstanceReport {
                 kept: if ending.is_some() { None } else { kept },
-                reason: reason.or(ending),
+                reason: reason.map(|reason| *reason).or(ending),
                 goes_at,
                 ..describe(instance)
             });

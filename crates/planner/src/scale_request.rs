@@ -10,12 +10,14 @@ use crate::target_status::TargetStatus;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{InstanceId, PoolId, ScaleRequest, Target, Timestamp};
+use ostler_model::{InstanceId, Millis, PoolId, ScaleRequest, Target, Timestamp};
 use ostler_packing::target::{Bounds, Question};
 use serde::{Deserialize, Serialize};
 
 /// The most names in one list. Before the providers have been listed, all of them have to be remembered.
 const NAMES_MAX: usize = 100_000;
+/// Five attempts that time out, and the pauses between them.
+const RETRIED_FOR: Millis = Millis::secs(40);
 
 /// Why a request is not accepted. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,12 +71,14 @@ impl TargetStatus<'_> {
     fn take(&self, request: &ScaleRequest) -> Verdict {
         let (request, unknown) = self.known(request);
         let last = self.memory.target.as_ref();
-        let silent = last.is_some_and(|last| self.fell_silent(&request, last.accepted_at));
+        let is_retry = last.is_some_and(|last| !last.fewer && self.is_retry(&request, last));
+        let silent = last.is_some_and(|last| self.fell_silent(&request, last.accepted_at, is_retry));
         // A larger number means that a query is about to start, on any worker that is free.
         let grows = last.is_some_and(|last| request.amount > last.request.amount);
-        let fewer = !grows && self.workers() > request.keep.len().max(request.amount as usize);
+        let surplus = self.workers() > request.keep.len().max(request.amount as usize);
+        let fewer = !grows && (silent || surplus && !is_retry);
         let again = last.is_some_and(|last| last.request == request);
-        if again && self.memory.refused.is_none() && !silent && !fewer {
+        if again && self.memory.refused.is_none() && !fewer {
             return Verdict { answer: Ok(()), plan: None };
         }
         let seq = last.map_or(1, |last| last.seq + 1);
@@ -85,6 +89,14 @@ impl TargetStatus<'_> {
         Verdict { answer: Ok(()), plan: Some(self.plan(memory, notes)) }
     }
 
+    /// Might the scheduler only have missed the answer to the last request?
+    fn is_retry(&self, request: &ScaleRequest, last: &Target) -> bool {
+        request.amount == last.request.amount
+            && request.delete.is_empty()
+            && request.keep.is_superset(&last.request.keep)
+            && self.now.since(last.accepted_at) <= RETRIED_FOR
+    }
+
     /// How many workers are starting or running.
     fn workers(&self) -> usize {
         self.instances.iter().filter(|instance| stays(instance.state().name())).count()
@@ -92,12 +104,12 @@ impl TargetStatus<'_> {
 
     /// Has a worker that is not to be kept stopped answering since then, or will it be taken away? Then it makes a
     /// difference that the same is asked again: it may go now.
-    fn fell_silent(&self, request: &ScaleRequest, since: Timestamp) -> bool {
+    fn fell_silent(&self, request: &ScaleRequest, since: Timestamp, is_retry: bool) -> bool {
         let names = self.names();
         let wait = self.policy.timeouts.node_missing;
         let silent = |i: &&&Instance| {
-            let missing =
-                self.memory.missing_since.get(i.id()).map(|&at| at + wait).filter(|&at| at <= self.now);
+            let missing = self.memory.missing_since.get(i.id()).filter(|&&at| !is_retry || at >= since);
+            let missing = missing.map(|&at| at + wait).filter(|&at| at <= self.now);
             let announced = self.memory.announced.get(i.id()).copied();
             missing.into_iter().chain(announced).any(|at| at >= since)
         };

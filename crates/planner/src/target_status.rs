@@ -16,7 +16,7 @@ use ostler_packing::fleet::Stage;
 use ostler_packing::target::{self, Bounds, Question, Worker};
 
 /// For so long after a request for fewer workers, those that it does not keep have no query.
-const FRESH: Millis = Millis::secs(15);
+pub(crate) const FRESH: Millis = Millis::secs(15);
 
 /// Only then is it safe to terminate the workers that the request does not keep.
 pub(crate) fn just_asked_for_fewer(memory: &Memory, now: Timestamp) -> bool {
@@ -74,6 +74,7 @@ impl TargetStatus<'_> {
                 stage => stage,
             };
             if stage > Stage::Up
+                || self.is_written_off(instance)
                 || self.memory.announced.contains_key(instance.id()) && !names.lists(instance)
             {
                 continue;
@@ -96,6 +97,15 @@ impl TargetStatus<'_> {
         let amount = request.map(|request| request.amount).or(self.memory.found);
         let stale = !just_asked_for_fewer(self.memory, self.now);
         (Question { amount, stale, max_total: self.policy.max_workers, pools, workers }, records)
+    }
+
+    /// Had the worker stopped answering before the last request? Then another takes its place, even if it cannot go yet.
+    fn is_written_off(&self, instance: &Instance) -> bool {
+        let since = self.memory.missing_since.get(instance.id()).zip(self.memory.target.as_ref());
+        since.is_some_and(|(&since, target)| {
+            since + self.policy.timeouts.node_missing < target.accepted_at
+                && !target.request.keep.contains(instance.name())
+        })
     }
 
     pub(crate) fn names(&self) -> Names<'_> {
@@ -141,7 +151,7 @@ impl TargetStatus<'_> {
         match of {
             Some(pool) => self.listings.get(&pool.provider).is_some_and(ok),
             // Whoever has the machines of a pool that is gone: all must be seen.
-            None => self.listings.values().all(ok),
+            None => !self.listings.is_empty() && self.listings.values().all(ok),
         }
     }
 
@@ -171,7 +181,9 @@ impl TargetStatus<'_> {
 
     fn leaving(&self, pool: &Pool) -> u32 {
         let notices = self.notices();
-        let leaves = |i: &&&Instance| *i.pool() == pool.id && exists(i) && notices.stage(i) > Stage::Up;
+        let leaves = |i: &&&Instance| {
+            *i.pool() == pool.id && exists(i) && (notices.stage(i) > Stage::Up || self.is_written_off(i))
+        };
         u32::try_from(self.instances.iter().filter(leaves).count()).unwrap_or(u32::MAX)
     }
 
@@ -213,6 +225,6 @@ impl<'a> Names<'a> {
         'a: 'b,
     {
         let machine = instance.state().cloud().map(|cloud| (cloud.as_str(), instance.pool().as_str()));
-        machine.and_then(|machine| self.0.get(&machine).copied()).unwrap_or_else(|| instance.id())
+        machine.and_then(|machine| self.0.get(&machine).copied()).unwrap_or_else(|| instance.name())
     }
 }

@@ -8,7 +8,7 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::{EndCause, InstanceId};
 
 /// Workers that the one who asked last wants to keep, and that the plan would end. That a machine is gone is a
-/// fact and no decision.
+/// fact and no decision, and a queued launch has no machine.
 pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let Some(target) = &world.snapshot.memory.target else { return Vec::new() };
     if world.shutdown_is_due() {
@@ -18,7 +18,6 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         matches!(
             event,
             Event::DrainRequested { .. }
-                | Event::Withdrawn { .. }
                 | Event::TerminationRequested { .. }
                 | Event::NodeGone { .. }
                 | Event::AllocationTimedOut
@@ -44,5 +43,5 @@ fn name<'w>(world: &'w World<'_>, record: &'w Instance) -> &'w InstanceId {
     let machine = listed
         .filter(|machine| Some(&machine.id) == cloud && machine.pool == *record.pool())
         .find_map(|machine| machine.launched_for.as_ref());
-    machine.map_or(record.id(), |(name, _)| name)
+    machine.map_or(record.name(), |(name, _)| name)
 }

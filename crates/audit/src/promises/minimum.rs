@@ -45,12 +45,15 @@ fn is_idle_removal(event: &Event, from: &State) -> bool {
 
 /// Machines that stay, by pool: records, and nodes that are up without a record, such as the head.
 fn staying<'w>(world: &'w World<'_>) -> BTreeMap<&'w PoolId, u64> {
-    use StateName::{Allocated, Installing, Queued, Requested, Running};
+    use StateName::{Allocated, Installing, Queued, Requested, Running, UndrainRequested};
     let mut left = BTreeMap::new();
     let mut known: BTreeSet<&NodeId> = BTreeSet::new();
     for instance in world.after.values() {
         known.extend(instance.state().node());
-        if matches!(instance.state().name(), Queued | Requested | Allocated | Installing | Running) {
+        if matches!(
+            instance.state().name(),
+            Queued | Requested | Allocated | Installing | Running | UndrainRequested
+        ) {
             *left.entry(instance.pool()).or_insert(0) += 1;
         }
     }

@@ -8,20 +8,19 @@ use crate::refusal::Refusal;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
-use ostler_model::{EndCause, LaunchCause, Pool, PoolId, Timestamp};
+use ostler_model::{LaunchCause, Pool, PoolId, Timestamp};
 use ostler_packing::limits::{Limits, PoolLimit};
 
 /// Queued → Requested. Machines count toward the limits until they are gone. Launches in progress count toward speed
 /// and concurrency, so planning again launches no more.
 pub(crate) fn launch(draft: &mut Draft<'_>) {
-    if draft.report.hold.is_some() {
+    let queued = draft.serials(|i| i.state().name() == StateName::Queued);
+    if queued.is_empty() || draft.report.hold.is_some() {
         return;
     }
     let mut counts = Counts::of(draft);
-    for serial in draft.serials(|i| i.state().name() == StateName::Queued) {
+    for serial in queued {
         let Some(&pool) = counts.places.get(draft.instances[&serial].pool()) else {
-            let cause = EndCause::PoolGone;
-            draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
             continue;
         };
         match held(draft, &counts, serial, pool) {

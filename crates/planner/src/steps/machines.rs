@@ -4,6 +4,7 @@
 //! Otherwise an old listing would end what was launched after it.
 
 use crate::draft::{Draft, Serial};
+use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
@@ -59,18 +60,24 @@ fn catch_up(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let owners = draft.owners();
     let records: BTreeSet<&InstanceId> = draft.instances.values().map(Instance::id).collect();
     let asked_at = draft.memory.target.as_ref().map(|target| target.accepted_at);
-    let (mut newest, mut asked_since) = (draft.memory.serial, false);
+    let (mut newest, mut asked_since, mut undated) = (draft.memory.serial, false, false);
     for machine in machines.iter().filter(|machine| owners.of(&machine.id, &machine.pool).is_none()) {
         let Some((record, _)) = machine.launched_for.as_ref().filter(|(id, _)| !records.contains(id)) else {
             continue;
         };
         newest = newest.max(draft.memory.serial_of(record).unwrap_or(0));
-        asked_since |= asked_at.zip(machine.created_at).is_some_and(|(asked, made)| made > asked);
+        // A later time than that of the listing is from a clock that is ahead of ours.
+        let made = machine.created_at.filter(|&made| Some(made) <= draft.looked_at(&machine.pool));
+        asked_since |= asked_at.zip(made).is_some_and(|(asked, made)| made > asked);
+        undated |= machine.created_at.is_none();
     }
     let is_old = newest > draft.memory.serial || asked_since;
     if is_old {
         draft.memory.serial = newest;
-        (draft.memory.target, draft.memory.refused) = (None, None);
+        // A request that is newer than all of these machines came after the store was restored.
+        if asked_since || undated {
+            (draft.memory.target, draft.memory.refused) = (None, None);
+        }
         draft.announce(Subject::Workload, Severity::Warning, Reason::StoreOutdated);
     }
 }
@@ -103,7 +110,9 @@ fn claim(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
         let instance = &draft.instances[&serial];
         let Some(machine) = best_claim(instance, by_record.get(instance.id())) else { continue };
         if instance.state().cloud().is_some() {
-            draft.apply(serial, Event::Renamed { cloud: machine.id.clone() }, Reason::MachineRenamed);
+            if may_be_renamed(draft, instance, machine) {
+                draft.apply(serial, Event::Renamed { cloud: machine.id.clone() }, Reason::MachineRenamed);
+            }
             continue;
         }
         let on_time = attempt_of(machine) == instance.attempt();
@@ -111,6 +120,13 @@ fn claim(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
         end_refusal(draft, serial);
         draft.apply(serial, Event::Allocated { cloud: machine.id.clone() }, reason);
     }
+}
+
+/// The machine may also be that of another attempt, with work on it. It must not inherit a dead node or a termination.
+fn may_be_renamed(draft: &Draft<'_>, instance: &Instance, machine: &CloudInstance) -> bool {
+    instance.attempt() == 1
+        || fleet::stage(instance.state().name()).is_coming()
+        || draft.node_of(instance).is_some_and(|node| node.cloud.as_ref() == Some(&machine.id))
 }
 
 /// A pool that gave a machine which was asked for after its last refusal refuses no more, nor does what that covered.
@@ -178,14 +194,18 @@ fn adopt(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let owners = draft.owners();
     let is_owned = |machine: &CloudInstance| owners.of(&machine.id, &machine.pool).is_some();
     // A launch makes one machine. If it is listed twice, it is about to get another id.
-    let known: BTreeSet<&(InstanceId, u32)> =
-        machines.iter().filter(|machine| is_owned(machine)).filter_map(|m| m.launched_for.as_ref()).collect();
+    let known: BTreeSet<_> = machines
+        .iter()
+        .filter(|machine| is_owned(machine))
+        .filter_map(|m| Some((m.launched_for.as_ref()?, &m.pool)))
+        .collect();
     let ended = just_ended(draft);
     let waiting = draft.instances.values().filter(|i| i.state().name() == StateName::Queued);
     let queued: BTreeMap<InstanceId, Serial> = waiting.map(|i| (i.id().clone(), i.serial())).collect();
     for machine in machines {
         let ours = machine.kind == NodeKind::Worker && machine.phase != CloudPhase::Stopping;
-        let owned = is_owned(machine) || machine.launched_for.as_ref().is_some_and(|one| known.contains(one));
+        let owned = is_owned(machine)
+            || machine.launched_for.as_ref().is_some_and(|one| known.contains(&(one, &machine.pool)));
         if !ours || owned || is_ended_since(draft, &ended, machine) {
             continue;
         }
@@ -198,7 +218,8 @@ fn adopt(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
             machine.id.clone(),
             draft.snapshot.now,
         );
-        draft.create(instance, Reason::MachineAdopted);
+        let name = machine.launched_for.as_ref().map(|(name, _)| name);
+        draft.create(instance.named(name), Reason::MachineAdopted);
         if let Some((record, _)) = &machine.launched_for {
             withdraw(draft, queued.get(record).copied());
         }

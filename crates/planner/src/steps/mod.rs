@@ -36,7 +36,7 @@ mod shutdown;
 mod spend;
 mod terminate;
 
-pub(crate) use forget::forget;
+pub(crate) use forget::{KEEP_FOR, forget};
 pub(crate) use idle_stop::idle_stop;
 pub(crate) use install::install;
 pub(crate) use launch::launch;

@@ -13,29 +13,31 @@ use ostler_model::{CloudId, EndCause, Node, NodeId, NodeKind, NodeStatus, Timest
 /// Updates each record from its node. Nodes without a record are capacity that Ostler does not manage, and are left
 /// alone.
 pub(crate) fn nodes(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
-    let mut nodes: Vec<&Node> = state.nodes.iter().filter(|node| !node.head).collect();
-    nodes.sort_by(|a, b| a.id.cmp(&b.id));
-    for node in &nodes {
+    let is_odd = |node: &&Node| !node.head && matches!(node.status, NodeStatus::Unknown(_));
+    let mut odd: Vec<&Node> = state.nodes.iter().filter(is_odd).collect();
+    odd.sort_by_key(|node| &node.id);
+    for node in odd {
         if let NodeStatus::Unknown(status) = node.status {
             let reason = Reason::UnknownNodeStatus { node: node.id.to_string(), status };
             draft.note(Subject::Node(node.id.clone()), Severity::Warning, reason);
             draft.odd.insert(node.id.clone());
         }
     }
-    let by_id: BTreeMap<&NodeId, &Node> = nodes.iter().map(|node| (&node.id, *node)).collect();
-    follow_known(draft, &by_id);
+    let not_up = draft
+        .serials(|i| i.state().node().is_some() && draft.node_of(i).is_none_or(|node| !node.status.is_up()));
+    follow_known(draft, &not_up);
     super::scale::pods::follow_drains(draft, state, seen_at);
-    join_new(draft, &nodes, state);
-    lose_missing(draft, &by_id, seen_at);
+    join_new(draft, state);
+    lose_missing(draft, &not_up, state, seen_at);
 }
 
 /// Records that know their node.
-fn follow_known(draft: &mut Draft<'_>, by_id: &BTreeMap<&NodeId, &Node>) {
+fn follow_known(draft: &mut Draft<'_>, not_up: &[Serial]) {
     // A node of a Kubernetes cluster drains because we asked for it.
     let drains_on_order_only = draft.snapshot.policy.kubernetes().is_some();
-    for serial in draft.serials(|i| i.state().node().is_some()) {
+    for &serial in not_up {
         let instance = &draft.instances[&serial];
-        let Some(node) = instance.state().node().and_then(|id| by_id.get(id)) else { continue };
+        let Some(node) = draft.node_of(instance) else { continue };
         match (node.status, instance.state().name()) {
             (NodeStatus::Draining, StateName::Running) if drains_on_order_only => {}
             (NodeStatus::Draining, StateName::Running | StateName::DrainRequested) => {
@@ -56,16 +58,17 @@ fn follow_known(draft: &mut Draft<'_>, by_id: &BTreeMap<&NodeId, &Node>) {
 }
 
 /// Records that wait for a node, and machines on which another node has come up.
-fn join_new(draft: &mut Draft<'_>, nodes: &[&Node], state: &WorkloadState) {
-    let known: BTreeSet<&NodeId> = draft.instances.values().filter_map(|i| i.state().node()).collect();
-    let new: Vec<&Node> = nodes.iter().copied().filter(|node| !known.contains(&node.id)).collect();
+fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
+    let mut new = draft.unknown_nodes();
+    new.retain(|node| !node.head);
     if new.is_empty() {
         return;
     }
+    let nodes: Vec<&Node> = state.nodes.iter().filter(|node| !node.head).collect();
     let (owners, promises) = (draft.owners(), Promises::of(state));
     let up: BTreeSet<&NodeId> =
         nodes.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect();
-    let machines = Machines::of(draft, nodes);
+    let machines = Machines::of(draft, &nodes);
     for node in new {
         let Some(serial) = owners.under(node) else { continue };
         let is_up = matches!(node.status, NodeStatus::Running | NodeStatus::Idle);
@@ -188,7 +191,7 @@ fn replaced(draft: &mut Draft<'_>, old: Serial, node: &Node) {
     let pool = draft.instances[&old].pool().clone();
     let (serial, id) = draft.memory.next_id();
     let new = Instance::adopted(id, serial, pool, NodeKind::Worker, cloud, draft.snapshot.now);
-    draft.create(new, Reason::MachineAdopted);
+    draft.create(new.named(Some(draft.instances[&old].name())), Reason::MachineAdopted);
     draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
     if draft.instances[&old].state().name() != StateName::Drained {
         draft.apply(old, Event::NodeGone { cause: EndCause::Replaced }, Reason::NodeReplaced);
@@ -197,21 +200,21 @@ fn replaced(draft: &mut Draft<'_>, old: Serial, node: &Node) {
 }
 
 /// Records whose node has been missing from the workload's list for too long.
-fn lose_missing(draft: &mut Draft<'_>, by_id: &BTreeMap<&NodeId, &Node>, seen_at: Timestamp) {
+fn lose_missing(draft: &mut Draft<'_>, not_up: &[Serial], state: &WorkloadState, seen_at: Timestamp) {
     let wait = draft.snapshot.policy.timeouts.node_missing;
     let mut missing = BTreeMap::new();
-    for serial in draft.serials(|i| i.kind() == NodeKind::Worker && i.state().node().is_some()) {
+    for &serial in not_up {
         let instance = &draft.instances[&serial];
+        let is_missing = instance.state().node().is_some() && draft.node_of(instance).is_none();
         // Whatever a node of unknown status on its machine is, the machine is not left over.
         let cloud = instance.state().cloud();
         let odd = !draft.odd.is_empty()
-            && by_id.values().any(|node| node.cloud.as_ref() == cloud && draft.is_odd(&node.id));
-        let listed = odd || instance.state().node().is_some_and(|node| by_id.contains_key(node));
-        if listed || seen_at <= instance.since() {
+            && state.nodes.iter().any(|node| node.cloud.as_ref() == cloud && draft.is_odd(&node.id));
+        if !is_missing || instance.kind() != NodeKind::Worker || odd || !draft.is_observed(instance) {
             continue;
         }
         let id = instance.id().clone();
-        let since = draft.memory.missing_since.get(&id).copied().unwrap_or(seen_at);
+        let since = draft.memory.missing_since.get(&id).copied().unwrap_or(draft.snapshot.now);
         let after = seen_at.since(since);
         if after >= wait && draft.may_be_busy(serial, since + wait) {
             draft.note(Subject::Instance(id.clone()), Severity::Warning, Reason::KeptUnready { after });

@@ -13,6 +13,9 @@ use ostler_model::{
 
 /// Refused launches, drains, preparations and terminations move their records on.
 pub(crate) fn outcomes(draft: &mut Draft<'_>) {
+    if draft.snapshot.reports.is_empty() {
+        return;
+    }
     let mut reports: Vec<&EffectReport> = draft.snapshot.reports.iter().collect();
     reports.sort_by(|a, b| (&a.instance, a.epoch, a.at).cmp(&(&b.instance, b.epoch, b.at)));
     let serials: BTreeMap<InstanceId, Serial> =

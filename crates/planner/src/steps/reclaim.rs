@@ -6,7 +6,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
-use crate::target_status::{Names, just_asked_for_fewer};
+use crate::target_status::Names;
 use ostler_lifecycle::Instance;
 use ostler_model::{EndCause, Millis, NodeId, Timestamp};
 
@@ -66,9 +66,7 @@ fn is_replaced(draft: &Draft<'_>, serial: Serial, since: Timestamp) -> bool {
             && !draft.waits_for_room(i.serial())
     };
     let failed = |node: &NodeId| draft.memory.kube.drain_failed.contains_key(node);
-    let may_be_busy = draft.snapshot.policy.polars().is_some()
-        && (draft.may_be_busy(serial, since) || !just_asked_for_fewer(&draft.memory, draft.snapshot.now));
-    !may_be_busy
+    !draft.may_be_busy(serial, since)
         && !draft.displaced
         && draft.unavailable(instance.pool()).is_none()
         && !instance.state().node().is_some_and(failed)

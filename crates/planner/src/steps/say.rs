@@ -33,6 +33,9 @@ fn say_bounds(draft: &mut Draft<'_>) {
 }
 
 fn say_faults(draft: &mut Draft<'_>) {
+    if draft.report.faults.is_empty() {
+        return;
+    }
     let ends = |i: &Instance| i.state().end_cause().is_some() || i.state().name().is_final();
     let ending: BTreeSet<_> =
         draft.serials(ends).iter().map(|serial| draft.instances[serial].id().to_string()).collect();

@@ -12,14 +12,18 @@ pub(crate) fn terminate(draft: &mut Draft<'_>) {
         use StateName::{AllocationTimedOut, Drained, InstallFailed, TerminationFailed};
         matches!(i.state().name(), Drained | AllocationTimedOut | InstallFailed | TerminationFailed)
     };
+    let leftovers = draft.serials(leftover);
+    if leftovers.is_empty() {
+        return;
+    }
     let in_use = in_use(draft);
-    for serial in draft.serials(leftover) {
+    for serial in leftovers {
         let instance = &draft.instances[&serial];
         let machine = instance.state().cloud().map(|cloud| (cloud.clone(), instance.pool().clone()));
         if machine.is_some_and(|machine| in_use.contains(&machine)) {
             let event = Event::MachineGone { cause: EndCause::Replaced };
             draft.apply(serial, event, Reason::MachineOwnedByOther);
-        } else {
+        } else if !draft.is_protected(serial) || draft.snapshot.policy.shutdown_is_due(draft.snapshot.now) {
             let cause = instance.state().end_cause().unwrap_or(EndCause::NodeDead);
             draft.apply(serial, Event::TerminationRequested { cause }, Reason::MachineLeftOver);
         }

@@ -16,8 +16,8 @@ fn a_type_removed_while_nodes_run_costs_that_type_only() {
         task 1 CPU=2
         ",
         expect![[r#"
-            new5: new queued in a [launch_demand]
             g3: queued -> terminated for pool_gone [removed_pool_gone]
+            new5: new queued in a [launch_demand]
             new5: queued -> requested [launch_turn]
             warning: {CPU: 2}: does not fit any node type; a: not enough CPU (2 requested, 1 per node); head: only for the head node [infeasible]
             warning: g1: g1 belongs to a node type that is not configured [bad_record]

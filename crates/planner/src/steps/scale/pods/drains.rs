@@ -2,20 +2,18 @@
 
 use crate::draft::{Draft, Serial};
 use crate::reason::Reason;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, StateName};
-use ostler_model::{NodeId, NodeStatus, Timestamp, WorkloadState};
+use ostler_model::{Node, NodeId, NodeStatus, Timestamp, WorkloadState};
 
 /// Compares records with the drain marks on their nodes. Observations that are older than the record's state are
 /// ignored.
 pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
     let Some(cluster) = state.cluster.as_deref() else { return };
-    let status: BTreeMap<&NodeId, NodeStatus> = state.nodes.iter().map(|n| (&n.id, n.status)).collect();
     let marked: BTreeSet<&NodeId> = cluster.nodes.iter().filter(|n| n.draining).map(|n| &n.id).collect();
     for serial in draft.serials(|i| i.state().node().is_some() && i.since() < seen_at) {
         let instance = &draft.instances[&serial];
-        let Some(node) = instance.state().node() else { continue };
-        let Some(&status) = status.get(node) else { continue };
+        let Some(Node { id: node, status, .. }) = draft.node_of(instance) else { continue };
         let going = matches!(status, NodeStatus::Draining | NodeStatus::Drained | NodeStatus::Dead);
         match instance.state().name() {
             // The drain was cancelled: its deadline passed, or a pod arrived that must stay.

@@ -119,8 +119,10 @@ fn template(draft: &Draft<'_>, id: &PoolId, pool: Option<&Pool>) -> KubeNode {
     let node = pool.and_then(|pool| pool.node.as_deref());
     let mut taints = node.map(|node| node.taints.clone()).unwrap_or_default();
     if let Some(learned) = draft.memory.kube.learned.get(id) {
-        allocatable.0.extend(learned.allocatable.0.clone());
-        labels.retain(|key, _| !learned.lacks.contains(key));
+        allocatable.overwrite(&learned.allocatable);
+        for key in &learned.lacks {
+            labels.remove(key);
+        }
         taints.extend(
             learned.taints.iter().filter(|taint| !taints.contains(taint)).cloned().collect::<Vec<_>>(),
         );
@@ -262,8 +264,8 @@ fn is_of(learned: &Learned, pool: &Pool) -> bool {
 }
 
 fn learned(pool: &Pool, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
-    let names: BTreeSet<&Arc<str>> =
-        nodes.iter().flat_map(|node| node.allocatable.iter()).map(|(name, _)| name).collect();
+    let mut names = BTreeSet::new();
+    names.extend(nodes.iter().flat_map(|node| node.allocatable.0.keys()));
     let usual = |name: &Arc<str>| {
         let usable =
             |node: &&KubeNode| node.allocatable.get(name).saturating_sub(overhead.get(&node.id, name));
@@ -271,10 +273,10 @@ fn learned(pool: &Pool, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
         (!amount.is_zero()).then(|| (name.clone(), amount))
     };
     let allocatable: Resources = names.into_iter().filter_map(usual).collect();
-    let mut labels: Labels = nodes.first().map(|node| node.labels.clone()).unwrap_or_default();
-    labels.retain(|key, value| {
-        &**key != HOSTNAME && nodes.iter().all(|node| node.labels.get(key) == Some(value))
+    let labels = nodes.iter().take(1).flat_map(|node| &node.labels).filter(|(key, value)| {
+        &***key != HOSTNAME && nodes.iter().all(|node| node.labels.get(*key) == Some(value))
     });
+    let labels: Labels = labels.map(|(key, value)| (key.clone(), value.clone())).collect();
     let (launch_hash, declared) = (pool.launch_hash.clone(), pool.resources.clone());
     Learned { allocatable, labels, launch_hash, declared, ..Learned::default() }
 }

@@ -163,7 +163,7 @@ fn keep(
     }
     // It cannot be drained before the next observation, so its pods must not take the room of others.
     if is_outdated(draft, instance)
-        && draft.snapshot.seen().is_some_and(|(_, at)| at <= instance.since())
+        && !draft.is_observed(instance)
         && instance.state().name() == StateName::Running
     {
         return Some(Keep::Coming);
@@ -239,6 +239,17 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
     draft.memory.kube.drain_failed.retain(|node, at| nodes.contains(node) && now.since(*at) < wait);
+    // Nodes that make up a minimum will not be replaced after all.
+    let minimum = decision
+        .kept
+        .iter()
+        .filter(|(_, keep)| *keep == Keep::Min)
+        .filter_map(|(machine, _)| node_of(machine));
+    let is_starting = question.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
+    draft.memory.kube.replacing.retain(|one| {
+        is_starting
+            || one.old.iter().any(|old| nodes.contains(old) && minimum.clone().all(|node| node != *old))
+    });
     let budgets = &question.problem.policy.budgets;
     draft.memory.kube.disruptions.retain(|drain| budgets.iter().any(|budget| budget.counts(drain, now)));
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());

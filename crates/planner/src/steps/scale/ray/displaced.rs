@@ -1,18 +1,16 @@
 //! Work on machines that will be taken away. Ray asks for room for it only once the machine is gone, which is too late.
 
 use crate::draft::Draft;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{Node, NodeId, NodeStatus, Resources, Shape, Task, WorkloadState};
+use ostler_model::{NodeStatus, Resources, Shape, Task};
 
 /// One request for each machine: as much as is in use on it.
-pub(super) fn displaced(draft: &Draft<'_>, state: &WorkloadState) -> Vec<Task> {
-    let alive = state.nodes.iter().filter(|node| node.status != NodeStatus::Dead);
-    let nodes: BTreeMap<&NodeId, &Node> = alive.map(|node| (&node.id, node)).collect();
+pub(super) fn displaced(draft: &Draft<'_>) -> Vec<Task> {
     let request = |instance: &Instance| {
         draft.notices.get(instance)?;
-        let (node, pool) = (nodes.get(instance.state().node()?)?, draft.pool(instance.pool())?);
+        let node = draft.node_of(instance).filter(|node| node.status != NodeStatus::Dead)?;
+        let pool = draft.pool(instance.pool())?;
         // Placement groups and Ray itself add resources that no new node has.
         let used = pool.resources.iter().map(|(name, most)| {
             let used = node.total.get(name).saturating_sub(node.available.get(name));

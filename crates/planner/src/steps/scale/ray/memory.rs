@@ -6,9 +6,9 @@ use crate::draft::Draft;
 use crate::memory::Smaller;
 use crate::plan::Subject;
 use crate::reason::Reason;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_lifecycle::StateName;
+use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{Millis, Node, NodeId, Pool, PoolId, Resources, WorkloadState};
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::ray::problem::{Decision, Keep};
@@ -56,31 +56,17 @@ pub(super) fn remember_needed(
 
 /// Compares nodes with what their pools declare. Otherwise a task that fits on no real node would launch one after the
 /// other.
-pub(super) fn learn_sizes(draft: &mut Draft<'_>, state: &WorkloadState) {
-    let up: BTreeMap<&NodeId, &Node> =
-        state.nodes.iter().filter(|node| node.status.is_up()).map(|node| (&node.id, node)).collect();
-    let mut largest: BTreeMap<PoolId, Resources> = BTreeMap::new();
-    for instance in draft.instances.values().filter(|i| i.state().name() == StateName::Running) {
-        let Some(node) = instance.state().node().and_then(|id| up.get(id)) else { continue };
-        let Some(pool) = draft.pool(instance.pool()) else { continue };
-        // Adopted machines may be of an older configuration.
-        if instance.launch_hash() != pool.launch_hash {
-            continue;
-        }
-        let largest = largest.entry(pool.id.clone()).or_default();
-        for (name, _) in pool.resources.iter() {
-            let amount = largest.0.entry(name.clone()).or_default();
-            *amount = node.total.get(name).max(*amount);
-        }
-    }
+pub(super) fn learn_sizes(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
     for pool in &snapshot.pools {
-        if let Some(largest) = largest.remove(&pool.id) {
-            let has: Resources = largest
-                .iter()
-                .filter(|(name, has)| *has < pool.resources.get(name))
-                .map(|(name, has)| (name.clone(), has))
-                .collect();
+        // Adopted machines may be of an older configuration.
+        let is_current = |i: &&Instance| {
+            *i.pool() == pool.id
+                && i.state().name() == StateName::Running
+                && i.launch_hash() == pool.launch_hash
+        };
+        let nodes = draft.instances.values().filter(is_current).filter_map(|i| draft.node_of(i));
+        if let Some(has) = shortfall(pool, &nodes.filter(|node| node.status.is_up())) {
             let smaller = (!has.0.is_empty()).then(|| Smaller {
                 has,
                 declared: pool.resources.clone(),
@@ -102,16 +88,28 @@ pub(super) fn learn_sizes(draft: &mut Draft<'_>, state: &WorkloadState) {
     }
 }
 
+/// The largest amounts on these nodes, where none has as much as the pool declares. `None` without nodes.
+fn shortfall<'n>(pool: &Pool, nodes: &(impl Iterator<Item = &'n Node> + Clone)) -> Option<Resources> {
+    nodes.clone().next()?;
+    let short = pool
+        .resources
+        .iter()
+        .filter(|(name, declared)| nodes.clone().all(|node| node.total.get(name) < *declared));
+    short
+        .map(|(name, _)| Some((name.clone(), nodes.clone().map(|node| node.total.get(name)).max()?)))
+        .collect()
+}
+
 /// When the newest node of the pool came up.
 fn instance_time(draft: &Draft<'_>, pool: &PoolId) -> ostler_model::Timestamp {
     let running =
         draft.instances.values().filter(|i| i.pool() == pool && i.state().name() == StateName::Running);
-    running.map(ostler_lifecycle::Instance::since).max().unwrap_or(draft.snapshot.now)
+    running.map(Instance::since).max().unwrap_or(draft.snapshot.now)
 }
 
 fn smaller(draft: &Draft<'_>, pool: &Pool) -> Option<Smaller> {
     let smaller = draft.memory.pools.get(&pool.id)?.smaller.as_ref()?;
-    let up = |i: &ostler_lifecycle::Instance| i.pool() == &pool.id && i.state().name() == StateName::Running;
+    let up = |i: &Instance| i.pool() == &pool.id && i.state().name() == StateName::Running;
     let has_nodes = draft.instances.values().any(up);
     let holds = smaller.declared == pool.resources
         && smaller.launch_hash == pool.launch_hash
@@ -123,7 +121,7 @@ fn smaller(draft: &Draft<'_>, pool: &Pool) -> Option<Smaller> {
 pub(super) fn real_resources(draft: &Draft<'_>, pool: &Pool) -> Resources {
     let mut resources = pool.resources.clone();
     if let Some(smaller) = smaller(draft, pool) {
-        resources.0.extend(smaller.has.0);
+        resources.overwrite(&smaller.has);
     }
     resources
 }

@@ -34,7 +34,7 @@ use removals::removals;
 /// or removed, and what cannot be placed is still said.
 pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadState, seen_at: Timestamp) {
     if policy.scoring == Scoring::Ray {
-        memory::learn_sizes(draft, state);
+        memory::learn_sizes(draft);
         not_taken::review(draft, policy, state);
         not_taken::warn(draft, policy);
     }
@@ -94,7 +94,7 @@ const SHAPES_MAX: usize = 100;
 fn decide(draft: &Draft<'_>, scoring: Scoring, problem: &Problem) -> Decision {
     match scoring {
         Scoring::Ray => gangs::refused_part_first(draft, problem, place(draft, problem)),
-        Scoring::RayExact => ray_exact::adapter::decide(problem),
+        Scoring::RayExact => removals::with_orphans(problem, ray_exact::adapter::decide(problem)),
     }
 }
 
@@ -229,6 +229,9 @@ fn faults(
     decision: &Decision,
     serials: &[Option<Serial>],
 ) -> Vec<Fault> {
+    if decision.faults.is_empty() {
+        return Vec::new();
+    }
     let machines = problem.machines.iter().zip(serials);
     let excused: BTreeMap<&str, FaultKind> =
         machines.filter_map(|(m, serial)| Some((m.instance.as_str(), excuse(draft, *serial)?))).collect();

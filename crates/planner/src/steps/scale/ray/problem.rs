@@ -5,12 +5,13 @@ use super::{displaced::displaced, memory, slices::Slices};
 use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
 use crate::fleet::is_outdated;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::cell::LazyCell;
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{
-    CloudId, Demand, InstanceId, LaunchCause, Millis, Node, NodeId, NodeKind, NodeStatus, Pool, PoolId,
-    Quantity, RayPolicy, Scoring, Task, Timestamp, WorkloadState,
+    CloudId, Demand, InstanceId, LaunchCause, Millis, Node, NodeKind, NodeStatus, Pool, PoolId, Quantity,
+    RayPolicy, Scoring, Task, Timestamp, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::problem::{Machine, PoolOption, Problem, Up};
@@ -66,7 +67,7 @@ impl Order {
 pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadState) -> Question {
     let all = &draft.snapshot.policy;
     let not_taken = NotTaken::of(&draft.memory, policy, draft.snapshot.now);
-    let (mut machines, serials) = machines(draft, policy, state);
+    let (mut machines, serials) = machines(draft, policy);
     for up in machines.iter_mut().filter_map(|machine| machine.up.as_mut()) {
         if not_taken.is_by(&up.node) {
             (up.total, up.available) = Default::default();
@@ -95,7 +96,7 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         max_machines: all.max_workers.map(|workers| u64::from(workers) + heads(policy, state)),
         machines,
         // What the workload asks for comes first.
-        tasks: demand.tasks.iter().map(task).chain(displaced(draft, state)).collect(),
+        tasks: demand.tasks.iter().map(task).chain(displaced(draft)).collect(),
         gangs: demand.gangs.iter().map(|&n| state.demand.gangs[n].clone()).collect(),
         floors: state.demand.floors.clone(),
         idle_timeout: policy.idle_timeout,
@@ -167,39 +168,30 @@ fn recoverable(draft: &Draft<'_>, pool: &PoolId) -> Quantity {
     Quantity::ten_thousandths(i128::from(age.0) * 10_000 / i128::from(recovery.0))
 }
 
-fn machines(
-    draft: &Draft<'_>,
-    policy: &RayPolicy,
-    state: &WorkloadState,
-) -> (Vec<Machine>, Vec<Option<Serial>>) {
-    let by_id: BTreeMap<&NodeId, &Node> = state.nodes.iter().map(|node| (&node.id, node)).collect();
-    let records = draft.instances.values().filter(|i| !i.state().name().is_final());
-    let uses = uses(draft, policy, state);
-    let known: BTreeSet<&NodeId> = records.clone().filter_map(|i| i.state().node()).collect();
-    let mut found: Vec<(Machine, Option<Serial>)> = Vec::new();
-    for instance in records {
-        let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
-        let mut machine = machine(draft, instance, node);
-        if let (Some(up), Some(&(busy, idle))) = (&mut machine.up, uses.get(&instance.serial())) {
-            (up.busy, up.idle) = (busy, idle);
-        }
-        found.push((machine, Some(instance.serial())));
-    }
-    let left = core::cell::LazyCell::new(|| left_machines(draft));
-    let on_left = |node: &Node| node.cloud.as_ref().is_some_and(|cloud| left.contains(cloud));
-    let other = |n: &&Node| n.status.is_up() && !known.contains(&n.id) && (n.head || !on_left(n));
-    let mut others: Vec<&Node> = state.nodes.iter().filter(other).collect();
-    others.sort_by(|a, b| (!a.head, &a.id).cmp(&(!b.head, &b.id)));
-    // The head first, as the oldest machine; nodes that are not ours last.
-    let (heads, foreign): (Vec<&Node>, Vec<&Node>) = others.into_iter().partition(|node| node.head);
+/// The head first, as the oldest machine; nodes that are not ours last.
+fn machines(draft: &Draft<'_>, policy: &RayPolicy) -> (Vec<Machine>, Vec<Option<Serial>>) {
+    let others = draft.unknown_nodes().into_iter().filter(|node| node.status.is_up());
+    let (heads, mut foreign): (Vec<&Node>, Vec<&Node>) = others.partition(|node| node.head);
+    let records: Vec<&Instance> = draft.instances.values().filter(|i| !i.state().name().is_final()).collect();
     let heads = heads.into_iter().map(|node| (not_ours(policy, node), None));
-    let foreign = without_early(draft, foreign).into_iter().map(|node| (not_ours(policy, node), None));
-    heads.chain(found).chain(foreign).unzip()
+    let ours =
+        records.into_iter().map(|instance| (machine(draft, policy, instance), Some(instance.serial())));
+    let (mut machines, mut serials): (Vec<_>, Vec<_>) = heads.chain(ours).unzip();
+    share_use(draft, policy, &foreign, &mut machines, &serials);
+    let left = LazyCell::new(|| left_machines(draft));
+    foreign.retain(|node| node.cloud.as_ref().is_none_or(|cloud| !left.contains(cloud)));
+    machines.extend(without_early(draft, foreign).into_iter().map(|node| not_ours(policy, node)));
+    serials.resize(machines.len(), None);
+    (machines, serials)
 }
 
 /// A node can join before its provider lists the machine under its final id. Its record already counts for it.
 fn without_early<'n>(draft: &Draft<'_>, mut nodes: Vec<&'n Node>) -> Vec<&'n Node> {
-    let starts = |i: &&Instance| i.state().name() == StateName::Allocated;
+    let starts = |i: &&Instance| {
+        i.state().cloud().is_some()
+            && i.state().node().is_none()
+            && i.history().iter().all(|entered| entered.state != StateName::Running)
+    };
     let mut starting: Vec<&PoolId> = draft.instances.values().filter(starts).map(Instance::pool).collect();
     nodes.retain(|node| {
         let record =
@@ -209,34 +201,43 @@ fn without_early<'n>(draft: &Draft<'_>, mut nodes: Vec<&'n Node>) -> Vec<&'n Nod
     nodes
 }
 
-/// Is the machine of each record at work, and for how long has it been idle? Several nodes may run on one machine, and
-/// all of them go with it. So do the other machines of its slice.
-fn uses(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadState) -> BTreeMap<Serial, (bool, Millis)> {
-    let owners = draft.owners();
-    let seen_at = draft.snapshot.seen().map(|(_, at)| at);
-    let mut uses = BTreeMap::new();
-    for node in state.nodes.iter().filter(|node| !node.head && node.status.is_up()) {
+/// Several nodes may run on one machine, and all of them go with it. So do the other machines of its slice. A machine is
+/// only as idle as the busiest of these.
+fn share_use(
+    draft: &Draft<'_>,
+    policy: &RayPolicy,
+    others: &[&Node],
+    machines: &mut [Machine],
+    serials: &[Option<Serial>],
+) {
+    let place = |serial: &Serial| serials.binary_search(&Some(*serial)).ok();
+    let owners = LazyCell::new(|| draft.owners());
+    for node in others {
         let Some(serial) = owners.under(node) else { continue };
-        let unneeded = match policy.scoring {
-            Scoring::RayExact => node.idle,
-            // It cannot be drained before the next observation, so nothing may count on its room.
-            Scoring::Ray if seen_at <= Some(draft.instances[&serial].since()) => Millis(0),
-            Scoring::Ray => memory::idle(draft, node),
-        };
-        let (busy, idle) = uses.entry(serial).or_insert((false, unneeded));
-        *busy |= node.status == NodeStatus::Running;
-        *idle = unneeded.min(*idle);
+        if let Some(up) = place(&serial).and_then(|n| machines[n].up.as_mut()) {
+            up.busy |= node.status == NodeStatus::Running;
+            up.idle = up.idle.min(idle(draft, policy, &draft.instances[&serial], node));
+        }
     }
     for slice in Slices::of(draft).iter() {
-        let known = slice.iter().filter_map(|serial| uses.get(serial).copied());
-        let whole = known.reduce(|(busy, idle), (other, least)| (busy || other, idle.min(least)));
-        for serial in slice {
-            if let (Some(used), Some(whole)) = (uses.get_mut(serial), whole) {
-                *used = whole;
+        let uses = slice.iter().filter_map(|serial| machines[place(serial)?].up.as_ref());
+        let whole =
+            uses.fold((false, Millis(u64::MAX)), |(busy, idle), up| (busy || up.busy, idle.min(up.idle)));
+        for n in slice.iter().filter_map(place) {
+            if let Some(up) = &mut machines[n].up {
+                (up.busy, up.idle) = whole;
             }
         }
     }
-    uses
+}
+
+fn idle(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance, node: &Node) -> Millis {
+    match policy.scoring {
+        Scoring::RayExact => node.idle,
+        // It cannot be drained yet, so nothing may count on its room.
+        Scoring::Ray if !draft.is_observed(instance) => Millis(0),
+        Scoring::Ray => memory::idle(draft, node),
+    }
 }
 
 /// Machines that are gone or about to go. Their nodes are no capacity, even if the workload still lists them.
@@ -254,7 +255,8 @@ fn left_machines(draft: &Draft<'_>) -> BTreeSet<CloudId> {
     left
 }
 
-fn machine(draft: &Draft<'_>, instance: &Instance, node: Option<&Node>) -> Machine {
+fn machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machine {
+    let node = draft.node_of(instance).filter(|node| node.status.is_up());
     Machine {
         instance: instance.id().clone(),
         pool: instance.pool().clone(),
@@ -262,7 +264,7 @@ fn machine(draft: &Draft<'_>, instance: &Instance, node: Option<&Node>) -> Machi
         stage: draft.notices.stage(instance),
         outdated: draft.pool(instance.pool()).is_some_and(|pool| is_outdated(instance, pool)),
         keep: !draft.is_seen(instance.pool()) || draft.memory.overrides.protected.contains(instance.id()),
-        up: node.filter(|node| node.status.is_up()).map(up),
+        up: node.map(|node| Up { idle: idle(draft, policy, instance, node), ..up(node) }),
     }
 }
 
