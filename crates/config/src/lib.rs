@@ -73,9 +73,17 @@ pub fn load(
 ) -> Result<Loaded, Diagnostics> {
     let file = File::new(file, text, env, overrides);
     let root = yaml::parse(text, Dialect::Ostler, &file);
-    let is_ray = |key| root.as_ref().is_some_and(|root| root.entry(key).is_some());
-    let configuration = if is_ray("cluster_name") && !is_ray("workloads") {
+    let has = |key| root.as_ref().is_some_and(|root| root.entry(key).is_some());
+    let configuration = if has("cluster_name") && !has("workloads") {
         file.error(Code::RayFile, Place::START, "this is a Ray cluster file".to_owned(), "add `--ray`");
+        None
+    } else if has("timeline") {
+        file.error(
+            Code::UnknownKey,
+            Place::START,
+            "this is a scenario".to_owned(),
+            "play it with `ostler sim`",
+        );
         None
     } else {
         root.as_deref().and_then(|root| ostler::read(&Cursor::root(&file, Some(root)), read))

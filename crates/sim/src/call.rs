@@ -91,7 +91,7 @@ impl World {
             let owner = |record: &Instance| Some((record.state().cloud()?.clone(), record.id().clone()));
             site.owners.extend(plan.changed.iter().filter_map(owner));
             site.records.extend(plan.changed.iter().map(|record| (record.id().clone(), record.clone())));
-            self.changes += u64::from(!plan.is_empty());
+            self.changes += u64::from(!plan.changed.is_empty());
         }
         Reply::Committed(commit.workload.clone(), result)
     }

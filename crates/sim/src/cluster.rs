@@ -6,8 +6,8 @@ use crate::ray::VirtualRay;
 use ostler_config::scenario::{Event, Habits, Speed};
 use ostler_engine::Setup;
 use ostler_model::{
-    CloudId, CloudInstance, EndCause, Failure, Millis, NodeId, Pool, PoolId, Quantity, Resources, Timestamp,
-    WorkloadPolicy, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Pool, PoolId, Quantity, Resources,
+    Timestamp, WorkloadPolicy, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use std::collections::BTreeMap;
@@ -90,6 +90,11 @@ pub(crate) fn used_share(used: &Resources, total: &Resources, count: &str) -> u6
         }
     };
     total.iter().map(share).max().unwrap_or(0)
+}
+
+/// The ids of the machines that run.
+pub(crate) fn running(machines: &[CloudInstance]) -> impl Iterator<Item = &CloudId> {
+    machines.iter().filter(|machine| machine.phase == CloudPhase::Running).map(|machine| &machine.id)
 }
 
 /// A machine that ended with work on it.

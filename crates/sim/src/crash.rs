@@ -2,6 +2,7 @@
 
 use crate::call::Call;
 use crate::check;
+use crate::cluster::AnyCluster;
 use crate::end::End;
 use crate::shell::Wish;
 use crate::simulation::{Broken, Next, Simulation};
@@ -79,6 +80,10 @@ impl Simulation {
             self.store_since = self.life + 1;
             for (id, site) in &mut self.world.sites {
                 (site.records, site.memory) = records.remove(id).unwrap_or_default();
+                self.world.changes += 1;
+                if let AnyCluster::Polars(polars) = &mut site.cluster {
+                    polars.request_lost = true;
+                }
             }
         }
         self.crash(Vec::new());

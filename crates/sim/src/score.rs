@@ -63,6 +63,12 @@ impl Score {
             failures_by_world: failures(false),
         }
     }
+
+    /// With enough digits for a short scenario.
+    pub fn rounded_cost(&self) -> String {
+        let cost = self.cost.0 as f64 / 1e6;
+        if cost < 1.0 { format!("{cost:.4}") } else { format!("{cost:.2}") }
+    }
 }
 
 /// The smallest value that `percent` of all are not above; zero of none.
@@ -79,7 +85,9 @@ impl fmt::Display for Score {
         writeln!(
             f,
             "machines   {} launched, {} machine-seconds, cost {}",
-            self.machines, self.machine_seconds, self.cost
+            self.machines,
+            self.machine_seconds,
+            self.rounded_cost()
         )?;
         writeln!(f, "failures   {} by Ostler, {} by others", self.failures_by_us, self.failures_by_world)
     }

@@ -8,10 +8,10 @@ use crate::polars::{self, scheduler};
 use crate::random::Random;
 use crate::shell::{Shell, Wish};
 use crate::trace::Trace;
-use crate::world::{START, World, seconds};
+use crate::world::{START, Site, World, seconds};
 use ostler_config::scenario::{Clock, Event, Found, Pause, Restart, Scenario};
 use ostler_engine::{Declined, Input, Output, Source};
-use ostler_lifecycle::Act;
+use ostler_lifecycle::{Act, StateName};
 use ostler_model::{Millis, Timestamp, WorkloadId};
 use ostler_planner::{Note, Plan, Snapshot, Vocabulary};
 use std::collections::{BTreeMap, BTreeSet};
@@ -225,10 +225,12 @@ impl Simulation {
         Ok(())
     }
 
-    /// Does anything wait that can be served, or run that comes to its end?
+    /// Does anything wait that can be served, or start, or run that comes to its end?
     fn has_work(&self) -> bool {
         let waits = |site| check::neglected(&self.world, site).next().is_some();
-        self.world.sites.values().any(|site| site.cluster.is_busy() || waits(site))
+        let starts =
+            |site: &Site| site.records.values().any(|one| one.state().name() == StateName::Allocated);
+        self.world.sites.values().any(|site| site.cluster.is_busy() || starts(site) || waits(site))
     }
 
     pub(crate) fn at(&mut self, at: Timestamp, next: Next) {
@@ -354,7 +356,7 @@ impl Simulation {
             self.outputs += 1;
             let (number, decides) =
                 (self.outputs, matches!(output, Output::Commit { .. } | Output::Run { .. }));
-            self.trace.output(self.world.now, number, &output);
+            self.trace.output(&self.world, number, &output);
             let wishes = self.shell.as_mut().map(|shell| shell.carry_out(clock, output)).unwrap_or_default();
             if self.forks.is_some() {
                 self.fork_here(number, decides, &wishes);
@@ -441,7 +443,9 @@ impl Simulation {
     /// Schedulers of Polars clusters ask Ostler what they want to know.
     fn serve_schedulers(&mut self) {
         let (now, clock, awake) = (self.world.now, self.clock(), self.paused_until <= self.world.now);
-        let workloads: Vec<WorkloadId> = self.world.sites.keys().cloned().collect();
+        let polars =
+            self.world.sites.iter().filter(|(_, site)| matches!(site.cluster, AnyCluster::Polars(_)));
+        let workloads: Vec<WorkloadId> = polars.map(|(id, _)| id.clone()).collect();
         for workload in workloads {
             while let Some(AnyCluster::Polars(polars)) = self.cluster(&workload)
                 && let Some(call) = polars.call(now)
@@ -449,6 +453,8 @@ impl Simulation {
                 let shell = self.shell.as_mut().filter(|_| awake);
                 let answer = match (call, shell) {
                     (scheduler::Call::ScaleTo { amount, keep, delete }, Some(shell)) => {
+                        self.trace
+                            .say(now, || format!("scale_to {amount}, keep {keep:?}, delete {delete:?}"));
                         let input = shell.ask(clock, &workload, polars::request(amount, &keep, &delete));
                         self.tell(input);
                         break;

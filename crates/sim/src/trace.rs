@@ -2,7 +2,7 @@
 
 use crate::call::Call;
 use crate::story::Line;
-use crate::world::seconds;
+use crate::world::{World, seconds};
 use ostler_engine::Output;
 use ostler_lifecycle::{Act, Effect};
 use ostler_model::Timestamp;
@@ -30,18 +30,22 @@ impl Trace {
     }
 
     /// Outputs that decide something; the others only say that time goes on.
-    pub(crate) fn output(&mut self, at: Timestamp, number: u64, output: &Output) {
+    pub(crate) fn output(&mut self, world: &World, number: u64, output: &Output) {
+        let at = world.now;
+        let words = |workload| Vocabulary::of(&world.sites[workload].setup.policy);
         match output {
-            Output::Commit { plan, .. } => self.say(at, || format!("#{number} commit{}", steps(plan))),
+            Output::Commit { workload, plan, .. } => {
+                self.say(at, || format!("#{number} commit{}", steps(plan, words(workload))))
+            }
             Output::Run { effect, .. } => self.say(at, || format!("#{number} run {}", act(effect))),
             Output::Load { workload } => self.say(at, || format!("#{number} load {workload}")),
-            Output::Publish { plan, .. } => {
+            Output::Publish { workload, plan, .. } => {
                 for note in &plan.notes {
                     self.say(at, || {
                         format!(
                             "#{number} note {:?}: {}",
                             note.subject,
-                            note.reason.text(Vocabulary::Kubernetes, at)
+                            note.reason.text(words(workload), at)
                         )
                     });
                 }
@@ -63,10 +67,10 @@ impl Trace {
     }
 }
 
-fn steps(plan: &Plan) -> String {
+fn steps(plan: &Plan, words: Vocabulary) -> String {
     let step = |step: &ostler_planner::Step| {
         let event = step.event.as_ref().map_or("made", |event| event.code());
-        let reason = step.reason.text(Vocabulary::Kubernetes, plan.report.at);
+        let reason = step.reason.text(words, plan.report.at);
         format!("\n              {} of {} {event}: {reason}", step.instance, step.pool)
     };
     let memory = if plan.memory.is_some() { " (memory)" } else { "" };

@@ -43,7 +43,7 @@ pub struct World {
     /// Counts changes of machines and records.
     pub(crate) changes: u64,
     /// What the clouds were like when machines were last looked at.
-    seen: BTreeMap<ProviderId, (u64, usize)>,
+    seen: Vec<(u64, usize)>,
 }
 
 /// A workload and what is known of it outside of Ostler's memory.
@@ -139,7 +139,7 @@ impl World {
             hidden: BTreeSet::new(),
             measure_use: false,
             changes: 0,
-            seen: BTreeMap::new(),
+            seen: Vec::new(),
         };
         world.sites.values_mut().for_each(Site::configured);
         world.advance(START);
@@ -198,12 +198,11 @@ impl World {
 
     /// Learns the truth about machines again, after something was done to a cloud.
     pub(crate) fn look_around(&mut self) {
-        let seen: BTreeMap<_, _> =
-            self.clouds.iter().map(|(provider, cloud)| (provider.clone(), cloud.version())).collect();
-        if seen == self.seen {
+        let versions = self.clouds.values().map(FakeCloud::version);
+        if versions.clone().eq(self.seen.iter().copied()) {
             return;
         }
-        self.seen = seen;
+        self.seen = versions.collect();
         self.changes += 1;
         self.sites.values_mut().for_each(|site| site.machines.clear());
         for (provider, cloud) in &self.clouds {
@@ -263,7 +262,7 @@ fn head_pool(workload: &WorkloadId, provider: ProviderId) -> Pool {
 
 /// Ids of the fake cloud are unique within one cloud; ours say which.
 fn named(provider: &ProviderId, machine: CloudInstance) -> CloudInstance {
-    CloudInstance { id: named_id(provider, &machine.id), ..machine }
+    CloudInstance { id: named_id(provider, &machine.id), address: String::new(), ..machine }
 }
 
 pub(crate) fn named_id(provider: &ProviderId, id: &CloudId) -> CloudId {

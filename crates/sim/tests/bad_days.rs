@@ -31,6 +31,14 @@ fn a_thousand_seeds() {
     check(&(0..1000).map(|seed| (format!("seed {seed}"), scenario(seed))).collect::<Vec<_>>());
 }
 
+/// Seeds beyond these that have failed, whole.
+#[test]
+fn seeds_that_once_failed() {
+    let seeds = include_str!("failed-seeds.txt").split_whitespace();
+    let day = |seed: &str| (format!("seed {seed}"), scenario(seed.parse().expect("a number")));
+    check(&seeds.map(day).collect::<Vec<_>>());
+}
+
 /// The shortest history of every fault that was found, each with what went wrong.
 #[test]
 fn what_once_went_wrong() {

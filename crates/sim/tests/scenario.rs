@@ -51,7 +51,7 @@ timeline:
             simulated  10 min
             requests   40 served, 0 waiting
             wait       median 31.2 s, p95 35.8 s, max 35.8 s
-            machines   32 launched, 4895 machine-seconds, cost 0.332588
+            machines   32 launched, 4895 machine-seconds, cost 0.3326
             failures   0 by Ostler, 1 by others
         "#]],
     );

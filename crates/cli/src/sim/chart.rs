@@ -1,6 +1,6 @@
 //! A comparison as a picture: a column of bars for each measure.
 
-use super::compare::{Comparison, Row, cost};
+use super::compare::{Comparison, Row};
 use std::fmt::Write as _;
 
 const NAMES: usize = 200;
@@ -12,7 +12,7 @@ const LINE: usize = 26;
 type Measure = (&'static str, fn(&Row) -> f64, fn(&Row) -> String);
 
 const MEASURES: [Measure; 4] = [
-    ("Cost", |row| row.score.cost.0 as f64, |row| cost(&row.score)),
+    ("Cost", |row| row.score.cost.0 as f64, |row| row.score.rounded_cost()),
     ("Wait (95 %)", |row| row.score.wait_p95.0 as f64, |row| row.score.wait_p95.to_string()),
     (
         "Machines launched and removed",

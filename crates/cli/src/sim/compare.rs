@@ -163,17 +163,11 @@ fn show(
     Ok(Exit::Done)
 }
 
-/// With enough digits for a short scenario.
-pub(super) fn cost(score: &Score) -> String {
-    let cost = score.cost.0 as f64 / 1e6;
-    if cost < 10.0 { format!("{cost:.4}") } else { format!("{cost:.2}") }
-}
-
 fn cells(row: &Row) -> Vec<String> {
     let Row { settings, score, removed } = row;
     vec![
         settings.clone(),
-        cost(score),
+        score.rounded_cost(),
         score.wait_p50.to_string(),
         score.wait_p95.to_string(),
         score.waiting.to_string(),

@@ -57,7 +57,7 @@ fn a_timeline() {
             simulated  10 min
             requests   10 served, 0 waiting
             wait       median 33.4 s, p95 34.6 s, max 34.6 s
-            machines   3 launched, 669 machine-seconds, cost 0.037187
+            machines   3 launched, 669 machine-seconds, cost 0.0372
             failures   0 by Ostler, 0 by others
             in use     44 %
 
@@ -154,17 +154,44 @@ workloads:
     world.check(
         "sim spot.yaml --compare pools.spt.max=0",
         expect![[r#"
+            --- stderr
+            error: cannot set `pools.spt.max`: there is no pool `spt` [OSTLER-C026]
+             --> command line
+             hint: did you mean `spot`?
+
+            1 error
+            --- exit 3
+        "#]],
+    );
+}
+
+#[test]
+fn what_does_not_apply() {
+    let world = world(&[("spot.yaml", SPOT)]);
+    world.check(
+        "check spot.yaml",
+        expect![[r#"
+        error: this is a scenario [OSTLER-C010]
+         --> spot.yaml:1:1
+        1 | # Ten tasks arrive while the cheap pool is sold out.
+          | ^
+         hint: play it with `ostler sim`
+
+        1 error
+        --- exit 1
+    "#]],
+    );
+    world.check(
+        "sim spot.yaml --compare least-waste",
+        expect![[r#"
+        spot.yaml
+          SETTINGS     COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
+          baseline     0.0372  33.4 s         34.6 s       0         3         3        44 %
+          least-waste  0.0372  33.4 s         34.6 s       0         3         3        44 %
+
         --- stderr
-        error: `workloads.train.pools.spt.provider` is required [OSTLER-C026]
-         --> command line
-         hint: One of `providers`.
-
-        error: `workloads.train.pools.spt.resources` is required [OSTLER-C026]
-         --> command line
-         hint: Resources of each machine, such as `{CPU: 4, GPU: 1, memory: 16GiB}`.
-
-        2 errors
-        --- exit 3
+        warning: `least-waste` has no effect: spot.yaml has no workload of kind `kubernetes`
+        --- exit 0
     "#]],
     );
 }

@@ -1,7 +1,7 @@
 //! Settings that are changed from outside of the file, to compare what comes of them.
 
 use crate::configuration::Overrides;
-use crate::diagnostic::{Diagnostics, Place};
+use crate::diagnostic::{Code, Diagnostics, Place, suggest};
 use crate::file::File;
 use crate::yaml::{self, Dialect, Entry, Node, Value};
 use serde_json::Value as Json;
@@ -38,7 +38,7 @@ impl Change {
 }
 
 /// The file with a changed setting.
-pub(super) fn apply(root: &Rc<Node>, change: &Change) -> Rc<Node> {
+pub(super) fn apply(root: &Rc<Node>, change: &Change, file: &File<'_>) -> Rc<Node> {
     let path: Vec<&str> = change.path.split('.').collect();
     let value = node(&change.value);
     if SECTIONS.contains(&path[0]) {
@@ -52,10 +52,31 @@ pub(super) fn apply(root: &Rc<Node>, change: &Change) -> Rc<Node> {
         let kind = entry.value.entry("kind").map(|kind| &kind.value.value);
         change.kind.is_none_or(|wanted| matches!(kind, Some(Value::Text(kind)) if kind == wanted))
     };
-    workloads.entries.iter().filter(is_meant).fold(root.clone(), |root, workload| {
+    let mut meant: Vec<&Entry> = workloads.entries.iter().filter(is_meant).collect();
+    if let ["pools", pool, _, ..] = path[..] {
+        meant.retain(|workload| pools(workload).any(|name| name == pool));
+        if meant.is_empty() {
+            let message = format!("cannot set `{}`: there is no pool `{pool}`", change.path);
+            file.error(
+                Code::UnknownPool,
+                Place::default(),
+                message,
+                suggest(pool, workloads.entries.iter().flat_map(pools)),
+            );
+        }
+    }
+    meant.into_iter().fold(root.clone(), |root, workload| {
         let path = [&["workloads", workload.key.as_str()][..], &path].concat();
         put(Some(&root), &path, &value)
     })
+}
+
+fn pools(workload: &Entry) -> impl Iterator<Item = &str> {
+    let pools = match workload.value.entry("pools").map(|pools| &pools.value.value) {
+        Some(Value::Map(pools)) => pools.entries.as_slice(),
+        _ => &[],
+    };
+    pools.iter().map(|pool| pool.key.as_str())
 }
 
 /// A copy of a section in which one value is another. Keys keep their order, which decides ties between pools.

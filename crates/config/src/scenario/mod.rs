@@ -95,7 +95,7 @@ pub fn load_changed_scenario(text: &str, path: &Path, changes: &[Change]) -> Res
     let (overrides, no_variables) = (Overrides::default(), |_: &str| None);
     let file = File::with_options(path, text, &no_variables, &overrides);
     let root = yaml::parse(text, Dialect::Ostler, &file);
-    let root = root.map(|root| changes.iter().fold(root, |root, change| change::apply(&root, change)));
+    let root = root.map(|root| changes.iter().fold(root, |root, change| change::apply(&root, change, &file)));
     let scenario = root.as_deref().and_then(|root| read(&Cursor::root(&file, Some(root))));
     file.verdict()?;
     Ok(scenario.expect("without a scenario there is an error"))

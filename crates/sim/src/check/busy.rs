@@ -26,8 +26,12 @@ impl Check for Busy {
         for (id, site) in &world.sites {
             if let AnyCluster::Polars(polars) = &site.cluster {
                 let ending = site.records.values().filter(|record| record.state().end_cause().is_some());
-                let machines = ending.filter_map(|record| record.state().cloud());
-                self.released.extend(machines.filter_map(|id| polars.spared(id, world.now - RIGHT_AFTER)));
+                let names = ending
+                    .filter(|record| record.state().cloud().is_some())
+                    .map(|record| record.name().as_str());
+                self.released.extend(
+                    names.filter(|name| polars.has_spared(name, world.now - RIGHT_AFTER)).map(NodeId::from),
+                );
             }
             let killed = site.cluster.killed();
             let seen = self.seen.get(id).copied().unwrap_or(0);

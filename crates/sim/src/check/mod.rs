@@ -45,7 +45,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
     vec![
         Box::new(bounds::Bounds),
         Box::new(owned::Owned::default()),
-        Box::new(owner::Owner),
+        Box::new(owner::Owner::default()),
         Box::new(busy::Busy::default()),
         Box::new(minimum::Minimum::default()),
         Box::new(neglected::Neglected::default()),

@@ -12,6 +12,8 @@ const WITHIN: Millis = Millis::secs(60);
 #[derive(Debug, Default)]
 pub(super) struct Owned {
     unowned_since: BTreeMap<CloudId, Timestamp>,
+    /// The count of changes at the last check.
+    checked: Option<u64>,
 }
 
 impl Check for Owned {
@@ -20,6 +22,9 @@ impl Check for Owned {
     }
 
     fn after(&mut self, world: &World) -> Result<(), String> {
+        if self.checked.replace(world.changes) == Some(world.changes) && self.unowned_since.is_empty() {
+            return Ok(());
+        }
         let known = std::mem::take(&mut self.unowned_since);
         for site in world.sites.values() {
             for machine in site.live_machines().filter(|machine| record_of(site, machine).is_none()) {

@@ -33,6 +33,9 @@ fn at_rest(world: &World, site: &Site) -> Result<(), String> {
         let wrong = || Err(format!("there are {count} workers, the minimum is {min}"));
         return if count == min { Ok(()) } else { wrong() };
     }
+    if let Some(pool) = workers.keys().find(|pool| site.pool(pool).is_none()) {
+        return Err(format!("pool {pool} is no longer configured, and still has workers"));
+    }
     for pool in &site.setup.pools {
         let count = workers.get(&pool.id).copied().unwrap_or(0);
         let min = u64::from(pool.min.min(pool.max));

@@ -41,6 +41,7 @@ fn pass(simulation: &mut Simulation, seconds: u64) -> Result<(), String> {
 }
 
 fn caught(simulation: &mut Simulation, check: &str) {
+    simulation.world.changes += 1;
     assert_eq!(pass(simulation, 1800), Err(check.to_owned()));
 }
 

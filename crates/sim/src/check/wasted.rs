@@ -14,6 +14,8 @@ pub(super) struct Wasted {
     new: BTreeMap<CloudId, (WorkloadId, PoolId)>,
     /// Those of them that Ostler ended.
     removed: BTreeMap<(WorkloadId, PoolId), u32>,
+    /// How many machines Ostler had ended at the last check.
+    ended: usize,
 }
 
 impl Check for Wasted {
@@ -31,6 +33,9 @@ impl Check for Wasted {
             for machine in site.machines.iter().filter(|machine| machine.created_at == Some(world.now)) {
                 self.new.insert(machine.id.clone(), (id.clone(), machine.pool.clone()));
             }
+        }
+        if world.ended.len() == std::mem::replace(&mut self.ended, world.ended.len()) {
+            return Ok(());
         }
         let ended: Vec<CloudId> =
             self.new.keys().filter(|id| world.ended.contains_key(*id)).cloned().collect();

@@ -7,6 +7,7 @@ use ostler_model::kube::{
 };
 use ostler_model::{NodeId, Quantity, Timestamp};
 use ostler_packing::pods::ledger::Ledger;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// So many equal pods, made again when one is evicted.
@@ -98,6 +99,9 @@ impl VirtualKube {
     pub(super) fn reconcile(&mut self, now: Timestamp) {
         for (name, app) in &self.apps {
             let of = |pod: &PodState| pod.app == *name;
+            if self.pods.values().filter(|pod| of(pod)).count() == app.replicas {
+                continue;
+            }
             let mut there: Vec<Arc<str>> =
                 self.pods.iter().filter(|(_, pod)| of(pod)).map(|(name, _)| name.clone()).collect();
             while there.len() > app.replicas {
@@ -112,13 +116,15 @@ impl VirtualKube {
                 self.pods.insert(format!("{name}-{:05}", self.made).into(), pod);
             }
         }
-        self.pods.retain(|_, pod| self.apps.contains_key(&pod.app));
+        if self.pods.len() > self.apps.values().map(|app| app.replicas).sum() {
+            self.pods.retain(|_, pod| self.apps.contains_key(&pod.app));
+        }
     }
 
     /// One round of the scheduler: by priority, then age; on the node with the most CPU left.
     pub(super) fn schedule(&mut self, now: Timestamp) {
         let rests = self.scheduler_rests_until.is_some_and(|until| now < until);
-        if rests || self.pods.values().all(|pod| pod.node.is_some()) {
+        if rests || !self.may_place(now) {
             return;
         }
         let Some(cluster) = self.look(now).cluster else { return };
@@ -148,6 +154,27 @@ impl VirtualKube {
                 return self.schedule(now);
             }
         }
+    }
+
+    /// Does any node have the CPU for a pending pod, if pods of a lower priority make way?
+    fn may_place(&self, now: Timestamp) -> bool {
+        let spec = |pod: &PodState| &self.apps[&pod.app].spec;
+        let pending = self.pods.values().filter(|pod| pod.node.is_none()).map(spec);
+        let needs = pending.map(|spec| (spec.requests.get("cpu"), spec.priority));
+        let Some((least, highest)) = needs.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))) else { return false };
+        let mut used: BTreeMap<&NodeId, Quantity> = BTreeMap::new();
+        for (node, spec) in self.pods.values().filter_map(|pod| Some((pod.node.as_ref()?, spec(pod)))) {
+            if spec.priority >= highest {
+                *used.entry(node).or_default() += spec.requests.get("cpu");
+            }
+        }
+        let ready = self.members.values().filter(|member| member.is_ready(now));
+        let mut nodes = ready
+            .map(|member| (&member.node, &member.allocatable))
+            .chain(self.foreign.iter().map(|node| (&node.id, &node.allocatable)));
+        nodes.any(|(node, has)| {
+            least <= has.get("cpu").saturating_sub(used.get(node).copied().unwrap_or_default())
+        })
     }
 
     fn place(&mut self, now: Timestamp, pod: &str, node: &NodeId) {

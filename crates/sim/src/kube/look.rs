@@ -3,9 +3,9 @@
 use super::nodes::Member;
 use super::{PodState, VirtualKube};
 use ostler_model::kube::{
-    Budget, Cluster, Daemon, HOSTNAME, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
+    Budget, Cluster, Daemon, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
 };
-use ostler_model::{Labels, Millis, Node, NodeStatus, Resources, Timestamp, WorkloadState};
+use ostler_model::{Millis, Node, NodeStatus, Resources, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -50,24 +50,19 @@ impl VirtualKube {
 
     fn node(&self, now: Timestamp, member: &Member) -> KubeNode {
         let (pool, habits) = (&member.made_of, &member.habits);
-        let mut labels: Labels = pool.labels.clone();
-        labels.insert(HOSTNAME.into(), member.node.as_str().into());
         let template: NodeTemplate = pool.node.as_deref().cloned().unwrap_or_default();
         let created_at = member.ready_at.map_or(now, |at| at.min(now));
         let lost = self.lost.get(&member.node).copied();
-        let mut allocatable = pool.resources.clone();
-        allocatable.0.extend(habits.allocatable.0.clone());
-        allocatable.0.retain(|_, amount| !amount.is_zero());
         let mut taints = habits.taints.clone().unwrap_or(template.taints);
         if member.ready_at.is_some_and(|at| now < at + habits.startup) {
             taints.extend(template.startup_taints);
         }
         KubeNode {
             id: member.node.clone(),
-            labels,
+            labels: member.labels.clone(),
             taints,
             unschedulable: false,
-            allocatable,
+            allocatable: member.allocatable.clone(),
             attach_limits: template.attach_limits,
             features: BTreeSet::new(),
             ready: member.is_ready(now) && lost.is_none(),

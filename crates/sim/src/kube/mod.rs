@@ -9,7 +9,7 @@ mod nodes;
 pub use app::{App, PodState};
 pub use bench::KubeWorld;
 
-use crate::cluster::{Cluster, Killed, Progress, Request, used_share};
+use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
 use nodes::{Drain, Member};
 use ostler_config::scenario::{Event, Habits, NotReady, Pods, Silence};
 use ostler_engine::Setup;
@@ -75,8 +75,11 @@ impl Cluster for VirtualKube {
     }
 
     fn advance(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>) {
-        self.lose_nodes(now, machines, ended);
-        self.meet_nodes(now, machines);
+        self.watch_lost(now);
+        if !running(machines).eq(self.members.keys()) {
+            self.lose_nodes(now, machines, ended);
+            self.meet_nodes(now, machines);
+        }
         self.evict(now);
         self.reconcile(now);
         self.schedule(now);

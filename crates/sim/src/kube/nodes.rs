@@ -1,9 +1,12 @@
 //! Nodes: how they come, lose touch, are emptied, and go.
 
 use super::VirtualKube;
-use crate::cluster::Killed;
+use crate::cluster::{Killed, running};
 use ostler_config::scenario::Habits;
-use ostler_model::{CloudId, CloudInstance, CloudPhase, EndCause, Millis, NodeId, Pool, Timestamp};
+use ostler_model::kube::HOSTNAME;
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, Pool, Resources, Timestamp,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,6 +17,8 @@ pub(super) struct Member {
     /// Its pool as it was when it was made.
     pub(super) made_of: Pool,
     pub(super) habits: Habits,
+    pub(super) labels: Labels,
+    pub(super) allocatable: Resources,
     /// `None`: never.
     pub(super) ready_at: Option<Timestamp>,
     /// The last time at which Ostler might give it up although pods are on it.
@@ -56,9 +61,7 @@ impl VirtualKube {
         machines: &[CloudInstance],
         ended: &BTreeMap<CloudId, EndCause>,
     ) {
-        self.watch_lost(now);
-        let runs = machines.iter().filter(|machine| machine.phase == CloudPhase::Running);
-        let runs: BTreeSet<&CloudId> = runs.map(|machine| &machine.id).collect();
+        let runs: BTreeSet<&CloudId> = running(machines).collect();
         let gone: Vec<CloudId> = self.members.keys().filter(|id| !runs.contains(id)).cloned().collect();
         for id in gone {
             let Some(member) = self.members.remove(&id) else { continue };
@@ -80,14 +83,14 @@ impl VirtualKube {
     }
 
     /// Nodes that have been out of touch for `unready` may be given up, unless it is the observer who sees nothing.
-    fn watch_lost(&mut self, now: Timestamp) {
+    pub(super) fn watch_lost(&mut self, now: Timestamp) {
         let back: Vec<NodeId> =
             self.back_at.iter().filter(|(_, at)| **at <= now).map(|(node, _)| node.clone()).collect();
         for node in back {
             self.back_at.remove(&node);
             self.lost.remove(&node);
         }
-        if self.lost.is_empty() {
+        if self.lost.values().all(|since| now.since(*since) < self.policy.unready) {
             return;
         }
         let cluster = self.look(now).cluster;
@@ -109,8 +112,15 @@ impl VirtualKube {
             }
             let never = habits.never_ready || self.never_ready > 0;
             self.never_ready -= u32::from(self.never_ready > 0 && !habits.never_ready);
+            let node = NodeId::new(format!("node-{}", machine.id.as_str().replace('/', "-")));
+            let (mut labels, mut allocatable) = (pool.labels.clone(), pool.resources.clone());
+            labels.insert(HOSTNAME.into(), node.as_str().into());
+            allocatable.overwrite(&habits.allocatable);
+            allocatable.drop_zeros();
             let member = Member {
-                node: NodeId::new(format!("node-{}", machine.id.as_str().replace('/', "-"))),
+                node,
+                labels,
+                allocatable,
                 made_of: pool.clone(),
                 habits: habits.clone(),
                 ready_at: (!never).then(|| now + habits.boot),

@@ -3,7 +3,7 @@
 
 pub mod scheduler;
 
-use crate::cluster::{Cluster, Killed, Progress, Request};
+use crate::cluster::{Cluster, Killed, Progress, Request, running};
 use ostler_config::scenario::{Event, Habits, Query, Silence};
 use ostler_engine::Setup;
 use ostler_model::{
@@ -25,6 +25,12 @@ pub struct VirtualPolars {
     open: Option<Timestamp>,
     silent_until: Timestamp,
     never_ready: u32,
+    /// The scheduler was restarted, and has asked for nothing since.
+    restarted: bool,
+    /// Ostler's store has lost the last request, so it cannot tell whether the next one is for more or for fewer.
+    pub(crate) request_lost: bool,
+    /// When the scheduler last asked for fewer workers, and which ones it kept.
+    fewer: Option<(Timestamp, BTreeSet<String>)>,
     killed: Vec<Killed>,
     worked: BTreeSet<CloudId>,
 }
@@ -35,8 +41,6 @@ struct Worker {
     pool: PoolId,
     ready_at: Option<Timestamp>,
     registered: bool,
-    /// When the scheduler last asked for fewer workers without keeping this one.
-    spared_at: Option<Timestamp>,
 }
 
 /// How long the scheduler waits for an answer.
@@ -53,6 +57,9 @@ impl Default for VirtualPolars {
             open: None,
             silent_until: Timestamp(0),
             never_ready: 0,
+            restarted: false,
+            request_lost: false,
+            fewer: None,
             killed: Vec::new(),
             worked: BTreeSet::new(),
         }
@@ -71,31 +78,35 @@ impl VirtualPolars {
         let call = self.scheduler.call(now.0)?;
         self.open = Some(now);
         if let Call::ScaleTo { amount, keep, .. } = &call
-            && self.scheduler.size().is_some_and(|size| *amount < size)
+            && (self.request_lost || self.scheduler.size().is_some_and(|size| *amount < size))
         {
-            for worker in self.workers.values_mut() {
-                worker.spared_at = (!keep.contains(&worker.name)).then_some(now);
-            }
+            self.fewer = Some((now, keep.clone()));
         }
         Some(call)
     }
 
-    /// The worker on this machine, if the scheduler has said since then that it can do without it.
-    pub(crate) fn spared(&self, machine: &CloudId, since: Timestamp) -> Option<NodeId> {
-        let worker = self.workers.get(machine)?;
-        (worker.spared_at >= Some(since)).then(|| worker.name.as_str().into())
+    /// Has the scheduler said since then that it can do without this worker?
+    pub(crate) fn has_spared(&self, worker: &str, since: Timestamp) -> bool {
+        self.fewer.as_ref().is_some_and(|(at, keep)| *at >= since && !keep.contains(worker))
     }
 
     /// Ostler has answered.
     pub fn answered(&mut self, now: Timestamp, answer: Answer) {
         if self.open.take().is_some() {
             self.scheduler.answered(now.0, answer);
+            self.request_lost &= answer != Answer::Accepted;
+            self.restarted &= answer != Answer::Accepted;
+            // It counts on workers that it never asked for. Ostler cannot know that, so it takes another restart.
+            if self.restarted
+                && matches!(answer, Answer::Config(desired, ..) if Some(desired) < self.scheduler.size())
+            {
+                self.scheduler.leader_changes(now.0);
+            }
         }
     }
 
     fn lose(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>) {
-        let runs = machines.iter().filter(|machine| machine.phase == CloudPhase::Running);
-        let runs: BTreeSet<&CloudId> = runs.map(|machine| &machine.id).collect();
+        let runs: BTreeSet<&CloudId> = running(machines).collect();
         let gone: Vec<CloudId> = self.workers.keys().filter(|id| !runs.contains(id)).cloned().collect();
         for id in gone {
             let Some(worker) = self.workers.remove(&id) else { continue };
@@ -120,8 +131,7 @@ impl VirtualPolars {
                 .as_ref()
                 .map_or_else(|| machine.id.to_string(), |(id, _)| id.to_string());
             let ready_at = (!never).then(|| now + habits.boot);
-            let worker =
-                Worker { name, pool: machine.pool.clone(), ready_at, registered: false, spared_at: None };
+            let worker = Worker { name, pool: machine.pool.clone(), ready_at, registered: false };
             self.workers.insert(machine.id.clone(), worker);
         }
     }
@@ -142,8 +152,10 @@ impl Cluster for VirtualPolars {
     }
 
     fn advance(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>) {
-        self.lose(now, machines, ended);
-        self.meet(now, machines);
+        if !running(machines).eq(self.workers.keys()) {
+            self.lose(now, machines, ended);
+            self.meet(now, machines);
+        }
         for worker in self.workers.values_mut().filter(|worker| !worker.registered) {
             if worker.ready_at.is_some_and(|at| at <= now) {
                 worker.registered = true;
@@ -152,7 +164,7 @@ impl Cluster for VirtualPolars {
         }
         self.scheduler.run_queries(now.0);
         for (id, worker) in &self.workers {
-            if self.scheduler.holds(&worker.name) && !self.worked.contains(id) {
+            if !self.worked.contains(id) && self.scheduler.holds(&worker.name) {
                 self.worked.insert(id.clone());
             }
         }
@@ -206,12 +218,14 @@ impl Cluster for VirtualPolars {
     /// The scheduler asks only when its demand changes. An Ostler that has lost its store hears of it once the
     /// scheduler is started again.
     fn heal(&mut self, now: Timestamp) {
-        self.open = None;
+        (self.open, self.restarted) = (None, true);
         self.scheduler.leader_changes(now.0);
         (self.silent_until, self.never_ready) = (now, 0);
     }
 
+    /// Workers that have turned up since it last counted them can go only once it has counted again.
     fn forget_demand(&mut self) {
+        self.scheduler.leader_changes(0);
         self.scheduler.forget_waiting();
     }
 

@@ -12,7 +12,7 @@ mod work;
 pub use node::{Life, VirtualNode};
 pub use work::{Kind, Stage, Work};
 
-use crate::cluster::{Cluster, Killed, Progress, Request, used_share};
+use crate::cluster::{Cluster, Killed, Progress, Request, running};
 use ostler_config::scenario::{Event, Habits, Speed};
 use ostler_engine::Setup;
 use ostler_model::{
@@ -46,6 +46,8 @@ pub struct VirtualRay {
     running: Vec<CloudId>,
     /// All work before this is over.
     open: usize,
+    /// No work before this waits.
+    started: usize,
 }
 
 /// Dead nodes are shown for this long; Ray keeps the last thousand.
@@ -69,6 +71,7 @@ impl VirtualRay {
             worked: BTreeSet::new(),
             running: Vec::new(),
             open: 0,
+            started: 0,
         };
         ray.join(None, None, Timestamp(0));
         ray
@@ -97,8 +100,7 @@ impl VirtualRay {
     }
 
     fn lose_machines(&mut self, now: Timestamp, machines: &[CloudInstance]) {
-        let running = machines.iter().filter(|machine| machine.phase == CloudPhase::Running);
-        let running: BTreeSet<&CloudId> = running.map(|machine| &machine.id).collect();
+        let running: BTreeSet<&CloudId> = running(machines).collect();
         let runs = |cloud: &CloudId| running.contains(cloud);
         self.met.retain(|cloud, _| runs(cloud));
         for node in self.nodes.values_mut() {
@@ -150,6 +152,7 @@ impl VirtualRay {
             hidden_until: Timestamp(0),
             idle_since: now,
             running: 0,
+            in_use: 0,
             worked: false,
             hangs: false,
             free: total.clone(),
@@ -182,13 +185,14 @@ impl VirtualRay {
 
     fn die(&mut self, id: &NodeId, now: Timestamp, by_us: Option<EndCause>) {
         let mut failed = 0;
-        for work in self.work.iter_mut().filter(|work| work.on(id) > 0) {
+        for work in self.work[self.open..].iter_mut().filter(|work| work.on(id) > 0) {
             if let Stage::Running { on, .. } = std::mem::replace(&mut work.stage, Stage::Waiting) {
                 free(&mut self.nodes, &on, work.shape(), now);
                 failed += 1;
             }
         }
         if failed > 0 {
+            self.started = self.open;
             self.killed.push(Killed { at: now, node: id.clone(), work: failed, by_us });
         }
         if let Some(node) = self.nodes.get_mut(id) {
@@ -207,17 +211,19 @@ impl Cluster for VirtualRay {
 
     fn advance(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>) {
         self.finish_work(now);
-        let running = machines.iter().filter(|machine| machine.phase == CloudPhase::Running);
-        let running = running.map(|machine| &machine.id);
-        if !running.clone().eq(&self.running) {
-            self.running = running.cloned().collect();
+        if !running(machines).eq(&self.running) {
+            self.running = running(machines).cloned().collect();
             self.lose_machines(now, machines);
             self.meet_machines(now, machines);
         }
         self.join_due(now);
         self.bury(now, ended);
         if self.trouble.is_head_up(now) {
-            place::place(&mut self.work[self.open..], &mut self.nodes, now);
+            self.started += self.work[self.started..]
+                .iter()
+                .take_while(|work| !matches!(work.stage, Stage::Waiting))
+                .count();
+            place::place(&mut self.work[self.started..], &mut self.nodes, now);
         }
         for node in self.nodes.values_mut().filter(|node| node.running > 0 && !node.worked) {
             node.worked = true;
@@ -231,7 +237,8 @@ impl Cluster for VirtualRay {
             return Err(Failure::new(FailureClass::Transient, message));
         }
         self.version += 1;
-        let mut nodes: Vec<Node> = self.nodes.values().filter_map(|node| node.shown(now)).collect();
+        let mut nodes: Vec<Node> = Vec::with_capacity(self.nodes.len());
+        nodes.extend(self.nodes.values().filter_map(|node| node.shown(now)));
         let skipped = self.trouble.distort(now, &mut nodes);
         Ok(WorkloadState {
             version: self.version,
@@ -287,13 +294,13 @@ impl Cluster for VirtualRay {
         }
     }
 
-    fn heal(&mut self, now: Timestamp) {
-        self.end_trouble(now);
+    fn heal(&mut self, _: Timestamp) {
+        self.end_trouble();
     }
 
     fn forget_demand(&mut self) {
         self.work.retain(|work| matches!(work.stage, Stage::Running { .. } | Stage::Done { .. }));
-        self.open = 0;
+        (self.open, self.started) = (0, 0);
     }
 
     fn killed(&self) -> &[Killed] {
@@ -311,7 +318,7 @@ impl Cluster for VirtualRay {
             let (shape, nodes) = work.hosts();
             pools().any(|pool| takes(pool, &shape) && has_room(pool, nodes))
         };
-        let open = self.work.iter().enumerate().skip(self.open);
+        let open = self.work.iter().enumerate().skip(self.started);
         let waiting = open.filter(waits).filter(|(_, work)| could_run(work));
         waiting.map(|(n, work)| format!("request {} for {}", n + 1, work.shape())).collect()
     }
@@ -334,14 +341,7 @@ impl Cluster for VirtualRay {
     }
 
     fn in_use(&self) -> u64 {
-        let used = |node: &VirtualNode| {
-            let used = node
-                .total
-                .iter()
-                .map(|(name, total)| (name.clone(), total.saturating_sub(node.free.get(name))));
-            used_share(&used.collect(), &node.total, "")
-        };
-        self.nodes.values().filter(|node| node.running > 0 && !node.is_head()).map(used).sum()
+        self.nodes.values().filter(|node| node.running > 0 && !node.is_head()).map(|node| node.in_use).sum()
     }
 
     fn workers(&self, now: Timestamp) -> BTreeMap<PoolId, u64> {

@@ -1,8 +1,7 @@
 //! A node of the virtual cluster.
 
-use ostler_model::{
-    CloudId, Labels, Millis, Node, NodeId, NodeStatus, PoolId, Quantity, Resources, Shape, Timestamp,
-};
+use crate::cluster::used_share;
+use ostler_model::{CloudId, Labels, Millis, Node, NodeId, NodeStatus, PoolId, Resources, Shape, Timestamp};
 
 /// One member of the cluster.
 #[derive(Debug, Clone)]
@@ -25,6 +24,8 @@ pub struct VirtualNode {
     pub(super) worked: bool,
     /// It takes no more work, and nobody notices.
     pub(super) hangs: bool,
+    /// In thousandths.
+    pub(super) in_use: u64,
     pub(super) total: Resources,
     pub(super) free: Resources,
     pub(super) labels: Labels,
@@ -77,15 +78,24 @@ impl VirtualNode {
             let free = self.free.0.entry(name.clone()).or_default();
             *free = free.saturating_sub(amount);
         }
+        self.free.drop_zeros(); // as Ray does
         self.running += 1;
+        self.measure();
     }
 
     pub(super) fn give_back(&mut self, shape: &Shape, now: Timestamp) {
         self.free.add(&shape.resources);
+        self.measure();
         self.running = self.running.saturating_sub(1);
         if self.running == 0 {
             self.idle_since = now;
         }
+    }
+
+    fn measure(&mut self) {
+        let used =
+            self.total.iter().map(|(name, total)| (name.clone(), total.saturating_sub(self.free.get(name))));
+        self.in_use = used_share(&used.collect(), &self.total, "");
     }
 
     fn idle(&self, now: Timestamp) -> Millis {
@@ -103,8 +113,6 @@ impl VirtualNode {
             Life::Up | Life::Lost { .. } if self.running > 0 => NodeStatus::Running,
             Life::Up | Life::Lost { .. } => NodeStatus::Idle,
         };
-        let mut available = self.free.clone();
-        available.0.retain(|_, amount| *amount > Quantity::ZERO); // an absent name is used up
         Some(Node {
             id: self.id.clone(),
             cloud: self.cloud.clone(),
@@ -113,7 +121,7 @@ impl VirtualNode {
             status,
             idle: self.idle(now),
             total: self.total.clone(),
-            available,
+            available: self.free.clone(),
             labels: self.labels.clone(),
             address: String::new(),
             instance_type: String::new(),

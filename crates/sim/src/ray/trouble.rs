@@ -83,9 +83,8 @@ impl VirtualRay {
     }
 
     /// Takes back every order that is open.
-    pub(super) fn end_trouble(&mut self, now: Timestamp) {
-        let head_up_at = self.trouble.head_up_at.min(now);
-        self.trouble = Trouble { head_up_at, ..Trouble::default() };
+    pub(super) fn end_trouble(&mut self) {
+        self.trouble = Trouble { head_up_at: self.trouble.head_up_at, ..Trouble::default() };
         self.nodes.values_mut().for_each(|node| node.hangs = false);
     }
 
