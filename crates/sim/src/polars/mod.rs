@@ -85,9 +85,10 @@ impl VirtualPolars {
         Some(call)
     }
 
-    /// Has the scheduler said since then that it can do without this worker?
+    /// Has the scheduler said since then that it can do without this worker, or does it still want it deleted?
     pub(crate) fn has_spared(&self, worker: &str, since: Timestamp) -> bool {
-        self.fewer.as_ref().is_some_and(|(at, keep)| *at >= since && !keep.contains(worker))
+        self.scheduler.given_up.contains(worker)
+            || self.fewer.as_ref().is_some_and(|(at, keep)| *at >= since && !keep.contains(worker))
     }
 
     /// Ostler has answered.
