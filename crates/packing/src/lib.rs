@@ -1,6 +1,6 @@
 //! Which machines should exist: pure functions, one folder for each policy, each with its own question and answer.
 //!
-//! [`ray`] is for Ray clusters, and [`ray_exact`] repeats what Ray 2.60.0 decides. [`pods`] is for Kubernetes, [`target`]
+//! [`ray`] is for Ray clusters, and [`ray_exact`] repeats what Ray 2.60.0 decides. [`pods`] is for Kubernetes, [`polars`]
 //! for Polars. They share [`fleet`] (how far a machine is), [`limits`] (how many there may be) and [`decision`].
 #![no_std]
 
@@ -10,7 +10,7 @@ pub mod decision;
 pub mod fleet;
 pub mod limits;
 pub mod pods;
+pub mod polars;
 pub mod quote;
 pub mod ray;
 pub mod ray_exact;
-pub mod target;

@@ -18,8 +18,8 @@ use ostler_model::{
     Timestamp,
 };
 use ostler_packing::decision::Unfit;
+use ostler_packing::polars::Answer;
 use ostler_packing::ray::problem::{Fault, Keep};
-use ostler_packing::target::Answer;
 use serde::{Deserialize, Serialize};
 
 /// What is, and why.

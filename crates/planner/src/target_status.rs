@@ -1,4 +1,4 @@
-//! The state of a Polars cluster, as a question for `packing::target`. The planner, new requests and the scale that the
+//! The state of a Polars cluster, as a question for `packing::polars`. The planner, new requests and the scale that the
 //! scheduler sees all use the same question.
 
 use crate::allowance::Allowance;
@@ -13,7 +13,7 @@ use ostler_model::{
     Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
-use ostler_packing::target::{self, Bounds, Question, Worker};
+use ostler_packing::polars::{self, Bounds, Question, Worker};
 
 /// For so long after a request for fewer workers, those that it does not keep have no query.
 pub(crate) const FRESH: Millis = Millis::secs(15);
@@ -54,7 +54,7 @@ impl TargetStatus<'_> {
         let Bounds { min, max } = Bounds::of(&question);
         let available = u32::try_from(self.available()).unwrap_or(u32::MAX);
         // What is too many and may be busy counts until the scheduler asks for fewer. It would not if it did not know.
-        let answer = target::decide(&question);
+        let answer = polars::decide(&question);
         let stays = |(n, worker): &(usize, &Worker)| {
             (worker.stage == Stage::Up || !worker.unseen) && !answer.removals.contains_key(n)
         };
@@ -155,7 +155,7 @@ impl TargetStatus<'_> {
         }
     }
 
-    fn pool(&self, pool: &Pool, allowance: &Allowance) -> target::Pool {
+    fn pool(&self, pool: &Pool, allowance: &Allowance) -> polars::Pool {
         let memory = self.memory.pools.get(&pool.id);
         let instances = self.instances.iter().copied();
         let unavailable = self.memory.unavailable(pool, instances, self.policy, self.now);
@@ -165,7 +165,7 @@ impl TargetStatus<'_> {
         let quota = refusal.is_some_and(|refusal| refusal.class == FailureClass::Quota);
         let there = self.instances.iter().filter(|i| *i.pool() == pool.id && !i.state().name().is_final());
         let max = allowance.max(pool, || there.count());
-        target::Pool {
+        polars::Pool {
             min: self.policy.min_at(pool, self.now),
             max: if quota { max.min(self.existing(pool)) } else { max },
             unavailable: unavailable.is_some() || !seen,

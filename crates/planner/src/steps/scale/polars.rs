@@ -11,15 +11,15 @@ use crate::steps::overrides::hold_if_paused;
 use crate::target_status::TargetStatus;
 use alloc::vec::Vec;
 use ostler_model::Timestamp;
+use ostler_packing::polars::{self, Answer, Worker};
 use ostler_packing::ray::problem::Keep;
-use ostler_packing::target::{self, Answer, Worker};
 
 /// New records for what is lacking, ends for what is too much.
 pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {
     let (answer, question, serials, report) = {
         let target_status = target_status(draft);
         let (question, records) = target_status.question();
-        let answer = target::decide(&question);
+        let answer = polars::decide(&question);
         let serials: Vec<Serial> = records.iter().map(|record| record.serial()).collect();
         let report = TargetReport::new(&target_status, &answer);
         (answer, question, serials, report)
