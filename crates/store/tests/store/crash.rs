@@ -62,7 +62,7 @@ fn run_and_kill(path: &Path, acknowledgements: u64, moment: Duration) -> u64 {
 
 fn spawn(path: &Path) -> Child {
     Command::new(std::env::current_exe().expect("this test"))
-        .args(["--exact", "child_that_commits_until_it_is_killed"])
+        .args(["--exact", "crash::child_that_commits_until_it_is_killed"])
         .env(CHILD, path)
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit())

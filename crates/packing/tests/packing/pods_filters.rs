@@ -1,11 +1,9 @@
 //! Every filter of the judge, by example: clusters in words, verdicts in words.
 
-mod pods_world;
-
+use crate::pods_world::world;
 use expect_test::{Expect, expect};
 use ostler_model::kube::{Filter, KubePolicy};
 use ostler_packing::pods::ledger::Ledger;
-use pods_world::world;
 
 /// Every ask on every node.
 fn verdicts(text: &str, policy: &KubePolicy) -> String {

@@ -1,8 +1,6 @@
 //! Servers that are none, that say too much, or odd things; and TLS.
 
-mod common;
-
-use common::{Place, config, launch, listed, ms, pool, serving, spec, try_launch};
+use crate::common::{Place, config, launch, listed, ms, pool, serving, spec, try_launch};
 use ostler_model::{FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, Provider, ServedPool};
 use ostler_provider_externalgrpc::double::{Cloud, Fault, Fleet};

@@ -1,9 +1,7 @@
 //! The contract, against a cloud in memory.
 
-mod common;
-
+use crate::common::{Place, ms, spec};
 use async_trait::async_trait;
-use common::{Place, spec};
 use ostler_model::CloudId;
 use ostler_provider::{LaunchSpec, Provider, conformance};
 use ostler_provider_externalgrpc::double::Fleet;
@@ -35,7 +33,7 @@ impl conformance::Subject for Subject {
 async fn keeps_the_contract() {
     let mut place = Place::new(Fleet::default()).await;
     // The suite waits so long several times.
-    place.config.timeout = common::ms(500);
+    place.config.timeout = ms(500);
     let subject = Subject(place);
     conformance::suite(&subject).await;
     let place = subject.0;

@@ -39,7 +39,7 @@ macro_rules! worlds {
     ($($name:ident: $file:literal;)*) => {$(
         #[test]
         fn $name() {
-            check(include_str!(concat!("worlds/", $file, ".yaml")));
+            check(include_str!(concat!("../worlds/", $file, ".yaml")));
         }
     )*};
 }
@@ -57,7 +57,7 @@ worlds! {
     new_bounds: "new-bounds";
 }
 
-/// `FILE=world.yaml CRASH=17:Late cargo test -p ostler-sim --test crash one_crash -- --ignored --nocapture`
+/// `FILE=world.yaml CRASH=17:Late cargo test -p ostler-sim --test sim one_crash -- --ignored --nocapture`
 #[test]
 #[ignore = "for looking into one run"]
 fn one_crash() {

@@ -34,7 +34,7 @@ fn a_thousand_seeds() {
 /// Seeds beyond these that have failed, whole.
 #[test]
 fn seeds_that_once_failed() {
-    let seeds = include_str!("failed-seeds.txt").split_whitespace();
+    let seeds = include_str!("../failed-seeds.txt").split_whitespace();
     let day = |seed: &str| (format!("seed {seed}"), scenario(seed.parse().expect("a number")));
     check(&seeds.map(day).collect::<Vec<_>>());
 }

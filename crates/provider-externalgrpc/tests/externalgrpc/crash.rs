@@ -1,9 +1,7 @@
 //! Ostler dies at every write of its ledger and around every call that changes something; whatever was under
 //! way is asked again in the next life, and in the end there is what was asked for, once.
 
-mod common;
-
-use common::{Place, listed, ms, serving, try_launch, until};
+use crate::common::{Place, listed, ms, serving, try_launch, until};
 use ostler_model::FailureClass;
 use ostler_provider::{Provider, ProviderError};
 use ostler_provider_externalgrpc::double::{Fault, Fleet};

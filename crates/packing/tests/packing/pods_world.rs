@@ -8,7 +8,6 @@
 //! ```
 //!
 //! A word with `=` before any `:` is a label.
-#![allow(dead_code, reason = "each test uses its part")]
 
 use ostler_model::kube::{
     AffinityTerm, Cluster, Compare, Daemon, Eviction, Field, HostPort, KubeNode, LabelSelector, NodeOperator,

@@ -1,12 +1,10 @@
 //! Laws of the ledger: whatever was done to it, it judges as one that was made so from the start.
 
-mod pods_world;
-
+use crate::pods_world::{World, bare_node, seated, world};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, Taint, TaintEffect};
 use ostler_model::{NodeId, Quantity};
 use ostler_packing::decision::Unfit;
 use ostler_packing::pods::ledger::{Ledger, NodeIx};
-use pods_world::{World, bare_node, seated, world};
 use proptest::prelude::*;
 
 /// Specs that look at everything and at each other.

@@ -1,9 +1,7 @@
 //! What groups of machines do to those who ask them: names of cases are those of trouble that others have
 //! had.
 
-mod common;
-
-use common::{Place, launch, launch_all, listed, ms, spec, try_launch, until};
+use crate::common::{Place, launch, launch_all, listed, ms, spec, try_launch, until};
 use ostler_model::{CloudPhase, FailureClass, LaunchToken};
 use ostler_provider::Provider;
 use ostler_provider_externalgrpc::double::{Fault, Fleet};

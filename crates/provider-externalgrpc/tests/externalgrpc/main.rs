@@ -1,0 +1,7 @@
+//! The provider against a scripted server of Cluster Autoscaler's protocol.
+
+mod common;
+mod contract;
+mod crash;
+mod group;
+mod server;

@@ -1,0 +1,13 @@
+//! Scenarios, crashes and bad days, played around the real engine.
+
+mod bad_days;
+mod cost;
+mod crash;
+mod kube;
+mod kube_changes;
+mod kube_reports;
+mod recorded;
+mod reports;
+mod scenario;
+mod settings;
+mod waste;

@@ -1,0 +1,4 @@
+//! The stores against their contract, also when the writer is killed.
+
+mod conformance;
+mod crash;
