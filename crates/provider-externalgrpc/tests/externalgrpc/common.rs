@@ -16,7 +16,7 @@ pub(crate) const fn ms(n: u64) -> Duration {
 
 #[derive(Debug)]
 pub(crate) struct Place {
-    pub(crate) dir: tempfile::TempDir,
+    _dir: tempfile::TempDir,
     pub(crate) config: Config,
     pub(crate) cloud: Cloud,
 }
@@ -28,7 +28,7 @@ impl Place {
             Cloud::start([("g", fleet), ("theirs", Fleet::default().with(&["cloud:///theirs/m-1"]))]).await;
         let dir = tempfile::tempdir().expect("a temporary directory");
         let config = config(&cloud.address(), &dir);
-        Self { dir, config, cloud }
+        Self { _dir: dir, config, cloud }
     }
 
     pub(crate) async fn open(&self) -> ExternalGrpcProvider {
