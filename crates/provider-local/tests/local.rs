@@ -35,6 +35,9 @@ impl conformance::Subject for Subject {
         let (theirs, spec) = (self.other.open(), spec("theirs"));
         vec![theirs.launch(&spec, &token(&spec)).await.expect("a good launch")]
     }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.other.open()))
+    }
     async fn foreign_lives(&self) -> bool {
         let stranger = self.stranger.lock().expect("no panic").id() as i32;
         list(&self.other.open()).await.instances.len() == 1 && runs(stranger)

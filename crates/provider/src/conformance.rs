@@ -1,8 +1,10 @@
 //! The contract as tests. An implementation gives a [`Subject`], its own provider with a place behind it that
 //! machines really come from, and runs [`suite`]; each broken promise is named by the panic.
 
+mod disturbances;
 mod table;
 
+pub use disturbances::Disturbance;
 pub use table::documented;
 
 use crate::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, tags};
@@ -35,6 +37,15 @@ pub trait Subject: Send + Sync {
     async fn announce_end(&self, id: &CloudId) {
         panic!("the end of {id} cannot be announced here");
     }
+    /// A provider of another site over the same place. `None` if the place belongs to one cluster, as the pods of a RayCluster do.
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        None
+    }
+    /// Makes the place misbehave in this way until it is called with `None`. Returns `false` if the real service cannot do that.
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        let _ = disturbance;
+        false
+    }
     /// Lets time pass.
     async fn pause(&self, span: Millis) {
         tokio::time::sleep(Duration::from_millis(span.0)).await;
@@ -58,6 +69,10 @@ pub async fn suite(subject: &dyn Subject) {
     suite.an_ended_token_stays_ended().await;
     suite.an_accepted_end_survives_a_restart().await;
     suite.a_listing_never_shows_half_a_machine().await;
+    suite.a_second_site_has_its_own_machines().await;
+    suite.an_empty_listing_loses_no_machine().await;
+    suite.a_denied_termination_is_an_error().await;
+    suite.noise_hides_no_machine().await;
     suite.foreign_machines_are_left_alone(&foreign).await;
 }
 

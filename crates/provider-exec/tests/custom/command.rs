@@ -5,7 +5,7 @@ use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_shell_template_keeps_the_contract() {
-    conformance::suite(&Place::command(template("machines.sh"))).await;
+    conformance::suite(&Place::disturbable(&template("machines.sh"))).await;
 }
 
 #[test]

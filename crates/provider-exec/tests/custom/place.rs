@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use ostler_model::{CloudId, LaunchToken, Millis, NodeKind};
+use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, ProviderError, conformance};
 use ostler_provider_exec::{Backend, CommandConfig, ExecConfig, ExecProvider, TokenSource, WebhookConfig};
 use serde_json::json;
@@ -12,6 +13,8 @@ use std::path::PathBuf;
 pub(crate) struct Place {
     pub(crate) dir: tempfile::TempDir,
     backend: Backend,
+    /// The file that tells the script of [`Self::disturbable`] how to misbehave.
+    pub(crate) disturbance: Option<PathBuf>,
 }
 
 impl Place {
@@ -25,7 +28,7 @@ impl Place {
             working_dir: dir.path().into(),
             environment: BTreeMap::from([("MACHINES".into(), machines.display().to_string())]),
         });
-        Self { dir, backend }
+        Self { dir, backend, disturbance: None }
     }
 
     /// A script of our own.
@@ -36,6 +39,20 @@ impl Place {
         std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).expect("it is executable");
         let Backend::Command(command) = &mut place.backend else { unreachable!("it is a command") };
         command.argv = vec![script.display().to_string()];
+        place
+    }
+
+    /// A program behind a script that misbehaves on request.
+    pub(crate) fn disturbable(program: &str) -> Self {
+        let mut place = Self::script(&format!(
+            r#"case "$1 $(cat "$MACHINES/../disturbance" 2>/dev/null)" in
+            "list EmptyListing") exit 0 ;;
+            "terminate DeniedTermination") echo '{{"error": "no permission", "class": "denied"}}'; exit 1 ;;
+            *Noise) echo "Welcome to the cloud" ;;
+            esac
+            exec '{program}' "$@""#
+        ));
+        place.disturbance = Some(place.dir.path().join("disturbance"));
         place
     }
 
@@ -112,6 +129,15 @@ impl conformance::Subject for Place {
     }
     async fn foreign(&self) -> Vec<CloudId> {
         vec![launch(&self.open("theirs"), "theirs").await.expect("a good launch")]
+    }
+    async fn second_site(&self) -> Option<std::sync::Arc<dyn Provider>> {
+        Some(std::sync::Arc::new(self.open("theirs")))
+    }
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        let Some(file) = &self.disturbance else { return false };
+        let name = disturbance.map(|disturbance| format!("{disturbance:?}")).unwrap_or_default();
+        std::fs::write(file, name).expect("it is written");
+        true
     }
     async fn foreign_lives(&self) -> bool {
         let theirs = self.open("theirs");

@@ -4,6 +4,7 @@ use ostler_provider::{Provider, conformance};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
@@ -35,7 +36,38 @@ impl Drop for Server {
 async fn the_python_template_keeps_the_contract() {
     let machines = Place::command("");
     let server = Server::start(&template("machines.py"), &machines);
-    conformance::suite(&Place::webhook(server.1.clone())).await;
+    let disturbance = machines.dir.path().join("disturbance");
+    let mut place = Place::webhook(gateway(server.1.clone(), disturbance.clone()));
+    place.disturbance = Some(disturbance);
+    conformance::suite(&place).await;
+}
+
+/// Passes calls on to a webhook, and misbehaves as the file says.
+fn gateway(webhook: String, disturbance: PathBuf) -> String {
+    let answer = move |path: &str, body: &Value| {
+        let disturbance = std::fs::read_to_string(&disturbance).unwrap_or_default();
+        let (status, body) = match (path, disturbance.as_str()) {
+            ("/list", "EmptyListing") => ("200 OK".to_owned(), String::new()),
+            ("/terminate", "DeniedTermination") => ("403 Forbidden".to_owned(), String::new()),
+            _ => post(&webhook, path, body),
+        };
+        let noise = if disturbance == "Noise" { "Warning: this API is deprecated\n" } else { "" };
+        Some((status, format!("{noise}{body}")))
+    };
+    scripted(answer).0
+}
+
+/// The status and the body of the answer.
+fn post(url: &str, path: &str, body: &Value) -> (String, String) {
+    let mut stream = TcpStream::connect(url.trim_start_matches("http://")).expect("it listens");
+    let body = if body.is_null() { String::new() } else { body.to_string() };
+    let head = format!("authorization: Bearer a-secret\r\ncontent-length: {}", body.len());
+    stream.write_all(format!("POST {path} HTTP/1.0\r\n{head}\r\n\r\n{body}").as_bytes()).expect("it reads");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("it answers");
+    let (head, body) = answer.split_once("\r\n\r\n").expect("an HTTP answer");
+    let status = head.lines().next().and_then(|line| line.split_once(' ')).expect("a status line").1;
+    (status.to_owned(), body.to_owned())
 }
 
 /// As a command and as a webhook.

@@ -58,6 +58,7 @@ pub struct FakeCloud {
 
 #[derive(Debug, Clone)]
 struct Machine {
+    site: String,
     /// What [`tags::read`] makes of its tags.
     tags: Option<Result<tags::Tagged, String>>,
     created_at: Timestamp,
@@ -82,6 +83,14 @@ impl FakeCloud {
             changes: 0,
             some_end: false,
         }
+    }
+
+    /// Makes calls for another site in the same account.
+    pub(super) fn for_site<R>(&mut self, site: &str, calls: impl FnOnce(&mut Self) -> R) -> R {
+        let own = std::mem::replace(&mut self.site, site.to_owned());
+        let result = calls(self);
+        self.site = own;
+        result
     }
 
     /// Its time.
@@ -153,7 +162,8 @@ impl FakeCloud {
         self.calls.list += 1;
         let trouble = fault::take(&mut self.faults, Call::List, None);
         self.answer(trouble, "list", |cloud, _| {
-            let mut listing = cloud.listing(|machine| machine.appears_at <= cloud.now);
+            let mut listing =
+                cloud.listing(|machine| machine.appears_at <= cloud.now && trouble != Some(Trouble::Empty));
             if trouble == Some(Trouble::Partial) {
                 let mut n = 0;
                 listing.instances.retain(|_| {
@@ -193,9 +203,17 @@ impl FakeCloud {
     /// Puts in a machine with these tags, as somebody else would; it runs until it is killed.
     pub fn insert(&mut self, id: CloudId, tags: BTreeMap<String, String>) {
         self.changes += 1;
-        let (now, tags) = (self.now, tags::read(&self.site, &tags));
-        let machine =
-            Machine { tags, created_at: now, appears_at: now, runs_at: now, gone_at: None, notice: None };
+        let site = tags.get(tags::SITE).cloned().unwrap_or_default();
+        let (now, tags) = (self.now, tags::read(&site, &tags));
+        let machine = Machine {
+            site,
+            tags,
+            created_at: now,
+            appears_at: now,
+            runs_at: now,
+            gone_at: None,
+            notice: None,
+        };
         self.machines.insert(id, machine);
     }
 
@@ -212,7 +230,7 @@ impl FakeCloud {
     ) -> Answer<T> {
         let now = self.now;
         let (at, result) = match trouble {
-            None | Some(Trouble::Partial) => (now, work(self, Millis(0))),
+            None | Some(Trouble::Partial | Trouble::Empty) => (now, work(self, Millis(0))),
             Some(Trouble::Twice) => {
                 let _same_answer = work(self, Millis(0));
                 (now, work(self, Millis(0)))
@@ -243,6 +261,7 @@ impl FakeCloud {
         let tags = tags::read(&self.site, &tags::write(&self.site, spec, token)?);
         let id = CloudId::new(format!("fake-{}", self.tokens.len() + 1));
         let machine = Machine {
+            site: self.site.clone(),
             tags,
             created_at: self.now,
             appears_at: self.now + self.habits.appears_in + lag,
@@ -269,7 +288,7 @@ impl FakeCloud {
         self.changes += 1;
         let gone_at = self.now + self.habits.stops_in + lag;
         let id = &CloudId::new(id.as_str().replace("pending-", "fake-"));
-        let ours = |machine: &&mut Machine| machine.tags.is_some();
+        let ours = |machine: &&mut Machine| machine.site == self.site;
         if let Some(machine) = self.machines.get_mut(id).filter(ours) {
             machine.gone_at.get_or_insert(gone_at);
             self.some_end = true;
@@ -280,7 +299,9 @@ impl FakeCloud {
     fn listing(&self, seen: impl Fn(&Machine) -> bool) -> Listing {
         let mut listing = Listing::default();
         listing.instances.reserve(self.machines.len());
-        for (id, machine) in self.machines.iter().filter(|(_, machine)| seen(machine)) {
+        for (id, machine) in
+            self.machines.iter().filter(|(_, machine)| machine.site == self.site && seen(machine))
+        {
             match machine.tags.clone() {
                 None => {}
                 Some(Ok(tagged)) => {

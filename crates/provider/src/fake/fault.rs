@@ -42,6 +42,8 @@ pub enum Trouble {
     Twice,
     /// A listing leaves out every other machine. No meaning for other calls.
     Partial,
+    /// A listing leaves out all machines. No meaning for other calls.
+    Empty,
 }
 
 /// Takes the first fault that matches, and counts it down.

@@ -12,7 +12,10 @@ use std::task::{Poll, Waker};
 ///
 /// A slow answer waits until the cloud's time has come, so some other task must move it on.
 #[derive(Debug, Clone)]
-pub struct FakeProvider(Arc<Mutex<Shared>>);
+pub struct FakeProvider {
+    site: String,
+    shared: Arc<Mutex<Shared>>,
+}
 
 #[derive(Debug)]
 struct Shared {
@@ -23,13 +26,21 @@ struct Shared {
 impl FakeProvider {
     /// A connection to an empty cloud, see [`FakeCloud::new`].
     pub fn new(site: impl Into<String>, habits: Habits) -> Self {
-        Self(Arc::new(Mutex::new(Shared { cloud: FakeCloud::new(site, habits), waiting: Vec::new() })))
+        let site = site.into();
+        let shared = Shared { cloud: FakeCloud::new(site.clone(), habits), waiting: Vec::new() };
+        Self { site, shared: Arc::new(Mutex::new(shared)) }
+    }
+
+    /// A connection to the same cloud for another site.
+    #[must_use]
+    pub fn for_site(&self, site: impl Into<String>) -> Self {
+        Self { site: site.into(), shared: self.shared.clone() }
     }
 
     /// Looks at the cloud or changes it: its time, its faults, its machines.
     pub fn with<R>(&self, act: impl FnOnce(&mut FakeCloud) -> R) -> R {
         let mut shared = self.lock();
-        let result = act(&mut shared.cloud);
+        let result = shared.cloud.for_site(&self.site, act);
         let waiting = std::mem::take(&mut shared.waiting);
         drop(shared);
         waiting.into_iter().for_each(Waker::wake);
@@ -43,7 +54,7 @@ impl FakeProvider {
 
     // A test that panicked while it held the lock has failed already; the others go on.
     fn lock(&self) -> MutexGuard<'_, Shared> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn deliver<T>(&self, answer: Answer<T>) -> Result<T, ProviderError> {

@@ -49,6 +49,21 @@ impl conformance::Subject for Subject {
     async fn foreign_lives(&self) -> bool {
         self.0.with(|cloud| cloud.has(&"theirs".into()) && cloud.has(&"untagged".into()))
     }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.0.for_site("second")))
+    }
+    async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
+        self.0.with(FakeCloud::cancel_faults);
+        let (call, trouble) = match disturbance {
+            Some(conformance::Disturbance::EmptyListing) => (Call::List, Trouble::Empty),
+            Some(conformance::Disturbance::DeniedTermination) => {
+                (Call::Terminate, Trouble::Refuse(FailureClass::Denied))
+            }
+            Some(conformance::Disturbance::Noise) | None => return false,
+        };
+        self.0.with(|cloud| cloud.order(Fault { call, pool: None, times: u32::MAX, trouble }));
+        true
+    }
     async fn announce_end(&self, id: &CloudId) {
         let notice = EndNotice { at: None, reason: "maintenance".into() };
         self.0.with(|cloud| cloud.announce(id, notice));
