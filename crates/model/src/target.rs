@@ -19,17 +19,42 @@ pub struct ScaleRequest {
 
 /// An accepted request. It applies until the next one, also after a restart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "TargetFields", try_from = "TargetFields")]
 pub struct Target {
     /// The request as it was made. Limits may change, so they are applied when it is used.
-    #[serde(alias = "wish")]
     pub request: ScaleRequest,
     /// Rises by one with each accepted request that differs from the last.
     pub seq: u64,
     /// When it was accepted.
     pub accepted_at: Timestamp,
     /// Were there more workers at that time? Only then do those go that it does not keep.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub fewer: bool,
+}
+
+/// A [`Target`] in JSON. Its request was released under two names, so both are written and either is read.
+#[derive(Serialize, Deserialize)]
+struct TargetFields {
+    request: Option<ScaleRequest>,
+    wish: Option<ScaleRequest>,
+    seq: u64,
+    accepted_at: Timestamp,
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    fewer: bool,
+}
+
+impl From<Target> for TargetFields {
+    fn from(Target { request, seq, accepted_at, fewer }: Target) -> Self {
+        Self { wish: Some(request.clone()), request: Some(request), seq, accepted_at, fewer }
+    }
+}
+
+impl TryFrom<TargetFields> for Target {
+    type Error = &'static str;
+
+    fn try_from(fields: TargetFields) -> Result<Self, Self::Error> {
+        let TargetFields { request, wish, seq, accepted_at, fewer } = fields;
+        Ok(Self { request: request.or(wish).ok_or("missing field `request`")?, seq, accepted_at, fewer })
+    }
 }
 
 /// The answer to `scale_config`. `min` is never above `max`.

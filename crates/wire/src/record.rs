@@ -33,7 +33,15 @@ pub fn record_from_text(text: &str) -> Result<Instance, WireError> {
 
 /// The planner's memory as text.
 pub fn memory_to_text(memory: &Memory) -> String {
-    to_text(memory)
+    if memory.target.is_none() {
+        return to_text(memory);
+    }
+    // Someone may go back to a release that refuses a request under both of its names.
+    let mut fields = serde_json::to_value(memory).expect("our words have text keys only");
+    if let Some(target) = fields["target"].as_object_mut() {
+        target.remove("wish");
+    }
+    to_text(&fields)
 }
 
 /// The planner's memory from its text.
@@ -101,7 +109,7 @@ fn name_kind(policy: &mut Map<String, Value>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ostler_model::{LaunchCause, Timestamp};
+    use ostler_model::{LaunchCause, ScaleRequest, Target, Timestamp};
 
     #[test]
     fn records_come_back_as_they_were() {
@@ -110,6 +118,16 @@ mod tests {
         assert_eq!(record_from_text(&text).ok(), Some(record));
         let memory = Memory { seed: u64::MAX, serial: 7, ..Memory::default() };
         assert_eq!(memory_from_text(&memory_to_text(&memory)).ok(), Some(memory));
+    }
+
+    #[test]
+    fn a_stored_request_has_one_name() {
+        let target =
+            Target { request: ScaleRequest::default(), seq: 1, accepted_at: Timestamp(5), fewer: false };
+        let memory = Memory { target: Some(target), ..Memory::default() };
+        let text = memory_to_text(&memory);
+        assert!(text.contains("\"request\"") && !text.contains("\"wish\""), "{text}");
+        assert_eq!(memory_from_text(&text).ok(), Some(memory));
     }
 
     #[test]
