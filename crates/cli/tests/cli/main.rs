@@ -9,6 +9,7 @@ mod kuberay;
 mod kubernetes;
 mod polars;
 mod recordings;
+mod released;
 mod sim;
 mod world;
 

@@ -6,7 +6,7 @@ use ostler_sim::{Simulation, load_scenario};
 use ostler_wire::Recording;
 use std::path::Path;
 
-const SPOT: &str = "# Ten tasks arrive while the cheap pool is sold out.
+pub(crate) const SPOT: &str = "# Ten tasks arrive while the cheap pool is sold out.
 end: 10min
 providers:
   cloud: {boots: 30s, stops: 10s}
