@@ -1,14 +1,17 @@
-//! A store and recordings that Ostler 0.1.0 wrote still open, with everything in them.
+//! Stores, recordings and a history of format 1 still open, with everything in them. Commit 3fd5612 wrote those in
+//! `format_1`, and a live run of commit 784708c those in the folder of that name.
 
 use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, PoolId, WorkloadId};
-use ostler_planner::Memory;
-use ostler_store::{SqliteStore, Store};
+use ostler_planner::{Memory, Report, plan};
+use ostler_store::{HISTORY_KEPT, History, SqliteStore, Store};
 use ostler_wire::{Recording, memory_from_text, record_from_text};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use tempfile::TempDir;
 
 const WORKLOADS: [&str; 3] = ["kubernetes", "polars", "ray"];
+const RELEASES: [&str; 2] = [".", "784708c"];
 
 fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format_1").join(name)
@@ -39,19 +42,64 @@ fn recordings_open_with_what_is_particular_to_each_kind_of_workload() {
 
 #[test]
 fn recordings_that_are_written_again_open_too() {
-    for workload in WORKLOADS {
-        let recording = recording(workload);
+    for name in RELEASES.into_iter().flat_map(|release| WORKLOADS.map(|kind| format!("{release}/{kind}"))) {
+        let recording = recording(&name);
         let again = Recording::from_text(&recording.to_text());
-        assert_eq!(again.expect("it was just written"), recording, "{workload}");
+        assert_eq!(again.expect("it was just written"), recording, "{name}");
     }
+}
+
+/// The recorded clusters are at rest, with back-offs, an unneeded node, a request, a cap and a protected worker.
+#[test]
+fn timers_back_offs_and_overrides_keep_their_effect() {
+    let effects = |report: &Report| {
+        let pools =
+            report.pools.iter().map(|pool| (pool.max, pool.backing_off_until, pool.last_refusal.clone()));
+        let machines = report.instances.iter().map(|one| (one.instance.clone(), one.state, one.goes_at));
+        (
+            pools.collect::<Vec<_>>(),
+            machines.collect::<Vec<_>>(),
+            report.overrides.clone(),
+            report.target.clone(),
+        )
+    };
+    for workload in WORKLOADS {
+        let Recording { snapshot, plan: recorded, .. } = recording(&format!("784708c/{workload}"));
+        assert_eq!(
+            effects(&plan(&snapshot).report),
+            effects(&recorded.expect("a plan").report),
+            "{workload}"
+        );
+    }
+}
+
+#[test]
+fn the_history_opens_with_its_numbers_and_pictures() {
+    let (_directory, path) = copy("784708c/store.history");
+    let history = History::open(Some(&path)).expect("it opens");
+    let moments = history.numbers(HISTORY_KEPT, Millis(1)).expect("it can be read");
+    let [(at, numbers)] = &moments[..] else { panic!("one moment: {moments:?}") };
+    assert!(numbers.contains(r#""ready":8"#) && numbers.contains(r#""price":700000"#), "{numbers}");
+    let picture = history.picture(*at).expect("it can be read").expect("a picture");
+    assert!(picture.starts_with(b"\x1f\x8b"), "the page expects gzip");
+}
+
+/// Opening a file writes to it.
+fn copy(name: &str) -> (TempDir, PathBuf) {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("copy");
+    std::fs::copy(file(name), &path).expect("a copy");
+    (directory, path)
 }
 
 /// The store holds what was committed with the recorded plans.
 #[test]
-fn the_store_opens_with_every_record_and_the_memory() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let path = directory.path().join("store.db");
-    std::fs::copy(file("store.sqlite"), &path).expect("a copy: opening a store writes to it");
+fn stores_open_with_every_record_and_the_memory() {
+    RELEASES.into_iter().for_each(store_opens);
+}
+
+fn store_opens(release: &str) {
+    let (_directory, path) = copy(&format!("{release}/store.sqlite"));
     let store = SqliteStore::open(&path, 100).expect("it opens");
     for workload in WORKLOADS {
         let found = store.load(&WorkloadId::from(workload)).expect("it can be read");
@@ -61,7 +109,7 @@ fn the_store_opens_with_every_record_and_the_memory() {
         let records: BTreeMap<InstanceId, Instance> = found.instances.iter().map(record).collect();
         let memory: Memory = memory_from_text(&found.memory.expect("a memory")).expect("it can be read");
 
-        let Recording { snapshot, plan, .. } = recording(workload);
+        let Recording { snapshot, plan, .. } = recording(&format!("{release}/{workload}"));
         let plan = plan.expect("it was planned");
         let committed = snapshot.instances.iter().chain(&plan.changed);
         let mut committed: BTreeMap<_, _> = committed.map(|i| (i.id().clone(), i.clone())).collect();
