@@ -6,7 +6,7 @@ The recorded figures were measured elsewhere (two cores, a quiet machine, Novemb
 whose dice fell in another way: prices do not compare, and of the times only the order of magnitude. With --files DIR the
 files there are planned instead; if they are those of the record, the prices compare exactly and are shown.
 
-    bench.py XTASK [--files DIR] [--runs N]
+    bench.py XTASK [--files DIR] [--runs N] [--only SCENARIO ...]
 """
 
 import argparse
@@ -69,12 +69,13 @@ def main():
     parser.add_argument("xtask")
     parser.add_argument("--files")
     parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--only", nargs="+", choices=RECORDED, default=RECORDED)
     given = parser.parse_args()
     print("Ratios are to figures that were recorded elsewhere: as many times faster, and with --files the part of the price.")
     print(f"{'scenario':14} {'seconds':>9} {'price':>10} {'of bound':>10} {'left':>5} {'new':>6} {'removed':>8} {'MiB':>6} verified")
     sound = True
     with tempfile.TemporaryDirectory() as folder:
-        for name in RECORDED:
+        for name in given.only:
             kind, size, count = name.split("-")
             if given.files:
                 path = pathlib.Path(given.files) / f"{name}.json"

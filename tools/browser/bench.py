@@ -2,7 +2,7 @@
 """Traces the page for 30 s while it shows 5,000 machines of which 100 change each second. Fails if anything keeps its main
 thread busy for more than 50 ms.
 
-usage: bench.py CROWD
+usage: bench.py CROWD [--smallest]      --smallest: for 3 s and without the goal, to see that it still works
 """
 
 import gzip
@@ -12,7 +12,8 @@ import sys
 
 from page import Demo, chromium, served
 
-SECONDS = 30
+SMALLEST = "--smallest" in sys.argv
+SECONDS = 3 if SMALLEST else 30
 LONGEST_MS = 50
 
 
@@ -37,7 +38,7 @@ def main(crowd):
     for name, times in (("wall time", wall), ("thread time", cpu)):
         print(f"{name}: longest {times[-1]:.1f} ms, 99% below {times[len(times) * 99 // 100]:.1f} ms, busy {sum(times) / SECONDS / 10:.1f}%")
     print(f"the page: {len(files)} files, {sum(map(len, files))} bytes, {sum(len(gzip.compress(file)) for file in files)} with gzip")
-    sys.exit(cpu[-1] > LONGEST_MS)
+    sys.exit(cpu[-1] > LONGEST_MS and not SMALLEST)
 
 
 if __name__ == "__main__":

@@ -84,7 +84,8 @@ class Run:
         if self.ostler:
             noting = ('echo "{\\"at\\": $(date +%s.%N), \\"pool\\": \\"$OSTLER_POOL\\"}" >> "$LATENCY_FILE"; '
                       "exec sleep 100000")
-            provider = {"type": "ostler-process", "command": noting, "state_dir": os.path.join(self.dir, "machines")}
+            provider = {"type": "ostler-process", "command": noting, "state_dir": os.path.join(self.dir, "machines"),
+                        "environment": {name: self.env[name] for name in ("LATENCY_FILE", "LATENCY_MARK")}}
         types = {"head": {"resources": {"CPU": 0}, "node_config": {}, "min_workers": 0, "max_workers": 0}}
         for n in range(self.trials):
             types[f"p{n}"] = {"resources": {"CPU": 1, f"r{n}": 1}, "node_config": {}, "min_workers": 0, "max_workers": 1}
