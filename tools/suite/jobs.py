@@ -1,0 +1,167 @@
+"""Runs commands side by side, each with a log of its own, and leaves no process behind."""
+
+import asyncio
+import contextlib
+import os
+import re
+import signal
+import tempfile
+import time
+from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+# The first process of a PID namespace adopts the orphans, so it stays a shell that collects them. Podlet names
+# network namespaces after process ids, which repeat from one PID namespace to the next.
+SANDBOX = """
+ip link set lo up || exit
+if [ "$EUID" = 0 ]; then
+    mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns || exit
+    "$@"
+else
+    setpriv --ambient-caps=-all --inh-caps=-all "$@"
+fi
+exit $?
+"""
+CARGO_RESULT = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed", re.MULTILINE)
+UNITTEST_RESULT = re.compile(r"^Ran (\d+) tests? in .*\n\nOK", re.MULTILINE)
+
+
+@dataclass(frozen=True, eq=False)
+class Job:
+    """One command."""
+
+    part: str
+    name: str
+    command: Sequence[str | Path]
+    # The share of a core that it needs in order to keep its deadlines. A job that has no deadlines asks
+    # for none, and gets the time that the others leave.
+    cores: float = 0
+    # Whether it runs in namespaces of its own, with no network but loopback.
+    isolated: bool = True
+    # A download or a build counts only when it fails.
+    is_test: bool = True
+    # Jobs that name the same lock, such as that of Cargo or of apt, run one at a time.
+    lock: str = ""
+    directory: Path = ROOT
+    environment: Mapping[str, str] = field(default_factory=dict)
+    timeout_s: float = 1800
+
+
+@dataclass(frozen=True)
+class Result:
+    """How a job ended. `problem` is empty if it passed."""
+
+    job: Job
+    log: Path
+    problem: str
+    began: float
+    ended: float
+
+    def output(self) -> str:
+        return self.log.read_text(errors="replace")
+
+    def counts(self) -> tuple[int, int]:
+        """Tests that passed and that failed. A program that reports no numbers is one test."""
+        output = self.output()
+        found = [(int(passed), int(failed)) for passed, failed in CARGO_RESULT.findall(output)]
+        found += [(int(passed), 0) for passed in UNITTEST_RESULT.findall(output)]
+        passed, failed = sum(one[0] for one in found), sum(one[1] for one in found)
+        if self.problem:
+            return passed, max(failed, 1)
+        return (passed if found else int(self.job.is_test)), 0
+
+
+class Runner:
+    """Starts each job when the cores that it needs are free."""
+
+    def __init__(self, logs: Path, cores: float) -> None:
+        self.results: list[Result] = []
+        self._logs = logs
+        self._cores = cores
+        self._running: list[Job] = []
+        self._waiting: list[Job] = []
+        self._changed = asyncio.Condition()
+
+    async def run(self, job: Job) -> Result:
+        log = self._logs / (re.sub(r"[^\w.]+", "-", f"{job.part} {job.name}") + ".log")
+        async with self._turn(job):
+            began = time.monotonic()
+            problem = await _execute(job, log)
+        result = Result(job, log, problem, began, time.monotonic())
+        self.results.append(result)
+        verdict = "FAILED" if problem else "ok"
+        print(f"{verdict:6} {result.ended - began:5.0f} s  {job.part}: {job.name}", flush=True)
+        return result
+
+    @contextlib.asynccontextmanager
+    async def _turn(self, job: Job) -> AsyncIterator[None]:
+        async with self._changed:
+            self._waiting.append(job)
+            await self._changed.wait_for(lambda: self._may_start(job))
+            self._waiting.remove(job)
+            self._running.append(job)
+            self._changed.notify_all()
+        try:
+            yield
+        finally:
+            async with self._changed:
+                self._running.remove(job)
+                self._changed.notify_all()
+
+    def _may_start(self, job: Job) -> bool:
+        """Jobs start in the order in which they came, so that small ones cannot keep a large one waiting."""
+        if job.lock and next(other for other in self._running + self._waiting if other.lock == job.lock) is not job:
+            return False
+        if not job.cores:
+            return True
+        used = sum(other.cores for other in self._running)
+        first = next(other for other in self._waiting if other.cores)
+        return job is first and (not used or used + job.cores <= self._cores)
+
+
+async def _execute(job: Job, log: Path) -> str:
+    """Returns what went wrong, or nothing."""
+    # Paths of sockets may have 107 bytes, so the directory has a short name.
+    with (
+        log.open("wb") as output,
+        tempfile.TemporaryDirectory(prefix="t", dir="/tmp", ignore_cleanup_errors=True) as scratch,
+    ):
+        # Some tests run machines as another user.
+        os.chmod(scratch, 0o1777)
+        try:
+            process = await asyncio.create_subprocess_exec(
+                *_wrapped(job),
+                cwd=job.directory,
+                env={**os.environ, "TMPDIR": scratch, **job.environment},
+                stdin=asyncio.subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                process_group=0,
+            )
+        except OSError as error:
+            return f"cannot be started: {error}"
+        try:
+            code = await asyncio.wait_for(process.wait(), job.timeout_s)
+        except TimeoutError:
+            return f"did not end within {job.timeout_s:.0f} s"
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            await process.wait()
+    if code < 0:
+        return f"was ended by {signal.Signals(-code).name}"
+    return f"exited with {code}" if code else ""
+
+
+def _wrapped(job: Job) -> list[str | Path]:
+    command: list[str | Path] = ["setpriv", "--pdeathsig", "KILL"]
+    if not job.cores:
+        command += ["nice", "-n", "19"]
+    if job.isolated:
+        user = [] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]
+        command += ["unshare", *user, "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        command += ["bash", "-c", SANDBOX, job.name]
+    return [*command, *job.command]
