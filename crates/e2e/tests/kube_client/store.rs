@@ -6,7 +6,7 @@ use kube::api::{Api, Patch, PatchParams};
 use ostler_kube_client::Connection;
 use ostler_model::{InstanceId, Millis, Timestamp};
 use ostler_store::conformance::{self, Death, JOURNAL_ENTRIES};
-use ostler_store::{Commit, CommitError, LeaderError, Store, Term};
+use ostler_store::{Commit, CommitError, JournalQuery, LeaderError, Store, Term};
 use ostler_store_kubernetes::{Document, KubernetesStore};
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -37,6 +37,25 @@ async fn the_contract_of_a_store_is_kept() {
         let connection = connection.clone();
         Box::new(move || Box::new(open(&connection, &name)))
     });
+}
+
+/// A live run of commit 784708c wrote these ConfigMaps: a snapshot, and one commit after it.
+#[tokio::test(flavor = "multi_thread")]
+async fn config_maps_of_format_1_open_whole() {
+    let world = World::shared().await;
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/tests/format_1/784708c/configmaps.json");
+    world.lab.create(sample.as_ref());
+    let store = KubernetesStore::open(&connection(&world), "default", "ostler", 5000).expect("it opens");
+    for (workload, version, records) in [("kubernetes", 6, 4), ("polars", 288, 8), ("ray", 10, 5)] {
+        let found = store.load(&workload.into()).expect("it can be read");
+        assert_eq!((found.version, found.instances.len()), (version, records), "{workload}");
+        for (_, text) in &found.instances {
+            ostler_wire::record_from_text(text).expect("a record");
+        }
+        ostler_wire::memory_from_text(&found.memory.expect("a memory")).expect("it can be read");
+    }
+    let journal = store.journal(&JournalQuery { limit: 1000, ..JournalQuery::default() });
+    assert_eq!(journal.expect("it can be read").len(), 626);
 }
 
 /// A text that looks random, in which nothing repeats.
