@@ -561,3 +561,28 @@ fn a_launch_above_the_limits() {
     "#]],
     );
 }
+
+/// The plan is made as if the provider were the cluster's own, and judged as if it were shared.
+#[test]
+fn a_machine_without_proof_of_ownership_is_not_terminated() {
+    let kubernetes = WorkloadPolicy::Kubernetes(Box::default());
+    for workload in [world().policy.workload, kubernetes, WorkloadPolicy::Polars(Default::default())] {
+        let mut snapshot = world();
+        (snapshot.policy.workload, snapshot.policy.shutdown) = (workload, Some(NOW));
+        snapshot.listings.insert("p".into(), Observed { at: NOW, result: Ok(vec![machine("i-0badcafe-7")]) });
+        let careless = plan(&snapshot);
+        assert!(
+            careless.steps.iter().any(|step| matches!(step.event, Some(Event::TerminationRequested { .. })))
+        );
+        snapshot.policy.ownership.shared.insert("p".into());
+        let found: Vec<_> =
+            ostler_audit::check(&snapshot, &careless).iter().map(ToString::to_string).collect();
+        assert_eq!(
+            found,
+            [
+                "i-00000000-4 would take machine c-i-0badcafe-7, which may be another cluster's [machines_are_ours]"
+            ]
+        );
+        assert_eq!(ostler_audit::check(&snapshot, &plan(&snapshot)), []);
+    }
+}

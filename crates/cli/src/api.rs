@@ -4,6 +4,8 @@ use crate::args::ApiArgs;
 use crate::exit::Trouble;
 use crate::files;
 use ostler_http::Token;
+use ostler_model::WorkloadId;
+use ostler_planner::Action;
 use ostler_wire::Status;
 use std::time::Duration;
 use ureq::Agent;
@@ -60,6 +62,26 @@ impl Api {
         let text =
             answer.body_mut().with_config().limit(STATUS_BYTES_MAX).read_to_string().map_err(no_answer)?;
         read(&text).map_err(not_ostler)
+    }
+
+    /// Returns once the action is in the store. Needs the admin token.
+    pub(crate) fn act(&self, workload: &WorkloadId, action: &Action) -> Result<(), Trouble> {
+        let url = &self.url;
+        let mut request = self.agent.post(format!("{url}/api/v1/admin/actions"));
+        if let Some(token) = &self.token {
+            request = request.header("authorization", format!("Bearer {}", token.expose()));
+        }
+        let body = serde_json::json!({"workload": workload, "action": action}).to_string();
+        let answer = request.send(&body);
+        let mut answer =
+            answer.map_err(|error| Trouble::NoAnswer { url: url.clone(), reason: error.to_string() })?;
+        if answer.status().is_success() {
+            return Ok(());
+        }
+        let text = answer.body_mut().read_to_string().unwrap_or_default();
+        let problem: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+        let reason = problem["detail"].as_str().map_or_else(|| answer.status().to_string(), str::to_owned);
+        Err(Trouble::ActionRefused { reason })
     }
 }
 

@@ -1,5 +1,6 @@
 //! What can be called, and the arguments that several commands share.
 
+use crate::adopt::AdoptArgs;
 use crate::check::CheckArgs;
 use crate::configuration::ConfigurationArgs;
 use crate::demo::DemoArgs;
@@ -39,6 +40,8 @@ pub(crate) enum Command {
     KubeRay(KubeRayArgs),
     /// Drain and terminate every machine that Ostler launched
     Down(DownArgs),
+    /// Manage machines that Ostler leaves alone because they may belong to another cluster
+    Adopt(AdoptArgs),
     /// Show the nodes and pending demand of a running Ostler
     Status(StatusArgs),
     /// Explain why a node, pod or request is waiting, kept, removed or refused

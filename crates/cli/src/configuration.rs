@@ -1,7 +1,8 @@
-//! Which configuration is meant, and reading it: `ostler run` and `ostler down` are given the same one.
+//! Which configuration is meant, and reading it: `ostler run`, `down` and `adopt` are given the same one.
 
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Loaded, Overrides};
+use ostler_console::shell_word;
 use ostler_daemon::Loader;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -39,14 +40,9 @@ impl ConfigurationArgs {
             ("--address", self.address.clone()),
             ("--store", path(&self.store)),
         ];
-        let word = |(flag, value): (&str, Option<String>)| Some(format!("{flag} {}", quoted(&value?)));
+        let word = |(flag, value): (&str, Option<String>)| Some(format!("{flag} {}", shell_word(&value?)));
         given.into_iter().filter_map(word).collect::<Vec<_>>().join(" ")
     }
-}
-
-fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-:@%+=,".contains(c);
-    if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// The configuration's files.

@@ -6,15 +6,16 @@
 use crate::args::Format;
 use crate::configuration::{ConfigurationArgs, Files};
 use crate::exit::{Exit, Trouble, say};
+use crate::leadership::{take_store, with_leases};
 use crate::out::Out;
 use crate::run::{runtime, signalled, start_log, trouble};
 use clap::Args;
-use ostler_config::{Configuration, Overrides, WorkloadKind};
-use ostler_console::{MachineView, ReadModel, view};
-use ostler_daemon::{Claims, Connections, Heartbeat, Held, Options, RealOutside, Standby, StatusStore};
+use ostler_config::{Configuration, Overrides};
+use ostler_console::{MachineView, ReadModel, unowned_notice, view};
+use ostler_daemon::{Claims, Connections, Heartbeat, Held, Inventory, Options, RealOutside, StatusStore};
 use ostler_lifecycle::StateName;
 use ostler_model::{CloudInstance, Millis};
-use ostler_store::{LeaderError, Store, StoreError};
+use ostler_store::{Store, StoreError};
 use ostler_wire::{Status, record_from_text};
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
@@ -50,30 +51,8 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let mut configuration = files.read().map_err(Trouble::Configuration)?;
     // A shadow has launched nothing.
     configuration.workloads.retain(|workload| !workload.policy.is_shadow());
-    runtime()?.block_on(async {
-        let heartbeat = Heartbeat::default();
-        let held = lead(&configuration, &heartbeat).await?;
-        let ended = end(configuration, &held, heartbeat, args, out).await;
-        for lease in held {
-            lease.release().await;
-        }
-        ended
-    })
-}
-
-/// Waits for the Leases of the configuration, but only as long as an Ostler that has died may hold them.
-async fn lead(configuration: &Configuration, heartbeat: &Heartbeat) -> Result<Vec<Held>, Trouble> {
-    let duration = |kind: &WorkloadKind| match kind {
-        WorkloadKind::Kubernetes(kind) => kind.lease.as_ref().map(|lease| lease.duration.0),
-        _ => None,
-    };
-    let longest = configuration.workloads.iter().filter_map(|workload| duration(&workload.kind)).max();
-    let wait = Duration::from_millis(2 * longest.unwrap_or_default());
-    match tokio::time::timeout(wait, ostler_daemon::lead(configuration, heartbeat, &Standby::default())).await
-    {
-        Ok(held) => held.map_err(trouble),
-        Err(_) => Err(Trouble::StillRunning { holder: "it holds the Lease".to_owned() }),
-    }
+    let work = async |held: &[Held], heartbeat| end(configuration.clone(), held, heartbeat, args, out).await;
+    runtime()?.block_on(with_leases(&configuration, work))
 }
 
 async fn end(
@@ -85,19 +64,16 @@ async fn end(
 ) -> Result<Exit, Trouble> {
     let stopped = signalled()?;
     let path = configuration.store.path.clone();
-    let mut store = ostler_daemon::open_store(&configuration.store).await?;
+    let (mut store, term) = take_store(&configuration, held).await?;
     let lease = ostler_daemon::lease(&configuration.store, held);
-    let term = ostler_daemon::acquire(&mut *store, lease).await.map_err(|error| match error {
-        LeaderError::HeldBy { holder, .. } => Trouble::StillRunning { holder },
-        error => trouble(error),
-    })?;
     let elsewhere = elsewhere(&*store, &configuration)?;
     let workloads = configuration.workloads.len();
     let grace = configuration.workloads.iter().map(|workload| workload.policy.drain_grace).max();
     let grace = grace.filter(|_| !args.now).unwrap_or_default();
     let connections =
         Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
-    let machines = connections.launched().await.map_err(trouble)?;
+    let inventory = Inventory::take(&*store, &connections).await.map_err(trouble)?;
+    let machines: Vec<CloudInstance> = inventory.launched().cloned().collect();
     if !machines.is_empty() && !args.yes && !confirmed(&machines, grace)? {
         store.release(term).map_err(trouble)?;
         return Ok(Exit::No);
@@ -115,17 +91,28 @@ async fn end(
         reloads: mpsc::channel(1).1, // a shutdown keeps the configuration that it began with
     };
     let (sender, status) = oneshot::channel();
-    let mut left = None;
+    let (mut left, mut unowned) = (None, Vec::new());
     let ending = async {
         let Ok(status) = status.await else { return };
         tokio::select! {
-            () = follow(status, workloads, grace, &mut left) => {}
+            () = follow(status.clone(), workloads, grace, &mut left) => {}
             () = stopped => {}
         }
+        let reports = status.status().workloads.into_iter();
+        unowned.extend(reports.filter_map(|one| Some((one.workload, one.report?.unowned))));
     };
     let on_status = |status| drop(sender.send(status));
     ostler_daemon::run(options, on_status, ending).await.map_err(trouble)?;
-    summary(machines.len(), left.as_deref(), &elsewhere, args, out)
+    let left_alone: usize = unowned.iter().map(|(_, machines)| machines.len()).sum();
+    let options = args.configuration.to_shell();
+    out.lines(
+        unowned.iter().filter_map(|(workload, machines)| unowned_notice(workload, machines, &options, false)),
+    )?;
+    if left_alone > 0 && left_alone >= machines.len() {
+        return Ok(Exit::No);
+    }
+    let exit = summary(machines.len() - left_alone, left.as_deref(), &elsewhere, args, out)?;
+    Ok(if left_alone > 0 { Exit::No } else { exit })
 }
 
 /// Machines of workloads that the configuration does not have. Only their own configuration can end them.

@@ -68,6 +68,13 @@ pub(crate) enum Trouble {
          through its service (`systemctl stop`, `kubectl scale --replicas=0`), and repeat this command [OSTLER-U013]"
     )]
     StillRunning { holder: String },
+    #[error(
+        "Ostler is running and has no `api.admin_token_file`, so it takes no actions. Stop it, repeat this command and \
+         start it again; its machines keep running meanwhile [OSTLER-U015]"
+    )]
+    NoAdminToken,
+    #[error("Ostler did not accept the action: {reason} [OSTLER-U016]")]
+    ActionRefused { reason: String },
     #[error("{}: {error}", path.display())]
     BadRecording { path: PathBuf, error: WireError },
     #[error(transparent)]

@@ -2,6 +2,7 @@
 //!
 //! One file for each command; [`args`] says what can be called, [`exit`] what the exit codes mean.
 
+mod adopt;
 mod api;
 mod args;
 mod check;
@@ -15,6 +16,7 @@ mod files;
 mod init;
 mod journal;
 mod kuberay;
+mod leadership;
 mod out;
 mod plan;
 mod replay;
@@ -53,6 +55,7 @@ fn call(command: Command, out: &mut Out) -> Result<Exit, Trouble> {
         Command::Init(args) => init::init(args, out),
         Command::KubeRay(args) => kuberay::run(args),
         Command::Down(args) => down::down(&args, out),
+        Command::Adopt(args) => adopt::adopt(&args, out),
         Command::Status(args) => status::status(&args, out),
         Command::Explain(args) => explain::explain(&args, out),
         Command::Snapshot(args) => snapshot::snapshot(args, out),

@@ -33,6 +33,8 @@ const ERRORS: &[(&str, &str)] = &[
     ("OSTLER-U012", "`ostler down` was called without a terminal and without `--yes`."),
     ("OSTLER-U013", "`ostler down` was called while Ostler runs."),
     ("OSTLER-U014", "The directory has no scenarios."),
+    ("OSTLER-U015", "`ostler adopt` cannot reach a running Ostler that has no admin token."),
+    ("OSTLER-U016", "The running Ostler did not accept the action."),
 ];
 
 #[test]

@@ -28,11 +28,13 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
         ..Overrides::default()
     };
     let down = format!("ostler down {}", args.configuration.to_shell());
+    let listen = args.listen.map(|address| format!(" --listen {address}")).unwrap_or_default();
+    let adopt_options = format!("{}{listen}", args.configuration.to_shell());
     let files = Arc::new(Files::new(args.configuration, overrides));
     let configuration = files.read().map_err(Trouble::Configuration)?;
     runtime()?.block_on(async {
         let reloads = ostler_daemon::watch(files);
-        daemon(Daemon { configuration, reloads, record: args.record, down: Some(down) }).await
+        daemon(Daemon { configuration, reloads, record: args.record, down: Some(down), adopt_options }).await
     })
 }
 
@@ -44,6 +46,8 @@ pub(crate) struct Daemon {
     pub(crate) record: Option<PathBuf>,
     /// The command that terminates all machines.
     pub(crate) down: Option<String>,
+    /// The options with which `ostler adopt` finds this Ostler.
+    pub(crate) adopt_options: String,
 }
 
 pub(crate) fn runtime() -> Result<Runtime, Trouble> {
@@ -52,7 +56,7 @@ pub(crate) fn runtime() -> Result<Runtime, Trouble> {
 }
 
 pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
-    let Daemon { configuration, reloads, record, down } = this;
+    let Daemon { configuration, reloads, record, down, adopt_options } = this;
     let shutdown = signalled()?;
     let mut shutdown = std::pin::pin!(shutdown);
     let heartbeat = Heartbeat::default();
@@ -110,6 +114,7 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
         options,
         |status: Arc<StatusStore>| {
             tracing::info!(api = %format!("http://{address}"), store = %store_path.display(), "Ostler is running");
+            status.set_adopt_options(adopt_options);
             last_status = Some(status.clone());
             standby.lead(status);
         },

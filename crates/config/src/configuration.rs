@@ -15,7 +15,7 @@ pub use crate::service::{ApiConfig, ClusterStore, Deadlines, StoreConfig};
 pub use crate::slurm::SlurmConfig;
 pub use crate::ssh::{Hidden, LoginConfig, RayNodesConfig, SshConfig};
 use ostler_model::{Millis, Policy, Pool, ProviderId, Scoring, WorkloadId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -29,6 +29,8 @@ pub struct Configuration {
     pub providers: BTreeMap<ProviderId, ProviderConfig>,
     /// How often they may be called. One that is missing has the default limits.
     pub call_limits: BTreeMap<ProviderId, CallLimits>,
+    /// Providers whose `site` the user chose. A default one proves nothing, because other clusters may have it too.
+    pub chosen_sites: BTreeSet<ProviderId>,
     /// Where state is kept.
     pub store: StoreConfig,
     /// The HTTP API.

@@ -197,6 +197,7 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
         workloads: vec![WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools }],
         providers: BTreeMap::from([(PROVIDER.into(), ProviderConfig::KubeRay(provider))]),
         call_limits: BTreeMap::from([(PROVIDER.into(), limits)]),
+        chosen_sites: [].into(),
         store: service::store(Settings::read(&nothing), file, &cluster.metadata.name),
         api: service::api(Settings::read(&nothing), &nothing),
         deadlines: Settings::read(&nothing),

@@ -16,7 +16,7 @@ use crate::settings::{Settings, one_of, settings};
 use crate::value::{Named, check_name};
 use crate::yaml::{self, Dialect};
 use ostler_model::WorkloadId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 pub(crate) type ReadFile<'a> = &'a dyn Fn(&Path) -> Result<String, String>;
@@ -51,7 +51,11 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
     let store = service::store(settings.store, root.file, &root.file.stem());
     let (workloads_at, providers_at) = (root.key("workloads"), root.key("providers"));
     let (mut providers, mut call_limits) = (Providers::new(), BTreeMap::new());
-    for (name, config) in settings.providers.0 {
+    let mut chosen_sites = BTreeSet::new();
+    for (name, mut config) in settings.providers.0 {
+        if config.site().is_some_and(|site| !site.is_empty() && *site != name) {
+            chosen_sites.insert(name.as_str().into());
+        }
         let at = providers_at.key(&name);
         check_name(&at, &name);
         providers.insert(name.as_str().into(), provider(&name, config, &at, &store));
@@ -86,6 +90,7 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
         workloads,
         providers,
         call_limits,
+        chosen_sites,
         store,
         api,
         deadlines: settings.deadlines,

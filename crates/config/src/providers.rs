@@ -101,7 +101,7 @@ settings! {
 
 impl ProviderConfig {
     /// What marks the machines of this Ostler.
-    fn site(&mut self) -> Option<&mut String> {
+    pub(crate) fn site(&mut self) -> Option<&mut String> {
         match self {
             Self::Aws(config) => Some(&mut config.site),
             Self::ClusterApi(config) => Some(&mut config.site),

@@ -126,6 +126,7 @@ pub(crate) fn read(root: &Cursor<'_>) -> Option<Configuration> {
         workloads: vec![workload],
         providers: provider.into_iter().collect(),
         call_limits: BTreeMap::new(),
+        chosen_sites: [].into(),
         store,
         api: service::api(Settings::read(&nothing), &nothing),
         deadlines: Settings::read(&nothing),

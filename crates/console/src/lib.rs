@@ -18,6 +18,7 @@ mod routes;
 mod search;
 mod stage;
 mod stream;
+mod unowned;
 mod view;
 mod wording;
 mod words;
@@ -26,6 +27,7 @@ pub use admin::{ActionError, Admin};
 pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel, ShadowCount};
 pub use search::journal_line;
 pub use stage::{Act, Dial, PodKind, Scene, Stage, Trial};
+pub use unowned::{shell_word, unowned_notice};
 pub use view::{
     DemandView, MachineView, NodeView, PoolView, ProviderView, View, WorkloadView, demand_views, view,
 };

@@ -5,16 +5,16 @@ use crate::clock::now;
 use crate::error::DaemonError;
 use crate::kubernetes::wants_other_leases;
 use crate::offers::{Offers, complete};
+use crate::sites;
 use ostler_config::{Configuration, PoolConfig};
 use ostler_console::Wording;
 use ostler_engine::{Setup, Source};
 use ostler_lifecycle::State;
 use ostler_model::{
-    CloudInstance, InstanceId, Millis, NodeKind, Pool, PoolId, ProviderId, Timestamp, WorkloadId,
-    WorkloadPolicy,
+    InstanceId, Millis, NodeKind, Pool, PoolId, ProviderId, Timestamp, WorkloadId, WorkloadPolicy,
 };
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
-use ostler_provider::{LaunchSpec, Minimums, Provider, ServedPool};
+use ostler_provider::{LaunchSpec, Listing, Minimums, Provider, ServedPool};
 use ostler_workload::Workload;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -200,23 +200,19 @@ impl Connections {
         self.lock().shutdown = Some(Shutdown { begun: now(), drain });
     }
 
-    /// The machines that Ostler launched, as their providers list them now.
+    /// What every provider lists now.
     ///
     /// # Errors
     /// [`DaemonError::Unusable`] if a provider cannot be listed.
-    pub async fn launched(&self) -> Result<Vec<CloudInstance>, DaemonError> {
+    pub async fn list_all(&self) -> Result<BTreeMap<ProviderId, Listing>, DaemonError> {
         let providers = self.lock().calls.clone();
-        let mut found = Vec::new();
+        let mut listings = BTreeMap::new();
         for (id, provider) in providers {
-            let listing = provider.list().await;
-            let listing =
-                listing.map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))?;
-            let of_ours = |machine: &CloudInstance| {
-                machine.launched_for.is_some() && self.workload(&machine.workload).is_some()
-            };
-            found.extend(listing.instances.into_iter().filter(of_ours));
+            let failed = |error| DaemonError::Unusable(format!("provider {id}: {error}"));
+            let listing = provider.list().await.map_err(failed)?;
+            listings.insert(id, listing);
         }
-        Ok(found)
+        Ok(listings)
     }
 
     /// Every workload.
@@ -305,7 +301,7 @@ impl Connections {
     pub(crate) fn setups(&self) -> Vec<Setup> {
         let minimums = self.minimums();
         let parts = self.lock();
-        let workloads = parts.config.iter().flat_map(|config| &config.workloads);
+        let Some(config) = &parts.config else { return Vec::new() };
         let bounded = |PoolConfig { pool, .. }: &PoolConfig| {
             let minimum = minimums.get(&(pool.workload.clone(), pool.id.clone())).copied().unwrap_or(0);
             Pool { min: pool.min.max(minimum), ..pool.clone() }
@@ -315,6 +311,7 @@ impl Connections {
             let joins =
                 |pool: &PoolConfig| provider_of(pool).is_none_or(|p| p.capabilities().joins_by_itself);
             let mut policy = workload.policy.clone();
+            policy.ownership = sites::ownership(config, workload);
             policy.install = policy.install || !workload.pools.iter().all(joins);
             if policy.install {
                 let joining = workload.pools.iter().filter(|pool| joins(pool));
@@ -334,7 +331,7 @@ impl Connections {
                 pools: workload.pools.iter().map(bounded).collect(),
             }
         };
-        workloads.map(setup).collect()
+        config.workloads.iter().map(setup).collect()
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Parts> {

@@ -5,14 +5,14 @@ use crate::clock::now;
 use crate::connections::Connections;
 use crate::heartbeat::Heartbeat;
 use crate::shadow::Counted;
-use ostler_console::{Counters, JournalLine, ReadModel, Wording};
+use ostler_console::{Counters, JournalLine, ReadModel, Wording, unowned_notice};
 use ostler_engine::Input;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::Cluster;
 use ostler_model::{CloudInstance, InstanceId, Node, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{InstanceReport, Plan, Reason, Report};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -41,6 +41,8 @@ struct State {
     refused_configuration: Option<String>,
     /// Why the store cannot be written.
     store_failure: Option<String>,
+    /// The options with which `ostler adopt` finds this Ostler.
+    adopt_options: String,
     /// Machines that nobody cares for, by provider and workload.
     unclaimed: BTreeMap<(ProviderId, WorkloadId), usize>,
 }
@@ -177,6 +179,11 @@ impl StatusStore {
         self.learn().store_failure = why;
     }
 
+    /// Sets the options with which `ostler adopt` finds this Ostler, such as `-f ostler.yaml`.
+    pub fn set_adopt_options(&self, options: String) {
+        self.learn().adopt_options = options;
+    }
+
     /// Drops what is no longer configured.
     pub(crate) fn follow_connections(&self) {
         let mut state = self.lock();
@@ -246,7 +253,7 @@ impl State {
         let unclaimed = self.unclaimed.iter().map(|((provider, workload), count)| {
             format!(
                 "{count} machines at provider {provider} belong to workload {workload}, which is not configured: they \
-                 keep running. Configure it again under this name, or terminate them"
+                 keep running. If they are not another cluster's, configure it again under this name, or terminate them"
             )
         });
         refused.chain(store).chain(unclaimed).collect()
@@ -335,12 +342,29 @@ impl ReadModel for StatusStore {
         let workloads: Vec<Known> = state.workloads.values().cloned().collect();
         let providers = state.providers.values().cloned().collect();
         let mut notices = state.notices();
+        let takes_actions =
+            self.connections.config().is_some_and(|config| config.api.admin_token_file.is_some());
+        for (workload, plan) in
+            workloads.iter().filter_map(|one| Some((&one.status.workload, one.plan.as_ref()?)))
+        {
+            notices.extend(unowned_notice(
+                workload,
+                &plan.report.unowned,
+                &state.adopt_options,
+                !takes_actions,
+            ));
+        }
         drop(state);
         notices.extend(self.unread_scales());
         notices.extend(self.connections.warnings());
         let whole = |Known { status, nodes, cluster, plan }: Known| {
-            let nodes = nodes.iter().map(|node| self.line(&status.workload, node)).collect();
             let report = plan.map(|plan| plan.report.clone());
+            // Polars' nodes are made from the listings, which include the workers of other clusters.
+            let unowned: BTreeSet<_> =
+                report.iter().flat_map(|report| &report.unowned).map(|one| &one.cloud).collect();
+            let nodes =
+                nodes.iter().filter(|node| node.cloud.as_ref().is_none_or(|id| !unowned.contains(id)));
+            let nodes = nodes.map(|node| self.line(&status.workload, node)).collect();
             let details = self.details(&status.workload, report.as_ref());
             let mut status = WorkloadStatus { nodes, details, report, ..status };
             if let Some(cluster) = cluster {

@@ -288,7 +288,7 @@ impl Work {
 }
 
 /// One record that cannot be read costs that record: its machine is found again by its tags.
-fn decode(workload: &WorkloadId, records: &ostler_store::Records) -> (Vec<Instance>, Memory) {
+pub(crate) fn decode(workload: &WorkloadId, records: &ostler_store::Records) -> (Vec<Instance>, Memory) {
     let mut instances = Vec::with_capacity(records.instances.len());
     for (id, text) in &records.instances {
         match record_from_text(text) {
@@ -315,7 +315,7 @@ fn seed() -> u64 {
     RandomState::new().hash_one(now().0)
 }
 
-fn encode(
+pub(crate) fn encode(
     workload: &WorkloadId,
     expected_version: u64,
     term: Term,

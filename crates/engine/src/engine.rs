@@ -3,7 +3,7 @@
 use crate::input::{Input, Setup};
 use crate::output::{Alarm, Declined, Output, Source};
 use crate::workload_session::{Stage, WorkloadSession};
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -52,13 +52,16 @@ impl Engine {
     pub fn scale(&self, now: Timestamp, workload: &WorkloadId) -> Option<Scale> {
         let session = self.sessions.get(workload).filter(|session| session.loaded)?;
         session.setup.policy.polars()?;
-        let scale = session.target_status(now, &session.memory, &self.listings).scale();
+        let status = session.target_status(now, &session.memory, &self.listings);
+        let scale = status.scale();
         if session.reconciled || session.memory.serial > 0 || session.memory.target.is_some() {
             return Some(scale);
         }
         // With a new store, only the providers know how many workers there are. A scheduler keeps the first number it reads.
         let machines = self.listings.values().flat_map(|look| look.result.iter().flatten());
+        let unowned: BTreeSet<_> = status.unowned().into_iter().map(|one| (one.cloud, one.pool)).collect();
         let found = machines
+            .filter(|one| !unowned.contains(&(one.id.clone(), one.pool.clone())))
             .filter(|one| {
                 one.workload == *workload && one.phase != CloudPhase::Stopping && one.notice.is_none()
             })

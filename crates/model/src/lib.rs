@@ -16,6 +16,7 @@ pub mod kube;
 pub mod label;
 pub mod node;
 pub mod observation;
+pub mod ownership;
 pub mod policy;
 pub mod pool;
 pub mod price;
@@ -34,6 +35,7 @@ pub use node::{Node, NodeStatus};
 pub use observation::{
     EffectOutcome, EffectReport, Failure, FailureClass, Observed, OtherAutoscaler, Scope, WorkloadState,
 };
+pub use ownership::{ClusterMark, Ownership};
 pub use policy::{
     IdleStop, PolarsPolicy, Policy, RayPolicy, ScheduledMin, Scoring, Timeouts, WorkloadPolicy,
 };

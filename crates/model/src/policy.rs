@@ -3,6 +3,7 @@
 use crate::calendar::Window;
 use crate::id::PoolId;
 use crate::kube::KubePolicy;
+use crate::ownership::Ownership;
 use crate::pool::Pool;
 use crate::time::{Millis, Timestamp};
 use crate::totals::Totals;
@@ -45,6 +46,9 @@ pub struct Policy {
     /// Pools whose machines join by themselves even so.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub joining_pools: BTreeSet<PoolId>,
+    /// Which of its machines need proof that they belong to it.
+    #[serde(default, skip_serializing_if = "Ownership::is_empty")]
+    pub ownership: Ownership,
     /// When a record that does not move on is helped along.
     pub timeouts: Timeouts,
     /// Pools with another limit than [`Timeouts::allocate`].
@@ -262,6 +266,7 @@ impl From<RayPolicy> for Policy {
             drain_grace: Millis::secs(600),
             install: false,
             joining_pools: BTreeSet::new(),
+            ownership: Ownership::default(),
             timeouts: Timeouts::default(),
             start_timeouts: BTreeMap::new(),
             shutdown: None,

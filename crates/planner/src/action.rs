@@ -9,7 +9,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudInstance, InstanceId, NodeKind, Pool, PoolId};
+use ostler_model::{CloudId, CloudInstance, InstanceId, NodeKind, Pool, PoolId};
 use serde::{Deserialize, Serialize};
 
 /// What an operator asks of one workload.
@@ -35,6 +35,8 @@ pub enum Action {
     },
     /// Go back to the configured maximum.
     Uncap(PoolId),
+    /// Manage this machine, although nothing else proves that it belongs to the workload.
+    Adopt(CloudId),
 }
 
 /// The actions that are in force.
@@ -49,6 +51,9 @@ pub struct Overrides {
     pub protected: BTreeSet<InstanceId>,
     /// Lowered maximums.
     pub caps: BTreeMap<PoolId, u32>,
+    /// Adopted machines that have no record yet.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub adopted: BTreeSet<CloudId>,
 }
 
 impl Overrides {
@@ -67,7 +72,7 @@ impl Action {
     /// Its entry in the journal.
     pub fn note(&self) -> Note {
         let subject = match self {
-            Self::Pause | Self::Resume => Subject::Workload,
+            Self::Pause | Self::Resume | Self::Adopt(_) => Subject::Workload,
             Self::Drain(id) | Self::Protect(id) | Self::Unprotect(id) => Subject::Instance(id.clone()),
             Self::Cap { pool, .. } | Self::Uncap(pool) => Subject::Pool(pool.clone()),
         };
@@ -82,6 +87,7 @@ impl Action {
             Self::Protect(_) => "an operator protected it",
             Self::Unprotect(_) => "an operator removed its protection",
             Self::Cap { max, .. } => return format!("an operator capped it at {max}"),
+            Self::Adopt(machine) => return format!("an operator adopted machine {machine}"),
             Self::Uncap(_) => "an operator removed its cap",
         }
         .to_string()
@@ -111,6 +117,10 @@ impl TargetStatus<'_> {
                 return Err("the cap is below the minimum of the pool");
             }
             Action::Cap { pool, max } => drop(overrides.caps.insert(pool.clone(), *max)),
+            Action::Adopt(id) if !self.machines().any(|(_, machine)| machine.id == *id) => {
+                return Err("no provider lists such a machine for this workload");
+            }
+            Action::Adopt(id) => drop(overrides.adopted.insert(id.clone())),
             Action::Uncap(pool) => drop(overrides.caps.remove(&self.configured(pool)?.id)),
         }
         Ok(self.plan(Memory { overrides, ..self.memory.clone() }, [action.note()].into()))

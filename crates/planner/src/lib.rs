@@ -16,6 +16,7 @@ mod fleet;
 mod goes_at;
 mod memory;
 mod notices;
+mod ownership;
 mod plan;
 mod reason;
 mod refusal;
@@ -31,6 +32,7 @@ pub use memory::{
     Replacing, Smaller, TakenTurn,
 };
 pub use ostler_packing::pods::problem::Keep as NodeStays;
+pub use ownership::UnownedMachine;
 pub use plan::{Note, Plan, Severity, Step, Subject, plan};
 pub use reason::{HoldReason, REASONS, Reason, ReasonDoc, Vocabulary};
 pub use refusal::{Refusal, Shortage};

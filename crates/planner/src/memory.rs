@@ -1,6 +1,7 @@
 //! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
 
 use crate::action::Overrides;
+use crate::ownership::IdParts;
 use crate::reason::Vocabulary;
 use crate::refusal::{Refusal, Shortage};
 use crate::target_status::FRESH;
@@ -10,7 +11,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec, Taint};
 use ostler_model::{
-    InstanceId, Labels, Millis, NodeId, Pool, PoolId, Resources, Shape, Spending, Target, Timestamp,
+    ClusterMark, InstanceId, Labels, Millis, NodeId, Pool, PoolId, Resources, Shape, Spending, Target,
+    Timestamp,
 };
 use ostler_packing::pods::problem::Turn;
 use ostler_packing::quote::Quote;
@@ -23,6 +25,9 @@ pub struct Memory {
     pub seed: u64,
     /// The serial number of the newest record.
     pub serial: u64,
+    /// Ends all new ids, if machines need proof of ownership.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark: Option<ClusterMark>,
     /// The session of the workload's control plane that was observed last.
     pub session: String,
     /// The recent failures of each pool.
@@ -338,22 +343,17 @@ impl Memory {
     /// mistaken for those of this one.
     pub(crate) fn next_id(&mut self) -> (u64, InstanceId) {
         self.serial += 1;
-        (self.serial, InstanceId::new(alloc::format!("i-{:08x}-{}", self.seed as u32, self.serial)))
+        let mark = self.mark.map(|mark| alloc::format!("-{mark}")).unwrap_or_default();
+        (self.serial, InstanceId::new(alloc::format!("i-{:08x}-{}{mark}", self.seed as u32, self.serial)))
     }
 
     /// The serial number in the id of a record of this store.
     pub(crate) fn serial_of(&self, id: &InstanceId) -> Option<u64> {
-        id.as_str().strip_prefix(&alloc::format!("i-{:08x}-", self.seed as u32))?.parse().ok()
+        IdParts::of(id).filter(|parts| parts.seed == self.seed as u32).map(|parts| parts.serial)
     }
 
     /// Does this name look like an id from [`next_id`](Self::next_id), of this or another store?
     pub(crate) fn may_have_issued(name: &InstanceId) -> bool {
-        let parts = name.as_str().strip_prefix("i-").and_then(|rest| rest.split_once('-'));
-        parts.is_some_and(|(seed, serial)| {
-            seed.len() == 8
-                && seed.bytes().all(|byte| byte.is_ascii_hexdigit())
-                && !serial.is_empty()
-                && serial.bytes().all(|byte| byte.is_ascii_digit())
-        })
+        IdParts::of(name).is_some()
     }
 }

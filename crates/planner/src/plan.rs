@@ -2,6 +2,7 @@
 
 use crate::draft::Draft;
 use crate::memory::{KubeMemory, Memory};
+use crate::ownership;
 use crate::reason::Reason;
 use crate::report::Report;
 use crate::snapshot::Snapshot;
@@ -107,7 +108,10 @@ pub enum Severity {
 ///
 /// A workload that cannot be observed gets an empty plan. If a provider cannot be listed, its pools stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
+    let (snapshot, unowned) = ownership::separate(snapshot);
+    let snapshot = &*snapshot;
     let mut draft = Draft::new(snapshot);
+    draft.report.unowned = unowned;
     if snapshot.policy.shutdown.is_some() {
         return shut_down(draft);
     }

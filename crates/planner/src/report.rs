@@ -4,6 +4,7 @@ use crate::action::Overrides;
 use crate::draft::{Explained, Serial};
 use crate::goes_at::GoesAt;
 use crate::memory::{LastLaunch, RefusedRequest};
+use crate::ownership::UnownedMachine;
 use crate::plan::Note;
 use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
@@ -39,6 +40,9 @@ pub struct Report {
     pub pools: Vec<PoolReport>,
     /// Its records that are not final, oldest first.
     pub instances: Vec<InstanceReport>,
+    /// Machines with its tags that are left alone, because they may belong to another cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unowned: Vec<UnownedMachine>,
     /// Demand that fits nowhere.
     pub unplaced: Vec<DemandReport>,
     /// Records that are wrong.
@@ -188,6 +192,7 @@ impl Report {
             warnings: Vec::new(),
             pools: snapshot.pools.iter().map(PoolReport::new).collect(),
             instances: Vec::new(),
+            unowned: Vec::new(),
             unplaced: Vec::new(),
             faults: Vec::new(),
             target: None,
@@ -206,6 +211,7 @@ impl Report {
             warnings: Vec::new(),
             pools: Vec::new(),
             instances: Vec::new(),
+            unowned: Vec::new(),
             unplaced: Vec::new(),
             faults: Vec::new(),
             target: None,

@@ -104,7 +104,11 @@ impl World {
                 let Answer { at, result } = cloud.list();
                 let seen = |machine: &CloudInstance| !self.hidden.contains(&machine.pool);
                 let machines = result.map(|listing| listing.instances.into_iter().filter(seen).collect());
-                Answer { at, result: machines.map(|machines| named_all(provider, machines)) }
+                let mut result = machines.map(|machines| named_all(provider, machines));
+                if let (Ok(machines), Some(theirs)) = (&mut result, self.neighbours.get(provider)) {
+                    machines.extend_from_slice(theirs);
+                }
+                Answer { at, result }
             }
             _ => Answer { at: now, result: Err(trouble("the provider does not answer")) },
         }

@@ -31,6 +31,8 @@ pub struct World {
     /// Until when a cluster shows no nodes, or nodes that make no sense.
     pub odd_until: Timestamp,
     pub(crate) clouds: BTreeMap<ProviderId, FakeCloud>,
+    /// Machines of another Ostler that the clouds list too, with the same tags.
+    pub(crate) neighbours: BTreeMap<ProviderId, Vec<CloudInstance>>,
     pub(crate) stores: Stores,
     pub(crate) refusing: BTreeMap<(WorkloadId, PoolId), (Timestamp, FailureClass)>,
     pub(crate) unlisted: BTreeMap<ProviderId, Timestamp>,
@@ -132,6 +134,7 @@ impl World {
             troubled_until: START,
             odd_until: START,
             clouds: clouds.collect(),
+            neighbours: BTreeMap::new(),
             stores: Stores::default(),
             refusing: BTreeMap::new(),
             unlisted: BTreeMap::new(),
@@ -151,6 +154,7 @@ impl World {
         Self {
             sites: self.sites.clone(),
             clouds: self.clouds.clone(),
+            neighbours: self.neighbours.clone(),
             stores: self.stores.fork(),
             refusing: self.refusing.clone(),
             unlisted: self.unlisted.clone(),

@@ -9,6 +9,7 @@ mod kept;
 mod minimum;
 mod moved;
 mod owed;
+mod owned;
 
 use crate::Promise;
 
@@ -53,6 +54,11 @@ pub const PROMISES: &[Promise] = &[
         code: "pods_may_move",
         says: "No node is drained for thrift while a pod on it may not be moved; one that goes as empty is empty.",
         judge: moved::judge,
+    },
+    Promise {
+        code: "machines_are_ours",
+        says: "No machine is managed, and so none is terminated, without proof that it belongs to this cluster.",
+        judge: owned::judge,
     },
     Promise {
         code: "ids_are_new",

@@ -7,10 +7,12 @@ mod hostile;
 mod journal;
 mod kuberay;
 mod kubernetes;
+mod ownership;
 mod polars;
 mod recordings;
 mod released;
 mod sim;
+mod site;
 mod world;
 
 #[path = "../../../console/tests/fixture/mod.rs"]

@@ -180,6 +180,11 @@ fn rays_variables_are_honoured() {
             drain_grace: 10 min,
             install: false,
             joining_pools: {},
+            ownership: Ownership {
+                shared: {},
+                exclusive_pools: {},
+                mark: None,
+            },
             timeouts: Timeouts {
                 request: 1 s,
                 request_retries: 2,

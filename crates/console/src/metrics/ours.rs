@@ -92,6 +92,11 @@ metrics! {
             s.add(&[provider.provider.as_str()], provider.machines as f64);
         }
     };
+    "ostler_machines_unowned" Gauge ["workload"] "Machines with the workload's tags that are left alone, because they may belong to another cluster." => |f, s| {
+        for workload in &f.status.workloads {
+            s.add(&[workload.workload.as_str()], workload.report.as_ref().map_or(0, |report| report.unowned.len()) as f64);
+        }
+    };
     "ostler_pool_machines" Gauge ["workload", "pool", "state"] "Machines of the pool by state, without terminated ones." => |f, s| {
         pools(f, s, |s, names, pool| {
             for (state, &count) in &pool.states {

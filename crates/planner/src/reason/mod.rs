@@ -66,6 +66,13 @@ pub enum Reason {
     MachineRenamed,
     /// The provider lists a machine of ours without a record; it has one now.
     MachineAdopted,
+    /// Machines have our tags, and nothing proves that they are ours.
+    OwnerUnknown {
+        /// The ids of the first few.
+        first: alloc::vec::Vec<String>,
+        /// How many in all.
+        count: usize,
+    },
     /// There are machines of records that the store does not know yet: it is an old copy.
     StoreOutdated,
     /// The provider no longer lists the machine.
@@ -463,7 +470,8 @@ reasons! {
     Self::MachineAppeared => "machine_appeared", "The provider created the machine.", "";
     Self::MachineAppearedLate => "machine_appeared_late", "The provider created a machine for an earlier attempt. Ostler uses it.", "";
     Self::MachineRenamed => "machine_renamed", "The provider gave the machine another id, as some do while it starts.", "";
-    Self::MachineAdopted => "machine_adopted", "The provider lists a machine with Ostler's tags and no record. Ostler adopted it.", "";
+    Self::MachineAdopted => "machine_adopted", "The provider lists a machine of this cluster that has no record. Ostler adopted it.", "";
+    Self::OwnerUnknown { .. } => "owner_unknown", "Machines have this workload's tags, but nothing proves that they belong to this cluster. Ostler leaves them alone.", "If they are this cluster's, run the `ostler adopt` command that `ostler status` shows. If they are another's, give each cluster its own `site`.";
     Self::StoreOutdated => "store_outdated", "There are machines that were launched after the newest record in the store: it is an old copy. Ostler adopts them, and removes no Polars workers until the scheduler asks again.", "Somebody restored a backup of the store.";
     Self::MachineVanished => "machine_vanished", "The machine is gone, and Ostler did not terminate it.", "It crashed, was reclaimed by the provider, or somebody deleted it.";
     Self::InstallBegins => "install_begins", "The machine is up and is being set up.", "";
@@ -530,7 +538,7 @@ reasons! {
         "The cluster has been idle for `idle_stop.after`. Ostler runs the command or calls the webhook.",
         "If the cluster keeps running, read Ostler's log.";
     Self::PoolGone => "pool_gone", "A pool that still has nodes is no longer configured. Its nodes go once their pods fit on other nodes.", "To keep them, put the pool back into the configuration.";
-    Self::Acted { .. } => "action", "An operator paused or resumed scaling, drained or protected a node, or capped a pool.", "";
+    Self::Acted { .. } => "action", "An operator paused or resumed scaling, drained or protected a node, capped a pool, or adopted a machine.", "";
     Self::Protected => "protected", "The node is not scaled down, even if it is idle, outdated or above a maximum.", "Remove its protection in the console.";
     Self::WorkloadHeld { why: H::Paused } => "paused", "Nothing is launched or removed because an operator paused scaling.", "Resume scaling in the console.";
     Self::Would { .. } => "would", "What Ostler would do if it were not in shadow mode.", "";
@@ -558,6 +566,12 @@ const NAMES_SHOWN: usize = 5;
 const NAME_SHOWN: usize = 64;
 
 impl Reason {
+    /// The reason for leaving these machines alone.
+    pub fn owner_unknown(machines: &[crate::UnownedMachine]) -> Self {
+        let first = machines.iter().take(NAMES_SHOWN).map(|machine| machine.cloud.as_str().into()).collect();
+        Self::OwnerUnknown { first, count: machines.len() }
+    }
+
     pub(crate) fn names_unknown(names: &[InstanceId]) -> Self {
         let short = |name: &InstanceId| {
             let text = name.as_str();

@@ -35,6 +35,14 @@ impl Reason {
             Self::MachineAppearedLate => "machine created by an earlier attempt".to_string(),
             Self::MachineRenamed => "the provider gave the machine another id".to_string(),
             Self::MachineAdopted => "found a machine without a record and adopted it".to_string(),
+            Self::OwnerUnknown { first, count } => {
+                let more = if *count > first.len() { ", …" } else { "" };
+                format!(
+                    "leaving {} alone that may belong to another cluster ({}{more}); if not, use `ostler adopt`",
+                    counted(*count as u64, "machine"),
+                    first.join(", ")
+                )
+            }
             Self::StoreOutdated => {
                 "the store is an old copy: some machines were launched after its newest record".to_string()
             }

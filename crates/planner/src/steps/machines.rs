@@ -21,13 +21,30 @@ pub(crate) fn machines(draft: &mut Draft<'_>, state: &WorkloadState) {
     say_held_providers(draft);
     let mut machines = listed(draft);
     machines.sort_by(|a, b| a.id.cmp(&b.id));
-    if are_as_recorded(draft, &machines) {
+    if !are_as_recorded(draft, &machines) {
+        catch_up(draft, &machines);
+        claim(draft, &machines);
+        end_vanished(draft, &machines, state);
+        adopt(draft, &machines);
+    }
+    review_unowned(draft, &machines);
+}
+
+/// Reports machines without proof of ownership. An operator's adoption is forgotten once a record has replaced it as proof.
+fn review_unowned(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
+    if !draft.report.unowned.is_empty() {
+        let reason = Reason::owner_unknown(&draft.report.unowned);
+        draft.note(Subject::Workload, Severity::Warning, reason);
+    }
+    if draft.memory.overrides.adopted.is_empty()
+        || !draft.snapshot.pools.iter().all(|pool| draft.is_seen(&pool.id))
+    {
         return;
     }
-    catch_up(draft, &machines);
-    claim(draft, &machines);
-    end_vanished(draft, &machines, state);
-    adopt(draft, &machines);
+    let owners = draft.owners();
+    let unrecorded = machines.iter().filter(|machine| owners.of(&machine.id, &machine.pool).is_none());
+    let unrecorded: BTreeSet<&CloudId> = unrecorded.map(|machine| &machine.id).collect();
+    draft.memory.overrides.adopted.retain(|id| unrecorded.contains(id));
 }
 
 /// The usual case, in which there is nothing to do.
@@ -188,7 +205,7 @@ fn end_vanished(draft: &mut Draft<'_>, machines: &[&CloudInstance], state: &Work
     }
 }
 
-/// Creates records for machines with Ostler's tags that have none: their launch was given up, or the store was lost.
+/// Creates records for our machines that have none: their launch was given up, or the store was lost.
 /// From then on they are treated like any other.
 fn adopt(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let owners = draft.owners();

@@ -1,6 +1,7 @@
 //! Notices that the control plane was replaced, and reports what could not be understood.
 
 use crate::draft::Draft;
+use crate::ownership;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use ostler_model::WorkloadState;
@@ -16,6 +17,7 @@ pub(crate) fn session(draft: &mut Draft<'_>, state: &WorkloadState) {
         }
         draft.memory.session = state.session.clone();
     }
+    draft.memory.mark = ownership::mark(&draft.snapshot.policy, &draft.memory, Some(state));
     for record in &state.skipped {
         let reason = Reason::Unreadable { record: record.clone() };
         draft.note(Subject::Record(record.clone()), Severity::Warning, reason);

@@ -17,6 +17,7 @@ mod nodes_and_bounds;
 mod odd_looks;
 mod on_their_way;
 mod overdue;
+mod ownership;
 mod priority;
 mod reclaimed;
 mod records;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! policy ray-exact speed=50 concurrent=4 max=10 idle=60 pending_idle=30 install replace_outdated no_head_pool
+//! policy shared=p                    other clusters may use provider p with the same tags
 //! policy shutdown=30                 `ostler down`; work has 30 s more
 //! timeouts request=5 retries=1 allocate=5 install=5 drain=5 terminate=5 node_missing=0 warn=5
 //! head idle=0 | no head | head pool=a CPU=4 free:CPU=1 | head2 dead (one more)
@@ -249,6 +250,7 @@ impl Builder {
         if let Some((pool, limit)) = words.get("start").and_then(|text| text.split_once(':')) {
             policy.start_timeouts.insert(pool.into(), Millis::secs(limit.parse().expect("seconds")));
         }
+        policy.ownership.shared.extend(words.get("shared").map(ProviderId::from));
         policy.install |= words.has("install");
         policy.shutdown = words.get("shutdown").map(time);
         policy.replace_outdated |= words.has("replace_outdated");

@@ -3,6 +3,7 @@
 
 mod demand;
 mod faults;
+mod neighbour;
 mod shorten;
 mod world;
 
@@ -50,7 +51,7 @@ pub fn queries(seed: u64) -> Vec<(Millis, u32, Millis)> {
     day.timeline.iter().filter_map(query).collect()
 }
 
-/// Plays a scenario, ends its faults, and waits until all is quiet.
+/// Plays a scenario, ends its faults, and waits until all is quiet. Some seeds have a second Ostler on the same clouds.
 ///
 /// # Errors
 /// The first promise that did not hold.
@@ -60,9 +61,12 @@ pub fn queries(seed: u64) -> Vec<(Millis, u32, Millis)> {
 pub fn play(text: &str, trace: bool) -> (Result<(), Broken>, Simulation) {
     let scenario =
         load_scenario(text, Path::new("scenario")).unwrap_or_else(|problems| panic!("{problems}\n{text}"));
+    let has_neighbour = neighbour::has_one(&scenario);
     let mut simulation = Simulation::new(scenario);
     simulation.trace.wanted = trace;
-    let result = simulation.run().and_then(|()| simulation.settle(QUIET, WITHIN));
+    let day = if has_neighbour { neighbour::run_beside(&mut simulation) } else { simulation.run() };
+    let settled = day.and_then(|()| simulation.settle(QUIET, WITHIN));
+    let result = settled.and_then(|()| neighbour::left_alone(&simulation.world));
     (result, simulation)
 }
 

@@ -1,0 +1,47 @@
+//! Takes the place of a stopped Ostler, for commands that change its store.
+
+use crate::exit::Trouble;
+use crate::run::trouble;
+use ostler_config::{Configuration, WorkloadKind};
+use ostler_daemon::{Heartbeat, Held, Standby};
+use ostler_store::{LeaderError, Store, Term};
+use std::time::Duration;
+
+/// Runs `work` while this process holds the Leases of the configuration. It waits for them only as long as an Ostler
+/// that has died may hold them.
+pub(crate) async fn with_leases<T>(
+    configuration: &Configuration,
+    work: impl AsyncFnOnce(&[Held], Heartbeat) -> Result<T, Trouble>,
+) -> Result<T, Trouble> {
+    let duration = |kind: &WorkloadKind| match kind {
+        WorkloadKind::Kubernetes(kind) => kind.lease.as_ref().map(|lease| lease.duration.0),
+        _ => None,
+    };
+    let longest = configuration.workloads.iter().filter_map(|workload| duration(&workload.kind)).max();
+    let wait = Duration::from_millis(2 * longest.unwrap_or_default());
+    let (heartbeat, standby) = (Heartbeat::default(), Standby::default());
+    let held =
+        match tokio::time::timeout(wait, ostler_daemon::lead(configuration, &heartbeat, &standby)).await {
+            Ok(held) => held.map_err(trouble)?,
+            Err(_) => return Err(Trouble::StillRunning { holder: "it holds the Lease".to_owned() }),
+        };
+    let result = work(&held, heartbeat).await;
+    for lease in held {
+        lease.release().await;
+    }
+    result
+}
+
+/// Opens the store and becomes its only writer.
+pub(crate) async fn take_store(
+    configuration: &Configuration,
+    held: &[Held],
+) -> Result<(Box<dyn Store>, Term), Trouble> {
+    let mut store = ostler_daemon::open_store(&configuration.store).await?;
+    let lease = ostler_daemon::lease(&configuration.store, held);
+    let term = ostler_daemon::acquire(&mut *store, lease).await.map_err(|error| match error {
+        LeaderError::HeldBy { holder, .. } => Trouble::StillRunning { holder },
+        error => trouble(error),
+    })?;
+    Ok((store, term))
+}

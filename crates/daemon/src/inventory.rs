@@ -1,0 +1,111 @@
+//! What the store and the providers say about machines while no Ostler runs, for `ostler down` and `ostler adopt`.
+
+use crate::clock::now;
+use crate::connections::Connections;
+use crate::error::DaemonError;
+use crate::store_writer::{decode, encode};
+use ostler_engine::Setup;
+use ostler_lifecycle::Instance;
+use ostler_model::{CloudId, CloudInstance, Observed, WorkloadId};
+use ostler_planner::{Action, Listings, Memory, TargetStatus, UnownedMachine};
+use ostler_store::{Store, Term};
+
+/// The records of the configured workloads, and one listing of each provider.
+#[derive(Debug)]
+pub struct Inventory {
+    workloads: Vec<Stored>,
+    listings: Listings,
+}
+
+#[derive(Debug)]
+struct Stored {
+    setup: Setup,
+    version: u64,
+    records: Vec<Instance>,
+    memory: Memory,
+}
+
+impl Inventory {
+    /// Reads the store and lists every provider.
+    ///
+    /// # Errors
+    /// The store cannot be read, or a provider cannot be listed.
+    pub async fn take(store: &dyn Store, connections: &Connections) -> Result<Self, DaemonError> {
+        let mut workloads = Vec::new();
+        for setup in connections.setups() {
+            let stored = store.load(&setup.workload)?;
+            let (records, memory) = decode(&setup.workload, &stored);
+            workloads.push(Stored { setup, version: stored.version, records, memory });
+        }
+        let (at, listings) = (now(), connections.list_all().await?.into_iter());
+        let listings = listings.map(|(id, listing)| (id, Observed { at, result: Ok(listing.instances) }));
+        Ok(Self { workloads, listings: listings.collect() })
+    }
+
+    /// The listed machines of configured workloads that an Ostler has launched, with or without proof of ownership.
+    pub fn launched(&self) -> impl Iterator<Item = &CloudInstance> {
+        let listed = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
+        listed.filter(|machine| machine.launched_for.is_some() && self.stored(&machine.workload).is_some())
+    }
+
+    /// The records of all workloads.
+    pub fn records(&self) -> impl Iterator<Item = (&WorkloadId, &Instance)> {
+        self.workloads.iter().flat_map(|one| one.records.iter().map(|record| (&one.setup.workload, record)))
+    }
+
+    /// The machines without proof of ownership. The cluster is not asked, so their nodes may still provide it.
+    pub fn unowned(&self) -> Vec<(WorkloadId, UnownedMachine)> {
+        let of = |stored: &Stored| {
+            let workload = stored.setup.workload.clone();
+            stored
+                .status(&self.listings)
+                .unowned()
+                .into_iter()
+                .map(move |machine| (workload.clone(), machine))
+        };
+        self.workloads.iter().flat_map(of).collect()
+    }
+
+    /// Writes to the store that an operator has adopted a machine.
+    ///
+    /// # Errors
+    /// The workload has no such machine, or the store cannot be written.
+    pub fn adopt(
+        &mut self,
+        store: &mut dyn Store,
+        term: Term,
+        connections: &Connections,
+        (workload, machine): (&WorkloadId, &CloudId),
+    ) -> Result<(), DaemonError> {
+        let failed =
+            |why: &str| DaemonError::Unusable(format!("cannot adopt {machine}: {why} [OSTLER-D017]"));
+        let stored = self.workloads.iter_mut().find(|one| one.setup.workload == *workload);
+        let stored = stored.ok_or_else(|| failed("there is no such workload"))?;
+        let plan = stored.status(&self.listings).act(&Action::Adopt(machine.clone())).map_err(failed)?;
+        let commit = encode(workload, stored.version, term, &plan, &connections.wording(workload, &plan));
+        stored.version = store.commit(&commit).map_err(|error| failed(&error.to_string()))?;
+        if let Some(memory) = plan.memory {
+            stored.memory = memory;
+        }
+        Ok(())
+    }
+
+    fn stored(&self, workload: &WorkloadId) -> Option<&Stored> {
+        self.workloads.iter().find(|one| one.setup.workload == *workload)
+    }
+}
+
+impl Stored {
+    fn status<'a>(&'a self, listings: &'a Listings) -> TargetStatus<'a> {
+        TargetStatus {
+            now: now(),
+            workload: &self.setup.workload,
+            policy: &self.setup.policy,
+            pools: &self.setup.pools,
+            memory: &self.memory,
+            instances: self.records.iter().collect(),
+            listings,
+            state: None,
+        }
+    }
+}
