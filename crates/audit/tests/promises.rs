@@ -586,3 +586,31 @@ fn a_machine_without_proof_of_ownership_is_not_terminated() {
         assert_eq!(ostler_audit::check(&snapshot, &plan(&snapshot)), []);
     }
 }
+
+/// The plan is made before the node has an address.
+#[test]
+fn a_machine_with_the_address_of_a_live_node_is_not_terminated() {
+    let kubernetes = WorkloadPolicy::Kubernetes(Box::default());
+    for workload in [world().policy.workload, kubernetes, WorkloadPolicy::Polars(Default::default())] {
+        let mut snapshot = world();
+        (snapshot.policy.workload, snapshot.policy.timeouts.allocate) = (workload, ostler_model::Millis(1));
+        snapshot.instances[2]
+            .transition(&Event::Allocated { cloud: "c-i3".into() }, Timestamp(1))
+            .expect("legal");
+        let machines =
+            vec![machine("i1"), machine("i2"), CloudInstance { address: "10.0.0.3".into(), ..machine("i3") }];
+        snapshot.listings.insert("p".into(), Observed { at: NOW, result: Ok(machines) });
+        let careless = plan(&snapshot);
+        let state =
+            snapshot.state.as_mut().and_then(|observed| observed.result.as_mut().ok()).expect("observed");
+        Arc::make_mut(&mut state.nodes)
+            .push(Node { address: "10.0.0.3".into(), ..node("unnamed", NodeStatus::Running) });
+        let found: Vec<_> =
+            ostler_audit::check(&snapshot, &careless).iter().map(ToString::to_string).collect();
+        assert_eq!(
+            found,
+            ["machine c-i3 would be ended while node unnamed has its address [addressed_machines_stay]"]
+        );
+        assert_eq!(ostler_audit::check(&snapshot, &plan(&snapshot)), []);
+    }
+}

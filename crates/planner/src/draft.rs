@@ -13,9 +13,11 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use ostler_lifecycle::{Event, Instance};
+use core::cell::OnceCell;
+use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{
-    CloudId, CloudInstance, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId, Timestamp,
+    CloudId, CloudInstance, EndCause, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId,
+    Timestamp,
 };
 use ostler_packing::ray::problem::Keep;
 
@@ -31,6 +33,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) report: Report,
     looks: Looks<'a>,
     nodes: BTreeMap<&'a NodeId, &'a Node>,
+    /// See [`Self::possible_node`]. Few plans need it.
+    occupied: OnceCell<BTreeMap<(CloudId, PoolId), NodeId>>,
     pub(crate) notices: Notices<'a>,
     /// Something on machines that are on their way out has no place elsewhere.
     pub(crate) displaced: bool,
@@ -61,6 +65,7 @@ impl<'a> Draft<'a> {
             memory: snapshot.memory.clone(),
             report: Report::new(snapshot),
             looks: Looks::of(snapshot),
+            occupied: OnceCell::new(),
             notices: Notices::of(&snapshot.listings, &snapshot.policy),
             displaced: false,
             odd: BTreeSet::new(),
@@ -73,9 +78,15 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Applies an event to a record. If the event is illegal, the record stays as it is and the fault is reported.
+    /// Applies an event to a record. If the event is illegal, the record stays as it is and the fault is reported. A
+    /// machine that may have a node which nobody has drained is not terminated, whichever step asks for it.
     pub(crate) fn apply(&mut self, serial: Serial, event: Event, reason: Reason) {
         let now = self.snapshot.now;
+        if matches!(event, Event::TerminationRequested { cause } if cause != EndCause::Reclaimed)
+            && let Some(node) = self.possible_node(serial)
+        {
+            return self.explain(serial, None, Some(Reason::NodeUnmatched { node }));
+        }
         let Some(instance) = self.instances.get_mut(&serial) else { return };
         let (id, pool) = (instance.id().clone(), instance.pool().clone());
         match instance.transition(&event, now) {
@@ -192,6 +203,20 @@ impl<'a> Draft<'a> {
     /// The node of a record, if the workload lists it.
     pub(crate) fn node_of(&self, instance: &Instance) -> Option<&'a Node> {
         self.nodes.get(instance.state().node()?).copied()
+    }
+
+    /// A live node with the address of this record's machine, if no node has joined for the record. Once the deadline of
+    /// `ostler down` has passed, it spares the machine no longer.
+    pub(crate) fn possible_node(&self, serial: Serial) -> Option<NodeId> {
+        use StateName::{Allocated, AllocationTimedOut, InstallFailed, Installing};
+        let instance = self.instances.get(&serial)?;
+        if !matches!(instance.state().name(), Allocated | Installing | AllocationTimedOut | InstallFailed)
+            || self.snapshot.policy.shutdown_is_due(self.snapshot.now)
+        {
+            return None;
+        }
+        let occupied = self.occupied.get_or_init(|| crate::addresses::occupied(self.snapshot));
+        occupied.get(&(instance.state().cloud()?.clone(), instance.pool().clone())).cloned()
     }
 
     /// Listed nodes that no record names, in order of their ids.

@@ -9,6 +9,7 @@ extern crate alloc;
 extern crate std;
 
 mod action;
+mod addresses;
 mod allowance;
 mod crash_loop;
 mod draft;

@@ -1,5 +1,6 @@
 //! The plan, and the list of steps that make it.
 
+use crate::addresses;
 use crate::draft::Draft;
 use crate::memory::{KubeMemory, Memory};
 use crate::ownership;
@@ -109,7 +110,7 @@ pub enum Severity {
 /// A workload that cannot be observed gets an empty plan. If a provider cannot be listed, its pools stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
     let (snapshot, unowned) = ownership::separate(snapshot);
-    let snapshot = &*snapshot;
+    let snapshot = &*addresses::match_nodes(snapshot);
     let mut draft = Draft::new(snapshot);
     draft.report.unowned = unowned;
     if snapshot.policy.shutdown.is_some() {

@@ -1,5 +1,6 @@
 //! The promises, one file each.
 
+mod addressed;
 mod bounds;
 mod busy;
 mod drained;
@@ -29,6 +30,11 @@ pub const PROMISES: &[Promise] = &[
         code: "pods_are_drained",
         says: "No machine ends while pods are on its node, unless that was seen not to be ready for `unready`.",
         judge: drained::judge,
+    },
+    Promise {
+        code: "addressed_machines_stay",
+        says: "No machine is terminated as one without a node while a live node has its address.",
+        judge: addressed::judge,
     },
     Promise {
         code: "kept_workers_stay",

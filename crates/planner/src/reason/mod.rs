@@ -98,6 +98,11 @@ pub enum Reason {
         /// How long it had.
         after: Millis,
     },
+    /// No node has joined for the machine, but a live one has its address.
+    NodeUnmatched {
+        /// That node.
+        node: NodeId,
+    },
     /// The workload drains the node.
     NodeDraining,
     /// All that was on the node has left.
@@ -480,6 +485,7 @@ reasons! {
     Self::NodeJoined => "node_joined", "The node joined the cluster.", "";
     Self::NodeReplaced => "node_replaced", "Another node runs on the same machine now. It has its own record.", "";
     Self::NodeNeverJoined { .. } => "node_never_joined", "The machine was created, but its node did not join the cluster in time. The machine is terminated.", "Read the machine's log: wrong address, wrong version, or a crash at startup?";
+    Self::NodeUnmatched { .. } => "node_unmatched", "No node names this machine, but a live node has its address and may run on it. The machine is not terminated.", "Start Ray nodes with `RAY_CLOUD_INSTANCE_ID`, and kubelets with `--provider-id`. If the machine is unused, terminate it at its provider.";
     Self::NodeDraining => "node_draining", "The node accepts no new work.", "";
     Self::NodeDrained => "node_drained", "All work has left the node. Its machine is terminated.", "";
     Self::NodeBack => "node_back", "The drain was cancelled: something on the node could not be moved in time, or must not be moved.", "The cluster's events name the pod or the PodDisruptionBudget.";

@@ -57,6 +57,14 @@ impl Reason {
                 format!("worker was not ready within {after}")
             }
             Self::NodeNeverJoined { after } => format!("node did not join the cluster within {after}"),
+            Self::NodeUnmatched { node: other } => {
+                let option =
+                    if words == Vocabulary::Ray { "`RAY_CLOUD_INSTANCE_ID`" } else { "`--provider-id`" };
+                format!(
+                    "a machine stays because {node} {other} has its address and may run on it; start {node}s with {option}, \
+                     or terminate the machine at its provider"
+                )
+            }
             Self::NodeDraining => "draining".to_string(),
             Self::NodeDrained => "drained".to_string(),
             Self::NodeBack => "drain was cancelled".to_string(),

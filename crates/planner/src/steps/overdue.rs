@@ -98,6 +98,14 @@ fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeout
         {
             stay_as_it_is(draft, serial, node, after);
         }
+        StateName::Allocated
+            if after > timeouts.allocate
+                && let Some(node) = draft.possible_node(serial) =>
+        {
+            let (id, reason) = (draft.instances[&serial].id().clone(), Reason::NodeUnmatched { node });
+            draft.explain(serial, None, Some(reason.clone()));
+            draft.warn(Subject::Instance(id), reason);
+        }
         // A node whose status we do not know is there, and may be at work.
         StateName::Allocated if after > timeouts.allocate && !has_odd_node(draft, serial) => {
             let instance = &draft.instances[&serial];

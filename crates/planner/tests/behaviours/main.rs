@@ -5,6 +5,7 @@
 mod scenario;
 
 mod actions;
+mod addresses;
 mod decisions;
 mod docs;
 mod faults;

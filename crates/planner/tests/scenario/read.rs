@@ -366,7 +366,7 @@ impl Builder {
             }),
             slice: words.get("slice").map(String::from),
             created_at: words.get("started").map(time),
-            address: String::new(),
+            address: words.get("address").unwrap_or_default().into(),
         };
         self.machines.push((provider, machine));
     }
@@ -479,7 +479,7 @@ fn node(id: &str, pool: Option<&str>, cloud: Option<&str>, words: &Words<'_>) ->
         total: words.resources(""),
         available: words.resources("free:"),
         labels: words.labels(),
-        address: String::new(),
+        address: words.get("address").unwrap_or_default().into(),
         instance_type: String::new(),
         activity: Vec::new(),
     }
