@@ -4,7 +4,7 @@ use crate::calls::Calls;
 use crate::clock::now;
 use crate::error::DaemonError;
 use crate::kubernetes::wants_other_leases;
-use crate::offers::{Offers, complete};
+use crate::offers::{Answers, Known, complete};
 use crate::sites;
 use ostler_config::{Configuration, PoolConfig};
 use ostler_console::Wording;
@@ -63,6 +63,8 @@ pub struct Connected {
 pub struct Connections {
     connect: Arc<dyn Connect>,
     parts: Mutex<Parts>,
+    /// Notified when a new configuration replaces an earlier one.
+    pub(crate) reloaded: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -71,7 +73,7 @@ struct Parts {
     written: Option<Arc<Configuration>>,
     /// With the offers of the providers.
     config: Option<Arc<Configuration>>,
-    offers: Offers,
+    offers: Known,
     providers: Providers,
     calls: BTreeMap<ProviderId, Arc<Calls>>,
     workloads: BTreeMap<WorkloadId, Connected>,
@@ -124,7 +126,7 @@ impl Connections {
     /// # Errors
     /// [`DaemonError::Unusable`] if a part cannot be used as configured.
     pub fn new(connect: Arc<dyn Connect>, config: Configuration) -> Result<Self, DaemonError> {
-        let connections = Self { connect, parts: Mutex::default() };
+        let connections = Self { connect, parts: Mutex::default(), reloaded: Notify::new() };
         connections.replace(config)?;
         Ok(connections)
     }
@@ -174,19 +176,26 @@ impl Connections {
         let pokes: BTreeMap<Source, Arc<Notify>> = sources.map(poke).collect();
         let shutdown = parts.shutdown;
         let calls = calls(&config, &providers, &parts.calls);
-        let offers = std::mem::take(&mut parts.offers);
-        let complete = Some(Arc::new(complete(&config, &offers)));
+        let mut offers = std::mem::take(&mut parts.offers);
+        if let Some(old) = &old {
+            offers.reconfigure(old, &config);
+            self.reloaded.notify_one();
+        }
+        let complete = Some(Arc::new(complete(&config, &offers.offers)));
         let written = Some(Arc::new(config));
         *parts = Parts { written, config: complete, offers, providers, calls, workloads, pokes, shutdown };
         Ok(())
     }
 
     /// Providers know what machines have and cost. True: that changes the configuration.
-    pub(crate) fn learned(&self, offers: Offers) -> bool {
+    pub(crate) fn learned(&self, answers: Answers) -> bool {
         let mut parts = self.lock();
-        let Some(written) = parts.written.clone().filter(|_| parts.offers != offers) else { return false };
-        parts.config = Some(Arc::new(complete(&written, &offers)));
-        parts.offers = offers;
+        let before = parts.offers.offers.clone();
+        parts.offers.update(answers);
+        let Some(written) = parts.written.clone().filter(|_| parts.offers.offers != before) else {
+            return false;
+        };
+        parts.config = Some(Arc::new(complete(&written, &parts.offers.offers)));
         true
     }
 
@@ -294,7 +303,7 @@ impl Connections {
         let configuration = parts.config.iter().flat_map(|config| config.warnings.clone());
         let providers = parts.calls.values().flat_map(|calls| calls.warnings());
         let workloads = parts.workloads.values().flat_map(|connected| connected.workload.warnings());
-        configuration.chain(providers).chain(workloads).collect()
+        configuration.chain(parts.offers.warnings()).chain(providers).chain(workloads).collect()
     }
 
     /// The workloads for the engine.

@@ -48,8 +48,55 @@ fn of_ray(offer: &Offer) -> Resources {
     known.map(|(name, amount)| (name, Quantity::units(amount))).collect()
 }
 
-/// Asks for what is missing, and says whether all providers have answered.
-pub(crate) async fn learn(connections: &Connections) -> (Offers, bool) {
+/// What the providers have told, and why they could not.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Known {
+    pub(crate) offers: Offers,
+    failures: BTreeMap<(WorkloadId, PoolId), Failure>,
+}
+
+impl Known {
+    /// Takes in new answers. What is missing from them stays as it was known: without a size, a pool gets no work.
+    pub(crate) fn update(&mut self, answers: Answers) {
+        self.failures.clear();
+        for (pool, answer) in answers {
+            match answer {
+                Ok(new) => {
+                    let old = self.offers.entry(pool).or_default();
+                    let size = if new.cpus == 0 { *old } else { new };
+                    *old = Offer { price: if new.price.is_zero() { old.price } else { new.price }, ..size };
+                }
+                Err(failure) => drop(self.failures.insert(pool, failure)),
+            }
+        }
+    }
+
+    /// Forgets the pools whose machines are of another kind in the new configuration.
+    pub(crate) fn reconfigure(&mut self, old: &Configuration, new: &Configuration) {
+        let kind = |config: &Configuration, (workload, id): &(WorkloadId, PoolId)| {
+            let mut pools =
+                config.workloads.iter().filter(|one| one.id == *workload).flat_map(|one| &one.pools);
+            let pool = &pools.find(|one| one.pool.id == *id)?.pool;
+            Some((pool.provider.clone(), pool.instance_type.clone(), pool.launch_hash.clone()))
+        };
+        self.offers.retain(|pool, _| kind(old, pool) == kind(new, pool));
+        self.failures.retain(|pool, _| kind(old, pool) == kind(new, pool));
+    }
+
+    /// The failures, for `ostler status`.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.failures.iter().map(|(key @ (workload, pool), failure)| {
+            let meanwhile = if self.offers.contains_key(key) { " The last known ones stay in use." } else { "" };
+            format!("Cannot look up the size and price of pool {pool} of workload {workload}: {failure}.{meanwhile}")
+        })
+    }
+}
+
+/// The result of asking for each pool.
+pub(crate) type Answers = BTreeMap<(WorkloadId, PoolId), Result<Offer, Failure>>;
+
+/// Asks for what the configuration leaves out.
+pub(crate) async fn learn(connections: &Connections) -> Answers {
     let written = connections.written();
     let mut calls = JoinSet::new();
     for pool in written.iter().flat_map(|config| &config.workloads).flat_map(|workload| &workload.pools) {
@@ -60,37 +107,30 @@ pub(crate) async fn learn(connections: &Connections) -> (Offers, bool) {
         let key = (pool.workload.clone(), pool.id.clone());
         calls.spawn(async move {
             let spec = context.spec("ostler-check".into(), 1);
-            (key, within(LIMIT, context.provider.offer(&spec)).await)
+            let answer = within(LIMIT, context.provider.offer(&spec)).await;
+            if let Err(failure) = &answer {
+                tracing::warn!(pool = %key.1, %failure, "cannot find out the resources and price of its machines");
+            }
+            (key, answer)
         });
     }
-    let (mut offers, mut all) = (Offers::new(), true);
+    let mut answers = Answers::new();
     while let Some(answer) = calls.join_next().await {
-        let Ok((key, answer)) = answer else { continue };
-        match answer {
-            Ok(offer) => drop(offers.insert(key, offer)),
-            Err(failure) => {
-                warn(&key.1, &failure);
-                all = false;
-            }
-        }
+        answers.extend(answer);
     }
-    (offers, all)
+    answers
 }
 
-fn warn(pool: &PoolId, failure: &Failure) {
-    tracing::warn!(%pool, %failure, "cannot find out the resources and price of its machines");
-}
-
-/// Keeps asking, and says when something has changed. Needs a Tokio runtime.
+/// Keeps asking, at once after a reload, and says when something has changed. Needs a Tokio runtime.
 pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<()> {
     let (sender, changes) = mpsc::channel(1);
     tokio::spawn(async move {
         let mut pause = AGAIN;
         while !sender.is_closed() {
-            tokio::time::sleep(pause).await;
-            let (offers, all) = learn(&connections).await;
-            pause = if all { EVERY } else { AGAIN };
-            if connections.learned(offers) {
+            let _ = tokio::time::timeout(pause, connections.reloaded.notified()).await;
+            let answers = learn(&connections).await;
+            pause = if answers.values().all(Result::is_ok) { EVERY } else { AGAIN };
+            if connections.learned(answers) {
                 let _ = sender.send(()).await; // if nobody listens any more, the loop ends
             }
         }
@@ -102,6 +142,21 @@ pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<()> {
 mod tests {
     use super::*;
     use crate::reload::tests::configuration;
+
+    #[test]
+    fn a_failed_or_partial_answer_keeps_what_was_known() {
+        let pool = || ("w".into(), "a".into());
+        let offer = Offer { cpus: 8, gpus: 1, memory: 1 << 30, price: Price(5) };
+        let mut known = Known::default();
+        known.update([(pool(), Ok(offer))].into());
+        known.update(
+            [(pool(), Err(Failure::new(ostler_model::FailureClass::Denied, "no permission")))].into(),
+        );
+        assert_eq!(known.offers[&pool()], offer);
+        assert!(known.warnings().any(|text| text.contains("pool a") && text.contains("no permission")));
+        known.update([(pool(), Ok(Offer { price: Price::ZERO, ..offer }))].into());
+        assert_eq!((known.offers[&pool()], known.warnings().count()), (offer, 0));
+    }
 
     /// What is written counts.
     #[test]

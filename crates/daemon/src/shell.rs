@@ -68,7 +68,7 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     tokio::pin!(shutdown);
-    let (known, _) = tokio::select! {
+    let known = tokio::select! {
         known = offers::learn(&options.connections) => known,
         () = &mut shutdown => return Ok(()),
     };

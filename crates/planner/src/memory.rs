@@ -32,6 +32,9 @@ pub struct Memory {
     pub session: String,
     /// The recent failures of each pool.
     pub pools: BTreeMap<PoolId, PoolMemory>,
+    /// The sizes of Ray node types that declare no resources.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub measured: BTreeMap<PoolId, crate::sizes::Measured>,
     /// Nodes that pending demand needed at the last observation.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub needed: BTreeSet<NodeId>,

@@ -6,6 +6,7 @@ use crate::memory::{KubeMemory, Memory};
 use crate::ownership;
 use crate::reason::Reason;
 use crate::report::Report;
+use crate::sizes::Sizes;
 use crate::snapshot::Snapshot;
 use crate::steps;
 use alloc::string::String;
@@ -110,7 +111,9 @@ pub enum Severity {
 /// A workload that cannot be observed gets an empty plan. If a provider cannot be listed, its pools stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
     let (snapshot, unowned) = ownership::separate(snapshot);
-    let snapshot = &*addresses::match_nodes(snapshot);
+    let snapshot = addresses::match_nodes(snapshot);
+    let sizes = Sizes::of(&snapshot);
+    let snapshot = &*sizes.fill(snapshot);
     let mut draft = Draft::new(snapshot);
     draft.report.unowned = unowned;
     if snapshot.policy.shutdown.is_some() {
@@ -131,6 +134,7 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
     }
     steps::drain(&mut draft, seen_at);
     steps::scale(&mut draft, state, seen_at);
+    sizes.review(&mut draft);
     steps::terminate(&mut draft);
     steps::launch(&mut draft);
     steps::reclaim(&mut draft, seen_at);

@@ -220,6 +220,8 @@ pub enum Reason {
         /// Resource by resource.
         what: String,
     },
+    /// A pool declares no resources, and none of its nodes has been seen.
+    SizeUnknown,
     /// Ray reports as many shapes of demand as it may: there are probably more.
     DemandCut,
     /// Another autoscaler runs that cannot launch nodes.
@@ -528,6 +530,7 @@ reasons! {
     Self::NotTaken { .. } => "not_taken", "A pod should fit on a node, but the scheduler has not placed it there for a long time. Ostler no longer keeps the node for it, and launches no more nodes of that pool for pods like it.", "`kubectl describe pod` shows the scheduler's reason. Ostler tries again when the pool changes, when such a pod runs there, or after `not_taken_retry`.";
     Self::TasksNotTaken { .. } => "tasks_not_taken", "A pending task or actor fits on a free node, but Ray has not started it there for `not_taken_after`. Ostler no longer counts on that node. If another node does not take the task either, Ostler launches no more nodes for it, and tries again after an hour.", "Must the task run on one particular node (`NodeAffinitySchedulingStrategy`)? If not, read the raylet's log on the node.";
     Self::NodesSmaller { .. } => "nodes_smaller", "Nodes have less than their node type declares. Ostler plans with what they have.", "Correct `resources`, or pass them on to `ray start`. If a GPU is missing, check its driver.";
+    Self::SizeUnknown => "size_unknown", "Work waits, and the size of a node type is not known: it has no `resources`, its provider has not told them, and none of its nodes has run. No work counts as impossible meanwhile.", "`ostler status` shows the provider's error, if there is one. Setting `resources` always helps.";
     Self::DemandCut => "demand_cut", "Ray reports exactly 100 different shapes of demand, the limit of a node. Others may be hidden.", "Start the head node with `RAY_max_resource_shapes_per_load_report=-1`.";
     Self::OtherAutoscaler { .. } => "other_autoscaler", "Ray's own autoscaler runs on the head node. It cannot launch nodes, but disagrees with Ostler about what to report.", "Start the head node with `--no-monitor`.";
     Self::NodesDiffer { .. } => "nodes_differ", "Nodes have taints that their pool does not declare, or lack labels that it does. Ostler plans with what they have.", "Correct the pool's `taints` and `labels`.";

@@ -110,6 +110,7 @@ impl Reason {
                 }
             },
             Self::NodesSmaller { what } => format!("its nodes have less than configured: {what}"),
+            Self::SizeUnknown => "its size is not known yet, so waiting work may fit after all".to_string(),
             Self::DemandCut => {
                 "Ray reports at most 100 shapes of demand, and others may be hidden".to_string()
             }

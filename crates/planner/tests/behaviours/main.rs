@@ -25,6 +25,7 @@ mod records;
 mod refusals;
 mod requests;
 mod shutdown;
+mod sizes;
 mod slices;
 mod standing;
 mod surprises;

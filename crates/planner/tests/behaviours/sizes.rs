@@ -1,0 +1,29 @@
+//! Ray node types without `resources`.
+
+use crate::scenario::{after, impossible, then, warnings};
+
+/// What `ray up` writes for `type: local`: one node type for the head and the workers, without resources.
+const LOCAL: &str = "policy head_pool=hosts\nhead pool=hosts";
+
+fn launches(text: &str) -> usize {
+    after(text, &[]).expect("there are no actions").steps.iter().filter(|step| step.event.is_none()).count()
+}
+
+#[test]
+fn nothing_is_impossible_while_a_size_is_unknown() {
+    let text = "pool known CPU=2\npool unknown\ntask 1 CPU=8";
+    assert_eq!(impossible(text), [""; 0]);
+    assert_eq!(warnings(text), ["its size is not known yet, so waiting work may fit after all"]);
+    assert_eq!(launches(text), 0, "a machine of unknown size and price is not launched blindly");
+    assert_eq!(impossible("pool known CPU=2\npool unknown max=0\ntask 1 CPU=8"), ["{CPU: 8}"]);
+}
+
+#[test]
+fn waiting_work_starts_one_host_and_then_as_many_as_its_size_requires() {
+    assert_eq!(launches(&format!("{LOCAL}\npool hosts max=5")), 0);
+    assert_eq!(launches(&format!("{LOCAL}\npool hosts max=5\ntask 6 CPU=1")), 1);
+    let measured = format!("{LOCAL}\npool hosts max=5\ninst i1 hosts running CPU=2 node:10.0.0.1=1");
+    assert_eq!(launches(&format!("{measured}\ntask 6 CPU=1")), 3);
+    let too_large = format!("{LOCAL}\npool hosts max=5\ntask 1 CPU=3");
+    assert_eq!(then(&measured, &too_large), [""; 0], "the size is remembered when the host has gone");
+}
