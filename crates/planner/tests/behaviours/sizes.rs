@@ -27,3 +27,11 @@ fn waiting_work_starts_one_host_and_then_as_many_as_its_size_requires() {
     let too_large = format!("{LOCAL}\npool hosts max=5\ntask 1 CPU=3");
     assert_eq!(then(&measured, &too_large), [""; 0], "the size is remembered when the host has gone");
 }
+
+#[test]
+fn the_head_does_not_count_toward_the_minimum_of_its_node_type() {
+    assert_eq!(launches(&format!("{LOCAL}\npool hosts min=1 max=2")), 1);
+    assert_eq!(launches(&format!("{LOCAL}\npool hosts min=2 max=2")), 2);
+    let idle = format!("{LOCAL}\npool hosts min=1 max=2\ninst i1 hosts running idle=9000 CPU=2");
+    assert_eq!(after(&idle, &[]).expect("there are no actions").steps, []);
+}

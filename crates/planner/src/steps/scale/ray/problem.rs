@@ -88,6 +88,11 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         let there = machines.iter().filter(|one| one.pool == pool.id && one.kind == NodeKind::Worker);
         let mut option = option(draft, policy, pool);
         option.pool.max = allowance.max(pool, || there.count());
+        if policy.scoring == Scoring::Ray && pool.min > 0 {
+            // The minimum is one of workers, and the policy counts the head too.
+            let heads = machines.iter().filter(|one| one.pool == pool.id && one.kind == NodeKind::Head);
+            option.pool.min = pool.min.saturating_add(heads.count() as u32);
+        }
         option
     };
     let problem = Problem {
