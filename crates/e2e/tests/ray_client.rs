@@ -101,6 +101,21 @@ async fn rays_own_autoscaler_is_noticed() {
     assert!(!other.launches && other.name.starts_with("Ray's own autoscaler on "), "{other:?}");
 }
 
+/// A monitor without `prometheus_client` serves no metrics. Asking at another port has the same effect.
+#[tokio::test(flavor = "multi_thread")]
+async fn rays_own_autoscaler_is_noticed_without_its_metrics() {
+    let _alone = ALONE.lock().await;
+    let cluster = Cluster::start(Options { monitor: Some(free_port()), ..Options::of(NEWEST) });
+    let ray = RayWorkload::new(Config {
+        token: TokenSource::Nowhere,
+        owner: Some("here".into()),
+        monitor_port: free_port(),
+        ..Config::new(cluster.address())
+    });
+    let other = seen(&ray, "Ray's own autoscaler", |state| state.other_autoscaler.clone()).await;
+    assert!(!other.launches, "it has no cluster file: {other:?}");
+}
+
 // ---- the story of a cluster ----
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,6 +11,7 @@ mod events;
 mod greeting;
 mod link;
 pub mod map;
+mod monitor;
 mod others;
 pub mod proto;
 mod ray;

@@ -1,12 +1,13 @@
 //! Other autoscalers of the same cluster. `ray start --head` starts Ray's own, the monitor, unless told not to; and somebody
 //! may run a second Ostler.
 //!
-//! The monitor shows itself by its metrics, which every version of it serves on the head. Ostlers sign in the GCS: whoever
-//! comes second finds the signature of the first.
+//! The monitor shows itself by its metrics, or else by the [traces](crate::monitor) that it leaves. Ostlers sign in the GCS:
+//! whoever comes second finds the signature of the first.
 
 use crate::config::Config;
 use crate::greeting::{get, put};
 use crate::link::Session;
+use crate::monitor::{Traces, is_mirrored_type};
 use ostler_model::{OtherAutoscaler, WorkloadState};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,6 +36,7 @@ const DEFAULT_HEAD: &str = "ray.head.default";
 pub(crate) struct Others {
     monitor: Option<OtherAutoscaler>,
     monitor_due: Option<Instant>,
+    traces: Traces,
     /// The last signature that was not ours, and since when it has been the same.
     signature: Option<(String, Instant)>,
     signature_due: Option<Instant>,
@@ -60,6 +62,11 @@ impl Others {
             let metrics = timeout(MONITOR_TIMEOUT, metrics(host, config.monitor_port)).await;
             self.monitor_due = Some(now + if metrics == Ok(None) { EVERY } else { MONITOR_AGAIN });
             self.monitor = metrics.ok().flatten().and_then(|text| monitor(&text, host, state));
+            if self.monitor.is_none() && head.is_some() {
+                let name = format!("Ray's own autoscaler on {host}");
+                let launches = self.traces.find(config, session, &state.session).await;
+                self.monitor = launches.map(|launches| OtherAutoscaler { name, launches });
+            }
         }
         let signed = self.signature.as_ref().map(|(signature, _)| OtherAutoscaler {
             name: format!("Ostler on {}", signature.split('\n').next().unwrap_or_default()),
@@ -111,13 +118,8 @@ fn monitor(metrics: &str, host: &str, state: &WorkloadState) -> Option<OtherAuto
     let node_type = |line: &'_ str| Some(line.split_once("NodeType=\"")?.1.split_once('"')?.0.to_owned());
     let types: BTreeSet<String> = ours.filter_map(node_type).collect();
     let head = state.nodes.iter().find(|node| node.head).and_then(|node| node.pool.as_ref());
-    // Without a cluster file it only shows what is there, and calls a node without a type `node_ID`.
-    let is_node = |name: &String| {
-        let id = name.strip_prefix("node_").filter(|id| id.len() == 56);
-        id.is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit()))
-    };
     let knows_default = types.contains(DEFAULT_HEAD);
-    let only_shows = types.iter().any(is_node)
+    let only_shows = types.iter().any(|name| is_mirrored_type(name))
         || knows_default && (types.len() == 1 || head.is_some_and(|head| head.as_str() != DEFAULT_HEAD));
     let name = format!("Ray's own autoscaler on {host}");
     (!types.is_empty()).then_some(OtherAutoscaler { name, launches: !only_shows })
