@@ -8,6 +8,7 @@ use crate::run::{runtime, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Diagnostic, Diagnostics, Overrides, Severity, load, load_ray};
 use ostler_daemon::{LiveProblem, RealOutside};
+use ostler_store::SqliteStore;
 use serde::Serialize;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -111,13 +112,26 @@ fn sentence(problem: &LiveProblem) -> String {
 fn live(configuration: &Configuration, launch: bool) -> Result<Vec<LiveProblem>, Trouble> {
     let outside = RealOutside::default();
     runtime()?.block_on(async {
-        let problems = ostler_daemon::check(&outside, configuration).await;
+        let mut problems = ostler_daemon::check(&outside, configuration).await;
+        problems.extend(lost_machines(configuration));
         if !launch || problems.iter().any(|problem| problem.kind == "provider") {
             return Ok(problems);
         }
         let scratch = Scratch::new().map_err(trouble)?;
         let broken = ostler_daemon::try_launches(&outside, configuration, &scratch.0).await;
         Ok(problems.into_iter().chain(broken).collect())
+    })
+}
+
+/// A store that does not exist yet has no machines to lose.
+fn lost_machines(configuration: &Configuration) -> Option<LiveProblem> {
+    let path = configuration.store.kubernetes.is_none().then_some(&configuration.store.path)?;
+    let error = ostler_daemon::check_sites(&SqliteStore::open_to_read(path).ok()?, configuration).err()?;
+    Some(LiveProblem {
+        kind: "store",
+        name: path.display().to_string(),
+        pool: None,
+        message: error.to_string(),
     })
 }
 

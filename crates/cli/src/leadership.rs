@@ -43,5 +43,18 @@ pub(crate) async fn take_store(
         LeaderError::HeldBy { holder, .. } => Trouble::StillRunning { holder },
         error => trouble(error),
     })?;
+    with_same_sites(store, term, configuration)
+}
+
+/// Gives the store up again if the configuration would lose its machines.
+pub(crate) fn with_same_sites(
+    mut store: Box<dyn Store>,
+    term: Term,
+    configuration: &Configuration,
+) -> Result<(Box<dyn Store>, Term), Trouble> {
+    if let Err(error) = ostler_daemon::check_sites(&*store, configuration) {
+        store.release(term).map_err(trouble)?;
+        return Err(trouble(error));
+    }
     Ok((store, term))
 }

@@ -83,7 +83,7 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let take_store = async {
         let mut store = ostler_daemon::open_store(&configuration.store).await.map_err(trouble)?;
         let term = ostler_daemon::acquire(&mut *store, lease).await.map_err(trouble)?;
-        Ok::<_, Trouble>((store, term))
+        crate::leadership::with_same_sites(store, term, &configuration)
     };
     let (store, term) = tokio::select! {
         store = take_store => store?,

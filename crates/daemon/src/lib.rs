@@ -56,6 +56,7 @@ pub use look::look;
 pub use ostler_workload_kubernetes::lease::{Held, Loss};
 pub use reload::{Loader, Reloads, watch};
 pub use shell::{Options, run};
+pub use sites::check_sites;
 pub use standby::Standby;
 pub use status_store::StatusStore;
 pub use store_writer::{acquire, lease, open_store};

@@ -23,7 +23,7 @@ const ATTEMPTS: u32 = 5;
 /// Something that the configuration names and that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct LiveProblem {
-    /// `provider` or `workload`.
+    /// `provider`, `workload`, `store` or `api`.
     pub kind: &'static str,
     /// Its name.
     pub name: String,

@@ -1,8 +1,11 @@
-//! Which providers a workload may share with other clusters, and how it tells its own machines apart there.
+//! Where the machines of a workload are, and how it tells them from those of other clusters.
 
-use crate::store_writer::host_name;
+use crate::error::DaemonError;
+use crate::store_writer::{decode, host_name};
 use ostler_config::{Configuration, PolarsConfig, ProviderConfig, WorkloadConfig, WorkloadKind};
+use ostler_lifecycle::StateName;
 use ostler_model::{ClusterMark, Ownership, ProviderId};
+use ostler_store::Store;
 
 /// What the planner needs to tell the workload's machines from those of other clusters.
 pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ownership {
@@ -11,7 +14,10 @@ pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ow
         matches!(config.providers.get(&pool.pool.provider), Some(ProviderConfig::Aws(_)))
             && pool.template["auto_scaling_group"].is_string()
     });
+    let site =
+        |pool: &ostler_config::PoolConfig| Some((pool.pool.id.clone(), site(config, &pool.pool.provider)?));
     Ownership {
+        sites: workload.pools.iter().filter_map(site).collect(),
         shared: shared.cloned().collect(),
         exclusive_pools: groups.map(|pool| pool.pool.id.clone()).collect(),
         mark: match &workload.kind {
@@ -19,6 +25,60 @@ pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ow
             WorkloadKind::Ray(_) | WorkloadKind::Kubernetes(_) => None,
         },
     }
+}
+
+/// Would Ostler still find the machines in this store with this configuration?
+///
+/// # Errors
+/// [`DaemonError::Unusable`] if it would take them for gone and replace them; or the store cannot be read.
+pub fn check_sites(store: &dyn Store, config: &Configuration) -> Result<(), DaemonError> {
+    for workload in config.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
+        let (records, memory) = decode(&workload.id, &store.load(&workload.id)?);
+        for (pool, before) in &memory.sites {
+            let states = records.iter().filter(|one| one.pool() == pool).map(|one| one.state().name());
+            let count = states.filter(|state| !state.is_final() && *state != StateName::Queued).count();
+            // Any provider can terminate the machines of a pool that was taken out.
+            let provider =
+                workload.pools.iter().find(|one| one.pool.id == *pool).map(|one| &one.pool.provider);
+            let mut providers = config.providers.keys().filter(|id| provider.is_none_or(|own| own == *id));
+            if count > 0 && !providers.any(|id| site(config, id).as_ref() == Some(before)) {
+                return Err(DaemonError::Unusable(format!(
+                    "this configuration would lose the {count} machines that pool {pool} of workload {} has at the provider \
+                     with {before}. Restore that (`site` defaults to the provider's name), or first run `ostler down` with \
+                     the earlier configuration [OSTLER-D015]",
+                    workload.id
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// What decides which machines a provider lists. Stores keep this text, so it must not change between releases. It leaves
+/// out how the provider is reached, which may differ between `ostler run` in a cluster and `ostler down` on a laptop.
+fn site(config: &Configuration, id: &ProviderId) -> Option<String> {
+    let at = |kind: &str, site: &str| format!("`type: {kind}` and `site: {site}`");
+    Some(match config.providers.get(id)? {
+        ProviderConfig::Aws(aws) => format!("{} in {}", at("aws", &aws.site), aws.region),
+        ProviderConfig::Exec(exec) => at("exec", &exec.calls.site),
+        ProviderConfig::NodeClaims(claims) => at("nodeclaims", &claims.site),
+        ProviderConfig::Pods(pods) => at("pods", &pods.site),
+        ProviderConfig::Ray(nodes) => format!("{} in cluster {}", at("ray", &nodes.site), nodes.cluster_name),
+        ProviderConfig::Slurm(slurm) => at("slurm", &slurm.site),
+        ProviderConfig::Ssh(hosts) => at("ssh", &hosts.site),
+        ProviderConfig::Webhook(webhook) => at("webhook", &webhook.calls.site),
+        ProviderConfig::Kwok(_) => format!("`type: kwok` and the name {id}"),
+        ProviderConfig::Process(process) => {
+            // The directory is named after the store by default, and the two may be moved together.
+            let store = config.store.path.file_stem().unwrap_or_default().to_string_lossy();
+            let name = process.state_dir.file_name().unwrap_or_default().to_string_lossy();
+            let end = name.strip_prefix(&format!("{store}-")).unwrap_or(&name);
+            format!("`type: process` and a `state_dir` that ends with {end}")
+        }
+        ProviderConfig::ClusterApi(_) => "`type: cluster-api`".to_owned(),
+        ProviderConfig::ExternalGrpc(_) => "`type: externalgrpc`".to_owned(),
+        ProviderConfig::KubeRay(_) => "`type: kuberay`".to_owned(),
+    })
 }
 
 /// Could another cluster, made from the same example, have machines with the same tags there?

@@ -2,7 +2,8 @@
 
 use crate::cloud::CloudInstance;
 use crate::id::{PoolId, ProviderId};
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,8 @@ pub struct Ownership {
     pub exclusive_pools: BTreeSet<PoolId>,
     /// The mark of a cluster that reports no session from which it could be derived.
     pub mark: Option<ClusterMark>,
+    /// Where the provider of each pool finds its machines, in words.
+    pub sites: BTreeMap<PoolId, String>,
 }
 
 impl Ownership {

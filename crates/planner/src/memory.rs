@@ -28,6 +28,9 @@ pub struct Memory {
     /// Ends all new ids, if machines need proof of ownership.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<ClusterMark>,
+    /// Where the machines of each pool are. Ostler refuses to start with a configuration that would not find them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sites: BTreeMap<PoolId, String>,
     /// The session of the workload's control plane that was observed last.
     pub session: String,
     /// The recent failures of each pool.

@@ -7,6 +7,7 @@ mod hostile;
 mod journal;
 mod kuberay;
 mod kubernetes;
+mod leaks;
 mod ownership;
 mod polars;
 mod recordings;

@@ -184,6 +184,7 @@ fn rays_variables_are_honoured() {
                 shared: {},
                 exclusive_pools: {},
                 mark: None,
+                sites: {},
             },
             timeouts: Timeouts {
                 request: 1 s,

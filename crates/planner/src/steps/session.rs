@@ -18,8 +18,23 @@ pub(crate) fn session(draft: &mut Draft<'_>, state: &WorkloadState) {
         draft.memory.session = state.session.clone();
     }
     draft.memory.mark = ownership::mark(&draft.snapshot.policy, &draft.memory, Some(state));
+    remember_sites(draft);
     for record in &state.skipped {
         let reason = Reason::Unreadable { record: record.clone() };
         draft.note(Subject::Record(record.clone()), Severity::Warning, reason);
     }
+}
+
+/// The site of a pool that has left the configuration is kept for as long as the pool has machines.
+fn remember_sites(draft: &mut Draft<'_>) {
+    let configured = &draft.snapshot.policy.ownership.sites;
+    if draft.memory.sites == *configured {
+        return;
+    }
+    let records = &draft.instances;
+    draft
+        .memory
+        .sites
+        .retain(|pool, _| records.values().any(|one| one.pool() == pool && one.state().cloud().is_some()));
+    draft.memory.sites.extend(configured.clone());
 }
