@@ -42,6 +42,7 @@ mod sources;
 mod standby;
 mod status_store;
 mod store_writer;
+mod vanishing;
 mod words;
 
 pub use connect::RealOutside;

@@ -16,11 +16,12 @@ use crate::request_broker::RequestBroker;
 use crate::sources::Sources;
 use crate::status_store::StatusStore;
 use crate::store_writer::StoreWriter;
-use crate::words;
+use crate::vanishing::Vanishing;
+use crate::{sites, words};
 use ostler_config::Configuration;
 use ostler_engine::{Alarm, Engine, Input, Output};
 use ostler_lifecycle::{Effect, Instance, StateName};
-use ostler_model::{Millis, PoolId, Timestamp, WorkloadId};
+use ostler_model::{CloudInstance, Millis, Observed, PoolId, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot};
 use ostler_provider::Minimums;
 use ostler_store::{Store, Term};
@@ -96,6 +97,8 @@ pub async fn run(
         connections: options.connections,
         snapshots: BTreeMap::new(),
         minimums: Minimums::new(),
+        vanishing: BTreeMap::new(),
+        early_listings: Some(BTreeMap::new()),
         idle_hooks: IdleHooks::default(),
         request_broker,
         status,
@@ -158,6 +161,9 @@ struct Shell {
     snapshots: BTreeMap<WorkloadId, Arc<Snapshot>>,
     /// The minimums of providers that the engine knows.
     minimums: Minimums,
+    vanishing: BTreeMap<ProviderId, Vanishing>,
+    /// Listings that wait until the records, against which they are vetted, have been read. `None` from then on.
+    early_listings: Option<BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>>,
     /// Requests from outside.
     request_broker: RequestBroker,
     wake_at: Option<Timestamp>,
@@ -210,10 +216,43 @@ impl Shell {
     }
 
     fn handle(&mut self, input: Input) {
-        if matches!(input, Input::Listed { .. }) && self.minimums != self.connections.minimums() {
-            self.minimums = self.connections.minimums();
-            self.handle(Input::Configured(self.connections.setups()));
+        match (input, &mut self.early_listings) {
+            (Input::Listed { provider, look }, Some(early)) => drop(early.insert(provider, look)),
+            (Input::Listed { provider, look }, None) => self.listed(provider, look),
+            (input, _) => self.give(input),
         }
+        for (provider, listing) in
+            self.early_listings.take_if(|_| self.engine.is_loaded()).unwrap_or_default()
+        {
+            self.listed(provider, listing);
+        }
+    }
+
+    fn listed(&mut self, provider: ProviderId, mut look: Observed<Vec<CloudInstance>>) {
+        if self.minimums != self.connections.minimums() {
+            self.minimums = self.connections.minimums();
+            self.give(Input::Configured(self.connections.setups()));
+        }
+        if let Some(config) = self.connections.config()
+            && config.providers.get(&provider).is_some_and(sites::may_omit_machines)
+        {
+            let records = config.workloads.iter().flat_map(|workload| {
+                let pools =
+                    workload.pools.iter().map(|pool| &pool.pool).filter(|pool| pool.provider == provider);
+                self.engine
+                    .records(&workload.id)
+                    .filter(move |record| pools.clone().any(|pool| pool.id == *record.pool()))
+            });
+            self.vanishing.entry(provider.clone()).or_default().vet(
+                &mut look,
+                records,
+                std::time::Instant::now(),
+            );
+        }
+        self.give(Input::Listed { provider, look });
+    }
+
+    fn give(&mut self, input: Input) {
         self.status.seen(&input);
         self.request_broker.tell(&self.connections, &input);
         let outputs = self.engine.handle(now(), input);

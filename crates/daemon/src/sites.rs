@@ -98,6 +98,15 @@ fn is_shared(config: &Configuration, id: &ProviderId) -> bool {
     }
 }
 
+/// Can its listing be incomplete without an error? Those of `/proc` and of a Kubernetes API server cannot.
+pub(crate) fn may_omit_machines(provider: &ProviderConfig) -> bool {
+    use ProviderConfig as P;
+    !matches!(
+        provider,
+        P::ClusterApi(_) | P::KubeRay(_) | P::Kwok(_) | P::NodeClaims(_) | P::Pods(_) | P::Process(_)
+    )
+}
+
 /// Polars' protocol has no cluster id, but only one service can listen on a port of a host. Host names repeat, so the
 /// machine id and the network namespace are part of the host's identity.
 fn service_mark(service: &PolarsConfig) -> ClusterMark {

@@ -43,6 +43,11 @@ impl Engine {
         self.sessions.get(workload).into_iter().flat_map(|session| session.records.values())
     }
 
+    /// Have the records of every workload been read?
+    pub fn is_loaded(&self) -> bool {
+        self.sessions.values().all(|session| session.loaded)
+    }
+
     /// The newest look at a workload.
     pub fn state(&self, workload: &WorkloadId) -> Option<&Observed<ostler_model::WorkloadState>> {
         self.sessions.get(workload)?.state.as_ref()

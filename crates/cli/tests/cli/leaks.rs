@@ -30,3 +30,18 @@ fn a_provider_cannot_be_renamed_under_its_machines() {
     site.edit(", site: mine", "");
     site.start();
 }
+
+#[test]
+fn an_empty_list_replaces_no_workers() {
+    let (cloud, mut site) = with_workers(3);
+    let is_held = |site: &Site| site.get("/api/v1/status").contains("OSTLER-D018");
+    cloud.set("empty", true);
+    site.until("the empty list to be noticed", || is_held(&site));
+    assert_eq!(site.report()["target"]["scale"]["available"], 3);
+    site.stop();
+    site.start();
+    assert!(is_held(&site), "the first list after a start is vetted too");
+    cloud.set("empty", false);
+    site.until("the list to be back", || !is_held(&site));
+    assert_eq!((site.running(), cloud.calls("launch")), (3, 3));
+}
