@@ -191,7 +191,14 @@ fn progress(status: &Status, left: &[MachineView]) -> String {
     };
     let draining = left.iter().filter(is_draining).count();
     let mut text = format!("{draining} draining, {} terminating", left.len() - draining);
-    for workload in view(status).workloads {
+    let view = view(status);
+    for provider in &view.providers {
+        text.extend(
+            provider.failure.iter().map(|failure| format!("\nprovider {}: {failure}", provider.name)),
+        );
+    }
+    for workload in view.workloads {
+        text.extend(workload.warnings.iter().map(|warning| format!("\n{}: {}", workload.name, warning.text)));
         if let Some(hold) = workload.hold {
             let (name, why) = (workload.name, hold.text);
             text += &format!("\n{name}: cannot drain: {why}. `--now` terminates without draining");

@@ -90,6 +90,10 @@ pub struct Counters {
     pub launches: BTreeMap<(String, String), LaunchCount>,
     /// Removals, by workload, pool and cause (the code of the cause).
     pub removals: BTreeMap<(String, String, String), u64>,
+    /// Machines that Ostler has terminated and that are gone, by workload and pool.
+    pub terminated: BTreeMap<(String, String), u64>,
+    /// Attempts to terminate a machine that failed or took too long, by workload and pool.
+    pub terminations_failed: BTreeMap<(String, String), u64>,
     /// Drains that the workload refused, by workload.
     pub drains_rejected: BTreeMap<String, u64>,
     /// Evictions and waits, by Kubernetes workload.

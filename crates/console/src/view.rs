@@ -251,7 +251,12 @@ pub(crate) fn pool_trouble(pool: &PoolReport, words: Vocabulary, now: Timestamp)
         }
         // The provider launches, but the nodes fail.
         (Some(until), None) => Some(Reason::PoolRests { until }.text(words, now)),
-        (None, refusal) => refusal.map(|refusal| format!("last launch failed: {refusal}")),
+        (None, Some(refusal)) => Some(format!("last launch failed: {refusal}")),
+        (None, None) => {
+            let failed =
+                pool.reasons.iter().find(|reason| matches!(reason, Reason::TerminationRefused { .. }));
+            failed.map(|reason| reason.text(words, now))
+        }
     }
 }
 

@@ -315,6 +315,15 @@ fn count(
             launches.joined += 1;
             launches.join_seconds += record.map_or(0.0, join_seconds);
         }
+        Event::TerminationFailed { .. } => *counters.terminations_failed.entry(pool).or_default() += 1,
+        Event::MachineGone { .. }
+            if matches!(step.reason, Reason::Removed { .. }) && record.is_none_or(was_terminated) =>
+        {
+            *counters.terminated.entry(pool).or_default() += 1;
+        }
+        // The removal was counted at the first attempt.
+        Event::TerminationRequested { .. }
+            if record.is_some_and(|one| one.failed_termination().is_some()) => {}
         Event::DrainRequested { cause, .. }
         | Event::Withdrawn { cause }
         | Event::TerminationRequested { cause } => {
@@ -325,6 +334,10 @@ fn count(
         }
         _ => {}
     }
+}
+
+fn was_terminated(record: &Instance) -> bool {
+    record.history().iter().any(|entered| entered.state == StateName::Terminating)
 }
 
 /// From the first request to the node.

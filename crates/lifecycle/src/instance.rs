@@ -4,7 +4,9 @@ use crate::state::{State, StateName};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::{CloudId, InstanceId, LaunchCause, LaunchToken, Millis, NodeKind, PoolId, Timestamp};
+use ostler_model::{
+    CloudId, Failure, InstanceId, LaunchCause, LaunchToken, Millis, NodeKind, PoolId, Timestamp,
+};
 use serde::{Deserialize, Serialize};
 
 /// Entries of a record's history that are kept. A life has about ten; a machine that a provider refuses to end
@@ -31,6 +33,17 @@ pub(crate) struct Fields {
     pub(crate) state: State,
     pub(crate) since: Timestamp,
     pub(crate) history: Vec<Entered>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failed_termination: Option<FailedTermination>,
+}
+
+/// Why a machine still exists that should be gone. It outlasts the attempts, each of which is a new state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedTermination {
+    /// When the first attempt began.
+    pub since: Timestamp,
+    /// How the last one ended.
+    pub failure: Failure,
 }
 
 /// When a state was entered.
@@ -113,6 +126,7 @@ impl Instance {
             state,
             since: now,
             history,
+            failed_termination: None,
         }))
     }
 
@@ -172,6 +186,10 @@ impl Instance {
     /// The last [`HISTORY_MAX`] states with the time of entry, the present one last.
     pub fn history(&self) -> &[Entered] {
         &self.0.history
+    }
+    /// Set from the first failed attempt to terminate its machine.
+    pub fn failed_termination(&self) -> Option<&FailedTermination> {
+        self.0.failed_termination.as_ref()
     }
     /// The token of its present attempt.
     pub fn token(&self) -> LaunchToken {

@@ -17,6 +17,6 @@ mod transition;
 
 pub use effect::{Act, Effect, due_effect};
 pub use event::Event;
-pub use instance::{Entered, HISTORY_MAX, Instance};
+pub use instance::{Entered, FailedTermination, HISTORY_MAX, Instance};
 pub use state::{State, StateName};
 pub use transition::IllegalTransition;

@@ -1,7 +1,7 @@
 //! The table of legal transitions. Everything that is not in it is illegal.
 
 use crate::event::Event;
-use crate::instance::{Entered, HISTORY_MAX, Instance};
+use crate::instance::{Entered, FailedTermination, HISTORY_MAX, Instance};
 use crate::state::{State, StateName};
 use alloc::sync::Arc;
 use core::fmt;
@@ -42,6 +42,10 @@ impl Instance {
         if let Event::LaunchRequested { launch_hash } = event {
             fields.attempt += 1;
             fields.launch_hash.clone_from(launch_hash);
+        }
+        if let Event::TerminationFailed { failure } = event {
+            let since = fields.failed_termination.as_ref().map_or(fields.since, |failed| failed.since);
+            fields.failed_termination = Some(FailedTermination { since, failure: failure.clone() });
         }
         fields.state = next;
         fields.epoch += 1;

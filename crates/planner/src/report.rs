@@ -268,7 +268,7 @@ fn describe(instance: &Instance) -> InstanceReport {
         instance: instance.id().clone(),
         pool: instance.pool().clone(),
         state: instance.state().name(),
-        since: instance.since(),
+        since: instance.failed_termination().map_or(instance.since(), |failed| failed.since),
         cloud: instance.state().cloud().cloned(),
         node: instance.state().node().cloned(),
         launched_for: instance.launched_for(),

@@ -45,3 +45,29 @@ fn an_empty_list_replaces_no_workers() {
     site.until("the list to be back", || !is_held(&site));
     assert_eq!((site.running(), cloud.calls("launch")), (3, 3));
 }
+
+#[test]
+fn a_failed_termination_shows_in_status_log_metrics_and_down() {
+    const CAUSE: &str = "no permission to delete";
+    let (cloud, mut site) = with_workers(2);
+    cloud.set("denied", true);
+    site.ask(0, &[]);
+    site.until("the failure at both workers, their pool and a warning", || {
+        site.call("status").1.matches(CAUSE).count() == 4
+    });
+    let (since, calls) = (site.report()["instances"][0]["since"].clone(), cloud.calls("terminate"));
+    site.until("more attempts", || cloud.calls("terminate") >= calls + 3);
+    assert_eq!(site.report()["instances"][0]["since"], since, "the time does not begin again");
+    assert!(site.log().lines().any(|line| line.contains("WARN") && line.contains(CAUSE)), "{}", site.log());
+    assert!(
+        site.get("/metrics")
+            .contains(r#"ostler_terminations_total{workload="analytics",pool="worker",outcome="failed"}"#)
+    );
+    site.stop();
+
+    std::fs::remove_file(site.path("log")).expect("it is there");
+    site.spawn("down -f ostler.yaml --yes");
+    site.until("`down` to name the cause", || site.log().contains(CAUSE));
+    cloud.set("denied", false);
+    assert!(site.finish() == 0 && site.log().contains("2 machines terminated"), "{}", site.log());
+}

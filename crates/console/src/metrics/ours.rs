@@ -38,6 +38,13 @@ metrics! {
             s.add(&[workload, pool, cause], count as f64);
         }
     };
+    "ostler_terminations" Counter ["workload", "pool", "outcome"] "Terminations by outcome: `done` (the machine is gone), `failed` (an attempt was refused or took too long, and is repeated)." => |f, s| {
+        for (outcome, counts) in [("done", &f.counters.terminated), ("failed", &f.counters.terminations_failed)] {
+            for ((workload, pool), &count) in counts {
+                s.add(&[workload, pool, outcome], count as f64);
+            }
+        }
+    };
     "ostler_drains_rejected" Counter ["workload"] "Drains that the cluster rejected because the node was in use again." => |f, s| {
         for (workload, &count) in &f.counters.drains_rejected {
             s.add(&[workload], count as f64);

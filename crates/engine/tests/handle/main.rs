@@ -465,7 +465,7 @@ fn a_termination_that_is_refused_waits_before_it_is_asked_for_again() {
           commit w at version 0: i1 termination_failed, i1 termination_requested
         > committed w
           wake in 1 s
-          publish w: 0 notes
+          publish w: 1 notes
         > 1 s later
           run w: terminate c1
           plan w

@@ -1,13 +1,37 @@
 //! Terminates machines whose node is gone or never came up.
 
 use crate::draft::Draft;
+use crate::plan::Subject;
 use crate::reason::Reason;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{CloudId, EndCause, PoolId};
 
 /// Drained, AllocationTimedOut, InstallFailed and TerminationFailed → Terminating.
 pub(crate) fn terminate(draft: &mut Draft<'_>) {
+    end_leftovers(draft);
+    report_failures(draft);
+}
+
+/// Shows the failure at each machine that its provider does not terminate, and once for each pool.
+fn report_failures(draft: &mut Draft<'_>) {
+    let mut pools = BTreeMap::new();
+    for serial in draft.serials(|i| i.failed_termination().is_some() && !i.state().name().is_final()) {
+        let instance = &draft.instances[&serial];
+        let Some(failed) = instance.failed_termination() else { continue };
+        let reason = Reason::TerminationRefused { failure: failed.failure.clone() };
+        pools.insert(instance.pool().clone(), reason.clone());
+        draft.explain(serial, None, Some(reason));
+    }
+    for (pool, reason) in pools {
+        if let Some(report) = draft.report.pools.iter_mut().find(|report| report.pool == pool) {
+            report.reasons.push(reason.clone());
+        }
+        draft.warn(Subject::Pool(pool), reason);
+    }
+}
+
+fn end_leftovers(draft: &mut Draft<'_>) {
     let leftover = |i: &Instance| {
         use StateName::{AllocationTimedOut, Drained, InstallFailed, TerminationFailed};
         matches!(i.state().name(), Drained | AllocationTimedOut | InstallFailed | TerminationFailed)

@@ -37,10 +37,11 @@ fn b68_terminating_instances() {
         inst i4 a allocation_timed_out
         ",
         expect![[r#"
-              i1: drained -> terminating for idle [machine_left_over]
-              i2: install_failed -> terminating for install_failed [machine_left_over]
-              i3: termination_failed -> terminating for idle [machine_left_over]
-              i4: allocation_timed_out -> terminating for never_joined [machine_left_over]
+            i1: drained -> terminating for idle [machine_left_over]
+            i2: install_failed -> terminating for install_failed [machine_left_over]
+            i3: termination_failed -> terminating for idle [machine_left_over]
+            i4: allocation_timed_out -> terminating for never_joined [machine_left_over]
+            warning: pool a: termination failed, trying again: no (transient) [termination_refused]
         "#]],
     );
 }

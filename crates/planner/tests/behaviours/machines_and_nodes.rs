@@ -155,9 +155,10 @@ fn b49_reconcile_terminated_cloud_instances() {
         report i2 failed=transient
         ",
         expect![[r#"
-              i1: allocated -> terminated for vanished [machine_vanished]
-              i2: terminating -> termination_failed for idle [termination_refused]
-              i2: termination_failed -> terminating for idle [machine_left_over]
+            i1: allocated -> terminated for vanished [machine_vanished]
+            i2: terminating -> termination_failed for idle [termination_refused]
+            i2: termination_failed -> terminating for idle [machine_left_over]
+            warning: pool a: termination failed, trying again: no (transient) [termination_refused]
         "#]],
     );
 }

@@ -33,6 +33,7 @@ fn b1_is_schedulable() {
             s13: install_failed -> terminating for install_failed [machine_left_over]
             s14: termination_failed -> terminating for idle [machine_left_over]
             s1: queued -> requested [launch_turn]
+            warning: pool a: termination failed, trying again: no (transient) [termination_refused]
             warning: record s7: stuck in state `draining` [stuck]
             s2: requested stays, needed for pending tasks or actors
             s3: allocated stays, needed for pending tasks or actors
@@ -68,6 +69,7 @@ fn b1_is_schedulable() {
             s14: termination_failed -> terminating for idle [machine_left_over]
             s1: queued -> requested [launch_turn]
             new15: queued -> requested [launch_turn]
+            warning: pool a: termination failed, trying again: no (transient) [termination_refused]
             warning: record s7: stuck in state `draining` [stuck]
             s2: requested stays, needed for pending tasks or actors
             s3: allocated stays, needed for pending tasks or actors

@@ -276,6 +276,7 @@ fn b63_stuck_instances() {
             i1: allocation_timed_out -> terminating for never_joined [machine_left_over]
             i2: install_failed -> terminating for install_failed [machine_left_over]
             i3: termination_failed -> terminating for idle [machine_left_over]
+            warning: pool a: termination failed, trying again: ending the machine was not done after 6 s (transient) [termination_refused]
             warning: pool a: its nodes fail during startup; backing off for 30 s [pool_rests]
             pool a: backs off for 30 s
             j1: allocated stays, starting
