@@ -3,6 +3,8 @@
 //! It is an `ostler run` that launches nothing and stops once the last machine is gone: the same records, drains and
 //! checks. So it can be killed and repeated like `ostler run`, and goes on where it was.
 
+mod watch;
+
 use crate::args::Format;
 use crate::configuration::{ConfigurationArgs, Files};
 use crate::exit::{Exit, Trouble, say};
@@ -11,22 +13,17 @@ use crate::out::Out;
 use crate::run::{runtime, signalled, start_log, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Overrides};
-use ostler_console::{MachineView, ReadModel, unowned_notice, view};
+use ostler_console::unowned_notice;
 use ostler_daemon::{Claims, Connections, Heartbeat, Held, Inventory, Options, RealOutside, StatusStore};
-use ostler_lifecycle::StateName;
-use ostler_model::{CloudInstance, Millis};
+use ostler_lifecycle::{Instance, StateName};
+use ostler_model::{CloudId, Millis};
 use ostler_store::{Store, StoreError};
-use ostler_wire::{Status, record_from_text};
-use std::collections::BTreeMap;
+use ostler_wire::record_from_text;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
-
-/// How often progress is looked at.
-const POLL: Duration = Duration::from_millis(200);
-/// After running work has had its time, providers get this long to end the last machine.
-const PATIENCE: Duration = Duration::from_secs(300);
+use watch::{Outcome, Watch};
 
 /// Arguments of `ostler down`.
 #[derive(Debug, Args)]
@@ -67,18 +64,21 @@ async fn end(
     let (mut store, term) = take_store(&configuration, held).await?;
     let lease = ostler_daemon::lease(&configuration.store, held);
     let elsewhere = elsewhere(&*store, &configuration)?;
-    let workloads = configuration.workloads.len();
+    let workloads = configuration.workloads.iter().map(|workload| workload.id.clone()).collect();
     let grace = configuration.workloads.iter().map(|workload| workload.policy.drain_grace).max();
     let grace = grace.filter(|_| !args.now).unwrap_or_default();
     let connections =
         Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
     let inventory = Inventory::take(&*store, &connections).await.map_err(trouble)?;
-    let machines: Vec<CloudInstance> = inventory.launched().cloned().collect();
-    if !machines.is_empty() && !args.yes && !confirmed(&machines, grace)? {
+    let expected = Expected::of(&inventory);
+    if !expected.is_empty() && !args.yes && !expected.confirmed(grace)? {
         store.release(term).map_err(trouble)?;
         return Ok(Exit::No);
     }
     connections.shut_down(!args.now);
+    let is_launching = inventory.records().any(|(_, record)| record.attempt() > 0 && is_open_launch(record));
+    let appears_within = if is_launching { connections.appears_within() } else { Millis(0) };
+    let watch = Watch { connections: connections.clone(), workloads, grace, appears_within };
     let options = Options {
         connections,
         store,
@@ -90,29 +90,22 @@ async fn end(
         rescue: path.with_extension("rescue"),
         reloads: mpsc::channel(1).1, // a shutdown keeps the configuration that it began with
     };
-    let (sender, status) = oneshot::channel();
-    let (mut left, mut unowned) = (None, Vec::new());
+    let (sender, status) = oneshot::channel::<Arc<StatusStore>>();
+    let mut outcome = Outcome::default();
     let ending = async {
         let Ok(status) = status.await else { return };
         tokio::select! {
-            () = follow(status.clone(), workloads, grace, &mut left) => {}
+            () = watch.follow(&status, &mut outcome) => {}
             () = stopped => {}
         }
-        let reports = status.status().workloads.into_iter();
-        unowned.extend(reports.filter_map(|one| Some((one.workload, one.report?.unowned))));
     };
     let on_status = |status| drop(sender.send(status));
     ostler_daemon::run(options, on_status, ending).await.map_err(trouble)?;
-    let left_alone: usize = unowned.iter().map(|(_, machines)| machines.len()).sum();
-    let options = args.configuration.to_shell();
-    out.lines(
-        unowned.iter().filter_map(|(workload, machines)| unowned_notice(workload, machines, &options, false)),
-    )?;
-    if left_alone > 0 && left_alone >= machines.len() {
-        return Ok(Exit::No);
-    }
-    let exit = summary(machines.len() - left_alone, left.as_deref(), &elsewhere, args, out)?;
-    Ok(if left_alone > 0 { Exit::No } else { exit })
+    summary(expected.owned(), &outcome, &elsewhere, args, out)
+}
+
+fn is_open_launch(record: &Instance) -> bool {
+    matches!(record.state().name(), StateName::Queued | StateName::Requested)
 }
 
 /// Machines of workloads that the configuration does not have. Only their own configuration can end them.
@@ -131,108 +124,104 @@ fn elsewhere(store: &dyn Store, configuration: &Configuration) -> Result<Vec<(St
     Ok(found)
 }
 
-fn confirmed(machines: &[CloudInstance], grace: Millis) -> io::Result<bool> {
-    let mut pools: BTreeMap<String, usize> = BTreeMap::new();
-    for machine in machines {
-        *pools.entry(format!("{}/{}", machine.workload, machine.pool)).or_default() += 1;
-    }
-    say(&format!("This terminates {}:", count_of(machines.len())));
-    pools.iter().for_each(|(pool, count)| say(&format!("  {count} in {pool}")));
-    say(&match grace {
-        Millis(0) => "Running work is stopped at once.".to_owned(),
-        grace => format!("Running work has {grace} to finish."),
-    });
-    say("Continue? [y/N]");
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+/// The machines that are listed or on record at the start.
+struct Expected {
+    /// By `WORKLOAD/POOL`.
+    owned: BTreeMap<String, BTreeSet<CloudId>>,
+    /// Machines that only a node in the cluster can prove to be ours.
+    unproven: usize,
 }
 
-/// Says what changes, until no machine is left or nobody can be expected to end it any more. `left` is set as soon as
-/// it is known.
-async fn follow(
-    store: Arc<StatusStore>,
-    workloads: usize,
-    grace: Millis,
-    left: &mut Option<Vec<MachineView>>,
-) {
-    let begun = Instant::now();
-    let mut said = String::new();
-    loop {
-        tokio::time::sleep(POLL).await;
-        let status = store.status();
-        if status.workloads.iter().filter(|workload| workload.report.is_some()).count() < workloads {
-            continue;
+impl Expected {
+    fn of(inventory: &Inventory) -> Self {
+        let unowned: BTreeSet<_> =
+            inventory.unowned().into_iter().map(|(workload, one)| (workload, one.cloud)).collect();
+        let listed = inventory.launched().map(|machine| (&machine.workload, &machine.pool, &machine.id));
+        let launched = inventory.records().filter(|(_, record)| record.launched_for().is_some());
+        let recorded = launched
+            .filter_map(|(workload, record)| Some((workload, record.pool(), record.state().cloud()?)));
+        let mut owned: BTreeMap<String, BTreeSet<CloudId>> = BTreeMap::new();
+        for (workload, pool, id) in listed.chain(recorded) {
+            if !unowned.contains(&(workload.clone(), id.clone())) {
+                owned.entry(format!("{workload}/{pool}")).or_default().insert(id.clone());
+            }
         }
-        let machines = left.insert(remaining(&status));
-        let progress = progress(&status, machines);
-        if !machines.is_empty() && progress != said {
-            say(&progress);
-            said = progress;
+        Self { owned, unproven: unowned.len() }
+    }
+
+    fn owned(&self) -> usize {
+        self.owned.values().map(BTreeSet::len).sum()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.owned.is_empty() && self.unproven == 0
+    }
+
+    fn confirmed(&self, grace: Millis) -> io::Result<bool> {
+        say(&format!("This terminates {}:", count_of(self.owned())));
+        self.owned.iter().for_each(|(pool, machines)| say(&format!("  {} in {pool}", machines.len())));
+        if self.unproven > 0 {
+            say(&format!(
+                "  up to {} more with the same tags, if their nodes are in this cluster",
+                self.unproven
+            ));
         }
-        if machines.is_empty() || begun.elapsed() > Duration::from_millis(grace.0) + PATIENCE {
-            return;
-        }
+        say(&match grace {
+            Millis(0) => "Running work is stopped at once.".to_owned(),
+            grace => format!("Running work has {grace} to finish."),
+        });
+        say("Continue? [y/N]");
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer)?;
+        Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
     }
 }
 
-/// Those that Ostler did not launch are marked as kept, and stay.
-fn remaining(status: &Status) -> Vec<MachineView> {
-    let reports = status.workloads.iter().filter_map(|workload| workload.report.as_ref());
-    let records = reports.flat_map(|report| &report.instances);
-    let views = view(status).workloads.into_iter().flat_map(|workload| workload.machines);
-    records.zip(views).filter(|(record, _)| record.kept.is_none()).map(|(_, view)| view).collect()
-}
-
-fn progress(status: &Status, left: &[MachineView]) -> String {
-    use StateName::{DrainRequested, Draining, Running, UndrainRequested};
-    let is_draining = |record: &&MachineView| {
-        matches!(record.state, Running | DrainRequested | Draining | UndrainRequested)
-    };
-    let draining = left.iter().filter(is_draining).count();
-    let mut text = format!("{draining} draining, {} terminating", left.len() - draining);
-    let view = view(status);
-    for provider in &view.providers {
-        text.extend(
-            provider.failure.iter().map(|failure| format!("\nprovider {}: {failure}", provider.name)),
-        );
-    }
-    for workload in view.workloads {
-        text.extend(workload.warnings.iter().map(|warning| format!("\n{}: {}", workload.name, warning.text)));
-        if let Some(hold) = workload.hold {
-            let (name, why) = (workload.name, hold.text);
-            text += &format!("\n{name}: cannot drain: {why}. `--now` terminates without draining");
-        }
-    }
-    text
-}
-
-/// `left` is `None` if that is not known.
+/// `expected`: how many machines of ours there were at the start.
 fn summary(
-    found: usize,
-    left: Option<&[MachineView]>,
+    expected: usize,
+    outcome: &Outcome,
     elsewhere: &[(String, usize)],
     args: &DownArgs,
     out: &mut Out,
 ) -> Result<Exit, Trouble> {
-    match left {
-        Some([]) if found == 0 => out.line("no machines are running")?,
-        Some([]) => out.line(&format!("{} terminated", count_of(found)))?,
-        left => {
-            for record in left.unwrap_or_default() {
-                let why = record.why.as_ref().map(|why| format!(": {}", why.text)).unwrap_or_default();
-                out.line(&format!("{} in {} is still {}{why}", record.instance, record.pool, record.state))?;
-            }
-            out.line(&format!("to continue: ostler down {}", args.configuration.to_shell()))?;
-        }
-    }
-    for (workload, count) in elsewhere {
-        out.line(&format!(
+    let options = args.configuration.to_shell();
+    let unowned = outcome
+        .unowned
+        .iter()
+        .filter_map(|(workload, machines)| unowned_notice(workload, machines, &options, false));
+    let unreadable =
+        outcome.unreadable.iter().map(|why| format!("a machine with Ostler's tags was left alone: {why}"));
+    let elsewhere = elsewhere.iter().map(|(workload, count)| {
+        format!(
             "workload {workload} has {}, but is not in this configuration. Run `ostler down` again with the file that configures it",
             count_of(*count)
-        ))?;
+        )
+    });
+    let doubts: Vec<String> = unowned.chain(unreadable).chain(elsewhere).collect();
+    if outcome.is_complete {
+        let vanished = expected.saturating_sub(outcome.terminated);
+        if outcome.terminated > 0 {
+            out.line(&format!("{} terminated", count_of(outcome.terminated)))?;
+        }
+        if vanished > 0 {
+            out.line(&format!(
+                "{} no longer listed, without being terminated by Ostler",
+                count_of(vanished)
+            ))?;
+        }
+        if expected + outcome.terminated == 0 && doubts.is_empty() {
+            out.line("no machines are running")?;
+        }
+    } else {
+        for record in &outcome.left {
+            let why = record.why.as_ref().map(|why| format!(": {}", why.text)).unwrap_or_default();
+            out.line(&format!("{} in {} is still {}{why}", record.instance, record.pool, record.state))?;
+        }
+        out.line(&format!("to continue: ostler down {options}"))?;
     }
-    let done = left.is_some_and(<[_]>::is_empty) && elsewhere.is_empty();
+    let done = outcome.is_complete && doubts.is_empty();
+    out.lines(doubts)?;
     Ok(if done { Exit::Done } else { Exit::No })
 }
 

@@ -209,6 +209,16 @@ impl Connections {
         self.lock().shutdown = Some(Shutdown { begun: now(), drain });
     }
 
+    /// The longest that any provider may take to list a new machine.
+    pub fn appears_within(&self) -> Millis {
+        self.lock()
+            .providers
+            .values()
+            .map(|provider| provider.capabilities().appears_within)
+            .max()
+            .unwrap_or_default()
+    }
+
     /// What every provider lists now.
     ///
     /// # Errors

@@ -71,3 +71,27 @@ fn a_failed_termination_shows_in_status_log_metrics_and_down() {
     cloud.set("denied", false);
     assert!(site.finish() == 0 && site.log().contains("2 machines terminated"), "{}", site.log());
 }
+
+#[test]
+fn down_outlasts_an_empty_list_and_the_next_start_launches_nothing() {
+    let (cloud, mut site) = with_workers(3);
+    site.stop();
+    cloud.set("empty", true);
+    site.spawn("down -f ostler.yaml --yes");
+    site.until("`down` to doubt the list", || site.log().contains("OSTLER-D018"));
+    cloud.set("empty", false);
+    assert!(site.finish() == 0 && site.log().contains("3 machines terminated"), "{}", site.log());
+    assert_eq!(site.call("down -f ostler.yaml --yes"), (0, "no machines are running\n".to_owned()));
+    site.start();
+    assert_eq!(site.report()["target"]["scale"]["desired"], 0);
+    assert_eq!((cloud.calls("launch"), cloud.machines().len()), (3, 0));
+}
+
+#[test]
+fn down_does_not_overlook_a_machine_with_damaged_tags() {
+    let cloud = Cloud::new();
+    let line = r#"{"id": "vm-1", "tags": {"ostler-site": "mine"}}"#;
+    std::fs::write(cloud.path("machines/vm-1"), line).expect("it is written");
+    let (code, said) = Site::on(&cloud).call("down -f ostler.yaml --yes");
+    assert!(code == 1 && said.contains("vm-1") && !said.contains("no machines"), "{said}");
+}

@@ -29,6 +29,12 @@ pub(crate) fn shutdown(draft: &mut Draft<'_>, due: bool) {
         }
     }
     draft.report.hold = hold;
+    // A later start must not bring the Polars workers back. While some are left, the request names the busy ones.
+    let is_left =
+        |one: &Instance| !one.state().name().is_final() && one.state().name() != StateName::Terminating;
+    if !draft.instances.values().any(|one| is_left(one) && is_ours(one, &launched)) {
+        (draft.memory.target, draft.memory.found, draft.memory.refused) = (None, None, None);
+    }
 }
 
 /// Why nodes cannot be drained at the moment, if they cannot.
