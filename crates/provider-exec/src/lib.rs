@@ -6,6 +6,7 @@
 mod command;
 mod map;
 mod provider;
+mod recent;
 mod webhook;
 
 pub use command::CommandConfig;

@@ -2,6 +2,7 @@
 
 use crate::command::{Command, CommandConfig};
 use crate::map;
+use crate::recent::Recent;
 use crate::webhook::{Webhook, WebhookConfig};
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
@@ -10,11 +11,13 @@ use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
 /// Calls that run at the same time.
 const CALLS_MAX: usize = 16;
+/// A termination trusts a listing of this age. Ostler lists more often than this anyway.
+const RECENT: Duration = Duration::from_secs(30);
 
 /// Who makes the machines, and how long that may take.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +55,7 @@ struct Inner {
     calls: Calls,
     running: Semaphore,
     launches: Launches,
+    recent: Recent,
 }
 
 #[derive(Debug)]
@@ -72,7 +76,13 @@ impl ExecProvider {
             Backend::Webhook(webhook) => Calls::Webhook(Webhook::new(webhook, timeout)?),
         };
         let launches = Launches::open(&config.state_dir)?;
-        Ok(Self(Arc::new(Inner { config, calls, running: Semaphore::new(CALLS_MAX), launches })))
+        Ok(Self(Arc::new(Inner {
+            config,
+            calls,
+            running: Semaphore::new(CALLS_MAX),
+            launches,
+            recent: Recent::default(),
+        })))
     }
 }
 
@@ -94,17 +104,8 @@ impl Provider for ExecProvider {
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         let inner = self.0.clone();
-        let machines = complete(async move { inner.machines().await }).await?;
+        let listing = complete(async move { inner.list().await }).await?;
         self.0.launches.forget_old();
-        let mut listing = Listing::default();
-        for machine in machines {
-            match machine.read(&self.0.config.site) {
-                Some(Ok((instance, _))) => listing.instances.push(instance),
-                Some(Err(reason)) => listing.skipped.push(reason),
-                None => {}
-            }
-        }
-        listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(listing)
     }
 
@@ -175,15 +176,42 @@ impl Inner {
         }
     }
 
+    async fn list(&self) -> Result<Listing, ProviderError> {
+        let (began, mut listing) = (Instant::now(), Listing::default());
+        for machine in self.machines().await? {
+            match machine.read(&self.config.site) {
+                Some(Ok((instance, _))) => listing.instances.push(instance),
+                Some(Err(reason)) => listing.skipped.push(reason),
+                None => {}
+            }
+        }
+        listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
+        self.recent.remember(began, &listing);
+        Ok(listing)
+    }
+
     /// Only machines of this site may be terminated, whatever the id says.
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        let mut ours = self.machines().await?.into_iter().filter_map(|m| m.read(&self.config.site)?.ok());
-        match ours.find(|(machine, _)| machine.id == *id) {
-            Some((machine, _)) if machine.phase != CloudPhase::Stopping => {
-                let request = map::terminate_request(&machine);
-                self.call("terminate", &request, self.launches.log("terminate")?).await.map(drop)
+        let now = Instant::now();
+        let running = async |since| {
+            let machine = self.recent.find(id, since, self.list()).await?;
+            Ok::<_, ProviderError>(machine.filter(|machine| machine.phase != CloudPhase::Stopping))
+        };
+        let machine = match running(now.checked_sub(RECENT).unwrap_or(now)).await? {
+            Some(machine) => Some(machine),
+            // It may be newer than that listing.
+            None => running(now).await?,
+        };
+        let Some(machine) = machine else { return Ok(()) };
+        let request = map::terminate_request(&machine);
+        let answer = self.call("terminate", &request, self.launches.log("terminate")?).await;
+        match answer {
+            // A command may fail because the machine has ended since it was listed.
+            Err(error) if running(Instant::now()).await != Ok(None) => Err(error),
+            _ => {
+                self.recent.forget(id);
+                Ok(())
             }
-            _ => Ok(()),
         }
     }
 

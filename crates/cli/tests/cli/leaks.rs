@@ -95,3 +95,13 @@ fn down_does_not_overlook_a_machine_with_damaged_tags() {
     let (code, said) = Site::on(&cloud).call("down -f ostler.yaml --yes");
     assert!(code == 1 && said.contains("vm-1") && !said.contains("no machines"), "{said}");
 }
+
+#[test]
+fn terminations_share_listings() {
+    let (cloud, site) = with_workers(100);
+    let before = cloud.calls("list");
+    site.scale_to(0);
+    let listings = cloud.calls("list") - before;
+    assert!(listings <= 25, "{listings} listings");
+    assert_eq!((cloud.calls("terminate"), cloud.machines().len()), (100, 0));
+}
