@@ -110,7 +110,7 @@ fn sentence(problem: &LiveProblem) -> String {
 
 /// Launches only if everything can be used.
 fn live(configuration: &Configuration, launch: bool) -> Result<Vec<LiveProblem>, Trouble> {
-    let outside = RealOutside::default();
+    let outside = RealOutside::for_check();
     runtime()?.block_on(async {
         let mut problems = ostler_daemon::check(&outside, configuration).await;
         problems.extend(lost_machines(configuration));

@@ -84,8 +84,8 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
             Workload::Ray(settings) => Some(ray::workload(id, settings, &at, &providers)),
         });
     }
-    polars::check_addresses(&workloads, &workloads_at);
     let api = service::api(settings.api, &root.key("api"));
+    polars::check_addresses(&workloads, api.listen, &workloads_at);
     Some(Configuration {
         workloads,
         providers,

@@ -361,7 +361,7 @@ fn check_probe(probe: &Probe, workload: &Cursor<'_>, pools: &Named<WorkerPool>, 
 
 /// Services with the same address need different paths, which gRPC does not have. They also need the same `tls`,
 /// because a connection is secured before its first request says what it is for.
-pub(crate) fn check_addresses(workloads: &[WorkloadConfig], at: &Cursor<'_>) {
+pub(crate) fn check_addresses(workloads: &[WorkloadConfig], api: SocketAddr, at: &Cursor<'_>) {
     let (mut rest, mut grpc, mut secured) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for WorkloadConfig { id, kind, .. } in workloads {
         let WorkloadKind::Polars(service, _) = kind else { continue };
@@ -372,6 +372,15 @@ pub(crate) fn check_addresses(workloads: &[WorkloadConfig], at: &Cursor<'_>) {
         };
         let rest_at = service.rest.as_ref().map(|rest| rest.listen);
         let grpc_at = service.grpc.as_ref().map(|grpc| grpc.listen);
+        let overlaps = |address: SocketAddr| {
+            let is_everywhere = address.ip().is_unspecified() || api.ip().is_unspecified();
+            address.port() == api.port() && api.port() != 0 && (is_everywhere || address.ip() == api.ip())
+        };
+        for (key, _) in
+            [("rest", rest_at), ("grpc", grpc_at)].into_iter().filter(|(_, at)| at.is_some_and(overlaps))
+        {
+            clash(key, "has the same port as", &"api.listen".into(), "use another port");
+        }
         for address in rest_at.into_iter().chain(grpc_at) {
             let (other, tls) = secured.entry(address).or_insert((id, &service.tls));
             if *tls != &service.tls {

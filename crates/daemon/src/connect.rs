@@ -27,6 +27,14 @@ use std::time::Duration;
 #[derive(Debug, Clone, Default)]
 pub struct RealOutside {
     polars: ostler_workload_polars::Sockets,
+    is_check: bool,
+}
+
+impl RealOutside {
+    /// For `ostler check`, which leaves no trace in a Ray cluster: the next Ostler would take it for a rival.
+    pub fn for_check() -> Self {
+        Self { is_check: true, ..Self::default() }
+    }
 }
 
 impl Connect for RealOutside {
@@ -47,7 +55,7 @@ impl Connect for RealOutside {
     fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError> {
         let found = config.workloads.iter().find(|workload| workload.id == *id);
         match found.map(|workload| (workload, &workload.kind)) {
-            Some((_, WorkloadKind::Ray(ray))) => ray_workload(id, ray, config),
+            Some((_, WorkloadKind::Ray(ray))) => ray_workload(id, ray, config, self.is_check),
             Some((_, WorkloadKind::Polars(polars, probe))) => self.polars_workload(id, polars, probe, config),
             Some((workload, WorkloadKind::Kubernetes(kind))) => kubernetes::workload(workload, kind),
             None => Err(DaemonError::Unusable(format!("workload {id} is not configured [OSTLER-D009]"))),
@@ -173,13 +181,23 @@ impl RealOutside {
     }
 }
 
-fn ray_workload(id: &WorkloadId, ray: &RayConfig, config: &Configuration) -> Result<Connected, DaemonError> {
+fn ray_workload(
+    id: &WorkloadId,
+    ray: &RayConfig,
+    config: &Configuration,
+    is_check: bool,
+) -> Result<Connected, DaemonError> {
     let (client, mut environment) = ray_client(id, ray, config)?;
     environment.insert("RAY_ADDRESS".to_owned(), ray.address.clone());
     // The same after a restart. Two Ostlers never share a store.
     let owner = format!("{} (store {})", host_name(), config.store.path.display());
+    let client = if is_check {
+        RayClient { enable_v2: false, metrics_address: None, ..client }
+    } else {
+        RayClient { owner: Some(owner), ..client }
+    };
     Ok(Connected {
-        workload: Arc::new(RayWorkload::new(RayClient { owner: Some(owner), ..client })),
+        workload: Arc::new(RayWorkload::new(client)),
         kind: "ray",
         environment,
         name_variable: None,

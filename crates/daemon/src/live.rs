@@ -44,6 +44,14 @@ pub async fn check(connect: &dyn Connect, config: &Configuration) -> Vec<LivePro
         let reached = reach(connect, config, workload).await;
         problems.extend(reached.err().map(|message| of_workload(workload, message)));
     }
+    for (name, file) in
+        [("token_file", &config.api.token_file), ("admin_token_file", &config.api.admin_token_file)]
+    {
+        if let Some(Err(error)) = file.clone().map(ostler_http::Token::follow) {
+            let message = format!("{error} [OSTLER-D011]");
+            problems.push(LiveProblem { kind: "api", name: name.to_owned(), pool: None, message });
+        }
+    }
     let is_running = TcpListener::bind(config.api.listen).await.is_err();
     problems.retain(|problem| !(is_running && HELD.iter().any(|code| problem.message.ends_with(code))));
     problems

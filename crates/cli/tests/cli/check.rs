@@ -270,3 +270,16 @@ fn a_command_that_does_not_do_its_work_is_told_what_to_change() {
         --- exit 1
     "#]]);
 }
+
+#[test]
+fn what_would_stop_a_start_fails_the_check() {
+    let cloud = crate::site::Cloud::new();
+    let site = crate::site::Site::on(&cloud);
+    std::fs::remove_file(site.path("admin")).expect("it is there");
+    let (code, said) = site.call("check ostler.yaml --live");
+    assert!(code == 1 && said.contains("api admin_token_file") && said.contains("[OSTLER-D011]"), "{said}");
+    site.edit("api: {listen", "api: {listen: '127.0.0.1:4001'}\n#");
+    site.edit("rest: {listen", "rest: {listen: '127.0.0.1:4001'}\n#");
+    let (code, said) = site.call("check ostler.yaml");
+    assert!(code == 1 && said.contains("has the same port as `api.listen`"), "{said}");
+}
