@@ -39,7 +39,8 @@ impl ConnectionLimit {
         Arc::new(Self { max, max_per_peer: max / 2, open: Mutex::default() })
     }
 
-    /// Adds a connection. If there are too many, the oldest without a running request closes, or else the oldest.
+    /// Adds a connection. If there are too many, one of the older half closes: the oldest without a running request, or
+    /// else the oldest. The newer half is spared because a new connection has had no time to send its request.
     pub(crate) fn add(&self, address: IpAddr) -> Arc<Connection> {
         let address = address.to_canonical();
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
@@ -51,7 +52,9 @@ impl ConnectionLimit {
             false if all.len() >= self.max => all,
             false => Vec::new(),
         };
-        if let Some(one) = crowd.iter().min_by_key(|one| *one.running.borrow() > 0) {
+        if let Some(one) =
+            crowd.iter().take(crowd.len().div_ceil(2)).min_by_key(|one| *one.running.borrow() > 0)
+        {
             tracing::debug!(peer = %one.address, "too many connections: closing an old one");
             one.displaced.cancel();
         }
@@ -128,6 +131,16 @@ mod tests {
         assert_eq!((closed(&others), closed(&network)), (vec![], vec![]));
         let mapped = open(&limit, &["::ffff:10.0.0.9"]);
         assert_eq!((closed(&others), closed(&flood), closed(&mapped)), (vec![], vec![0, 1], vec![]));
+    }
+
+    #[test]
+    fn a_new_connection_survives_a_flood_of_slow_requests_from_its_own_address() {
+        let limit = ConnectionLimit::new(8);
+        let flood = open(&limit, &["10.0.0.9"; 4]);
+        let _running: Vec<_> = flood.iter().map(Connection::begin).collect();
+        let health_check = open(&limit, &["10.0.0.9"]);
+        let _more = open(&limit, &["10.0.0.9"; 2]);
+        assert_eq!((closed(&flood), closed(&health_check)), (vec![0, 1, 2], vec![]));
     }
 
     #[test]
