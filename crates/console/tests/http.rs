@@ -292,6 +292,8 @@ async fn metrics_for_a_scraper() {
         # HELP ostler_removals Removed nodes by cause.
         # TYPE ostler_removals counter
         ostler_removals_total{workload="demo",pool="cpu",cause="idle"} 2.0
+        # HELP ostler_terminations Terminations by outcome: `done` (the machine is gone), `failed` (an attempt was refused or took too long, and is repeated).
+        # TYPE ostler_terminations counter
         # HELP ostler_drains_rejected Drains that the cluster rejected because the node was in use again.
         # TYPE ostler_drains_rejected counter
         ostler_drains_rejected_total{workload="demo"} 1.0
@@ -320,6 +322,10 @@ async fn metrics_for_a_scraper() {
         # TYPE ostler_provider_machines gauge
         ostler_provider_machines{provider="local"} 4.0
         ostler_provider_machines{provider="spot"} 0.0
+        # HELP ostler_machines_unowned Machines with the workload's tags that are left alone, because they may belong to another cluster.
+        # TYPE ostler_machines_unowned gauge
+        ostler_machines_unowned{workload="batch"} 0.0
+        ostler_machines_unowned{workload="demo"} 0.0
         # HELP ostler_pool_machines Machines of the pool by state, without terminated ones.
         # TYPE ostler_pool_machines gauge
         ostler_pool_machines{workload="demo",pool="head",state="running"} 1.0

@@ -114,6 +114,7 @@ fn help_and_version_are_results() {
           run                 Run the autoscaler
           kuberay-autoscaler  Scale a RayCluster of KubeRay, in place of Ray's own autoscaler
           down                Drain and terminate every machine that Ostler launched
+          adopt               Manage machines that Ostler leaves alone because they may belong to another cluster
           status              Show the nodes and pending demand of a running Ostler
           explain             Explain why a node, pod or request is waiting, kept, removed or refused
           snapshot            Record the state of a Ray cluster for `ostler plan`, without changing anything
