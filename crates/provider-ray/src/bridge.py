@@ -45,9 +45,11 @@ class Calls:
         from ray.autoscaler._private.providers import _get_node_provider
 
         self.provider = _get_node_provider(config["provider"], config["cluster_name"], use_cache=False)
+        self.listed = None
 
     def list(self):
         machines = [self.look(node) for node in self.provider.non_terminated_nodes({})]
+        self.listed = {machine["id"] for machine in machines if machine}
         return [machine for machine in machines if machine]
 
     def look(self, node):
@@ -85,6 +87,9 @@ class Calls:
 
     def create(self, tags, node_config, resources, labels):
         provider, token = self.provider, tags["ostler-token"]
+        if self.listed is None:
+            self.list()
+        before = self.listed
         try:
             if hasattr(provider, "create_node_with_resources_and_labels"):
                 made = provider.create_node_with_resources_and_labels(node_config, tags, 1, resources, labels)
@@ -95,7 +100,9 @@ class Calls:
             if found:
                 return found
             raise
-        found = str(next(iter(made))) if made else self.find(token)
+        # After a refusal, a node provider may return machines that it did not create, even the head.
+        ids = [str(node) for node in made or ()]
+        found = ids[0] if len(ids) == 1 and ids[0] not in before else self.find(token)
         if not found:
             raise RuntimeError("the node provider created no machine, and did not say why")
         return found

@@ -38,6 +38,9 @@ pub(crate) struct Machine {
 impl Machine {
     /// `None`: it is not of this site. `remembered`: its tags, if the node provider has forgotten them.
     pub(crate) fn read(self, site: &str, remembered: Option<Tags>) -> Option<Result<CloudInstance, String>> {
+        // Setting up the head as a worker would end the cluster, whatever was remembered for its id.
+        let is_head = self.tags.get("ray-node-type").is_some_and(|kind| kind == "head");
+        let remembered = remembered.filter(|_| !is_head);
         let own = self.tags.into_iter().map(|(key, value)| {
             let value = if is_ours(&key) { decode(&value) } else { value };
             (key, value)

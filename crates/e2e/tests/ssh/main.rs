@@ -1,5 +1,6 @@
 //! Machines that Ostler logs in to: hosts of one's own, and those of Ray's node providers. Needs `make ray-env ssh-env moto-env`.
 
+mod clouds;
 mod clusters;
 mod hosts;
 mod nodes;
