@@ -96,12 +96,21 @@ async fn provider(
     };
     let limit = Millis(provider.capabilities().answers_within.0.max(config.deadlines.list.0));
     let pools = served(config, id);
-    match within(limit, async { Ok::<_, Failure>(unthrottled(async || provider.check(&pools).await).await) })
-        .await
-    {
+    let checked =
+        within(limit, async { Ok::<_, Failure>(unthrottled(async || provider.check(&pools).await).await) });
+    let mut problems: Vec<_> = match checked.await {
         Ok(found) => found.into_iter().map(|Problem { pool, error }| (pool, error.to_string())).collect(),
         Err(failure) => vec![(None, failure.message)],
+    };
+    let pools = config.workloads.iter().flat_map(|workload| &workload.pools);
+    for pool in pools.filter(|pool| pool.pool.provider == *id && pool.pool.max > 0) {
+        if problems.iter().all(|(other, _)| other.as_ref().is_some_and(|other| *other != pool.pool.id)) {
+            let spec = context(provider.clone(), pool, None).spec("ostler-check".into(), 1);
+            let refusal = within(limit, provider.dry_run(&spec)).await.err();
+            problems.extend(refusal.map(|failure| (Some(pool.pool.id.clone()), failure.message)));
+        }
     }
+    problems
 }
 
 /// Repeats a check that was turned away for asking too often: that is no mistake in the configuration.

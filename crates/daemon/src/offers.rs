@@ -44,7 +44,9 @@ pub(crate) fn complete(written: &Configuration, offers: &Offers) -> Configuratio
 fn of_ray(offer: &Offer) -> Resources {
     let memory = i64::try_from(offer.memory / 10 * 7).unwrap_or(i64::MAX);
     let amounts = [("CPU", offer.cpus.into()), ("GPU", offer.gpus.into()), ("memory", memory)];
-    let known = amounts.into_iter().filter(|(_, amount)| *amount > 0);
+    let model = offer.accelerator.as_ref().map(|model| format!("accelerator_type:{model}"));
+    let known =
+        amounts.into_iter().chain(model.as_deref().map(|name| (name, 1))).filter(|(_, amount)| *amount > 0);
     known.map(|(name, amount)| (name, Quantity::units(amount))).collect()
 }
 
@@ -166,11 +168,12 @@ mod tests {
              a: {provider: aws, max: 3, instance_type: m5.large}, b: {provider: aws, max: 3, resources: {CPU: 1}, price: 2}}}}\n\
              providers: {aws: {type: aws, region: us-west-2, image: ami-1}}",
         );
-        let offer = Offer { cpus: 2, gpus: 0, memory: 8 << 30, price: Price(96_000) };
-        let offers = ["a", "b"].map(|pool| (("w".into(), pool.into()), offer)).into();
+        let offer =
+            Offer { cpus: 2, gpus: 1, accelerator: Some("L4".into()), memory: 8 << 30, price: Price(96_000) };
+        let offers = ["a", "b"].map(|pool| (("w".into(), pool.into()), offer.clone())).into();
         let pools = complete(&config, &offers).workloads.remove(0).pools;
         let told: Vec<_> =
             pools.iter().map(|one| format!("{} for {}", one.pool.resources, one.pool.price)).collect();
-        assert_eq!(told, ["CPU 2, memory 6012954213 for 0.096", "CPU 1 for 2"]);
+        assert_eq!(told, ["CPU 2, GPU 1, accelerator_type:L4 1, memory 6012954213 for 0.096", "CPU 1 for 2"]);
     }
 }

@@ -75,6 +75,13 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
         configured.and(listed).err().map(|error| Problem { pool: None, error }).into_iter().collect()
     }
 
+    /// Asks whether such a launch would be accepted, without launching anything. `ostler check --live` asks this for each pool in which
+    /// [`check`](Self::check) has found nothing.
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
+        let _ = spec;
+        Ok(())
+    }
+
     /// What the machine of such a launch has and costs, as far as the provider knows. This is asked at the start and every few minutes, and
     /// stands in for what the configuration leaves out.
     async fn offer(&self, spec: &LaunchSpec) -> Result<Offer, ProviderError> {
@@ -169,12 +176,14 @@ impl Problem {
 }
 
 /// A machine as its provider sells it. Zero: not known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Offer {
     /// Processors, as the machine's operating system counts them.
     pub cpus: u32,
     /// GPUs.
     pub gpus: u32,
+    /// The model of the GPUs, such as `L4`.
+    pub accelerator: Option<String>,
     /// Memory in bytes.
     pub memory: u64,
     /// Price for an hour.
