@@ -34,10 +34,14 @@ pub(crate) type Parameters = BTreeMap<String, String>;
 pub(crate) struct Service {
     pub(crate) name: &'static str,
     pub(crate) version: &'static str,
+    /// The environment variable with its endpoint.
+    pub(crate) variable: &'static str,
 }
 
-pub(crate) const EC2: Service = Service { name: "ec2", version: "2016-11-15" };
-pub(crate) const AUTO_SCALING: Service = Service { name: "autoscaling", version: "2011-01-01" };
+pub(crate) const EC2: Service =
+    Service { name: "ec2", version: "2016-11-15", variable: "AWS_ENDPOINT_URL_EC2" };
+pub(crate) const AUTO_SCALING: Service =
+    Service { name: "autoscaling", version: "2011-01-01", variable: "AWS_ENDPOINT_URL_AUTO_SCALING" };
 
 #[derive(Debug)]
 pub(crate) struct Api {
@@ -49,16 +53,15 @@ pub(crate) struct Api {
 
 impl Api {
     pub(crate) fn new(
-        Service { name, version }: Service,
+        service: Service,
         region: &str,
         endpoint: Option<&str>,
         profile: Option<&str>,
     ) -> Result<Self, ProviderError> {
         let client = |timeout| Client::new(timeout, None).map_err(|error| failed("", &error.to_string()));
-        let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
-        let url = endpoint.map_or_else(|| format!("https://{name}.{region}.{domain}"), str::to_owned);
-        let signer = signer(client(LOGIN_TIMEOUT)?, name, region, profile);
-        Ok(Self { version, url: format!("{url}/"), client: client(TIMEOUT)?, signer })
+        let url = crate::endpoint::url(service, region, endpoint, |name| std::env::var(name).ok());
+        let signer = signer(client(LOGIN_TIMEOUT)?, service.name, region, profile)?;
+        Ok(Self { version: service.version, url, client: client(TIMEOUT)?, signer })
     }
 
     /// What AWS answers, or its refusal.

@@ -1,18 +1,16 @@
 //! How an instance is asked for. Pure.
 
 use crate::api::{Parameters, fingerprint};
+use crate::network;
+use crate::user_data::user_data;
 use ostler_model::{FailureClass, LaunchToken};
-use ostler_provider::{LaunchSpec, ProviderError, quote, tags, variables};
+use ostler_provider::{LaunchSpec, ProviderError, tags, variables};
 use reqsign_core::hash::base64_encode;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The id by which the workload knows the machine, from inside the machine.
-const OWN_ID: &str = r#"export RAY_CLOUD_INSTANCE_ID="aws:///$(cloud-init query v1.availability_zone)/$(cloud-init query v1.instance_id)""#;
-/// Prints the number of an instance among those of its call.
-const LAUNCH_INDEX: &str = "cloud-init query ds.meta_data.ami-launch-index";
 /// What the tags of a machine say about it alone.
 pub(crate) const OWN_TAGS: [&str; 3] = [tags::INSTANCE, tags::ATTEMPT, tags::TOKEN];
 /// Characters of a tag's value.
@@ -115,7 +113,7 @@ pub(crate) struct Launch {
     pub(crate) tags: BTreeMap<String, String>,
     /// The Auto Scaling group that it must come from.
     pub(crate) group: Option<String>,
-    parameters: Parameters,
+    pub(crate) parameters: Parameters,
     user_data: Option<String>,
     /// For the user data.
     variables: BTreeMap<String, String>,
@@ -180,8 +178,8 @@ impl Launch {
 }
 
 /// What `RunInstances` is called with. AWS numbers the instances of a call, so what differs between the launches is written down in their
-/// order.
-pub(crate) fn request(launches: &[&Launch], offer: &Offer) -> Parameters {
+/// order. `interfaces` are those of the launch template.
+pub(crate) fn request(launches: &[&Launch], offer: &Offer, interfaces: &Parameters) -> Parameters {
     let Some(first) = launches.first() else { return Parameters::new() };
     let mut parameters = first.parameters.clone();
     let count = launches.len().to_string();
@@ -197,9 +195,9 @@ pub(crate) fn request(launches: &[&Launch], offer: &Offer) -> Parameters {
         let text = user_data(text, &values(launches, |launch| &launch.variables));
         parameters.insert("UserData".to_owned(), base64_encode(text.as_bytes()));
     }
-    let place = [("InstanceType", &offer.instance_type), ("SubnetId", &offer.subnet)];
-    let place = place.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value.clone()?)));
-    parameters.extend(place);
+    parameters.extend(offer.instance_type.clone().map(|name| ("InstanceType".to_owned(), name)));
+    parameters.extend(interfaces.clone());
+    network::place(&mut parameters, offer.subnet.as_deref());
     if offer.capacity_type == CapacityType::Spot {
         parameters.insert("InstanceMarketOptions.MarketType".to_owned(), "spot".to_owned());
     }
@@ -324,28 +322,6 @@ fn environment(template: &Template, spec: &LaunchSpec, token: &LaunchToken) -> B
     environment
 }
 
-/// A script gets the variables in front. Anything else, such as the settings of an operating system, is passed on as it is.
-fn user_data(text: &str, variables: &BTreeMap<&str, Vec<&str>>) -> String {
-    let Some((shell, script)) = text.split_once('\n').filter(|(shell, _)| shell.starts_with("#!")) else {
-        return text.to_owned();
-    };
-    let mut exports = String::new();
-    let mut own: BTreeMap<usize, String> = BTreeMap::new();
-    for (name, values) in variables {
-        if let [value] = &values[..] {
-            exports += &format!("export {name}={}\n", quote(value));
-        } else {
-            let each = values.iter().enumerate();
-            each.for_each(|(n, value)| *own.entry(n).or_default() += &format!(" {name}={}", quote(value)));
-        }
-    }
-    if !own.is_empty() {
-        let own: String = own.iter().map(|(n, pairs)| format!("{n}) export{pairs} ;;\n")).collect();
-        exports += &format!("case $({LAUNCH_INDEX}) in\n{own}esac\n");
-    }
-    format!("{shell}\n{exports}{OWN_ID}\n{script}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -374,7 +350,7 @@ mod tests {
             "parameters": {"SecurityGroupId": ["sg-1", "sg-2"], "BlockDeviceMapping": [{"DeviceName": "/dev/xvda", "Ebs": {"VolumeSize": 100}}]},
         }));
         let launch = launch.expect("it is valid");
-        let parameters = request(&[&launch], &launch.offers[0]);
+        let parameters = request(&[&launch], &launch.offers[0], &Parameters::new());
         let text: String = parameters.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
         expect![[r#"
             BlockDeviceMapping.1.DeviceName=/dev/xvda
@@ -439,7 +415,7 @@ mod tests {
         };
         let (one, two) = (launch("i-0123abcd-1"), launch("i-0123abcd-2"));
         assert!(one.kind() == two.kind() && one.most() == 17, "{}", one.most());
-        let parameters = request(&[&one, &two], &one.offers[0]);
+        let parameters = request(&[&one, &two], &one.offers[0], &Parameters::new());
         let tags = (1..=7).map(|n| {
             ["Key", "Value"].map(|part| &*parameters[&format!("TagSpecification.1.Tag.{n}.{part}")])
         });
@@ -456,19 +432,6 @@ mod tests {
             export RAY_CLOUD_INSTANCE_ID="aws:///$(cloud-init query v1.availability_zone)/$(cloud-init query v1.instance_id)"
             work"#]]
         .assert_eq(&own.join("\n"));
-    }
-
-    #[test]
-    fn a_script_gets_the_variables_in_front() {
-        let variables = BTreeMap::from([("NAME", vec!["it's"])]);
-        expect![[r##"
-            #!/bin/bash -e
-            export NAME='it'\''s'
-            export RAY_CLOUD_INSTANCE_ID="aws:///$(cloud-init query v1.availability_zone)/$(cloud-init query v1.instance_id)"
-            ray start
-        "##]].assert_eq(&user_data("#!/bin/bash -e\nray start\n", &variables));
-        let settings = "#cloud-config\nruncmd: [ray start]\n";
-        assert_eq!(user_data(settings, &variables), settings);
     }
 
     #[test]

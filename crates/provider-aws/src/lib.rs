@@ -1,18 +1,25 @@
 //! Machines that are EC2 instances.
 //!
-//! `launch.rs` says how instances are asked for, `map.rs` reads instances and announced ends back, and `refusal.rs` says what AWS's
-//! refusals mean. `api.rs` signs and sends the calls, and `batch.rs` makes one call of several. `group.rs` gets instances from Auto Scaling
-//! groups, `market.rs` knows sizes and prices, and `provider.rs` keeps the promises of the provider contract. `docs/aws.md` is for users.
+//! `launch.rs`, `network.rs` and `user_data.rs` say how instances are asked for, and `runs.rs` asks. `map.rs` reads instances back, `events.rs`
+//! follows what AWS does to them, and `refusal.rs` says what AWS's refusals mean. `api.rs` signs and sends the calls, and `batch.rs` makes one
+//! call of several. `group.rs` gets instances from Auto Scaling groups, `market.rs` knows sizes and prices, and `provider.rs` keeps the promises
+//! of the provider contract. `docs/aws.md` is for users.
 
 mod api;
 mod batch;
+mod check;
+mod endpoint;
+mod events;
 mod group;
 mod launch;
 mod login;
 mod map;
 mod market;
+mod network;
 mod provider;
 mod refusal;
+mod runs;
+mod user_data;
 
 pub use launch::{CapacityType, Template};
 pub use provider::{AwsConfig, AwsProvider};

@@ -25,6 +25,7 @@ pub(crate) struct Page<T> {
     #[serde(
         alias = "instanceStatusSet",
         alias = "instanceTypeSet",
+        alias = "launchTemplateVersionSet",
         alias = "reservationSet",
         alias = "spotInstanceRequestSet",
         alias = "spotPriceHistorySet"
@@ -63,11 +64,21 @@ pub(crate) struct Instance {
     private_ip_address: Option<String>,
     launch_time: Option<String>,
     instance_lifecycle: Option<String>,
+    #[serde(default)]
+    pub(crate) state_reason: StateReason,
     /// Its number among the instances of its launch.
     #[serde(default)]
     pub(crate) ami_launch_index: usize,
     #[serde(default)]
     tag_set: Set<Tag>,
+}
+
+/// Why an instance has ended.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct StateReason {
+    pub(crate) code: String,
+    pub(crate) message: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

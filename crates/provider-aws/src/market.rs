@@ -1,10 +1,10 @@
 //! What instance types have and cost.
 
 use crate::api::{Api, Parameters};
-use crate::launch::{self, CapacityType, Template};
+use crate::launch::{CapacityType, Template};
 use crate::map::{Page, Set};
 use ostler_model::{FailureClass, Price};
-use ostler_provider::{LaunchSpec, Offer, ProviderError};
+use ostler_provider::{Offer, ProviderError};
 use serde::Deserialize;
 use std::path::Path;
 
@@ -38,8 +38,13 @@ struct Gpus {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Gpu {
+    name: Option<String>,
     count: u32,
+    /// An instance with a part of a GPU has none by `count`, and one by this.
+    #[serde(default)]
+    logical_gpu_count: u32,
 }
 
 #[derive(Deserialize)]
@@ -48,30 +53,42 @@ struct SpotPrice {
     spot_price: String,
 }
 
-/// What each instance that the pool allows has at least, and what the first choice costs.
-pub(crate) async fn offer(
-    ec2: &Api,
-    general: &Template,
-    prices: Option<&Path>,
-    spec: &LaunchSpec,
-) -> Result<Offer, ProviderError> {
-    let template = launch::template(general, spec)?;
-    let Some(first) = template.instance_types.first() else { return Ok(Offer::default()) };
+/// What each instance that the pool allows has at least.
+pub(crate) async fn size(ec2: &Api, template: &Template) -> Result<Offer, ProviderError> {
+    if template.instance_types.is_empty() {
+        return Ok(Offer::default());
+    }
     let names = (1..).zip(&template.instance_types);
     let names = names.map(|(n, name)| (format!("InstanceType.{n}"), name.clone())).collect();
     let types = ec2.call::<Page<InstanceType>>("DescribeInstanceTypes", &names).await?;
-    let types = types.map_err(|refusal| refusal.error())?.items.item;
+    Ok(smallest(&types.map_err(|refusal| refusal.error())?.items.item))
+}
+
+fn smallest(types: &[InstanceType]) -> Offer {
+    fn gpus(one: &InstanceType) -> impl Iterator<Item = &Gpu> {
+        one.gpu_info.iter().flat_map(|info| &info.gpus.item)
+    }
     let least = |of: fn(&InstanceType) -> u64| types.iter().map(of).min().unwrap_or_default();
-    let gpus = |one: &InstanceType| {
-        one.gpu_info.iter().flat_map(|info| &info.gpus.item).map(|gpu| u64::from(gpu.count)).sum::<u64>()
-    };
-    let is_spot = template.capacity_types.first() == Some(&CapacityType::Spot);
-    Ok(Offer {
+    let mut models = types.iter().map(|one| gpus(one).next().and_then(|gpu| gpu.name.clone()));
+    let first = models.next().flatten();
+    Offer {
         cpus: least(|one| one.v_cpu_info.default.into()) as u32,
-        gpus: least(gpus) as u32,
+        gpus: least(|one| gpus(one).map(|gpu| u64::from(gpu.count.max(gpu.logical_gpu_count))).sum()) as u32,
+        accelerator: models.all(|model| model == first).then_some(first).flatten(),
         memory: least(|one| one.memory_info.mib << 20),
-        price: if is_spot { spot(ec2, first).await? } else { on_demand(prices, first)? },
-    })
+        price: Price::ZERO,
+    }
+}
+
+/// What the pool's first choice costs.
+pub(crate) async fn cost(
+    ec2: &Api,
+    template: &Template,
+    prices: Option<&Path>,
+) -> Result<Price, ProviderError> {
+    let Some(first) = template.instance_types.first() else { return Ok(Price::ZERO) };
+    let is_spot = template.capacity_types.first() == Some(&CapacityType::Spot);
+    if is_spot { spot(ec2, first).await } else { on_demand(prices, first) }
 }
 
 /// The lowest price of all zones: the pool may not be able to choose, but AWS prefers it, too.
@@ -116,6 +133,23 @@ fn price(text: &str) -> Option<Price> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn size(gpus: &[&str]) -> (u32, Option<String>) {
+        let one = |gpu: &&str| {
+            let sizes = "<vCpuInfo><defaultVCpus>2</defaultVCpus></vCpuInfo><memoryInfo><sizeInMiB>1</sizeInMiB></memoryInfo>";
+            let text = format!("<item>{sizes}<gpuInfo><gpus><item>{gpu}</item></gpus></gpuInfo></item>");
+            quick_xml::de::from_str(&text).expect("it is valid")
+        };
+        let offer = smallest(&gpus.iter().map(one).collect::<Vec<_>>());
+        (offer.gpus, offer.accelerator)
+    }
+
+    #[test]
+    fn gpus_are_counted_and_named() {
+        let part = "<name>L4</name><count>0</count><logicalGpuCount>1</logicalGpuCount>";
+        assert_eq!(size(&[part, "<name>L4</name><count>4</count>"]), (1, Some("L4".into())));
+        assert_eq!(size(&[part, "<name>A10G</name><count>1</count>"]), (1, None));
+    }
 
     #[test]
     fn on_demand_prices_come_from_a_list() {

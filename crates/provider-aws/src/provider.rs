@@ -2,13 +2,15 @@
 
 use crate::api::{AUTO_SCALING, Api, EC2, THROTTLED, TIMEOUT};
 use crate::batch::Batch;
+use crate::check;
+use crate::events::Events;
 use crate::group::Groups;
-use crate::launch::{Launch, Offer, Template, request};
-use crate::map::{self, ENDS, Instance, Ours, Reservation, SpotRequest, Status};
+use crate::launch::{self, Launch, Template};
+use crate::map::{self, Instance, Ours, Reservation};
 use crate::market;
-use crate::refusal::{Refusal, nothing_left};
+use crate::runs::Runs;
 use async_trait::async_trait;
-use ostler_model::{CloudId, CloudPhase, EndNotice, FailureClass, LaunchToken, Millis, PoolId, WorkloadId};
+use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, Price, WorkloadId};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, now, tags,
 };
@@ -17,16 +19,10 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// For this long, a launch goes on to the next instance that would do.
-const PATIENCE: Duration = Duration::from_secs(35);
-/// For this long, an instance that was out of stock is asked for last.
-const OUT_OF_STOCK: Duration = Duration::from_secs(180);
-/// Refusals that may come from the type of an instance.
-const ABOUT_TYPE: [&str; 3] = ["InvalidParameterCombination", "InvalidParameterValue", "Unsupported"];
-/// Instances that a check asks for.
-const TRIALS_MAX: usize = 12;
+pub(crate) const PATIENCE: Duration = Duration::from_secs(35);
 /// Instances that one call terminates.
 const ENDS_MAX: usize = 100;
 /// Instances and launches that are remembered.
@@ -60,10 +56,14 @@ pub struct AwsProvider {
     /// By kind.
     launches: Mutex<BTreeMap<String, Arc<Launches>>>,
     ends: Batch<String, Result<(), ProviderError>>,
-    out_of_stock: Mutex<BTreeMap<Offer, Instant>>,
+    runs: Runs,
+    events: Events,
+    /// The newest price of each pool, and why there is no newer one.
+    prices: Mutex<BTreeMap<(WorkloadId, PoolId), Quote>>,
     known: Mutex<Known>,
 }
 
+type Quote = (Price, Option<ProviderError>);
 type Launches = Batch<Launch, Result<CloudId, ProviderError>>;
 
 /// What needs no look.
@@ -86,12 +86,14 @@ impl AwsProvider {
         let ec2 = Arc::new(api(EC2)?);
         Ok(Self {
             groups: Groups::new(ec2.clone(), api(AUTO_SCALING)?),
+            runs: Runs::new(ec2.clone()),
+            events: Events::new(ec2.clone()),
             ec2,
             config,
             pools: Mutex::default(),
             launches: Mutex::default(),
             ends: Batch::default(),
-            out_of_stock: Mutex::default(),
+            prices: Mutex::default(),
             known: Mutex::default(),
         })
     }
@@ -122,88 +124,22 @@ impl AwsProvider {
         Ok(found.iter().filter_map(|instance| Some((instance.token()?, instance.id()))).collect())
     }
 
-    /// What AWS has announced about these instances, by their id.
-    async fn notices(&self, instances: &[Instance]) -> Result<BTreeMap<String, EndNotice>, ProviderError> {
-        let mut notices = BTreeMap::new();
-        if !instances.is_empty() {
-            let statuses: Vec<Status> =
-                self.ec2.all("DescribeInstanceStatus", &[("event.code", &ENDS)]).await?;
-            notices.extend(statuses.into_iter().filter_map(Status::notice));
-        }
-        if instances.iter().any(Instance::is_spot) {
-            let marked: &[&str] = &["marked-for-termination", "marked-for-stop"];
-            let filters = [("status-code", marked)];
-            let requests: Vec<SpotRequest> = self.ec2.all("DescribeSpotInstanceRequests", &filters).await?;
-            notices.extend(requests.into_iter().filter_map(SpotRequest::notice));
-        }
-        Ok(notices)
-    }
-
-    /// Offers that were out of stock a moment ago come last. So a launch that is repeated begins where it succeeded, if only the answer was
-    /// lost.
-    fn in_order(&self, offers: Vec<Offer>) -> Vec<Offer> {
-        let mut out_of_stock = lock(&self.out_of_stock);
-        out_of_stock.retain(|_, since| since.elapsed() < OUT_OF_STOCK);
-        let (last, first): (Vec<_>, Vec<_>) =
-            offers.into_iter().partition(|offer| out_of_stock.contains_key(offer));
-        first.into_iter().chain(last).collect()
-    }
-
     /// Launches of one kind, and what came of each.
     async fn run_all(&self, launches: Vec<Launch>) -> Vec<Result<CloudId, ProviderError>> {
         let mut made = match self.launched(&launches).await {
             Ok(found) => found,
             Err(error) => return vec![Err(error); launches.len()],
         };
-        let open: BTreeMap<&LaunchToken, &Launch> = launches
-            .iter()
-            .filter(|one| !made.contains_key(&one.token))
-            .map(|one| (&one.token, one))
-            .collect();
-        let outcome = self.run(&open.into_values().collect::<Vec<_>>(), &mut made).await;
+        let outcome = self.runs.run(&launches, &mut made).await;
+        let new = made.values().filter_map(map::instance_id);
+        lock(&self.known).alone.extend(new.clone().map(str::to_owned));
+        self.events.watch(new);
         let answer = |launch: &Launch| match (made.get(&launch.token), &outcome) {
             (Some(id), _) => Ok(id.clone()),
             (None, Err(error)) => Err(error.clone()),
             (None, Ok(())) => Err(no_instance()),
         };
         launches.iter().map(answer).collect()
-    }
-
-    /// Launches an instance for each, and adds those that were `made`. An error concerns the others.
-    async fn run(
-        &self,
-        mut open: &[&Launch],
-        made: &mut BTreeMap<LaunchToken, CloudId>,
-    ) -> Result<(), ProviderError> {
-        let Some(first) = open.first() else { return Ok(()) };
-        let began_at = Instant::now();
-        let mut refused: Vec<(Offer, Refusal)> = Vec::new();
-        for offer in self.in_order(first.offers.clone()) {
-            let is_covered = refused.iter().any(|(other, refusal)| refusal.covers(other, &offer));
-            if is_covered || began_at.elapsed() > PATIENCE {
-                continue;
-            }
-            let refusal = match self.ec2.call::<Reservation>("RunInstances", &request(open, &offer)).await? {
-                Ok(reservation) => {
-                    let instances = reservation.instances.item;
-                    let launched = |instance: &Instance| {
-                        Some((open.get(instance.ami_launch_index)?.token.clone(), instance.id()))
-                    };
-                    made.extend(instances.iter().filter_map(launched));
-                    lock(&self.known).alone.extend(instances.iter().map(|one| one.instance_id.clone()));
-                    open = open.get(instances.len()..).unwrap_or_default();
-                    if open.is_empty() {
-                        return Ok(());
-                    }
-                    Refusal::too_few()
-                }
-                Err(refusal) if refusal.allows_others() => refusal,
-                Err(refusal) => return Err(refusal.error()),
-            };
-            lock(&self.out_of_stock).insert(offer.clone(), Instant::now());
-            refused.push((offer, refusal));
-        }
-        Err(nothing_left(&first.spec, &refused))
     }
 
     /// Terminates instances, and says what came of each.
@@ -230,26 +166,12 @@ impl AwsProvider {
         }
     }
 
-    /// Asks AWS whether it would launch a machine of this pool.
+    /// Checks a pool's template, and its Auto Scaling group.
     async fn try_out(&self, pool: &ServedPool) -> Result<(), ProviderError> {
         let token = LaunchToken::from("ostler-check");
         let launch = Launch::new(&self.config.site, &self.config.template, &pool.trial(), &token)?;
         if let Some(group) = &launch.group {
             return self.groups.check(group).await;
-        }
-        for offer in launch.offers.iter().take(TRIALS_MAX) {
-            let mut parameters = request(&[&launch], offer);
-            parameters.insert("DryRun".to_owned(), "true".to_owned());
-            // The pool's own `instance_type` is not known here, and AWS's default may not go with the image.
-            let is_about_type = |refusal: &Refusal| {
-                offer.instance_type.is_none() && ABOUT_TYPE.contains(&refusal.code.as_str())
-            };
-            match self.ec2.call::<IgnoredAny>("RunInstances", &parameters).await? {
-                Err(refusal) if refusal.code != "DryRunOperation" && !is_about_type(&refusal) => {
-                    return Err(refusal.error());
-                }
-                _ => {}
-            }
         }
         Ok(())
     }
@@ -286,6 +208,7 @@ impl Provider for AwsProvider {
             groups.insert(group.to_owned(), (pool.workload.clone(), pool.pool.clone()));
         }
         *lock(&self.pools) = groups;
+        lock(&self.prices).values_mut().for_each(|(_, error)| *error = None);
         Ok(())
     }
 
@@ -298,9 +221,14 @@ impl Provider for AwsProvider {
             let members = self.groups.members(&names).await?;
             instances.extend(members.into_iter().filter(|one| !one.is_of(&self.config.site)));
         }
-        let notices = self.notices(&instances).await?;
+        let (notices, warnings) = self.events.update(&instances).await;
         let ours = Ours { site: &self.config.site, groups: &groups, now: now() };
-        Ok(map::listing(&ours, &instances, &notices))
+        let mut listing = map::listing(&ours, &instances, &notices);
+        listing.warnings.extend(warnings);
+        listing.warnings.extend(lock(&self.prices).iter().filter_map(|((_, pool), (_, error))| {
+            Some(format!("pool {pool}: cannot find out its price: {}", error.as_ref()?))
+        }));
+        Ok(listing)
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
@@ -335,6 +263,7 @@ impl Provider for AwsProvider {
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         let Some(instance) = map::instance_id(id) else { return Ok(()) };
+        self.events.forget(instance);
         if !lock(&self.known).alone.contains(instance) {
             let found: Vec<Reservation> =
                 self.ec2.all("DescribeInstances", &[("instance-id", &[instance])]).await?;
@@ -360,18 +289,44 @@ impl Provider for AwsProvider {
         if let Err(error) = self.list().await {
             return vec![Problem { pool: None, error }];
         }
-        Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await
+        let mut problems = Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await;
+        let mut errors = vec![self.events.check().await];
+        if pools.iter().any(|pool| pool.template.get("auto_scaling_group").is_none()) {
+            let instance = lock(&self.known).alone.first().cloned();
+            errors.push(check::termination(&self.ec2, instance.as_deref()).await);
+        }
+        problems.extend(
+            errors.into_iter().filter_map(|result| Some(Problem { pool: None, error: result.err()? })),
+        );
+        problems
+    }
+
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
+        let token = LaunchToken::of(&spec.instance, spec.attempt);
+        let launch = Launch::new(&self.config.site, &self.config.template, spec, &token)?;
+        let template = launch::template(&self.config.template, spec)?;
+        market::size(&self.ec2, &template).await?;
+        market::cost(&self.ec2, &template, self.config.prices_file.as_deref()).await?;
+        if launch.group.is_some() { Ok(()) } else { self.runs.dry_run(&launch).await }
     }
 
     async fn offer(&self, spec: &LaunchSpec) -> Result<ostler_provider::Offer, ProviderError> {
-        market::offer(&self.ec2, &self.config.template, self.config.prices_file.as_deref(), spec).await
+        let template = launch::template(&self.config.template, spec)?;
+        let size = market::size(&self.ec2, &template).await?;
+        // Work needs the size to get machines at all, so that does not depend on the price.
+        let cost = market::cost(&self.ec2, &template, self.config.prices_file.as_deref()).await;
+        let mut prices = lock(&self.prices);
+        let quote = prices.entry((spec.workload.clone(), spec.pool.clone())).or_default();
+        *quote = (cost.clone().unwrap_or(quote.0), cost.err());
+        Ok(ostler_provider::Offer { price: quote.0, ..size })
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
         let (region, instance) = (&self.config.region, map::instance_id(id)?);
-        Some(format!(
+        let command = format!(
             "aws ec2 get-console-output --latest --output text --region {region} --instance-id {instance}"
-        ))
+        );
+        Some(self.events.failure(instance).unwrap_or(command))
     }
 }
 

@@ -12,6 +12,8 @@ const ZONES: [&str; 2] = [ZONE, "ray.io/availability-zone"];
 /// Labels of pools that say how its machines are paid for.
 const CAPACITY_TYPES: [&str; 3] =
     ["karpenter.sh/capacity-type", "eks.amazonaws.com/capacityType", "ray.io/market-type"];
+/// The account has never used spot instances, and Ostler may not create the role that they need.
+const NO_SPOT_ROLE: &str = "AuthFailure.ServiceLinkedRoleCreationNotPermitted";
 /// More refusals are not listed.
 const NAMED_MAX: usize = 4;
 
@@ -74,7 +76,13 @@ impl Refusal {
     pub(crate) fn class(&self) -> FailureClass {
         let code = self.code.as_str();
         match () {
-            () if code.starts_with("Insufficient") || code == "SpotMaxPriceTooLow" => {
+            () if code.starts_with("Insufficient")
+                || self.is(&[
+                    "ReservationCapacityExceeded",
+                    "SpotMaxPriceTooLow",
+                    "UnfulfillableCapacity",
+                ]) =>
+            {
                 FailureClass::OutOfCapacity
             }
             () if self.is(&["RequestLimitExceeded", "Throttling", "ThrottlingException"]) => {
@@ -84,7 +92,7 @@ impl Refusal {
                 FailureClass::Quota
             }
             () if self.lacks_permission()
-                || self.is(&["PendingVerification", "Blocked"])
+                || self.is(&["PendingVerification", "Blocked", NO_SPOT_ROLE])
                 || self.rejects_login() =>
             {
                 FailureClass::Denied
@@ -98,7 +106,7 @@ impl Refusal {
         }
     }
 
-    fn lacks_permission(&self) -> bool {
+    pub(crate) fn lacks_permission(&self) -> bool {
         self.is(&["AccessDenied", "UnauthorizedOperation"])
     }
 
@@ -118,11 +126,14 @@ impl Refusal {
     pub(crate) fn allows_others(&self) -> bool {
         // Not every zone has every type.
         matches!(self.class(), FailureClass::OutOfCapacity | FailureClass::Quota)
-            || self.code == "Unsupported"
+            || self.is(&["Unsupported", NO_SPOT_ROLE])
     }
 
     /// Would an offer be refused, too, since another one was?
     pub(crate) fn covers(&self, refused: &Offer, other: &Offer) -> bool {
+        if self.code == NO_SPOT_ROLE {
+            return other.capacity_type == CapacityType::Spot;
+        }
         let same =
             (refused.capacity_type, &refused.instance_type) == (other.capacity_type, &other.instance_type);
         same && (self.class() == FailureClass::Quota || refused.subnet == other.subnet)
@@ -139,6 +150,9 @@ impl Refusal {
                 format!("AWS does not let Ostler use {denied}. Grant it the permissions in docs/aws.md")
             }
             () if self.rejects_login() => format!("AWS does not accept the credentials: {message}"),
+            () if message.starts_with("Network interfaces and an instance-level subnet") => format!(
+                "{action}: {message}. Allow ec2:DescribeLaunchTemplateVersions, so that Ostler can put the subnet into the interfaces"
+            ),
             () => format!("{action}: {message}"),
         };
         ProviderError::new(self.class(), "OSTLER-P822", format!("{text} ({code})"))
@@ -219,6 +233,8 @@ mod tests {
         for (status, code, class) in [
             (500, "InsufficientInstanceCapacity", OutOfCapacity),
             (400, "InsufficientFreeAddressesInSubnet", OutOfCapacity),
+            (500, "UnfulfillableCapacity", OutOfCapacity),
+            (400, "ReservationCapacityExceeded", OutOfCapacity),
             (400, "VcpuLimitExceeded", Quota),
             (400, "MaxSpotInstanceCountExceeded", Quota),
             (503, "RequestLimitExceeded", Throttled),
@@ -298,6 +314,13 @@ mod tests {
             Some(Scope { labels: {"karpenter.sh/capacity-type": "on-demand", "node.kubernetes.io/instance-type": "m5.large"}, quota: Some("vCPUs of on-demand instances"), until: None })
             OutOfCapacity pool p: AWS has no capacity for any instance that the pool allows (on-demand m5.large in subnet-a: InsufficientInstanceCapacity, spot m5.large in subnet-b: InsufficientInstanceCapacity) [OSTLER-P822]
             None"#]].assert_eq(&text.join("\n"));
+    }
+
+    #[test]
+    fn without_the_role_for_spot_instances_only_on_demand_ones_are_tried() {
+        let (refused, spot) = (refusal(403, NO_SPOT_ROLE, ""), offer(CapacityType::Spot, "subnet-a"));
+        assert!(refused.allows_others() && refused.covers(&spot, &offer(CapacityType::Spot, "subnet-b")));
+        assert!(!refused.covers(&spot, &offer(CapacityType::OnDemand, "subnet-a")));
     }
 
     #[test]

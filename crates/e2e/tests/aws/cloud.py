@@ -6,6 +6,9 @@
 - `/interrupt/INSTANCE` announces the end of an instance, and `/machines` lists those that run something.
 - `/group/NAME` makes an Auto Scaling group of instances that run the request's body. The group `starved` gets none.
 - `/fill/COUNT` makes many instances of a site `full`. From then on, pages are as large as AWS's.
+- The launch template `eks` has a network interface, as those of eksctl do. A subnet or security group beside an interface is refused.
+- A `t3.small` ends while it starts, as with a KMS key that may not be used. Unknown instance types are refused.
+- `/deny/ACTION,…` denies these calls from now on. From `/lag` on, a search by launch token finds nothing.
 - From `/limits` on, AWS's limits for new accounts hold, and each further request answers with the calls so far.
 
 Prints where it is, and credentials with the permissions that the page given as argument asks for.
@@ -29,6 +32,7 @@ from urllib.parse import parse_qsl, urlencode
 
 os.environ.update(AWS_ACCESS_KEY_ID="a", AWS_SECRET_ACCESS_KEY="b", AWS_DEFAULT_REGION="us-west-2")
 from moto import settings
+from moto.ec2.models.instance_types import INSTANCE_TYPES
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app
 from werkzeug.serving import WSGIRequestHandler, make_server
 
@@ -39,6 +43,7 @@ moto = DomainDispatcherApplication(create_backend_app)
 launching = threading.Lock()
 launched, lost, interrupted, machines = {}, set(), {}, {}
 scripts, starved = {}, []
+denied, lagging, stillborn = set(), threading.Event(), set()
 out_of_stock = {("x1.32xlarge", None)}
 home = tempfile.TemporaryDirectory()
 # Calls at once, and then per second. EC2 documents them for each kind of call.
@@ -60,6 +65,11 @@ def app(environ, start):
     status, answer = "200 OK", b""
     if command == "interrupt":
         interrupted[rest[0]] = now()
+    elif command == "deny":
+        denied.clear()
+        denied.update(rest[0].split(","))
+    elif command == "lag":
+        lagging.set()
     elif command == "latest":
         answer = metadata(environ["PATH_INFO"])
     elif command == "of":
@@ -135,6 +145,12 @@ def call(environ, query):
     if is_too_often(action):
         counted["refused"] += 1
         return refusal("RequestLimitExceeded", "Request limit exceeded.")
+    if refused := refuse_as_aws(action, query):
+        return refused
+    if lagging.is_set() and "tag:ostler-token" in query.values():
+        return "200 OK", b"<Answer><reservationSet/></Answer>"
+    if action == "DescribeInstances" and (ended := stillborn & set(query.values())):
+        return "200 OK", STILLBORN.format(ended.pop()).encode()
     if action == "RunInstances" and "DryRun" not in query:
         with launching:
             return run(environ, query)
@@ -161,6 +177,22 @@ def call(environ, query):
     return status, answer
 
 
+STILLBORN = """<Answer><reservationSet><item><instancesSet><item><instanceId>{}</instanceId><stateReason><code>Client.InternalError</code>
+<message>Client.InternalError: Client error on launch</message></stateReason></item></instancesSet></item></reservationSet></Answer>"""
+
+
+def refuse_as_aws(action, query):
+    if action in denied:
+        return refusal("UnauthorizedOperation", "You are not authorized to perform this operation.", "403 Forbidden")
+    kinds = [value for key, value in query.items() if key.startswith("InstanceType")]
+    if unknown := [kind for kind in kinds if kind not in INSTANCE_TYPES]:
+        return refusal("InvalidInstanceType", f"The following supplied instance types do not exist: [{unknown[0]}]", "400 Bad Request")
+    has_interface = query.get("LaunchTemplate.LaunchTemplateName") == "eks" or "NetworkInterface.1.DeviceIndex" in query
+    if has_interface and {"SubnetId", "SecurityGroupId.1"} & query.keys():
+        why = "Network interfaces and an instance-level subnet ID may not be specified on the same request"
+        return refusal("InvalidParameterCombination", why, "400 Bad Request")
+
+
 def run(environ, query):
     token, kind = query["ClientToken"], query.get("InstanceType")
     if token in launched:
@@ -172,6 +204,9 @@ def run(environ, query):
     if status.startswith("200"):
         launched[token] = status, answer
         ids, zones = (re.findall(f"<{key}>(.+?)</{key}>", answer.decode()) for key in ("instanceId", "availabilityZone"))
+        if kind == "t3.small":
+            stillborn.update(ids)
+            ec2.terminate_instances(InstanceIds=ids)
         if "UserData" in query:
             for index, (instance, zone) in enumerate(zip(ids, zones)):
                 boot(instance, zone, index, base64.b64decode(query["UserData"]))
@@ -181,9 +216,9 @@ def run(environ, query):
     return status, answer
 
 
-def refusal(code, message):
+def refusal(code, message, status="500 Internal Server Error"):
     text = f"<Response><Errors><Error><Code>{code}</Code><Message>{message}</Message></Error></Errors></Response>"
-    return "500 Internal Server Error", text.encode()
+    return status, text.encode()
 
 
 def make_group(name, script):
@@ -290,6 +325,8 @@ subnets = sorted(ec2.describe_subnets()["Subnets"], key=lambda subnet: subnet["A
 subnets = [subnet["SubnetId"] for subnet in subnets]
 out_of_stock.add(("m5.large", subnets[0]))
 image = ec2.describe_images(Owners=["amazon"])["Images"][0]["ImageId"]
+interface = {"DeviceIndex": 0, "Groups": [ec2.describe_security_groups()["SecurityGroups"][0]["GroupId"]]}
+ec2.create_launch_template(LaunchTemplateName="eks", LaunchTemplateData={"ImageId": image, "NetworkInterfaces": [interface]})
 settings.INITIAL_NO_AUTH_ACTION_COUNT = 0
 print(json.dumps({"url": url, "subnets": subnets, "image": image, "variables": variables}), flush=True)
 sys.stdin.read()

@@ -89,6 +89,16 @@ impl Cloud {
         serde_json::from_str(&self.get("limits")).expect("it is JSON")
     }
 
+    /// From now on, these calls are denied, and no others.
+    pub(crate) fn deny(&self, actions: &str) {
+        self.get(&format!("deny/{actions}"));
+    }
+
+    /// From now on, a search by launch token finds nothing, as in the first seconds after a launch.
+    pub(crate) fn lag(&self) {
+        self.get("lag");
+    }
+
     fn get(&self, path: &str) -> String {
         let mut answer = ureq::get(format!("{}/{path}", self.url)).call().expect("it answers");
         answer.body_mut().read_to_string().expect("a text")

@@ -1,6 +1,7 @@
 use crate::cloud::{Cloud, Running};
 use async_trait::async_trait;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Price};
+use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Offer, Provider, ProviderError, ServedPool, conformance};
 use ostler_provider_aws::{AwsConfig, AwsProvider, Template};
 use serde_json::{Value, json};
@@ -9,18 +10,22 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::task::JoinSet;
 
-fn spec(instance: &str, template: Value) -> LaunchSpec {
+pub(crate) fn spec(instance: &str, template: Value) -> LaunchSpec {
     let pool = ServedPool { workload: "w".into(), pool: "p".into(), template };
     LaunchSpec { instance: instance.into(), ..pool.trial() }
 }
 
-async fn launch(provider: &AwsProvider, instance: &str, template: Value) -> Result<CloudId, ProviderError> {
+pub(crate) async fn launch(
+    provider: &AwsProvider,
+    instance: &str,
+    template: Value,
+) -> Result<CloudId, ProviderError> {
     let spec = spec(instance, template);
     provider.launch(&spec, &LaunchToken::of(&spec.instance, spec.attempt)).await
 }
 
 impl Cloud {
-    fn provider(&self, site: &str) -> AwsProvider {
+    pub(crate) fn provider(&self, site: &str) -> AwsProvider {
         let opened = AwsProvider::open(AwsConfig {
             site: site.into(),
             region: "us-west-2".into(),
@@ -46,6 +51,14 @@ impl conformance::Subject for Cloud {
     }
     async fn foreign(&self) -> Vec<CloudId> {
         vec![launch(&self.provider("theirs"), "theirs", Value::Null).await.expect("a good launch")]
+    }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.provider("second")))
+    }
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        let is_denied = disturbance == Some(Disturbance::DeniedTermination);
+        self.deny(if is_denied { "TerminateInstances" } else { "" });
+        is_denied
     }
     async fn foreign_lives(&self) -> bool {
         self.provider("theirs").list().await.expect("a listing").instances.len() == 1
@@ -172,10 +185,19 @@ async fn sizes_and_prices_are_known(cloud: &Cloud) {
     let provider = cloud.provider("ours");
     let offer = async |template| provider.offer(&spec("i", template)).await.expect("AWS knows it");
     let gpu = offer(json!({"instance_types": ["g5.xlarge", "g5.2xlarge"]})).await;
-    assert_eq!(gpu, Offer { cpus: 4, gpus: 1, memory: 16 << 30, price: Price(1_006_000) });
+    assert_eq!(
+        gpu,
+        Offer {
+            cpus: 4,
+            gpus: 1,
+            accelerator: Some("A10G".into()),
+            memory: 16 << 30,
+            price: Price(1_006_000)
+        }
+    );
     // The stand-in has one spot price for everything.
     let spot = offer(json!({"instance_types": ["m5.large"], "capacity_types": ["spot"]})).await;
-    assert_eq!(spot, Offer { cpus: 2, gpus: 0, memory: 8 << 30, price: Price(10) });
+    assert_eq!(spot, Offer { cpus: 2, gpus: 0, accelerator: None, memory: 8 << 30, price: Price(10) });
 }
 
 async fn another_zone_has_what_one_lacks(cloud: &Cloud) {

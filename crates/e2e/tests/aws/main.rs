@@ -2,5 +2,6 @@
 
 mod cloud;
 mod contract;
+mod faults;
 mod queries;
 mod ray;

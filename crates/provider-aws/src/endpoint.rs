@@ -1,0 +1,68 @@
+//! Where the API of a service is. Pure.
+
+use crate::api::Service;
+
+/// The beginnings of the names of regions that have a domain of their own.
+const DOMAINS: [(&str, &str); 2] = [("cn-", "amazonaws.com.cn"), ("eusc-", "amazonaws.eu")];
+
+/// The URL of a service. `setting` is the provider's `endpoint`, and `variable` reads the environment.
+pub(crate) fn url(
+    service: Service,
+    region: &str,
+    setting: Option<&str>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> String {
+    let is_ignored =
+        variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS").is_some_and(|text| text.eq_ignore_ascii_case("true"));
+    let variable = |name: &str| variable(name).filter(|url| !url.is_empty() && !is_ignored);
+    let (name, own) = (service.name, variable(service.variable));
+    // The setting names EC2. AWS has a host for each service, while a mock serves all of them.
+    let setting = setting.map(|url| match url.strip_prefix("https://ec2") {
+        Some(rest) if rest.starts_with(['.', '-']) && rest.contains(".amazonaws.") => {
+            format!("https://{name}{rest}")
+        }
+        _ => url.to_owned(),
+    });
+    let chosen = if name == "ec2" { setting.or(own) } else { own.or(setting) };
+    let domain = DOMAINS
+        .iter()
+        .find(|(start, _)| region.starts_with(start))
+        .map_or("amazonaws.com", |(_, domain)| domain);
+    let url = chosen.or_else(|| variable("AWS_ENDPOINT_URL"));
+    let url = url.unwrap_or_else(|| format!("https://{name}.{region}.{domain}"));
+    format!("{}/", url.trim_end_matches('/'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::{AUTO_SCALING, EC2};
+
+    fn both(region: &str, setting: Option<&str>, variables: &[(&str, &str)]) -> String {
+        let variable = |name: &str| variables.iter().find(|one| one.0 == name).map(|one| one.1.to_owned());
+        [EC2, AUTO_SCALING].map(|service| url(service, region, setting, variable)).join(" ")
+    }
+
+    #[test]
+    fn each_service_has_its_own_host() {
+        assert_eq!(
+            both("eusc-de-east-1", None, &[]),
+            "https://ec2.eusc-de-east-1.amazonaws.eu/ https://autoscaling.eusc-de-east-1.amazonaws.eu/"
+        );
+        assert_eq!(
+            both("us-east-1", Some("https://ec2-fips.us-east-1.amazonaws.com"), &[]),
+            "https://ec2-fips.us-east-1.amazonaws.com/ https://autoscaling-fips.us-east-1.amazonaws.com/"
+        );
+    }
+
+    #[test]
+    fn variables_count_unless_there_is_a_setting() {
+        let (all, scaling) =
+            (("AWS_ENDPOINT_URL", "http://all/"), ("AWS_ENDPOINT_URL_AUTO_SCALING", "http://own"));
+        assert_eq!(both("r", None, &[all]), "http://all/ http://all/");
+        assert_eq!(both("r", Some("http://set"), &[all]), "http://set/ http://set/");
+        assert_eq!(both("r", Some("http://set"), &[all, scaling]), "http://set/ http://own/");
+        let ignored = both("r", None, &[all, ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true")]);
+        assert!(ignored.starts_with("https://ec2.r.amazonaws.com/"), "{ignored}");
+    }
+}
