@@ -1,142 +1,12 @@
-//! Jobs and machines, translated. Pure.
+//! Jobs as the queue describes them, translated to machines. Pure.
 
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Millis, Quantity, Timestamp,
+    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Millis, Timestamp,
 };
-use ostler_provider::{LaunchSpec, ProviderError, quote, tags, variables};
+use ostler_provider::{LaunchSpec, ProviderError, tags};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-
-/// How the jobs of a pool are submitted. What a pool sets comes after what its provider sets.
-#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Template {
-    /// What the job runs.
-    pub command: Option<Command>,
-    /// Where it may run, the preferred partition first.
-    pub partitions: Vec<String>,
-    /// Other options of `sbatch`.
-    pub options: Vec<String>,
-    /// Variables for the job.
-    pub environment: BTreeMap<String, String>,
-}
-
-impl std::fmt::Debug for Template {
-    /// Only the names of the variables: their values may be secrets.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let names = self.environment.keys().collect::<Vec<_>>();
-        f.debug_struct("Template")
-            .field("options", &self.options)
-            .field("environment", &names)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A text for the shell, or a program with its arguments.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(untagged)]
-pub enum Command {
-    /// For `/bin/sh`.
-    Shell(String),
-    /// Without a shell.
-    Words(Vec<String>),
-}
-
-/// What `sbatch` is called with.
-pub(crate) struct Submission {
-    pub(crate) options: Vec<String>,
-    pub(crate) partitions: Vec<String>,
-    pub(crate) script: String,
-    pub(crate) environment: BTreeMap<String, String>,
-}
-
-impl std::fmt::Debug for Submission {
-    /// Without the variables.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Submission").field("options", &self.options).finish_non_exhaustive()
-    }
-}
-
-pub(crate) fn submission(
-    site: &str,
-    general: &Template,
-    spec: &LaunchSpec,
-    token: &LaunchToken,
-) -> Result<Submission, ProviderError> {
-    let tags = tags::write(site, spec, token)?;
-    let own = template(spec)?;
-    let command = own.command.as_ref().or(general.command.as_ref());
-    let mut options = vec![
-        format!("--job-name={}", job_name(site, token)),
-        format!("--comment={}", serde_json::json!(tags)),
-        // If Ostler dies between two attempts to submit, only one of the two jobs ever runs.
-        "--dependency=singleton".to_owned(),
-        // Ostler decides about replacements.
-        "--no-requeue".to_owned(),
-        "--nodes=1".to_owned(),
-        "--ntasks=1".to_owned(),
-    ];
-    options.extend(resources(spec));
-    options.extend(general.options.iter().chain(&own.options).cloned());
-    let mut environment = general.environment.clone();
-    environment.extend(own.environment);
-    environment.extend(spec.environment.clone());
-    // The id is known only once the job has been submitted, see `script`.
-    environment.extend(variables::of(&CloudId::new(""), spec, token));
-    let partitions = if own.partitions.is_empty() { general.partitions.clone() } else { own.partitions };
-    Ok(Submission { options, partitions, script: script(command, spec)?, environment })
-}
-
-/// Unique among the jobs of a user, and with the token first: `squeue` shows only the beginning.
-fn job_name(site: &str, token: &LaunchToken) -> String {
-    format!("{token}@{site}")
-}
-
-fn template(spec: &LaunchSpec) -> Result<Template, ProviderError> {
-    if spec.template.is_null() {
-        return Ok(Template::default());
-    }
-    serde_json::from_value(spec.template.clone())
-        .map_err(|error| invalid(format!("pool {}: `template`: {error}", spec.pool)))
-}
-
-fn resources(spec: &LaunchSpec) -> Vec<String> {
-    let amount = |name: &str, unit: u128| {
-        let amount = u128::try_from(spec.resources.get(name).as_ten_thousandths()).unwrap_or_default();
-        let one = u128::try_from(Quantity::ONE.as_ten_thousandths()).unwrap_or(1);
-        amount.div_ceil(one * unit)
-    };
-    let wanted = [
-        ("--cpus-per-task=", amount("CPU", 1), ""),
-        ("--gres=gpu:", amount("GPU", 1), ""),
-        ("--mem=", amount("memory", 1 << 20), "M"),
-    ];
-    let wanted = wanted.into_iter().filter(|(_, amount, _)| *amount > 0);
-    wanted.map(|(option, amount, unit)| format!("{option}{amount}{unit}")).collect()
-}
-
-fn script(command: Option<&Command>, spec: &LaunchSpec) -> Result<String, ProviderError> {
-    let command = match command {
-        Some(Command::Shell(text)) => text.clone(),
-        Some(Command::Words(words)) if !words.is_empty() => {
-            let quoted: Vec<_> = words.iter().map(|word| quote(word)).collect();
-            format!("exec {}", quoted.join(" "))
-        }
-        _ => {
-            let message = format!(
-                "pool {}: there is nothing to run: set `command` in the provider or the pool",
-                spec.pool
-            );
-            return Err(invalid(message));
-        }
-    };
-    Ok(format!("#!/bin/sh\nexport RAY_CLOUD_INSTANCE_ID=\"$SLURM_JOB_ID\"\n{command}\n"))
-}
-
-fn invalid(message: String) -> ProviderError {
-    ProviderError::new(FailureClass::Permanent, "OSTLER-P801", message)
-}
 
 /// A job of this site, as `squeue --json` describes it. Newer versions of Slurm write some values in another way.
 #[derive(Debug, Clone, Deserialize)]
@@ -195,7 +65,7 @@ impl Number {
 #[serde(untagged)]
 enum Comment {
     Text(String),
-    /// Since Slurm 23.02.
+    /// As Slurm's accounting writes it.
     Object {
         job: String,
     },
@@ -214,14 +84,26 @@ impl Comment {
 pub(crate) fn jobs(output: &str, site: &str) -> Result<(Vec<Job>, Vec<String>), ProviderError> {
     #[derive(Deserialize)]
     struct Answer {
+        #[serde(default)]
+        errors: Vec<Value>,
         jobs: Vec<Value>,
     }
-    let answer: Answer = serde_json::from_str(output).map_err(|error| {
-        let message = format!(
-            "`squeue --json` printed something unexpected: {error}. Ostler needs Slurm 21.08 or newer"
-        );
-        ProviderError::new(FailureClass::Transient, "OSTLER-P803", message)
-    })?;
+    // A site's wrapper around the command may print lines of its own.
+    let before: usize =
+        output.split_inclusive('\n').take_while(|line| !line.starts_with('{')).map(str::len).sum();
+    let answer =
+        Answer::deserialize(&mut serde_json::Deserializer::from_str(&output[before..])).map_err(|error| {
+            let message = format!(
+                "`squeue --json` printed something unexpected: {error}. Ostler needs Slurm 21.08 or newer"
+            );
+            ProviderError::new(FailureClass::Transient, "OSTLER-P803", message)
+        })?;
+    // Slurm 21.08 and 22.05 report a failed query with exit code 0 and no jobs.
+    if let Some(error) = answer.errors.first() {
+        let texts = ["description", "error"].into_iter().filter_map(|key| error[key].as_str());
+        let message = format!("`squeue` failed: {}", last_line(&texts.collect::<Vec<_>>().join(": ")));
+        return Err(ProviderError::new(FailureClass::Transient, "OSTLER-P803", message));
+    }
     let (mut jobs, mut skipped) = (Vec::new(), Vec::new());
     for value in answer.jobs {
         let comment = Comment::deserialize(&value["comment"]).unwrap_or_default();
@@ -292,14 +174,23 @@ impl Job {
     pub(crate) fn refusal(&self) -> Option<FailureClass> {
         let reason = self.state_reason.as_deref()?;
         match reason {
-            "AccountNotAllowed" | "InvalidAccount" | "InvalidQOS" | "QOSNotAllowed" => {
-                Some(FailureClass::Denied)
-            }
-            "BadConstraints" | "PartitionConfig" | "PartitionNodeLimit" | "PartitionTimeLimit" => {
-                Some(FailureClass::Permanent)
-            }
+            "AccountNotAllowed"
+            | "DependencyNeverSatisfied"
+            | "InvalidAccount"
+            | "InvalidQOS"
+            | "JobHeldAdmin"
+            | "JobHoldMaxRequeue"
+            | "QOSNotAllowed"
+            | "ReservationDeleted" => Some(FailureClass::Denied),
+            "BadConstraints" | "MaxMemPerLimit" | "PartitionConfig" | "PartitionNodeLimit"
+            | "PartitionTimeLimit" => Some(FailureClass::Permanent),
             "PartitionDown" | "PartitionInactive" => Some(FailureClass::OutOfCapacity),
-            _ if reason.starts_with("Assoc") || reason.starts_with("QOS") => Some(FailureClass::Quota),
+            _ if ["AccountingPolicy", "Assoc", "Max", "QOS"]
+                .iter()
+                .any(|start| reason.starts_with(start)) =>
+            {
+                Some(FailureClass::Quota)
+            }
             _ => None,
         }
     }
@@ -363,27 +254,6 @@ fn seconds(since_1970: u64) -> Timestamp {
     Timestamp(since_1970.saturating_mul(1000))
 }
 
-/// What it means that `sbatch` failed with this text.
-pub(crate) fn submit_error(text: &str) -> ProviderError {
-    let why = last_line(text);
-    let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    // Everything else was refused by Slurm, which says so in its last line.
-    let class = match () {
-        () if !has(&["Batch job submission failed"])
-            || has(&["Unable to contact", "timed out", "temporarily"]) =>
-        {
-            FailureClass::Transient
-        }
-        () if has(&["QOS policy", "limit"]) => FailureClass::Quota,
-        () if has(&["denied", "Invalid account", "Invalid qos", "authentication", "not permitted"]) => {
-            FailureClass::Denied
-        }
-        () => FailureClass::Permanent,
-    };
-    let hint = if class == FailureClass::Transient { "" } else { ". Check `partitions` and `options`" };
-    ProviderError::new(class, "OSTLER-P804", format!("Slurm refuses the job: {why}{hint}"))
-}
-
 /// A job that was accepted but cannot start.
 pub(crate) fn stuck(job: &Job, class: FailureClass) -> ProviderError {
     let message = format!(
@@ -402,64 +272,8 @@ pub(crate) fn last_line(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use expect_test::expect;
-    use ostler_provider::ServedPool;
+    use crate::submission::tests::spec;
     use serde_json::json;
-
-    fn spec(template: Value) -> LaunchSpec {
-        let amounts = [("CPU", "3.5"), ("GPU", "2"), ("memory", "1073741825")];
-        let amounts = amounts.map(|(name, amount)| (name, amount.parse().expect("an amount")));
-        LaunchSpec {
-            instance: "i".into(),
-            resources: amounts.into_iter().collect(),
-            environment: BTreeMap::from([("JOIN".into(), "a-secret".into())]),
-            ..ServedPool { workload: "w".into(), pool: "p".into(), template }.trial()
-        }
-    }
-
-    fn general() -> Template {
-        Template {
-            command: Some(Command::Shell("work".into())),
-            partitions: vec!["a".into(), "b".into()],
-            options: vec!["--time=60".into()],
-            environment: BTreeMap::new(),
-        }
-    }
-
-    #[test]
-    fn a_machine_becomes_a_job() {
-        let template = json!({"command": ["run", "it's"], "options": ["--time=9"]});
-        let job = submission("here", &general(), &spec(template), &"i.1".into()).expect("it is valid");
-        expect![[r#"
-            --job-name=i.1@here
-            --comment={"ostler-attempt":"1","ostler-instance":"i","ostler-kind":"worker","ostler-pool":"p","ostler-site":"here","ostler-token":"i.1","ostler-workload":"w"}
-            --dependency=singleton
-            --no-requeue
-            --nodes=1
-            --ntasks=1
-            --cpus-per-task=4
-            --gres=gpu:2
-            --mem=1025M
-            --time=60
-            --time=9
-            #!/bin/sh
-            export RAY_CLOUD_INSTANCE_ID="$SLURM_JOB_ID"
-            exec 'run' 'it'\''s'
-        "#]]
-        .assert_eq(&format!("{}\n{}", job.options.join("\n"), job.script));
-        assert_eq!((job.partitions.join(","), job.environment["JOIN"].as_str()), ("a,b".into(), "a-secret"));
-    }
-
-    #[test]
-    fn mistakes_of_a_template_are_named() {
-        let error = |template| {
-            submission("here", &Template::default(), &spec(template), &"i.1".into()).expect_err("a mistake")
-        };
-        let nothing =
-            "pool p: there is nothing to run: set `command` in the provider or the pool [OSTLER-P801]";
-        assert_eq!(error(Value::Null).to_string(), nothing);
-        assert!(error(json!({"comand": "x"})).to_string().contains("unknown field `comand`"));
-    }
 
     /// One job as Slurm 22.05 and as newer versions describe it.
     fn both(state: &str, reason: &str, end: u64) -> [Job; 2] {
@@ -509,6 +323,10 @@ mod tests {
             ("AssocGrpCpuLimit", Some(FailureClass::Quota)),
             ("QOSMaxJobsPerUserLimit", Some(FailureClass::Quota)),
             ("AccountNotAllowed", Some(FailureClass::Denied)),
+            ("MaxCpuPerAccount", Some(FailureClass::Quota)),
+            ("MaxMemPerLimit", Some(FailureClass::Permanent)),
+            ("JobHeldAdmin", Some(FailureClass::Denied)),
+            ("ReservationDeleted", Some(FailureClass::Denied)),
         ] {
             assert_eq!(class("PENDING", reason), [(queued, refusal); 2], "{reason}");
         }
@@ -517,22 +335,8 @@ mod tests {
     }
 
     #[test]
-    fn what_sbatch_says_has_a_class() {
-        let told = |text: &str| submit_error(&format!("sbatch: error: {text}\n"));
-        let failed = |why: &str| told(&format!("Batch job submission failed: {why}"));
-        assert_eq!(failed("Invalid partition name specified").class, FailureClass::Permanent);
-        assert_eq!(
-            failed("Invalid account or account/partition combination specified").class,
-            FailureClass::Denied
-        );
-        assert_eq!(
-            failed("Job violates accounting/QOS policy (job submit limit)").class,
-            FailureClass::Quota
-        );
-        assert_eq!(
-            failed("Unable to contact slurm controller (connect failure)").class,
-            FailureClass::Transient
-        );
-        assert_eq!(told("Socket timed out on send/recv operation").class, FailureClass::Transient);
+    fn lines_around_the_answer_are_skipped() {
+        let (jobs, _) = jobs("Welcome {you}\n{\n\"jobs\": []}\nGoodbye\n", "here").expect("it is valid");
+        assert!(jobs.is_empty());
     }
 }

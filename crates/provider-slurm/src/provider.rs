@@ -1,7 +1,8 @@
 //! The provider contract on top of Slurm's queue.
 
-use crate::map::{self, Job, Submission, Template};
-use crate::slurm::Slurm;
+use crate::map::{self, Job};
+use crate::slurm::{Slurm, Submitted};
+use crate::submission::{Submission, Template, submission};
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, now};
@@ -86,7 +87,7 @@ impl SlurmProvider {
         let mut jobs = queue.of(token);
         let first = jobs.next().cloned();
         for double in jobs.filter(|job| job.phase().is_some()) {
-            self.slurm.scancel(&double.id()).await?;
+            self.slurm.scancel(&double.id(), None).await?;
         }
         Ok(first)
     }
@@ -96,9 +97,10 @@ impl SlurmProvider {
     async fn fits_elsewhere(&self, job: &Submission) -> Result<bool, ProviderError> {
         for partition in job.partitions.iter().filter(|_| job.partitions.len() > 1) {
             let later = ["--begin=now+1hour", "--job-name=ostler-trial"];
-            let id = self.slurm.sbatch(job, std::slice::from_ref(partition), &later).await?;
+            let Submitted { id, cluster } =
+                self.slurm.sbatch(job, std::slice::from_ref(partition), &later).await?;
             let seen = self.queue().await;
-            self.slurm.scancel(&id).await?;
+            self.slurm.scancel(&id, cluster.as_deref()).await?;
             if seen?.job(&id).is_some_and(|job| job.refusal().is_none()) {
                 return Ok(true);
             }
@@ -137,7 +139,7 @@ impl Provider for SlurmProvider {
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let submission = map::submission(&self.config.site, &self.config.template, spec, token)?;
+        let submission = submission(&self.config.site, &self.config.template, spec, token)?;
         let job = match self.submitted(token).await? {
             Some(job) => job,
             None => {
@@ -147,12 +149,18 @@ impl Provider for SlurmProvider {
                 if let Some((job, class)) = held.filter_map(|job| Some((job, job.held()?))).next() {
                     return Err(map::stuck(job, class));
                 }
-                let id = self.slurm.sbatch(&submission, &submission.partitions, &[]).await?;
+                let Submitted { id, cluster } =
+                    self.slurm.sbatch(&submission, &submission.partitions, &[]).await?;
                 let Some(job) = self.submitted(token).await? else {
-                    self.slurm.scancel(&id).await?;
-                    let message = format!(
-                        "job {id} lost its comment, by which Ostler recognizes it. Slurm must keep `--comment`"
-                    );
+                    self.slurm.scancel(&id, cluster.as_deref()).await?;
+                    let message = match cluster {
+                        Some(cluster) => format!(
+                            "job {id} went to cluster {cluster}, where Ostler cannot see it. Remove `--clusters`, and set `conf_file` to that cluster's `slurm.conf`"
+                        ),
+                        None => format!(
+                            "job {id} lost its comment, by which Ostler recognizes it. Slurm must keep `--comment`"
+                        ),
+                    };
                     return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P805", message));
                 };
                 job
@@ -160,7 +168,7 @@ impl Provider for SlurmProvider {
         };
         match job.refusal().filter(|_| job.phase() == Some(CloudPhase::Queued)) {
             Some(class) if !self.fits_elsewhere(&submission).await? => {
-                self.slurm.scancel(&job.id()).await?;
+                self.slurm.scancel(&job.id(), None).await?;
                 Err(map::stuck(&job, class))
             }
             _ => Ok(job.id()),
@@ -172,10 +180,15 @@ impl Provider for SlurmProvider {
         let queue = self.queue().await?;
         match queue.job(id).and_then(Job::phase) {
             Some(CloudPhase::Queued | CloudPhase::Pending | CloudPhase::Running) => {
-                self.slurm.scancel(id).await
+                self.slurm.scancel(id, None).await
             }
             Some(CloudPhase::Stopping) | None => Ok(()),
         }
+    }
+
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
+        let token = LaunchToken::of(&spec.instance, spec.attempt);
+        self.slurm.dry_run(&submission(&self.config.site, &self.config.template, spec, &token)?).await
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {

@@ -1,6 +1,7 @@
 //! Slurm's commands, with limits on their time and output.
 
-use crate::map::{self, Submission};
+use crate::map;
+use crate::submission::{Submission, submit_error};
 use ostler_model::{CloudId, FailureClass, Millis};
 use ostler_provider::ProviderError;
 use std::path::PathBuf;
@@ -18,6 +19,26 @@ const OUTPUT_MAX: u64 = 512 << 20;
 const PASSED_ON: [&str; 11] =
     ["HOME", "LANG", "LC_ALL", "LC_CTYPE", "LOGNAME", "PATH", "SHELL", "SLURM_CONF", "TMPDIR", "TZ", "USER"];
 
+/// A job that `sbatch` has accepted.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Submitted {
+    pub(crate) id: CloudId,
+    /// Set if the options chose a cluster. The same id means another job in each cluster.
+    pub(crate) cluster: Option<String>,
+}
+
+impl Submitted {
+    /// Reads `ID` or `ID;CLUSTER`, among whatever a site's wrapper around `sbatch` prints.
+    fn read(output: &str) -> Option<Self> {
+        output.lines().rev().map(str::trim).find_map(|line| {
+            let (id, cluster) =
+                line.split_once(';').map_or((line, None), |(id, cluster)| (id, Some(cluster)));
+            let is_id = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_digit());
+            is_id.then(|| Self { id: CloudId::new(id), cluster: cluster.map(str::to_owned) })
+        })
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Slurm {
     working_dir: PathBuf,
@@ -33,38 +54,49 @@ impl Slurm {
 
     /// Every job that `slurmctld` knows.
     pub(crate) async fn squeue(&self) -> Result<String, ProviderError> {
-        // Newer versions leave out the jobs of others; older ones ignore the options beside `--json`.
+        // Newer versions leave out the jobs of others; older ones ignore the options beside `--json`. Without `--all`, newer ones also
+        // leave out our own jobs in hidden partitions.
         let mut command = self.command("squeue");
-        command.args(["--json", "--me", "--states=all"]);
+        command.args(["--json", "--me", "--all", "--states=all"]);
         self.run(command, "").await?.map_err(|error| failed("squeue", &error))
     }
 
-    /// Submits a job, and returns its id.
     pub(crate) async fn sbatch(
         &self,
         job: &Submission,
         partitions: &[String],
         more: &[&str],
-    ) -> Result<CloudId, ProviderError> {
+    ) -> Result<Submitted, ProviderError> {
+        let output = self.submit(job, partitions, more).await?;
+        Submitted::read(&output)
+            .ok_or_else(|| failed("sbatch", &format!("it printed {output:?}, not the id of a job")))
+    }
+
+    /// Asks whether Slurm would accept the job, and whether it could be cancelled from here.
+    pub(crate) async fn dry_run(&self, job: &Submission) -> Result<(), ProviderError> {
+        self.submit(job, &job.partitions, &["--test-only"]).await?;
+        let mut command = self.command("scancel");
+        command.arg("--version");
+        self.run(command, "").await?.map(drop).map_err(|error| failed("scancel", &error))
+    }
+
+    async fn submit(
+        &self,
+        job: &Submission,
+        partitions: &[String],
+        more: &[&str],
+    ) -> Result<String, ProviderError> {
         let mut command = self.command("sbatch");
         command.arg("--parsable").args(&job.options).args(more).envs(&job.environment);
         if !partitions.is_empty() {
             command.arg(format!("--partition={}", partitions.join(",")));
         }
-        let output = self.run(command, &job.script).await?.map_err(|error| map::submit_error(&error))?;
-        // With several clusters, the name of the cluster follows.
-        let id = output.trim().split(';').next().unwrap_or_default();
-        let is_id = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_digit());
-        if is_id {
-            Ok(CloudId::new(id))
-        } else {
-            Err(failed("sbatch", &format!("it printed {id:?}, not the id of a job")))
-        }
+        self.run(command, &job.script).await?.map_err(|error| submit_error(&error))
     }
 
-    pub(crate) async fn scancel(&self, id: &CloudId) -> Result<(), ProviderError> {
+    pub(crate) async fn scancel(&self, id: &CloudId, cluster: Option<&str>) -> Result<(), ProviderError> {
         let mut command = self.command("scancel");
-        command.arg(id.as_str());
+        command.args(cluster.map(|name| format!("--clusters={name}"))).arg(id.as_str());
         match self.run(command, "").await? {
             // It may have ended just now.
             Err(error) if !error.contains("Invalid job id") && !error.contains("already completing") => {
@@ -131,4 +163,18 @@ async fn read(stdout: Option<ChildStdout>) -> std::io::Result<Vec<u8>> {
 fn failed(program: &str, why: &str) -> ProviderError {
     let message = format!("`{program}` failed: {}", map::last_line(why));
     ProviderError::new(FailureClass::Transient, "OSTLER-P803", message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_is_known_by_its_id_and_its_cluster() {
+        let job =
+            |cluster: Option<&str>| Some(Submitted { id: "7".into(), cluster: cluster.map(str::to_owned) });
+        assert_eq!(Submitted::read("You have 12 hours left\n7\nThank you\n"), job(None));
+        assert_eq!(Submitted::read("7;other\n"), job(Some("other")));
+        assert_eq!(Submitted::read("Submitted\n"), None);
+    }
 }

@@ -1,6 +1,7 @@
 use crate::lab::Lab;
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
+use ostler_provider::conformance::Disturbance;
 use ostler_provider::{Capabilities, LaunchSpec, Provider, ProviderError, ServedPool, conformance};
 use ostler_provider_slurm::SlurmProvider;
 use serde_json::{Value, json};
@@ -31,6 +32,14 @@ impl conformance::Subject for Lab {
     async fn foreign(&self) -> Vec<CloudId> {
         vec![launch(&self.provider("theirs"), "theirs", Value::Null).await.expect("a good launch")]
     }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.provider("second")))
+    }
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        let is_silent = disturbance == Some(Disturbance::EmptyListing);
+        self.silence_controller(is_silent);
+        is_silent
+    }
     async fn foreign_lives(&self) -> bool {
         self.provider("theirs").list().await.expect("a listing").instances.len() == 1
     }
@@ -52,6 +61,46 @@ async fn slurm_keeps_the_contract_and_its_queue_is_respected() {
     partitions_are_tried_in_order(&lab).await;
     a_requeued_job_stays_the_same_machine(&lab).await;
     a_job_that_is_held_later_is_a_refusal(&lab).await;
+    options_replace_those_of_the_pool(&lab).await;
+    a_dry_run_submits_nothing(&lab).await;
+    a_failed_query_is_not_an_empty_queue(&lab).await;
+}
+
+async fn options_replace_those_of_the_pool(lab: &Lab) {
+    let provider = lab.provider("ours");
+    let resources = [("memory", "1073741824".parse().expect("an amount"))].into_iter().collect();
+    let template = json!({"partitions": ["hidden"], "options": ["--mem-per-cpu=100M"]});
+    let job = LaunchSpec { resources, ..spec("memory", template) };
+    let id = provider.launch(&job, &"memory.1".into()).await.expect("it is accepted");
+    assert_eq!(lab.run("squeue", &["-h", "-o", "%m", "-j", id.as_str()]).trim(), "100M");
+    provider.terminate(&id).await.expect("it is cancelled");
+    for options in
+        [json!(["--mem=1G", "--mem-per-cpu=1G"]), json!(["--acount=physics"]), json!(["--time=soon"])]
+    {
+        let error = launch(&provider, "wrong", json!({"options": options})).await.expect_err("a mistake");
+        assert_eq!(error.class, FailureClass::Permanent, "{error}");
+    }
+}
+
+async fn a_dry_run_submits_nothing(lab: &Lab) {
+    let provider = lab.provider("ours");
+    provider.dry_run(&spec("trial", Value::Null)).await.expect("it would be accepted");
+    let error =
+        provider.dry_run(&spec("trial", json!({"partitions": ["nope"]}))).await.expect_err("a mistake");
+    assert!(error.message.contains("Invalid partition name"), "{error}");
+    assert!(!lab.run("squeue", &["--states=all", "-o", "%j"]).contains("trial"));
+}
+
+/// Slurm 22.05 exits with 0 then.
+async fn a_failed_query_is_not_an_empty_queue(lab: &Lab) {
+    lab.silence_controller(true);
+    let listing = lab.provider("ours").list().await;
+    lab.silence_controller(false);
+    let error = listing.expect_err("the controller does not answer");
+    assert!(
+        error.class == FailureClass::Transient && error.message.starts_with("`squeue` failed"),
+        "{error}"
+    );
 }
 
 async fn refusals_have_slurms_reason(lab: &Lab) {

@@ -15,11 +15,14 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) struct Lab {
     pub(crate) dir: tempfile::TempDir,
     daemons: Vec<Child>,
+    /// Accepts connections and never answers.
+    silent: TcpListener,
 }
 
 impl Lab {
     pub(crate) fn start() -> Self {
-        let mut lab = Self { dir: tempfile::tempdir().expect("a directory"), daemons: Vec::new() };
+        let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let mut lab = Self { dir: tempfile::tempdir().expect("a directory"), daemons: Vec::new(), silent };
         let dir = lab.dir.path().to_owned();
         fs::create_dir(dir.join("state")).expect("a directory");
         fs::write(dir.join("munge.key"), random()).expect("a key");
@@ -49,6 +52,15 @@ impl Lab {
 
     pub(crate) fn conf(&self) -> PathBuf {
         self.dir.path().join("slurm.conf")
+    }
+
+    /// Sends Slurm's commands to a controller that does not answer, or to the real one again.
+    pub(crate) fn silence_controller(&self, is_silent: bool) {
+        let port = self.silent.local_addr().expect("an address").port();
+        let (real, silent) = ("\nSlurmctldPort=", format!("\nMessageTimeout=1\nSlurmctldPort={port}\n#"));
+        let conf = fs::read_to_string(self.conf()).expect("it can be read").replace(&silent, real);
+        fs::write(self.conf(), if is_silent { conf.replace(real, &silent) } else { conf })
+            .expect("it is written");
     }
 
     fn daemon(&mut self, program: &str, options: &[String]) {
@@ -153,5 +165,6 @@ fn conf(dir: &Path) -> String {
     }
     text + "PartitionName=cpu Nodes=ALL Default=YES MaxTime=INFINITE State=UP\n\
             PartitionName=short Nodes=n1 MaxTime=5 State=UP\n\
+            PartitionName=hidden Nodes=ALL Hidden=YES State=UP\n\
             PartitionName=physics Nodes=ALL AllowAccounts=physics State=UP\n"
 }
