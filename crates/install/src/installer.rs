@@ -94,6 +94,30 @@ impl Installer {
         Ok(())
     }
 
+    /// Checks that this host has what an installation needs.
+    ///
+    /// # Errors
+    /// `OSTLER-P724`: a program is missing. `OSTLER-P721`: the key is. `OSTLER-P725`: a file to copy is.
+    pub async fn check(&self, pool: &str, recipe: &Recipe) -> Result<(), ProviderError> {
+        let programs = [Some(("ssh", "-V")), recipe.copies_files().then_some(("rsync", "--version"))];
+        for (program, version) in programs.into_iter().flatten() {
+            Command::new(program).arg(version).output().await.map_err(|error| no_program(program, &error))?;
+        }
+        if let Some(key) = self.ssh.key_file()
+            && let Err(error) = File::open(expand(&key.to_string_lossy()))
+        {
+            let message = format!("cannot read the private key {}: {error}", key.display());
+            return Err(ProviderError::new(FailureClass::Denied, "OSTLER-P721", message));
+        }
+        match recipe.sources().find(|source| !Path::new(&expand(source)).exists()) {
+            Some(source) => {
+                let message = format!("pool {pool}: `file_mounts`: {source} does not exist on this host");
+                Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P725", message))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// What is being done on a machine, or was, and where its log is.
     pub fn details(&self, id: &CloudId) -> Option<String> {
         let log = self.path(id);
@@ -109,7 +133,7 @@ impl Installer {
         let (began, mut pause) = (Instant::now(), Duration::from_millis(500));
         loop {
             let error = match self.ssh.run(job.host, script, &[], SCRIPT).await {
-                Ok(output) => return Ok(output.contains("started")),
+                Ok(output) => return Ok(output.trim() == "started"),
                 Err(error) => error,
             };
             let patience = match error.class {
@@ -148,6 +172,10 @@ impl Installer {
         let _ = writeln!(&mut &*log, "\n==> {}", step.title); // what matters comes from the command
         match &step.work {
             Work::Run(command) => self.run(self.ssh.terminal(job.host, command), job, log).await,
+            Work::LogOut => {
+                self.ssh.log_out(job.host).await;
+                Ok(())
+            }
             Work::Copy { from, to, options, optional } => {
                 let from = expand(from);
                 if *optional && !Path::new(&from).exists() {

@@ -35,6 +35,8 @@ pub(crate) enum Work {
     Run(String),
     /// A copy of a local file or directory; one that is missing may be `optional`.
     Copy { from: String, to: String, options: Vec<String>, optional: bool },
+    /// The end of the shared connection. A login gets its groups only once, and a command may have added the user to `docker`.
+    LogOut,
 }
 
 impl Recipe {
@@ -55,6 +57,16 @@ impl Recipe {
     /// Is there a command that starts the worker?
     pub fn starts_something(&self) -> bool {
         !self.start_commands.is_empty()
+    }
+
+    /// Whether machines need `rsync`.
+    pub fn copies_files(&self) -> bool {
+        !self.file_mounts.is_empty() || !self.cluster_synced_files.is_empty()
+    }
+
+    /// The files and directories on this host that must exist.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &String> {
+        self.file_mounts.values()
     }
 
     /// The shell command that ends what a search for processes would not find: the container.
@@ -79,7 +91,9 @@ impl Recipe {
             _ => here(command),
         };
         let mut steps = self.copies(cluster);
-        steps.extend(numbered("initialization command", &self.initialization_commands, here));
+        for step in numbered("initialization command", &self.initialization_commands, here) {
+            steps.extend([step, Step { title: "logging out".to_owned(), work: Work::LogOut }]);
+        }
         if let Some(docker) = self.docker() {
             let mounts = self.file_mounts.keys().map(|to| (mount_point(cluster, to), to.clone()));
             let start = docker.start(&mounts.collect::<Vec<_>>());
@@ -161,6 +175,7 @@ mod tests {
         let line = |step: Step| match step.work {
             Work::Run(command) => format!("{}:\n  {command}\n", step.title),
             Work::Copy { from, to, options, .. } => format!("{}: {from} → {to} {options:?}\n", step.title),
+            Work::LogOut => format!("{}\n", step.title),
         };
         recipe.steps("m", "demo", &variables).into_iter().map(line).collect()
     }

@@ -17,6 +17,9 @@ const OUTPUT_MAX: u64 = 1 << 20;
 /// How long a host may take to accept a connection.
 const CONNECT_S: u32 = 5;
 
+/// A line that sets our output apart from what a host's shell prints at login, for example in `~/.bashrc`.
+const MARK: &str = "ostler-output";
+
 /// In a shell: a text that is another one after each start of the host, also if the host is a container.
 pub const LIFE: &str =
     "$(cat /proc/sys/kernel/random/boot_id)-$(cut -d ' ' -f 22 /proc/1/stat 2>/dev/null || true)";
@@ -158,13 +161,31 @@ impl Ssh {
         ssh
     }
 
+    /// Makes the next command log in again. Commands that are using the shared connection go on.
+    pub(crate) async fn log_out(&self, host: &Host) {
+        let words = self.program(host);
+        let mut ssh = Command::new(&words[0]);
+        ssh.args(&words[1..]).args(["-O", "stop", &self.target(host)]);
+        let _ = ssh.stdin(Stdio::null()).kill_on_drop(true).output().await; // there may be no shared connection
+    }
+
+    /// The private key, if one is configured.
+    pub(crate) fn key_file(&self) -> Option<&Path> {
+        self.login.key_file.as_deref()
+    }
+
     /// Copies a file or a directory to a host.
     pub(crate) fn copy(&self, host: &Host, from: &str, to: &str, options: &[String]) -> Command {
-        let rsh: Vec<String> = self.program(host).iter().map(|word| rsh_word(word)).collect();
+        // rsync takes anything before its own first bytes for another protocol.
+        let skip =
+            format!(r#""$@" | {{ while read -r line && [ "$line" != {MARK} ]; do :; done; exec cat; }}"#);
+        let words = ["sh", "-c", &skip, "sh"].map(str::to_owned).into_iter().chain(self.program(host));
+        let rsh: Vec<String> = words.map(|word| rsh_word(&word)).collect();
         let name = if host.name.contains(':') { format!("[{}]", host.name) } else { host.name.clone() };
         let target = self.target(host).replace(&host.name, &name);
         let mut rsync = Command::new("rsync");
-        rsync.args(["-az", "--rsh", &rsh.join(" ")]).args(options).arg("--");
+        rsync.args(["-az", "--blocking-io", "--rsh", &rsh.join(" ")]);
+        rsync.arg(format!("--rsync-path=echo; echo {MARK}; rsync")).args(options).arg("--");
         rsync.args([from, &format!("{target}:{to}")]).stdin(Stdio::null());
         rsync
     }
@@ -191,26 +212,32 @@ impl Ssh {
         let (Some(mut stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
             return Err(unreachable(host, "ssh has no pipes"));
         };
-        let (mut output, mut complaint) = (String::new(), String::new());
+        let (mut output, mut complaint) = (Vec::new(), Vec::new());
         let (mut stdout, mut stderr) = (stdout.take(OUTPUT_MAX), stderr.take(OUTPUT_MAX));
+        let script = format!("printf '\\n{MARK}\\n'; trap 'echo {MARK}' EXIT\n{script}");
         let talk = async {
             let write = async {
                 let _ = stdin.write_all(script.as_bytes()).await; // ssh says itself why it does not listen
                 drop(stdin);
             };
-            let (_, read, _) = tokio::join!(
-                write,
-                stdout.read_to_string(&mut output),
-                stderr.read_to_string(&mut complaint)
-            );
+            let (_, read, _) =
+                tokio::join!(write, stdout.read_to_end(&mut output), stderr.read_to_end(&mut complaint));
             read?;
             child.wait().await
         };
         match tokio::time::timeout(limit, talk).await {
             Err(_) => Err(unreachable(host, &format!("no answer within {} s", limit.as_secs()))),
             Ok(Err(error)) => Err(unreachable(host, &error.to_string())),
-            Ok(Ok(status)) if status.success() => Ok(output),
-            Ok(Ok(status)) => Err(explain(host, status.code(), &complaint)),
+            Ok(Ok(status)) if status.success() => {
+                let output = String::from_utf8_lossy(&output);
+                let answer = output.split(&format!("{MARK}\n")).nth(1).map(str::to_owned);
+                answer.ok_or_else(|| {
+                    let message =
+                        format!("{host}: its shell does not run Ostler's commands: {}", last_line(&output));
+                    ProviderError::new(FailureClass::Transient, "OSTLER-P723", message)
+                })
+            }
+            Ok(Ok(status)) => Err(explain(host, status.code(), &String::from_utf8_lossy(&complaint))),
         }
     }
 }

@@ -2,6 +2,7 @@
 # called after the current life of the host, so a restart ends the claim together with what ran under it.
 #
 #   look                            prints the claim, and `ending` if the machine is being ended
+#   check [PROGRAM]                 fails unless a claim can be created, and `bash` and the program exist
 #   claim CLAIM                     creates the claim unless there is one, and prints the one that holds
 #   end ID TOKEN GRACE [COMMAND]    ends the machine's processes in the background, then removes its claim
 
@@ -16,6 +17,12 @@ case $1 in
 look)
     if [ -e "$file" ]; then cat "$file"; fi
     if [ -e "$file.end" ]; then echo ending; fi
+    ;;
+check)
+    for program in bash ${2:+"$2"}; do
+        command -v "$program" >/dev/null || { echo "$program is not installed" >&2; exit 1; }
+    done
+    new=$(mktemp "$file.XXXXXX") && rm "$new"
     ;;
 claim)
     new=$(mktemp "$file.XXXXXX") || exit

@@ -18,6 +18,8 @@ const LIMIT: Duration = Duration::from_secs(9);
 const USED: Duration = Duration::from_secs(10);
 const FREE: Duration = Duration::from_secs(60);
 const UNREACHABLE: Duration = Duration::from_secs(30);
+/// Errors which say that a host is gone: nothing answers at its address, or another host does.
+const GONE: [&str; 2] = ["OSTLER-P720", "OSTLER-P722"];
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
@@ -120,8 +122,13 @@ impl Spot {
             state.record.clone().filter(|record| record.ended && !ending)
         };
         if let Some(record) = unheard {
-            self.tell_end(ssh, &record.claim, Duration::ZERO).await;
+            let _ = self.tell_end(ssh, &record.claim, Duration::ZERO).await; // it is tried again next time
         }
+    }
+
+    /// Tries what a machine needs on the host, without claiming it.
+    pub(crate) async fn check(&self, ssh: &Ssh, needs_rsync: bool) -> Result<(), ProviderError> {
+        self.run(ssh, &["check", if needs_rsync { "rsync" } else { "" }]).await.map(drop)
     }
 
     /// Tries to get the host for a machine. False: somebody else has it, or it cannot be reached.
@@ -139,23 +146,27 @@ impl Spot {
         is_ours
     }
 
-    /// Ends the machine on it. If the host cannot be reached, it is told later.
-    pub(crate) async fn end(&self, ssh: &Ssh, id: &CloudId, grace: Duration) {
+    /// Ends the machine on it. If the host cannot be reached, it is told later. If it answers and refuses, the worker still runs.
+    pub(crate) async fn end(&self, ssh: &Ssh, id: &CloudId, grace: Duration) -> Result<(), ProviderError> {
         let _turn = self.turn.lock().await;
         let Some(record) = self.state().record.clone().filter(|record| record.claim.id == *id) else {
-            return;
+            return Ok(());
         };
-        if !self.tell_end(ssh, &record.claim, grace).await {
-            self.set(Some(Record { ended: true, ..record }));
+        match self.tell_end(ssh, &record.claim, grace).await {
+            Err(error) if GONE.contains(&error.code) => {
+                self.set(Some(Record { ended: true, ..record }));
+                Ok(())
+            }
+            told => told,
         }
     }
 
-    async fn tell_end(&self, ssh: &Ssh, claim: &Claim, grace: Duration) -> bool {
+    async fn tell_end(&self, ssh: &Ssh, claim: &Claim, grace: Duration) -> Result<(), ProviderError> {
         let (token, grace) = (claim.token().unwrap_or_else(|| "".into()), grace.as_secs().to_string());
         let stop = claim.stop.as_deref().unwrap_or_default();
-        let told = self.run(ssh, &["end", claim.id.as_str(), token.as_str(), &grace, stop]).await.is_ok();
-        self.state().ending |= told;
-        told
+        self.run(ssh, &["end", claim.id.as_str(), token.as_str(), &grace, stop]).await?;
+        self.state().ending = true;
+        Ok(())
     }
 
     async fn run(&self, ssh: &Ssh, arguments: &[&str]) -> Result<String, ProviderError> {

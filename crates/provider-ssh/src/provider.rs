@@ -126,7 +126,7 @@ impl Provider for SshProvider {
         self.0.look(|spot| !spot.was_looked_at()).await;
         if let Some(spot) = self.0.spot_of(id) {
             let grace = Duration::from_millis(self.0.config.stop_grace.0);
-            spot.end(self.0.installer.ssh(), id, grace).await;
+            spot.end(self.0.installer.ssh(), id, grace).await?;
         }
         Ok(())
     }
@@ -147,10 +147,31 @@ impl Provider for SshProvider {
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
-        let configured = self.configure(pools).err();
-        self.0.look(|_| true).await;
-        let troubles = self.0.spots.iter().filter_map(|spot| spot.state().trouble.clone());
-        configured.into_iter().chain(troubles).map(|error| Problem { pool: None, error }).collect()
+        if let Err(error) = self.configure(pools) {
+            return vec![Problem { pool: None, error }];
+        }
+        let recipe = |pool: &ServedPool| Recipe::of(pool.pool.as_str(), &pool.template).unwrap_or_default();
+        let copying = pools.iter().filter(|pool| recipe(pool).copies_files());
+        let need_rsync: Vec<_> =
+            copying.flat_map(|pool| self.0.allowed(&pool.pool, &pool.template)).flatten().collect();
+        let mut checks = JoinSet::new();
+        for (n, spot) in self.0.spots.iter().enumerate() {
+            let needs_rsync = need_rsync.iter().any(|other| Arc::ptr_eq(other, spot));
+            let (inner, spot) = (self.0.clone(), spot.clone());
+            checks.spawn(async move {
+                let _slot = inner.looks.acquire().await;
+                (n, spot.check(inner.installer.ssh(), needs_rsync).await)
+            });
+        }
+        let of_hosts: BTreeMap<_, _> = checks.join_all().await.into_iter().collect();
+        let of_hosts =
+            of_hosts.into_values().filter_map(|result| Some(Problem { pool: None, error: result.err()? }));
+        let mut problems: Vec<_> = of_hosts.collect();
+        for pool in pools {
+            let here = self.0.installer.check(pool.pool.as_str(), &recipe(pool)).await;
+            problems.extend(here.err().map(|error| Problem { pool: Some(pool.pool.clone()), error }));
+        }
+        problems
     }
 
     fn log_file(&self, id: &CloudId) -> Option<PathBuf> {

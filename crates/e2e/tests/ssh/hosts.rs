@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use ostler_e2e::Hosts;
 use ostler_install::{HostKeys, Login};
 use ostler_model::{CloudId, CloudPhase, FailureClass, Millis};
+use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_ssh::{SshConfig, SshProvider};
 use serde_json::json;
@@ -67,6 +68,25 @@ impl conformance::Subject for Place {
     }
     async fn foreign(&self) -> Vec<CloudId> {
         vec![launch(&self.open("theirs"), &spec("theirs")).await.expect("a free host")]
+    }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.open("second")))
+    }
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        let mut hosts = self.hosts();
+        let (keys, key) = (hosts.key().with_file_name("authorized_keys"), hosts.key().with_extension("pub"));
+        let is_denied = disturbance == Some(Disturbance::DeniedTermination);
+        fs::write(keys, if is_denied { Vec::new() } else { fs::read(key).expect("a key") })
+            .expect("it is written");
+        for n in 0..hosts.names().len() {
+            let banner = if disturbance == Some(Disturbance::Noise) { "echo Welcome" } else { "" };
+            fs::write(hosts.host(n).home().join(".bashrc"), banner).expect("a .bashrc");
+            if is_denied {
+                // This ends the shared connection.
+                hosts.host(n).boot();
+            }
+        }
+        disturbance != Some(Disturbance::EmptyListing)
     }
     async fn foreign_lives(&self) -> bool {
         self.open("theirs").list().await.expect("a listing").instances.len() == 1
@@ -291,7 +311,53 @@ async fn a_host_that_leaves_the_configuration_keeps_its_machine_to_the_end() {
     assert_eq!(refused.message, "there are no hosts");
 }
 
-async fn until(what: &str, mut done: impl FnMut() -> bool) {
+/// `echo` in `~/.bashrc` is common, and bash reads that file for commands over SSH too.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shell_may_print_at_login() {
+    let place = Place::new(1);
+    let home = place.hosts().host(0).home().to_owned();
+    fs::write(home.join(".bashrc"), "printf 'agent started\\n\\377{'; trap 'echo bye' EXIT\n")
+        .expect("a .bashrc");
+    let source = place.dir.path().join("model");
+    fs::write(&source, "weights").expect("a file");
+    let template = json!({"file_mounts": {"~/model": source}, "start_commands": ["cp ~/model ~/ran"]});
+    let spec = LaunchSpec { template, ..spec("i") };
+    let id = launch(&place.open("ours"), &spec).await.expect("a free host");
+    let provider = place.open("ours");
+    assert_eq!(provider.list().await.expect("a listing").instances.len(), 1);
+    provider.install(&id, &spec).await.expect("it is set up");
+    assert_eq!(fs::read_to_string(home.join("ran")).expect("it was started"), "weights");
+}
+
+/// Ray's examples add the user to the group `docker`, which only a new login has.
+#[tokio::test(flavor = "multi_thread")]
+async fn each_initialization_command_is_followed_by_a_new_login() {
+    let place = Place::new(1);
+    let note = "echo $SSH_CONNECTION >>~/logins";
+    let template =
+        json!({"initialization_commands": [note, note], "setup_commands": [note], "start_commands": [note]});
+    let (provider, spec) = (place.open("ours"), LaunchSpec { template, ..spec("i") });
+    let id = launch(&provider, &spec).await.expect("a free host");
+    provider.install(&id, &spec).await.expect("it is set up");
+    let logins = fs::read_to_string(place.hosts().host(0).home().join("logins")).expect("it was written");
+    let logins: Vec<_> = logins.lines().collect();
+    assert!(logins[0] != logins[1] && logins[1] != logins[2] && logins[2] == logins[3], "{logins:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_check_finds_what_a_machine_would_lack() {
+    let place = Place::new(2);
+    let provider = place.open("ours");
+    assert_eq!(provider.check(&[pool("p", json!({}))]).await, []);
+    place.hosts().host(1).install("mktemp", "#!/bin/sh\necho 'mktemp: Read-only file system' >&2; exit 1\n");
+    let problems = provider.check(&[pool("p", json!({"file_mounts": {"~/a": "/no/such/file"}}))]).await;
+    let [host, pool] = &problems[..] else { panic!("{problems:?}") };
+    assert!(host.error.message.contains("Read-only file system"), "{host:?}");
+    assert_eq!(pool.error.message, "pool p: `file_mounts`: /no/such/file does not exist on this host");
+    assert_eq!(place.hosts().claimed(), 0);
+}
+
+pub(crate) async fn until(what: &str, mut done: impl FnMut() -> bool) {
     for _ in 0..600 {
         if done() {
             return;
