@@ -195,7 +195,7 @@ impl RayProvider {
         };
         let start = cluster.worker_start_ray_commands.clone();
         let standard = || vec!["ray stop".into(), "ray start --address=$RAY_HEAD_IP:6379".into()];
-        json!({
+        let mut template = json!({
             "node_config": own.node_config,
             "file_mounts": cluster.file_mounts,
             "cluster_synced_files": cluster.cluster_synced_files,
@@ -206,7 +206,12 @@ impl RayProvider {
             "docker": docker,
             "setup_commands": setup,
             "start_commands": start.unwrap_or_else(standard),
-        })
+        });
+        // Such a file can only be checked, and no launch can be tried before `ray up` has added the network and the key.
+        if matches!(self, Self::Nodes(name, _) if *name != "external") && !cluster.is_prepared() {
+            template["awaits_ray_up"] = json!(true);
+        }
+        template
     }
 
     /// The cloud's name for machines of a node type.

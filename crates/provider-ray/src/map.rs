@@ -9,7 +9,6 @@ use serde_json::{Map, Value, json};
 /// One line of the script.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Answer {
-    #[serde(default)]
     pub(crate) id: u64,
     #[serde(default)]
     pub(crate) ok: Value,
@@ -24,6 +23,8 @@ pub(crate) struct Complaint {
     /// The cloud's own name for it.
     pub(crate) code: Option<String>,
     pub(crate) text: String,
+    /// The cloud may have carried out the request: the connection was lost, for example.
+    pub(crate) uncertain: bool,
 }
 
 /// A machine as the script lists it.
@@ -32,15 +33,21 @@ pub(crate) struct Machine {
     pub(crate) id: CloudId,
     tags: Tags,
     running: bool,
-    address: Option<String>,
+    addresses: Vec<Option<String>>,
 }
 
 impl Machine {
+    /// The address of each of its hosts; none while one of them has no address yet.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.addresses.iter().cloned().collect::<Option<_>>().unwrap_or_default()
+    }
+
     /// `None`: it is not of this site. `remembered`: its tags, if the node provider has forgotten them.
     pub(crate) fn read(self, site: &str, remembered: Option<Tags>) -> Option<Result<CloudInstance, String>> {
         // Setting up the head as a worker would end the cluster, whatever was remembered for its id.
         let is_head = self.tags.get("ray-node-type").is_some_and(|kind| kind == "head");
         let remembered = remembered.filter(|_| !is_head);
+        let address = self.addresses().into_iter().next().unwrap_or_default();
         let own = self.tags.into_iter().map(|(key, value)| {
             let value = if is_ours(&key) { decode(&value) } else { value };
             (key, value)
@@ -56,7 +63,7 @@ impl Machine {
                 kind: tagged.kind,
                 phase: if self.running { CloudPhase::Running } else { CloudPhase::Pending },
                 created_at: None,
-                address: self.address.unwrap_or_default(),
+                address,
                 notice: None,
                 slice: None,
             }),
@@ -123,6 +130,13 @@ pub(crate) fn machine_settings(spec: &LaunchSpec) -> Map<String, Value> {
         ("resources".to_owned(), resources.into()),
         ("labels".to_owned(), json!(spec.labels)),
     ])
+}
+
+/// What the host at `index` of a machine offers. Only the first host of a TPU slice has the resource by which work asks for a whole slice.
+pub(crate) fn of_host(spec: &LaunchSpec, index: usize) -> LaunchSpec {
+    let is_for_slice = |name: &str| name.starts_with("TPU-") && name.ends_with("-head");
+    let resources = spec.resources.iter().filter(|(name, _)| index == 0 || !is_for_slice(name));
+    LaunchSpec { resources: resources.map(|(name, amount)| (&**name, amount)).collect(), ..spec.clone() }
 }
 
 /// Words in the codes and messages of clouds, and what they mean; the first that is found counts. Codes of AWS are in `CamelCase`, of
@@ -228,7 +242,9 @@ pub(crate) fn refusal(operation: &str, complaint: &Complaint) -> ProviderError {
     };
     let class =
         means(code).or_else(|| means(&complaint.text)).or(by_status).or_else(|| means(&complaint.kind));
-    let class = class.unwrap_or(FailureClass::Transient);
+    // Waiting for the machine of a launch that was plainly refused would keep the work from other node types.
+    let is_refused = operation == "launch" && !complaint.uncertain;
+    let class = class.unwrap_or(if is_refused { FailureClass::Permanent } else { FailureClass::Transient });
     let hint = match class {
         FailureClass::Denied => ". Check the cloud's credentials and permissions on this host",
         _ => "",
@@ -283,7 +299,8 @@ mod tests {
         ];
         let line = |(kind, code, text): (&str, &str, &str)| {
             let code = Some(code.to_owned()).filter(|code| !code.is_empty());
-            let error = refusal("launch", &Complaint { kind: kind.into(), code, text: text.into() });
+            let error =
+                refusal("launch", &Complaint { kind: kind.into(), code, text: text.into(), uncertain: true });
             format!("{:?}: {error}\n", error.class)
         };
         expect![[r#"

@@ -1,11 +1,14 @@
 //! The tags of machines, on disk. Some node providers keep tags only in memory, or not at all.
 
-use ostler_model::{CloudId, Millis};
+use ostler_model::CloudId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
+
+/// A machine that is missing from listings may come back, and without its tags nobody would ever terminate it.
+const MISSING_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 pub(crate) type Tags = BTreeMap<String, String>;
 type Machines = BTreeMap<CloudId, Entry>;
@@ -21,6 +24,10 @@ pub(crate) struct Memory {
 struct Entry {
     launched_at: SystemTime,
     tags: Tags,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    missing_since: Option<SystemTime>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    terminated: bool,
 }
 
 impl Memory {
@@ -36,22 +43,34 @@ impl Memory {
 
     pub(crate) fn remember(&self, id: &CloudId, tags: Tags) {
         let mut machines = self.lock();
-        machines.insert(id.clone(), Entry { launched_at: SystemTime::now(), tags });
+        machines.insert(
+            id.clone(),
+            Entry { launched_at: SystemTime::now(), tags, missing_since: None, terminated: false },
+        );
         self.save(&machines);
     }
 
-    /// Forgets machines that are no longer listed, but not those that may appear yet.
-    pub(crate) fn keep(&self, listed: &BTreeSet<&CloudId>, appears_within: Millis) {
+    pub(crate) fn mark_terminated(&self, id: &CloudId) {
         let mut machines = self.lock();
-        let before = machines.len();
-        let is_new = |entry: &Entry| {
-            entry
-                .launched_at
-                .elapsed()
-                .is_ok_and(|age| age.as_millis() <= u128::from(appears_within.0) + 60_000)
-        };
-        machines.retain(|id, entry| listed.contains(id) || is_new(entry));
-        if machines.len() < before {
+        if let Some(entry) = machines.get_mut(id) {
+            entry.terminated = true;
+            self.save(&machines);
+        }
+    }
+
+    /// Forgets machines that are not listed, if Ostler has terminated them or they have been missing for long.
+    pub(crate) fn keep(&self, listed: &BTreeSet<&CloudId>) {
+        let mut machines = self.lock();
+        let mut changed = false;
+        machines.retain(|id, entry| {
+            let since = (!listed.contains(id)).then(|| entry.missing_since.unwrap_or_else(SystemTime::now));
+            let is_old = |since: SystemTime| since.elapsed().is_ok_and(|age| age > MISSING_KEPT);
+            let is_gone = since.is_some_and(|since| entry.terminated || is_old(since));
+            changed |= is_gone || since != entry.missing_since;
+            entry.missing_since = since;
+            !is_gone
+        });
+        if changed {
             self.save(&machines);
         }
     }
@@ -69,5 +88,27 @@ impl Memory {
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Machines> {
         self.machines.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tags_are_kept_until_the_machine_is_known_to_be_gone() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("tags.json");
+        let old = r#"{"m":{"launched_at":{"secs_since_epoch":1,"nanos_since_epoch":0},"tags":{"a":"b"}}}"#;
+        std::fs::write(&file, old).expect("it is written");
+        let id = CloudId::from("m");
+        Memory::open(file.clone()).keep(&BTreeSet::new());
+        let memory = Memory::open(file.clone());
+        assert_eq!(memory.tags(&id), Some(Tags::from([("a".into(), "b".into())])));
+        memory.mark_terminated(&id);
+        memory.keep(&BTreeSet::from([&id]));
+        assert!(memory.tags(&id).is_some(), "it is still listed");
+        memory.keep(&BTreeSet::new());
+        assert_eq!(Memory::open(file).tags(&id), None);
     }
 }

@@ -10,16 +10,15 @@ use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::sync::oneshot;
 
-const SCRIPT: &str = include_str!("bridge.py");
-/// Calls that run at the same time. More would only be throttled by the cloud.
-const CALLS: usize = 16;
+const SCRIPTS: [(&str, &str); 2] =
+    [("bridge.py", include_str!("bridge.py")), ("ostler_clouds.py", include_str!("ostler_clouds.py"))];
 /// How long importing Ray and a cloud's library may take, on a busy head.
 const START: Duration = Duration::from_secs(90);
 /// A line with 50,000 machines is shorter.
@@ -35,6 +34,8 @@ pub(crate) struct Bridge {
     pub(crate) environment: BTreeMap<String, String>,
     pub(crate) dir: PathBuf,
     pub(crate) timeout: Duration,
+    /// Once a listing has succeeded, no launch of an earlier Ostler is in progress any more.
+    pub(crate) has_listed: AtomicBool,
     pub(crate) running: tokio::sync::Mutex<Option<Arc<Running>>>,
 }
 
@@ -86,10 +87,11 @@ impl Bridge {
     async fn start(&self) -> Result<Running, ProviderError> {
         let python = self.python.clone().unwrap_or_else(interpreter);
         let failed = |error: std::io::Error| self.unstartable(&format!("{python}: {error}"));
-        let script = self.dir.join("bridge.py");
-        std::fs::write(&script, SCRIPT).map_err(failed)?;
+        for (name, text) in SCRIPTS {
+            std::fs::write(self.dir.join(name), text).map_err(failed)?;
+        }
         let mut command = Command::new(&python);
-        command.arg(&script).envs(&self.environment).process_group(0);
+        command.arg(self.dir.join(SCRIPTS[0].0)).envs(&self.environment).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(self.log().map_err(failed)?);
         let mut child = command.spawn().map_err(failed)?;
         let (Some(mut stdin), Some(stdout)) = (child.stdin.take(), child.stdout.take()) else {
@@ -97,7 +99,9 @@ impl Bridge {
         };
         // It gets its own end from the closed pipe, and is collected here.
         tokio::spawn(async move { child.wait().await });
-        stdin.write_all(format!("{}\n", self.config).as_bytes()).await.map_err(failed)?;
+        let mut config = self.config.clone();
+        config["is_first"] = json!(!self.has_listed.load(Ordering::Relaxed));
+        stdin.write_all(format!("{config}\n").as_bytes()).await.map_err(failed)?;
         let mut answers = Answers(tokio::io::BufReader::new(stdout));
         match answers.next().await {
             Some(Answer { error: Some(Complaint { kind, text, .. }), .. })
@@ -189,6 +193,7 @@ impl Answers {
             }
             match serde_json::from_slice(&line) {
                 Ok(answer) => return Some(answer),
+                Err(_) if line == b"\n" => {}
                 Err(error) => tracing::warn!(%error, "Ray's node provider sent a line that is no answer"),
             }
         }
@@ -225,13 +230,14 @@ impl Bridge {
             config: json!({
                 "provider": provider,
                 "cluster_name": config.cluster_name,
-                "calls": CALLS,
+                "creating": config.state_dir.join("creating.lock"),
                 "timeout": timeout.as_secs(),
             }),
             python: config.python.clone(),
             environment: config.environment.clone(),
             dir: config.state_dir.clone(),
             timeout,
+            has_listed: AtomicBool::new(false),
             running: tokio::sync::Mutex::new(None),
         }
     }

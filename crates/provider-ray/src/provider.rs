@@ -5,18 +5,20 @@ use crate::memory::Memory;
 use crate::process::Bridge;
 use async_trait::async_trait;
 use ostler_install::{Host, Installer, Job, Login, Recipe, Ssh};
-use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis};
 use ostler_provider::launches::{Attempt, Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags, variables,
 };
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// A machine may take this long until it can be logged in to, as with Ray.
 const BOOT: Duration = Duration::from_secs(900);
@@ -57,7 +59,7 @@ struct Inner {
     memory: Memory,
     installer: Option<Installer>,
     /// Our machines in the newest list, with their addresses.
-    seen: Mutex<BTreeMap<CloudId, String>>,
+    seen: Mutex<BTreeMap<CloudId, Vec<String>>>,
 }
 
 impl fmt::Debug for RayNodesConfig {
@@ -133,27 +135,48 @@ impl Provider for RayNodesProvider {
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         // Only machines of this site may be terminated, whatever the id says.
-        if self.0.address(id).is_none() {
+        if self.0.addresses(id).is_none() {
             self.0.list().await?;
         }
-        if self.0.address(id).is_some() {
+        if self.0.addresses(id).is_some() {
             self.0.bridge.call("terminate", json!({ "node": id })).await?;
+            self.0.memory.mark_terminated(id);
         }
         Ok(())
     }
 
     async fn install(&self, id: &CloudId, spec: &LaunchSpec) -> Result<(), ProviderError> {
-        let Some(installer) = &self.0.installer else { return Ok(()) };
-        let address = self.0.address(id).filter(|address| !address.is_empty());
-        let Some(host) = address.and_then(|address| address.parse::<Host>().ok()) else {
+        if self.0.installer.is_none() {
+            return Ok(());
+        }
+        let addresses = self.0.addresses(id).unwrap_or_default();
+        let hosts: Result<Vec<Host>, ()> = addresses.iter().map(|address| address.parse()).collect();
+        let Some(hosts) = hosts.ok().filter(|hosts| !hosts.is_empty()) else {
             let message = format!("machine {id} has no address yet");
             return Err(ProviderError::new(FailureClass::Transient, "OSTLER-P705", message));
         };
+        // The hosts of a TPU slice may wait for each other while they start.
+        let mut installations = JoinSet::new();
+        for (index, host) in hosts.into_iter().enumerate() {
+            let (inner, id, spec) = (self.0.clone(), id.clone(), spec.clone());
+            installations.spawn(async move { inner.install(&id, &spec, index, &host).await });
+        }
+        installations.join_all().await.into_iter().collect()
+    }
+
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
+        if spec.template["awaits_ray_up"] == true {
+            return Ok(());
+        }
+        let (config, pool) = (&self.0.config, spec.pool.as_str());
+        if let Some(installer) = &self.0.installer {
+            installer.check(pool, &Recipe::of(pool, &spec.template)?).await?;
+        }
         let token = LaunchToken::of(&spec.instance, spec.attempt);
-        let known = variables::for_installation(id, spec, &token);
-        let recipe = Recipe::of(spec.pool.as_str(), &spec.template)?;
-        let cluster = &self.0.config.cluster_name;
-        installer.install(&Job { id, host: &host, cluster, recipe: &recipe, variables: &known }).await
+        let ours = tags::write(&config.site, spec, &token)?;
+        let mut with = map::machine_settings(spec);
+        with.insert("tags".into(), json!(map::all_tags(&config.cluster_name, spec, &token, &ours)));
+        self.0.bridge.call("check", with.into()).await.map(drop)
     }
 
     fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
@@ -172,20 +195,22 @@ impl Inner {
         self.bridge.trim_log();
         self.launches.forget_old();
         let machines = self.machines().await?;
-        let ids: BTreeSet<CloudId> = machines.iter().map(|machine| machine.id.clone()).collect();
-        self.memory.keep(&ids.iter().collect(), self.config.appears_within);
-        let mut listing = Listing::default();
+        self.bridge.has_listed.store(true, Ordering::Relaxed);
+        self.memory.keep(&machines.iter().map(|machine| &machine.id).collect());
+        let (mut listing, mut seen) = (Listing::default(), BTreeMap::new());
         for machine in machines {
-            let remembered = self.memory.tags(&machine.id);
+            let (remembered, addresses) = (self.memory.tags(&machine.id), machine.addresses());
             match machine.read(&self.config.site, remembered) {
-                Some(Ok(instance)) => listing.instances.push(instance),
+                Some(Ok(instance)) => {
+                    seen.insert(instance.id.clone(), addresses);
+                    listing.instances.push(instance);
+                }
                 Some(Err(reason)) => listing.skipped.push(reason),
                 None => {}
             }
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
-        let seen = |machine: &CloudInstance| (machine.id.clone(), machine.address.clone());
-        *self.seen() = listing.instances.iter().map(seen).collect();
+        *self.seen() = seen;
         Ok(listing)
     }
 
@@ -196,6 +221,24 @@ impl Inner {
                 format!("list: Ray's node provider returned something that is not a machine: {error}");
             ProviderError::new(FailureClass::Transient, "OSTLER-P706", message)
         })
+    }
+
+    /// Sets up the host at `index` of a machine.
+    async fn install(
+        &self,
+        id: &CloudId,
+        spec: &LaunchSpec,
+        index: usize,
+        host: &Host,
+    ) -> Result<(), ProviderError> {
+        let Some(installer) = &self.installer else { return Ok(()) };
+        let token = LaunchToken::of(&spec.instance, spec.attempt);
+        let variables = variables::for_installation(id, &map::of_host(spec, index), &token);
+        let recipe = Recipe::of(spec.pool.as_str(), &spec.template)?;
+        // Each host has a log of its own.
+        let id = if index == 0 { id.clone() } else { CloudId::new(format!("{id}-host-{index}")) };
+        let cluster = &self.config.cluster_name;
+        installer.install(&Job { id: &id, host, cluster, recipe: &recipe, variables: &variables }).await
     }
 
     /// Launches a machine for this token, unless that has been done before.
@@ -237,11 +280,11 @@ impl Inner {
         attempt.is_repeated.then_some(left.as_secs())
     }
 
-    fn address(&self, id: &CloudId) -> Option<String> {
+    fn addresses(&self, id: &CloudId) -> Option<Vec<String>> {
         self.seen().get(id).cloned()
     }
 
-    fn seen(&self) -> std::sync::MutexGuard<'_, BTreeMap<CloudId, String>> {
+    fn seen(&self) -> std::sync::MutexGuard<'_, BTreeMap<CloudId, Vec<String>>> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

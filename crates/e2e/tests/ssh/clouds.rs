@@ -1,13 +1,21 @@
 //! Ray's own node providers, over the stand-ins in `sdks/` for the libraries of their clouds.
 
+use crate::hosts::until;
 use crate::{launch, spec};
-use ostler_model::Millis;
-use ostler_provider::{LaunchSpec, Provider};
+use async_trait::async_trait;
+use ostler_e2e::Hosts;
+use ostler_install::{HostKeys, Login};
+use ostler_model::{CloudId, CloudPhase, FailureClass, Millis};
+use ostler_provider::conformance::Disturbance;
+use ostler_provider::{LaunchSpec, Provider, conformance, tags};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
 use ostler_testkit::ray::environment;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::task::JoinSet;
 
 /// An account in a cloud, with the head of a cluster in it. `sdks/account.py` describes its file.
 struct Account {
@@ -33,6 +41,52 @@ impl Account {
             "v_switch_id": "vsw-1", "security_group_id": "sg-1", "key_name": "ray",
         });
         Self::new(provider, json!({"InstanceType": "ecs.n4.large", "ImageId": "ubuntu"}))
+    }
+
+    fn azure() -> Self {
+        let provider = json!({
+            "type": "azure", "subscription_id": "s", "resource_group": "g", "location": "westus2", "unique_id": "abcd",
+            "msi": "m", "nsg": "n", "subnet": "s",
+        });
+        Self::new(provider, json!({"azure_arm_parameters": {"vmSize": "Standard_D2s_v3"}}))
+    }
+
+    fn google() -> Self {
+        let provider =
+            json!({"type": "gcp", "project_id": "p", "availability_zone": "us-west1-a", "_has_tpus": true});
+        Self::new(provider, json!({"machineType": "n2-standard-2"}))
+    }
+
+    fn vsphere() -> Self {
+        Self::new(json!({"type": "vsphere", "vsphere_config": {"namespace": "n"}}), json!({}))
+    }
+
+    /// The number of machines beside the head.
+    fn workers(&self) -> usize {
+        self.with(|state| state["machines"].as_object().expect("machines by id").len() - 1)
+    }
+
+    /// Adds machines of the site `ours`. The last one is still starting.
+    fn fill(&self, count: usize) {
+        self.with(|state| {
+            for n in 0..count {
+                let mut tags =
+                    tags::write("ours", &spec(&format!("i-{n}")), &format!("t-{n}").as_str().into())
+                        .expect("good tags");
+                tags.insert("ray-cluster-name".into(), "test".into());
+                state["machines"][format!("m{n}")] =
+                    json!({"tags": tags, "address": "10.0.1.1", "running": n + 1 < count});
+            }
+        });
+    }
+
+    /// Makes requests of one kind fail with this code, or succeed again.
+    fn fail(&self, kind: &str, code: Option<&str>) {
+        self.with(|state| state["failing"] = code.map_or(json!({}), |code| json!({kind: code})));
+    }
+
+    fn hold_operations(&self, held: bool) {
+        self.with(|state| state["held"] = json!(held));
     }
 
     fn file(&self) -> PathBuf {
@@ -77,11 +131,199 @@ impl Account {
     }
 }
 
+#[async_trait]
+impl conformance::Subject for Account {
+    async fn connect(&self) -> Arc<dyn Provider> {
+        Arc::new(self.open("ours"))
+    }
+    fn spec(&self) -> LaunchSpec {
+        self.machine("i")
+    }
+    fn refused(&self) -> Option<LaunchSpec> {
+        Some(spec("i"))
+    }
+    async fn foreign(&self) -> Vec<CloudId> {
+        vec![launch(&self.open("theirs"), &self.machine("theirs")).await.expect("a good launch")]
+    }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.open("second")))
+    }
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        match disturbance {
+            // Ray's node providers hide some errors behind an empty list.
+            Some(Disturbance::EmptyListing) => self.fail("list", Some("InternalError")),
+            Some(Disturbance::DeniedTermination) => self.fail("delete", Some("Forbidden")),
+            Some(Disturbance::Noise) => return false,
+            None => self.fail("", None),
+        }
+        true
+    }
+    async fn foreign_lives(&self) -> bool {
+        self.open("theirs").list().await.expect("a listing").instances.len() == 1
+    }
+}
+
+async fn listed(provider: &RayNodesProvider) -> Vec<CloudId> {
+    provider.list().await.expect("a listing").instances.into_iter().map(|machine| machine.id).collect()
+}
+
+/// `full` and `denied` are the cloud's codes for a lack of capacity and of a permission.
+async fn keeps_the_contract(account: Account, full: &str, denied: &str) {
+    conformance::suite(&account).await;
+    let (provider, machine) = (account.open("ours"), account.machine("one"));
+    let before = account.workers();
+    provider.dry_run(&machine).await.expect("a launch would work");
+    assert_eq!(account.workers(), before, "a dry run creates nothing");
+    account.fail("create", Some(denied));
+    assert_eq!(provider.dry_run(&machine).await.expect_err("it is not allowed").class, FailureClass::Denied);
+    account.fail("create", Some(full));
+    let error = launch(&provider, &machine).await.expect_err("there is no capacity");
+    assert!(error.class == FailureClass::OutOfCapacity && error.message.contains(full), "{error:?}");
+    assert_eq!(listed(&provider).await, [], "neither the head nor another machine is taken for the new one");
+
+    account.fail("list", Some(denied));
+    provider.list().await.expect_err("a failed listing is not an empty one");
+    account.fail("delete", Some(denied));
+    let id = launch(&provider, &machine).await.expect("a machine");
+    assert_eq!(provider.terminate(&id).await.expect_err("it is not allowed").class, FailureClass::Denied);
+    account.fail("delete", None);
+    provider.terminate(&id).await.expect("it is allowed again");
+    until("the machine is gone", || account.workers() == before).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn alibaba_cloud_keeps_the_contract() {
+    keeps_the_contract(Account::alibaba(), "OperationDenied.NoStock", "Forbidden.RAM").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn azure_keeps_the_contract() {
+    keeps_the_contract(Account::azure(), "SkuNotAvailable", "AuthorizationFailed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn google_cloud_keeps_the_contract() {
+    keeps_the_contract(Account::google(), "ZONE_RESOURCE_POOL_EXHAUSTED", "PERMISSION_DENIED").await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_launch_does_not_take_the_head_for_the_new_machine() {
     let account = Account::alibaba();
-    account.with(|state| state["failing"]["create"] = json!("OperationDenied.NoStock"));
+    account.fail("create", Some("OperationDenied.NoStock"));
     let provider = account.open("ours");
     launch(&provider, &account.machine("i")).await.expect_err("there is no stock");
-    assert_eq!(provider.list().await.expect("a listing").instances, []);
+    assert_eq!(listed(&provider).await, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::print_stdout, reason = "the figures are for people")]
+async fn a_listing_is_complete_and_takes_few_calls() {
+    for (account, count) in [(Account::alibaba(), 200), (Account::azure(), 200), (Account::google(), 600)] {
+        account.fill(count);
+        let provider = account.open("ours");
+        let calls = || account.with(|state| std::mem::replace(&mut state["calls"], json!(0)).as_u64());
+        let machines = provider.list().await.expect("a listing").instances;
+        let starting = machines.iter().filter(|machine| machine.phase == CloudPhase::Pending).count();
+        assert_eq!((machines.len(), starting), (count, 1), "{}", account.provider);
+        let first = calls().expect("a number");
+        provider.list().await.expect("a listing");
+        let second = calls().expect("a number");
+        println!("{}: {count} machines, {first} calls, then {second}", account.provider["type"]);
+        assert!(first <= 5 * count as u64 && second <= first, "{first} calls, then {second}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_operations_hold_up_neither_each_other_nor_the_listing() {
+    for account in [Account::google(), Account::azure()] {
+        let provider = account.open("ours");
+        account.hold_operations(true);
+        let mut launches = JoinSet::new();
+        for n in 0..21 {
+            let (provider, machine) = (provider.clone(), account.machine(&format!("i-{n}")));
+            launches.spawn(async move { launch(&provider, &machine).await.expect("a machine") });
+        }
+        until("all launches have reached the cloud", || account.workers() == 21).await;
+        assert_eq!(listed(&provider).await.len(), 21);
+        account.hold_operations(false);
+        assert_eq!(launches.join_all().await.into_iter().collect::<BTreeSet<_>>().len(), 21);
+        if account.provider["type"] == "azure" {
+            let machines =
+                account.with(|state| state["machines"].as_object().expect("machines by id").clone());
+            let in_zone = |zone| machines.values().filter(|machine| machine["zone"] == zone).count();
+            assert_eq!(["1", "2", "3"].map(in_zone), [7; 3], "machines are spread over the zones");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_ostler_sees_what_the_last_one_was_still_creating() {
+    let account = Account::google();
+    account.hold_operations(true);
+    let (old, machine) = (account.open("ours"), account.machine("i"));
+    let launching = tokio::spawn(async move { launch(&old, &machine).await });
+    until("the launch has reached the cloud", || account.workers() == 1).await;
+    let new = RayNodesConfig { timeout: Millis::secs(2), ..account.config("ours") };
+    let new = RayNodesProvider::open(new).expect("a good configuration");
+    let error = new.list().await.expect_err("the listing may be incomplete");
+    assert!(error.message.contains("launch has not finished yet"), "{error}");
+    account.hold_operations(false);
+    let id = launching.await.expect("it does not panic").expect("a machine");
+    assert_eq!(listed(&new).await, [id]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn azure_deletes_the_disk_card_and_address_of_a_machine() {
+    let account = Account::azure();
+    let provider = account.open("ours");
+    let id = launch(&provider, &account.machine("i")).await.expect("a machine");
+    account.hold_operations(true);
+    provider.terminate(&id).await.expect("it is accepted");
+    until("the VM is gone", || account.workers() == 0).await;
+    assert_eq!(listed(&provider).await, [id], "it is listed until its parts are gone too");
+    // Ostler stops in the middle of it.
+    drop(provider);
+    listed(&account.open("ours")).await;
+    account.hold_operations(false);
+    until("the parts are gone", || account.with(|state| state["parts"] == json!([]))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn vsphere_machines_are_known_after_an_error_and_a_restart() {
+    let account = Account::vsphere();
+    let provider = account.open("ours");
+    let id = launch(&provider, &account.machine("i")).await.expect("a machine");
+    account.fail("list", Some("500"));
+    provider.list().await.expect_err("a failed listing is not an empty one");
+    account.fail("list", None);
+    let restarted = account.open("ours");
+    assert_eq!(listed(&restarted).await, std::slice::from_ref(&id));
+    restarted.terminate(&id).await.expect("it is accepted");
+    assert_eq!(account.workers(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_host_of_a_tpu_slice_joins() {
+    let (account, mut hosts) = (Account::google(), Hosts::start(2, ""));
+    account.with(|state| state["slice_hosts"] = json!(hosts.names()));
+    let login =
+        Login { user: None, key_file: Some(hosts.key()), proxy_command: None, host_keys: HostKeys::Any };
+    let provider = RayNodesProvider::open(RayNodesConfig { login: Some(login), ..account.config("ours") });
+    let provider = provider.expect("a good configuration");
+    let template = json!({
+        "node_config": {"acceleratorType": "v4-16"},
+        "start_commands": ["echo $RAY_CLOUD_INSTANCE_ID $RAY_OVERRIDE_RESOURCES >~/joined"],
+    });
+    let resources =
+        [("TPU", "4"), ("TPU-v4-16-head", "1")].map(|(name, n)| (name, n.parse().expect("an amount")));
+    let slice = LaunchSpec { template, resources: resources.into_iter().collect(), ..spec("i") };
+    let id = launch(&provider, &slice).await.expect("a slice");
+    assert_eq!(listed(&provider).await, std::slice::from_ref(&id));
+    provider.install(&id, &slice).await.expect("it is set up");
+    let joined =
+        [0, 1].map(|n| fs::read_to_string(hosts.host(n).home().join("joined")).expect("it was written"));
+    assert_eq!(
+        joined,
+        [r#"{"TPU":4,"TPU-v4-16-head":1}"#, r#"{"TPU":4}"#].map(|has| format!("{id} {has}\n"))
+    );
 }

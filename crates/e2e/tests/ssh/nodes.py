@@ -3,6 +3,7 @@ import fcntl
 import json
 import os
 import signal
+import subprocess
 import time
 
 from ray.autoscaler.node_launch_exception import NodeLaunchException
@@ -34,8 +35,16 @@ class Nodes(NodeProvider):
         except FileExistsError:
             return False
 
+    def disturbance(self):
+        file = self.file + ".disturbance"
+        return open(file).read() if os.path.exists(file) else ""
+
     def non_terminated_nodes(self, tag_filters):
         matches = lambda tags: all(tags.get(key) == value for key, value in tag_filters.items())
+        if self.disturbance() == "Noise":
+            subprocess.run(["printf", "Welcome"])
+        if self.disturbance() == "EmptyListing":
+            return []
         return self.change(lambda nodes: [id for id, node in nodes.items() if matches(node["tags"])])
 
     def is_running(self, node_id):
@@ -60,6 +69,10 @@ class Nodes(NodeProvider):
         trouble = node_config.get("trouble")
         if trouble == "hang" and self.once("hang"):
             time.sleep(3600)
+        if trouble == "plain":
+            raise RuntimeError("rack A is full")
+        if trouble == "unreachable" and self.once("unreachable"):
+            raise ConnectionError("no route to the rack")
 
         def create(nodes):
             free = [host for host in self.hosts if all(node["host"] != host for node in nodes.values())]
@@ -77,6 +90,9 @@ class Nodes(NodeProvider):
         return {id: None}
 
     def terminate_node(self, node_id):
+        subprocess.run(["cat"])  # reads its input, as `ssh` does
+        if self.disturbance() == "DeniedTermination":
+            raise PermissionError("Forbidden")
         self.change(lambda nodes: nodes.pop(node_id, None))
         for process in filter(str.isdigit, os.listdir("/proc")):
             try:

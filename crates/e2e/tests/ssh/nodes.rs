@@ -4,9 +4,10 @@ use crate::{launch, spec};
 use async_trait::async_trait;
 use ostler_install::{HostKeys, Login};
 use ostler_model::{CloudId, FailureClass, Millis};
+use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, conformance};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
-use ostler_testkit::ray::environment;
+use ostler_testkit::ray::{environment, wait_for};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -81,6 +82,14 @@ impl conformance::Subject for Place {
     async fn foreign(&self) -> Vec<CloudId> {
         vec![launch(&self.open("theirs"), &spec("theirs")).await.expect("a good launch")]
     }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.open("second")))
+    }
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        let name = disturbance.map(|disturbance| format!("{disturbance:?}")).unwrap_or_default();
+        std::fs::write(self.dir.path().join("nodes.json.disturbance"), name).expect("it is written");
+        true
+    }
     async fn foreign_lives(&self) -> bool {
         self.open("theirs").list().await.expect("a listing").instances.len() == 1
     }
@@ -126,6 +135,48 @@ async fn what_is_wrong_is_said_in_one_sentence() {
     assert!(error.to_string().contains("`pip install boto3`"), "{error}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plain_exception_is_a_refusal_and_a_gap_in_a_listing_is_no_end() {
+    let place = Place::new(Value::Null);
+    let provider = place.open("ours");
+    let plain = LaunchSpec { template: json!({"node_config": {"trouble": "plain"}}), ..spec("i") };
+    let error = launch(&provider, &plain).await.expect_err("it raises");
+    assert_eq!(
+        (error.class, &*error.message),
+        (FailureClass::Permanent, "launch: rack A is full (RuntimeError)")
+    );
+
+    launch(&provider, &spec("i")).await.expect("a machine");
+    let before = provider.list().await.expect("a listing");
+    conformance::Subject::disturb(&place, Some(Disturbance::EmptyListing)).await;
+    assert_eq!(provider.list().await.expect("a listing"), before, "`is_terminated` says that it exists");
+}
+
+#[test]
+fn no_machine_is_created_after_ostler_has_stopped() {
+    let place = Place::new(Value::Null);
+    let settings = json!({"type": "external", "module": "nodes.Nodes"});
+    let config = RayNodesConfig {
+        appears_within: Millis::secs(30),
+        ..place.config("ours", settings, Millis::secs(60))
+    };
+    let machine = LaunchSpec { template: json!({"node_config": {"trouble": "unreachable"}}), ..spec("i") };
+    let lock = place.dir.path().join("ours/launches/i.1.call");
+    let is_launching = || std::fs::File::open(&lock).is_ok_and(|file| file.try_lock().is_err());
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    runtime.block_on(async {
+        let provider = RayNodesProvider::open(config).expect("a good configuration");
+        let error = launch(&provider, &machine).await.expect_err("it raises");
+        assert_eq!(error.class, FailureClass::Transient, "{error}");
+        // The second call waits for the machine that the first one may have created.
+        tokio::spawn(async move { launch(&provider, &machine).await });
+    });
+    wait_for("the second call", || is_launching().then_some(()));
+    drop(runtime);
+    wait_for("its end", || (!is_launching()).then_some(()));
+    assert_eq!(std::fs::read_to_string(place.dir.path().join("nodes.json")).expect("it was listed"), "{}");
+}
+
 /// Ray's own node provider for AWS, against a stand-in for AWS.
 #[tokio::test(flavor = "multi_thread")]
 #[expect(clippy::print_stdout, reason = "the figures are for people")]
@@ -163,7 +214,8 @@ async fn machines_come_from_aws() {
     };
     let spec = |instance: &str| LaunchSpec { template: template(&there["subnets"]), ..spec(instance) };
     let provider = open("us-west-2");
-    provider.list().await.expect("nothing is there");
+    provider.dry_run(&spec("one")).await.expect("a launch would work");
+    assert_eq!(provider.list().await.expect("a listing").instances, []);
     let (first, second) = (spec("one"), spec("two"));
     let (first, _) = tokio::join!(launch(&provider, &first), launch(&provider, &second));
     let first = first.expect("a machine");
