@@ -65,8 +65,9 @@ impl Known {
             match answer {
                 Ok(new) => {
                     let old = self.offers.entry(pool).or_default();
-                    let size = if new.cpus == 0 { *old } else { new };
-                    *old = Offer { price: if new.price.is_zero() { old.price } else { new.price }, ..size };
+                    let price = if new.price.is_zero() { old.price } else { new.price };
+                    let size = if new.cpus == 0 { old.clone() } else { new };
+                    *old = Offer { price, ..size };
                 }
                 Err(failure) => drop(self.failures.insert(pool, failure)),
             }
@@ -148,16 +149,16 @@ mod tests {
     #[test]
     fn a_failed_or_partial_answer_keeps_what_was_known() {
         let pool = || ("w".into(), "a".into());
-        let offer = Offer { cpus: 8, gpus: 1, memory: 1 << 30, price: Price(5) };
+        let offer = Offer { cpus: 8, gpus: 1, accelerator: None, memory: 1 << 30, price: Price(5) };
         let mut known = Known::default();
-        known.update([(pool(), Ok(offer))].into());
+        known.update([(pool(), Ok(offer.clone()))].into());
         known.update(
             [(pool(), Err(Failure::new(ostler_model::FailureClass::Denied, "no permission")))].into(),
         );
         assert_eq!(known.offers[&pool()], offer);
         assert!(known.warnings().any(|text| text.contains("pool a") && text.contains("no permission")));
-        known.update([(pool(), Ok(Offer { price: Price::ZERO, ..offer }))].into());
-        assert_eq!((known.offers[&pool()], known.warnings().count()), (offer, 0));
+        known.update([(pool(), Ok(Offer { price: Price::ZERO, ..offer.clone() }))].into());
+        assert_eq!((&known.offers[&pool()], known.warnings().count()), (&offer, 0));
     }
 
     /// What is written counts.
