@@ -36,9 +36,10 @@ impl conformance::Subject for Lab {
         Some(Arc::new(self.provider("second")))
     }
     async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
-        let is_silent = disturbance == Some(Disturbance::EmptyListing);
-        self.silence_controller(is_silent);
-        is_silent
+        self.silence_controller(disturbance == Some(Disturbance::EmptyListing));
+        let name = disturbance.map(|disturbance| format!("{disturbance:?}")).unwrap_or_default();
+        std::fs::write(self.dir.path().join("disturbance"), name).expect("it is written");
+        true
     }
     async fn foreign_lives(&self) -> bool {
         self.provider("theirs").list().await.expect("a listing").instances.len() == 1
@@ -52,6 +53,9 @@ impl conformance::Subject for Lab {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slurm_keeps_the_contract_and_its_queue_is_respected() {
+    if crate::wrappers::rerun("contract::slurm_keeps_the_contract_and_its_queue_is_respected") {
+        return;
+    }
     let lab = Lab::start();
     // With the default of `gone_within`.
     let can = Capabilities { gone_within: Millis::secs(300), ..lab.provider("ours").capabilities() };
@@ -62,6 +66,7 @@ async fn slurm_keeps_the_contract_and_its_queue_is_respected() {
     a_requeued_job_stays_the_same_machine(&lab).await;
     a_job_that_is_held_later_is_a_refusal(&lab).await;
     options_replace_those_of_the_pool(&lab).await;
+    a_job_in_another_cluster_is_cancelled_there(&lab).await;
     a_dry_run_submits_nothing(&lab).await;
     a_failed_query_is_not_an_empty_queue(&lab).await;
 }
@@ -80,6 +85,15 @@ async fn options_replace_those_of_the_pool(lab: &Lab) {
         let error = launch(&provider, "wrong", json!({"options": options})).await.expect_err("a mistake");
         assert_eq!(error.class, FailureClass::Permanent, "{error}");
     }
+}
+
+/// The same number may belong to another job of the user here.
+async fn a_job_in_another_cluster_is_cancelled_there(lab: &Lab) {
+    let elsewhere = json!({"options": ["--clusters=other"]});
+    let error = launch(&lab.provider("ours"), "elsewhere", elsewhere).await.expect_err("it cannot be seen");
+    assert!(error.message.starts_with("job 1 went to cluster other"), "{error}");
+    let cancelled = std::fs::read_to_string(lab.dir.path().join("cancelled")).expect("it was cancelled");
+    assert_eq!(cancelled, "--clusters=other 1\n");
 }
 
 async fn a_dry_run_submits_nothing(lab: &Lab) {

@@ -4,3 +4,4 @@ mod contract;
 mod lab;
 mod queries;
 mod ray;
+mod wrappers;
