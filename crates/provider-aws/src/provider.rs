@@ -10,7 +10,7 @@ use crate::map::{self, Instance, Ours, Reservation};
 use crate::market;
 use crate::runs::Runs;
 use async_trait::async_trait;
-use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, Price, WorkloadId};
+use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, WorkloadId};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, now, tags,
 };
@@ -58,12 +58,11 @@ pub struct AwsProvider {
     ends: Batch<String, Result<(), ProviderError>>,
     runs: Runs,
     events: Events,
-    /// The newest price of each pool, and why there is no newer one.
-    prices: Mutex<BTreeMap<(WorkloadId, PoolId), Quote>>,
+    /// Why the price of a pool is not known.
+    unpriced: Mutex<BTreeMap<(WorkloadId, PoolId), ProviderError>>,
     known: Mutex<Known>,
 }
 
-type Quote = (Price, Option<ProviderError>);
 type Launches = Batch<Launch, Result<CloudId, ProviderError>>;
 
 /// What needs no look.
@@ -93,7 +92,7 @@ impl AwsProvider {
             pools: Mutex::default(),
             launches: Mutex::default(),
             ends: Batch::default(),
-            prices: Mutex::default(),
+            unpriced: Mutex::default(),
             known: Mutex::default(),
         })
     }
@@ -208,7 +207,7 @@ impl Provider for AwsProvider {
             groups.insert(group.to_owned(), (pool.workload.clone(), pool.pool.clone()));
         }
         *lock(&self.pools) = groups;
-        lock(&self.prices).values_mut().for_each(|(_, error)| *error = None);
+        lock(&self.unpriced).clear();
         Ok(())
     }
 
@@ -225,9 +224,10 @@ impl Provider for AwsProvider {
         let ours = Ours { site: &self.config.site, groups: &groups, now: now() };
         let mut listing = map::listing(&ours, &instances, &notices);
         listing.warnings.extend(warnings);
-        listing.warnings.extend(lock(&self.prices).iter().filter_map(|((_, pool), (_, error))| {
-            Some(format!("pool {pool}: cannot find out its price: {}", error.as_ref()?))
-        }));
+        let unpriced = |((_, pool), error): (&(_, PoolId), &ProviderError)| {
+            format!("pool {pool}: cannot find out its price: {error}")
+        };
+        listing.warnings.extend(lock(&self.unpriced).iter().map(unpriced));
         Ok(listing)
     }
 
@@ -315,10 +315,10 @@ impl Provider for AwsProvider {
         let size = market::size(&self.ec2, &template).await?;
         // Work needs the size to get machines at all, so that does not depend on the price.
         let cost = market::cost(&self.ec2, &template, self.config.prices_file.as_deref()).await;
-        let mut prices = lock(&self.prices);
-        let quote = prices.entry((spec.workload.clone(), spec.pool.clone())).or_default();
-        *quote = (cost.clone().unwrap_or(quote.0), cost.err());
-        Ok(ostler_provider::Offer { price: quote.0, ..size })
+        let (mut unpriced, pool) = (lock(&self.unpriced), (spec.workload.clone(), spec.pool.clone()));
+        unpriced.remove(&pool);
+        unpriced.extend(cost.clone().err().map(|error| (pool, error)));
+        Ok(ostler_provider::Offer { price: cost.unwrap_or_default(), ..size })
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
