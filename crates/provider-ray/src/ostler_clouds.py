@@ -218,7 +218,8 @@ class Azure(Cloud):
     def machines(self) -> dict[str, Machine]:
         vms = self.vms()
         with futures.ThreadPoolExecutor(8) as threads:
-            found = {vm.name: one for vm, one in zip(vms, threads.map(self.describe, vms)) if one}
+            answers = threads.map(lambda vm: (vm.name, self.describe(vm)), vms)
+            found = {node: one for node, one in answers if one}
         # A machine is gone only when its disk, network card and address are, so `ostler down` waits for them.
         deletions = dict(self.provider.terminating_nodes)
         deleting = {node for node, deletion in deletions.items() if not deletion.done()}
@@ -310,9 +311,7 @@ class Google(Cloud):
         # The hosts of a TPU slice are instances too.
         wanted = f"(labels.{CLUSTER} = {compute.cluster_name}) AND (NOT labels.tpu_cores:*)"
         place = {"project": compute.project_id, "zone": compute.availability_zone}
-        for one in pages(
-            functools.partial(compute.resource.instances().list, filter=wanted, **place), "items"
-        ):
+        for one in pages(functools.partial(compute.resource.instances().list, filter=wanted, **place), "items"):
             node = self.nodes.GCPComputeNode(one, compute)
             yield node, [node.get_internal_ip()]
 
