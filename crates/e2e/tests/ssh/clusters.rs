@@ -13,7 +13,7 @@ fn start(cluster: &Cluster) -> String {
     let ray = cluster.environment().join("bin/ray");
     format!(
         "{mark}={value} {} start --address=$RAY_HEAD_IP:{} --disable-usage-stats --node-ip-address=127.0.0.1 --min-worker-port=0 \
-         --max-worker-port=0 --object-store-memory=80000000 --temp-dir={value}/$RAY_CLOUD_INSTANCE_ID",
+         --max-worker-port=0 --object-store-memory=80000000 --temp-dir={value}/$OSTLER_INSTANCE_ID",
         ray.display(),
         cluster.address().rsplit_once(':').expect("it has a port").1
     )
