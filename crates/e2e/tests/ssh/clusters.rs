@@ -55,7 +55,9 @@ fn hosts_of_a_cluster_file_work_and_are_given_back() {
     world.ostler.kill();
     world.ostler.start();
     world.settle("local.cluster.node 2 running");
-    assert_eq!(world.finish(cluster.start_driver(WORK)), "2 hosts worked\n");
+    // Ray adds warnings of its own on a host without a network, or with a full disk.
+    let output = world.finish(cluster.start_driver(WORK));
+    assert!(output.lines().any(|line| line == "2 hosts worked"), "{output}");
     step("a smaller minimum lets idle hosts go");
     world.ostler.configure(&yaml(0));
     world.settle("");
