@@ -3,6 +3,7 @@
 //! Clusters run one after the other, and each serves a whole story, since a head takes its seconds to start.
 
 mod bad_input;
+mod check;
 mod drain;
 mod faults;
 mod growth;

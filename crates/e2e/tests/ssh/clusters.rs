@@ -28,7 +28,7 @@ def work():
     return os.environ['RAY_CLOUD_INSTANCE_ID']
 print(len(set(ray.get([work.remote() for _ in range(4)]))), 'hosts worked')";
 
-/// Ray's own `type: local`, as it stands in cluster files for on-premises hosts.
+/// Ray's own `type: local`, as `ray up` writes it for the head: one node type, without resources.
 #[test]
 fn hosts_of_a_cluster_file_work_and_are_given_back() {
     let _alone = alone();
@@ -37,7 +37,9 @@ fn hosts_of_a_cluster_file_work_and_are_given_back() {
     let hosts = Hosts::start(2, "");
     let yaml = |workers: u32| {
         format!(
-            "cluster_name: e2e\nmin_workers: {workers}\nidle_timeout_minutes: 0.05\nprovider: {{type: local, head_ip: 127.0.0.1, worker_ips: {:?}}}\n\
+            "cluster_name: e2e\nmax_workers: 2\nidle_timeout_minutes: 0.05\nprovider: {{type: local, head_ip: 127.0.0.1, worker_ips: {:?}}}\n\
+             head_node_type: local.cluster.node\navailable_node_types:\n  \
+             local.cluster.node: {{node_config: {{}}, resources: {{}}, min_workers: {workers}, max_workers: 2}}\n\
              auth: {{ssh_private_key: {}}}\nsetup_commands: [\"sleep 3; echo $OSTLER_LAUNCH_TOKEN >>~/installed\"]\n\
              worker_start_ray_commands:\n  - {} --num-cpus=2\n",
             hosts.names(),
@@ -62,6 +64,14 @@ fn hosts_of_a_cluster_file_work_and_are_given_back() {
     world.ostler.configure(&yaml(0));
     world.settle("");
     wait_for("the hosts to be free", || (hosts.claimed() == 0).then_some(()));
+    step("work starts a host whose size is not known, because its setup has changed");
+    world.ostler.configure(&yaml(0).replace("sleep 3; ", ""));
+    wait_for("the new setup", || {
+        (world.ostler.log().matches("configuration reloaded").count() == 2).then_some(())
+    });
+    let output = world.finish(cluster.start_driver(WORK));
+    assert!(output.contains("hosts worked\n") && world.ostler.count("size_unknown") > 0, "{output}");
+    world.settle("");
 }
 
 /// A cluster file with a node provider of one's own. The first node type cannot be set up, so the work goes to the second.
