@@ -15,7 +15,7 @@ use clap::Args;
 use ostler_config::{Configuration, Overrides};
 use ostler_console::unowned_notice;
 use ostler_daemon::{Claims, Connections, Heartbeat, Held, Inventory, Options, RealOutside, StatusStore};
-use ostler_lifecycle::{Instance, StateName};
+use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{CloudId, Millis};
 use ostler_store::{Store, StoreError};
 use ostler_wire::record_from_text;
@@ -101,6 +101,7 @@ async fn end(
     };
     let on_status = |status| drop(sender.send(status));
     ostler_daemon::run(options, on_status, ending).await.map_err(trouble)?;
+    outcome.terminated = outcome.terminated.saturating_sub(expected.gone);
     summary(expected.owned(), &outcome, &elsewhere, args, out)
 }
 
@@ -130,6 +131,8 @@ struct Expected {
     owned: BTreeMap<String, BTreeSet<CloudId>>,
     /// Machines that only a node in the cluster can prove to be ours.
     unproven: usize,
+    /// Machines that an earlier run has terminated. This one only closes their records.
+    gone: usize,
 }
 
 impl Expected {
@@ -137,7 +140,10 @@ impl Expected {
         let unowned: BTreeSet<_> =
             inventory.unowned().into_iter().map(|(workload, one)| (workload, one.cloud)).collect();
         let listed = inventory.launched().map(|machine| (&machine.workload, &machine.pool, &machine.id));
-        let launched = inventory.records().filter(|(_, record)| record.launched_for().is_some());
+        let ids: BTreeSet<_> = inventory.launched().map(|machine| &machine.id).collect();
+        let is_gone = |record: &Instance| matches!(record.state(), State::Terminating { cloud, .. } if !ids.contains(cloud));
+        let launched =
+            inventory.records().filter(|(_, record)| record.launched_for().is_some() && !is_gone(record));
         let recorded = launched
             .filter_map(|(workload, record)| Some((workload, record.pool(), record.state().cloud()?)));
         let mut owned: BTreeMap<String, BTreeSet<CloudId>> = BTreeMap::new();
@@ -146,7 +152,8 @@ impl Expected {
                 owned.entry(format!("{workload}/{pool}")).or_default().insert(id.clone());
             }
         }
-        Self { owned, unproven: unowned.len() }
+        let gone = inventory.records().filter(|(_, record)| is_gone(record)).count();
+        Self { owned, unproven: unowned.len(), gone }
     }
 
     fn owned(&self) -> usize {
