@@ -14,10 +14,12 @@ use crate::now;
 use crate::publish::{Events, Line, On};
 use k8s_openapi::api::core::v1 as core;
 use kube::Client;
-use kube::api::{Api, DeleteParams, EvictParams, Preconditions};
+use kube::api::{Api, PostParams};
 use ostler_kube_client::{reason, status};
 use ostler_model::kube::DrainRules;
 use ostler_model::{NodeId, Timestamp};
+use serde::de::IgnoredAny;
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -180,10 +182,7 @@ impl Evictor {
             let pods: Api<core::Pod> = Api::namespaced(self.client.clone(), &pod.spec.namespace);
             let (name, uid) = (pod.name.clone(), pod.uid.clone());
             self.calls.spawn(async move {
-                let this_one = Preconditions { uid: Some(uid.to_string()), ..Preconditions::default() };
-                let how = DeleteParams { preconditions: Some(this_one), ..DeleteParams::default() };
-                let how = EvictParams { delete_options: Some(how), ..EvictParams::default() };
-                let result = pods.evict(&name, &how).await.map(drop);
+                let result = evict(&pods, &name, &uid).await;
                 Done::Evicted { uid, result }
             });
         }
@@ -212,6 +211,18 @@ impl Evictor {
             Done::GaveBack { .. } => {}
         }
     }
+}
+
+/// Evicts a pod, unless another pod has taken its name. kube's own call sends the precondition as `delete_options`, which the API
+/// server ignores.
+async fn evict(pods: &Api<core::Pod>, name: &str, uid: &str) -> Result<(), kube::Error> {
+    let eviction = json!({
+        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name},
+        "deleteOptions": {"preconditions": {"uid": uid}},
+    });
+    pods.create_subresource::<_, IgnoredAny>("eviction", name, &PostParams::default(), &eviction)
+        .await
+        .map(drop)
 }
 
 /// Local storage is lost with the machine in any case.

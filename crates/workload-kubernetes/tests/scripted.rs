@@ -6,6 +6,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use k8s_openapi::api::policy::v1::Eviction;
 use ostler_kube_client::Connection;
 use ostler_model::kube::Cluster;
 use ostler_model::{FailureClass, WorkloadState};
@@ -39,6 +40,8 @@ struct Script {
     forbidden: BTreeSet<String>,
     missing: BTreeSet<String>,
     silent: bool,
+    /// The UID that each eviction required, read as the API server reads it.
+    evictions: Vec<Option<String>>,
     /// The minor version that it says it is; empty is a new one.
     minor: &'static str,
 }
@@ -96,7 +99,7 @@ impl Server {
     }
 }
 
-async fn answer(State(script): State<Arc<Mutex<Script>>>, uri: Uri) -> Response {
+async fn answer(State(script): State<Arc<Mutex<Script>>>, uri: Uri, body: Bytes) -> Response {
     let (silent, minor) = {
         let script = script.lock().expect("no panic before");
         (script.silent, if script.minor.is_empty() { "37" } else { script.minor })
@@ -129,6 +132,11 @@ async fn answer(State(script): State<Arc<Mutex<Script>>>, uri: Uri) -> Response 
     let mut script = script.lock().expect("no panic before");
     if path.contains("autoscaling.x-k8s.io") || path.contains("resource.k8s.io") {
         return status(404, "NotFound");
+    }
+    if path.ends_with("/eviction") {
+        let eviction: Eviction = serde_json::from_slice(&body).expect("an Eviction");
+        script.evictions.push(eviction.delete_options.and_then(|options| options.preconditions?.uid));
+        return status(409, "Conflict");
     }
     if script.forbidden.contains(path) {
         return status(403, "Forbidden");
@@ -277,4 +285,21 @@ async fn silence_is_an_outage() {
     server.sees("the silence", away).await;
     server.script().silent = false;
     server.sees("a look", Result::is_ok).await;
+}
+
+/// A StatefulSet may have replaced the pod by the time that the eviction arrives.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_eviction_requires_the_uid_of_its_pod() {
+    let mut db = pod("db-0", "1");
+    db["metadata"]["uid"] = json!("first");
+    db["metadata"]["ownerReferences"] = json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "db", "controller": true}]);
+    let server = Server::start(vec![db]).await;
+    server.sees("the pod", |seen| pods(seen) == ["db-0"]).await;
+    let mut node = server.script().lists["/api/v1/nodes"][0].clone();
+    node["metadata"]["resourceVersion"] = json!("9");
+    node["metadata"]["annotations"] = json!({"ostler.dev/evict-until": "2100-01-01T00:00:00Z"});
+    node["spec"] = json!({"taints": [{"key": "ostler.dev/drain", "effect": "NoSchedule"}]});
+    server.send("/api/v1/nodes", &event("MODIFIED", &node)).await;
+    server.sees("an eviction", |_| !server.script().evictions.is_empty()).await;
+    assert_eq!(server.script().evictions[0].as_deref(), Some("first"));
 }
