@@ -12,6 +12,10 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 const POOL: &str = "ostler.dev/pool";
+/// Azure's provider lists only machines whose claim had this label, and Karpenter deletes an unlisted claim as soon as its node is not
+/// ready. The empty value names no NodePool; AWS's provider sets it too.
+const NODE_POOL: &str = "karpenter.sh/nodepool";
+const AZURE: &str = "karpenter.azure.com";
 /// When Karpenter ends the machine at the latest, whatever still runs on it.
 const ENDS_AT: &str = "karpenter.sh/nodeclaim-termination-timestamp";
 
@@ -69,6 +73,7 @@ pub(crate) fn claim(
     labels.extend(user_labels(&spec.tags));
     labels.insert(POOL.to_owned(), label_value(pool));
     labels.insert(MACHINE.to_owned(), name.to_owned());
+    labels.insert(NODE_POOL.to_owned(), chosen.get(NODE_POOL).cloned().unwrap_or_default());
     let mut annotations = ostler_kube_client::annotations(tags::write(site, spec, token)?);
     annotations.insert("karpenter.sh/do-not-disrupt".to_owned(), "true".to_owned());
 
@@ -122,6 +127,20 @@ fn requests(spec: &LaunchSpec) -> BTreeMap<String, String> {
 /// Whether Karpenter has launched the machine.
 pub(crate) fn is_launched(claim: &DynamicObject) -> bool {
     condition(claim, "Launched").is_some_and(|launched| launched.status == Some(true))
+}
+
+/// A warning about claims on Azure that were created without the NodePool label.
+pub(crate) fn unlisted_on_azure(claims: &[DynamicObject]) -> Option<String> {
+    let is_unlisted = |claim: &&DynamicObject| {
+        claim.data["spec"]["nodeClassRef"]["group"] == AZURE && !claim.labels().contains_key(NODE_POOL)
+    };
+    let count = claims.iter().filter(is_unlisted).count();
+    (count > 0).then(|| {
+        format!(
+            "Karpenter deletes {count} of Ostler's nodes as soon as they are not ready, because their NodeClaims lack the label \
+             {NODE_POOL}. Replace them one at a time; `kubectl get nodeclaims -l 'ostler.dev/pool,!{NODE_POOL}'` lists them"
+        )
+    })
 }
 
 /// The machine of a claim that has been launched. `None` if it belongs to another site; `Some(Err)` if its annotations are damaged.
@@ -240,7 +259,25 @@ mod tests {
             }"#]]
         .assert_eq(&format!("{:#}", made.data["spec"]));
         let labels: Vec<_> = made.labels().iter().map(|(key, value)| format!("{key}={value}")).collect();
-        assert_eq!(labels, ["ostler.dev/machine=i-1-1", "ostler.dev/pool=general.spot", "team=blue"]);
+        assert_eq!(
+            labels,
+            [
+                "karpenter.sh/nodepool=",
+                "ostler.dev/machine=i-1-1",
+                "ostler.dev/pool=general.spot",
+                "team=blue"
+            ]
+        );
+    }
+
+    #[test]
+    fn claims_on_azure_have_the_label_by_which_machines_are_listed() {
+        let class = json!({"group": AZURE, "kind": "AKSNodeClass", "name": "default"});
+        let spec = LaunchSpec { template: json!({"node_class": class}), ..spec("Standard_D4s_v5") };
+        let mut made = [claim("cloud", "i-1-1", &spec, &"i-1.1".into()).expect("a good template")];
+        assert_eq!(unlisted_on_azure(&made), None);
+        made[0].labels_mut().remove("karpenter.sh/nodepool").expect("it has the label");
+        assert!(unlisted_on_azure(&made).is_some_and(|warning| warning.contains("deletes 1 of")));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The provider contract on top of NodeClaims.
 
-use crate::claim::{NodeClass, Template, claim, is_launched, kind, machine};
+use crate::claim::{NodeClass, Template, claim, is_launched, kind, machine, unlisted_on_azure};
 use crate::launch::{Outcome, follow};
 use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
@@ -135,6 +135,7 @@ impl Provider for NodeClaimsProvider {
                 None => {}
             }
         }
+        listing.warnings.extend(unlisted_on_azure(&claims));
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(listing)
     }
