@@ -107,7 +107,7 @@ pub(crate) fn claim(
 }
 
 /// Zones, instance types and the like are chosen by requirements. Karpenter accepts no labels for them.
-fn is_set_by_karpenter(key: &str) -> bool {
+pub(crate) fn is_set_by_karpenter(key: &str) -> bool {
     let domain = key.split_once('/').map_or("", |(domain, _)| domain);
     let is_in = |parent: &str| domain == parent || domain.ends_with(&format!(".{parent}"));
     ["kubernetes.io", "k8s.io", "karpenter.sh"].into_iter().any(is_in) || domain.starts_with("karpenter.")

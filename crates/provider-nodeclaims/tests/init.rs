@@ -71,17 +71,23 @@ fn a_node_pool_becomes_a_pool() {
             kind: kubernetes
             pools:
               general:
-                labels: {team: blue}
+                labels: {kubernetes.io/arch: amd64, team: blue}
                 max: 50
                 offerings:
                   m7a.large-spot-a:
                     instance_type: m7a.large
-                    labels: {karpenter.sh/capacity-type: spot, topology.kubernetes.io/zone: a}
+                    labels:
+                      karpenter.sh/capacity-type: spot
+                      kubernetes.io/arch: amd64
+                      topology.kubernetes.io/zone: a
                     price: 0.04
                     resources: {cpu: 1.92, memory: "6772Mi"}
                   m7i.large-on-demand-a:
                     instance_type: m7i.large
-                    labels: {karpenter.sh/capacity-type: on-demand, topology.kubernetes.io/zone: a}
+                    labels:
+                      karpenter.sh/capacity-type: on-demand
+                      kubernetes.io/arch: amd64
+                      topology.kubernetes.io/zone: a
                     price: 0.1008
                     resources: {cpu: 1.92, memory: "6772Mi"}
                 priority: 10
@@ -119,6 +125,25 @@ fn a_stopped_node_pool_is_still_known() {
     accepted(&text);
     accepted(&configuration(&[node_pool()], &[]));
     assert!(instance_types("big many 1Gi 1").expect_err("a mistake").contains("line 1"));
+}
+
+#[test]
+fn requirements_that_pods_select_become_labels() {
+    let mut pool = node_pool();
+    pool["spec"]["template"]["spec"]["requirements"] = json!([
+        {"key": "kubernetes.io/os", "operator": "In", "values": ["windows"]},
+        {"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64", "arm64"]},
+        {"key": "capacity-spread", "operator": "In", "values": ["2", "3"]},
+    ]);
+    let types = instance_types("m7i.large 2 8Gi 0.1\nm7g.large 2 8Gi 0.08\n").expect("a table");
+    let text = configuration(&[pool], &types);
+    assert!(text.contains("labels: {kubernetes.io/os: windows, team: blue}"), "{text}");
+    for (spread, arch) in [(2, "amd64"), (3, "amd64"), (2, "arm64"), (3, "arm64")] {
+        let labels =
+            format!("\"{spread}\", karpenter.sh/capacity-type: on-demand, kubernetes.io/arch: {arch}}}");
+        assert!(text.contains(&labels), "{labels} in {text}");
+    }
+    accepted(&text);
 }
 
 fn accepted(text: &str) {

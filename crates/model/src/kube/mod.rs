@@ -7,6 +7,7 @@
 mod budget;
 mod cost;
 mod counts;
+mod labels;
 mod node;
 mod pod;
 mod policy;
@@ -17,6 +18,7 @@ pub use crate::calendar::Window;
 pub use budget::{Disruption, DrainBudget, DrainReason, Share};
 pub use cost::{CostPolicy, Terms};
 pub use counts::PodCounts;
+pub use labels::{ARCH, OS, architecture, node_labels};
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,

@@ -5,10 +5,12 @@ mod types;
 
 pub use types::{InstanceType, read as instance_types};
 
+use crate::claim::is_set_by_karpenter;
 use budget::budgets;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::core::GroupVersionKind;
 use ostler_kube_client::{Connection, KubeError};
+use ostler_model::kube::{ARCH, OS};
 use ostler_provider::yaml;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -18,6 +20,10 @@ use types::{Offering, offerings};
 const LIMITS: &str = "ostler.dev/limits";
 /// Without a limit, a pool gets this maximum.
 const NODES_MAX: u64 = 100;
+/// Each combination of values of the user's own labels multiplies the offerings, so there are at most this many.
+const VARIANTS_MAX: usize = 8;
+/// Labels that a cloud sets, outside the domains of Kubernetes and Karpenter.
+const CLOUD_LABELS: [&str; 3] = ["eks.amazonaws.com/", "kubernetes.azure.com/", "topology.k8s.aws/"];
 /// What offerings decide. Everything else stays a requirement.
 const OFFERED: [&str; 3] =
     ["node.kubernetes.io/instance-type", "karpenter.sh/capacity-type", "topology.kubernetes.io/zone"];
@@ -113,6 +119,15 @@ fn pool(node_pool: &Value, types: &[InstanceType]) -> Value {
     let (spec, template) = (&node_pool["spec"], &node_pool["spec"]["template"]);
     let requirements = template["spec"]["requirements"].as_array().cloned().unwrap_or_default();
     let found = offerings(types, &requirements);
+    let mut labels = template["metadata"]["labels"].as_object().cloned().unwrap_or_default();
+    let mut variants = vec![Map::new()];
+    for (key, values) in requirements.iter().filter_map(label_values) {
+        match values {
+            [value] => drop(labels.insert(key.to_owned(), value.clone())),
+            _ if [OS, ARCH].contains(&key) || variants.len() * values.len() > VARIANTS_MAX => {}
+            _ => variants = with_each(&variants, key, values),
+        }
+    }
     let is_offered =
         |one: &Value| one["key"].as_str().is_some_and(|key| !found.is_empty() && OFFERED.contains(&key));
     let rest: Vec<Value> = requirements.into_iter().filter(|one| !is_offered(one)).collect();
@@ -135,8 +150,8 @@ fn pool(node_pool: &Value, types: &[InstanceType]) -> Value {
     if let Some(weight) = spec["weight"].as_u64() {
         pool["priority"] = weight.into();
     }
-    if let Some(labels) = template["metadata"]["labels"].as_object().filter(|labels| !labels.is_empty()) {
-        pool["labels"] = labels.clone().into();
+    if !labels.is_empty() {
+        pool["labels"] = labels.into();
     }
     for (key, ours) in [("taints", "taints"), ("startupTaints", "startup_taints")] {
         let taints: Vec<Value> = template["spec"][key].as_array().into_iter().flatten().map(taint).collect();
@@ -145,10 +160,35 @@ fn pool(node_pool: &Value, types: &[InstanceType]) -> Value {
         }
     }
     if !found.is_empty() {
-        pool["offerings"] =
-            found.iter().map(|one| (one.name(), one.settings())).collect::<Map<_, _>>().into();
+        let all = found.iter().flat_map(|one| variants.iter().map(move |labels| variant(one, labels)));
+        pool["offerings"] = all.collect::<Map<_, _>>().into();
     }
     pool
+}
+
+/// The values that a requirement allows for a label that pods select: the system, the architecture, or one of the user's own.
+fn label_values(requirement: &Value) -> Option<(&str, &[Value])> {
+    let key = requirement["key"].as_str().filter(|_| requirement["operator"] == "In")?;
+    let is_of_cloud = is_set_by_karpenter(key) || CLOUD_LABELS.iter().any(|prefix| key.starts_with(prefix));
+    let values = requirement["values"].as_array().filter(|values| !values.is_empty())?;
+    ([OS, ARCH].contains(&key) || !is_of_cloud).then_some((key, values))
+}
+
+fn with_each(variants: &[Map<String, Value>], key: &str, values: &[Value]) -> Vec<Map<String, Value>> {
+    let with = |labels: &Map<String, Value>, value: &Value| {
+        labels.clone().into_iter().chain([(key.to_owned(), value.clone())]).collect()
+    };
+    variants.iter().flat_map(|labels| values.iter().map(move |value| with(labels, value))).collect()
+}
+
+/// The name and settings of an offering with further labels.
+fn variant(offering: &Offering, labels: &Map<String, Value>) -> (String, Value) {
+    let (mut name, mut settings) = (offering.name(), offering.settings());
+    for (key, value) in labels {
+        name = format!("{name}-{}", value.as_str().unwrap_or_default());
+        settings["labels"][key] = value.clone();
+    }
+    (name, settings)
 }
 
 fn taint(taint: &Value) -> Value {

@@ -1,5 +1,6 @@
 //! Which machines a cloud has, and what they cost.
 
+use ostler_model::kube::{ARCH, architecture};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -84,7 +85,7 @@ fn sample(line: &str) -> Option<Sample<'_>> {
     Some(Sample { metric, labels, value: value.trim().parse().ok()? })
 }
 
-/// The cheapest type of one size, in one zone, with one capacity type.
+/// The cheapest type of one size and architecture, in one zone, with one capacity type.
 pub(super) struct Offering {
     pub(super) cpu: f64,
     pub(super) memory: f64,
@@ -93,10 +94,10 @@ pub(super) struct Offering {
 
 /// What fits the requirements of a NodePool, cheapest first.
 pub(super) fn offerings(types: &[InstanceType], requirements: &[Value]) -> Vec<Offering> {
-    let mut found: BTreeMap<(u64, u64, &str, &str), &InstanceType> = BTreeMap::new();
+    let mut found: BTreeMap<_, &InstanceType> = BTreeMap::new();
     for one in types.iter().filter(|one| requirements.iter().all(|requirement| one.meets(requirement))) {
         let size = (one.cpu as u64, one.memory as u64, one.zone.as_str(), one.capacity_type.as_str());
-        let cheapest = found.entry(size).or_insert(one);
+        let cheapest = found.entry((size, architecture(&one.name))).or_insert(one);
         if one.price < cheapest.price {
             *cheapest = one;
         }
@@ -125,6 +126,9 @@ impl Offering {
         let mut labels = json!({ "karpenter.sh/capacity-type": self.cheapest.capacity_type });
         if !self.cheapest.zone.is_empty() {
             labels["topology.kubernetes.io/zone"] = self.cheapest.zone.as_str().into();
+        }
+        if let Some(architecture) = architecture(&self.cheapest.name) {
+            labels[ARCH] = architecture.into();
         }
         json!({
             "instance_type": self.cheapest.name,
@@ -166,13 +170,11 @@ impl InstanceType {
         let after = || family.and_then(|family| family.strip_prefix(category()?));
         let generation =
             || after().map(|rest| rest.chars().take_while(char::is_ascii_digit).collect::<String>());
-        let is_arm =
-            || after().map(|rest| rest.trim_start_matches(|c: char| c.is_ascii_digit()).starts_with('g'));
         match key {
             "node.kubernetes.io/instance-type" => Some(self.name.clone()),
             "karpenter.sh/capacity-type" => Some(self.capacity_type.clone()),
             "topology.kubernetes.io/zone" if !self.zone.is_empty() => Some(self.zone.clone()),
-            "kubernetes.io/arch" => is_arm().map(|is_arm| if is_arm { "arm64" } else { "amd64" }.to_owned()),
+            ARCH => architecture(&self.name).map(str::to_owned),
             "karpenter.k8s.aws/instance-category" => category().map(str::to_owned),
             "karpenter.k8s.aws/instance-family" => family.map(str::to_owned),
             "karpenter.k8s.aws/instance-size" => size.map(str::to_owned),

@@ -113,7 +113,8 @@ impl VirtualKube {
             let never = habits.never_ready || self.never_ready > 0;
             self.never_ready -= u32::from(self.never_ready > 0 && !habits.never_ready);
             let node = NodeId::new(format!("node-{}", machine.id.as_str().replace('/', "-")));
-            let (mut labels, mut allocatable) = (pool.labels.clone(), pool.resources.clone());
+            let (mut labels, mut allocatable) =
+                (ostler_model::kube::node_labels(pool), pool.resources.clone());
             labels.insert(HOSTNAME.into(), node.as_str().into());
             allocatable.overwrite(&habits.allocatable);
             allocatable.drop_zeros();

@@ -5,6 +5,7 @@ mod cost;
 mod crash;
 mod kube;
 mod kube_changes;
+mod kube_labels;
 mod kube_reports;
 mod recorded;
 mod reports;

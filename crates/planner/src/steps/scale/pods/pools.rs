@@ -12,7 +12,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint};
+use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, node_labels};
 use ostler_model::{Labels, Millis, NodeId, Pool, PoolId, Price, Quantity, Resources};
 use ostler_packing::pods::problem::PoolOption;
 
@@ -129,6 +129,8 @@ fn template(draft: &Draft<'_>, id: &PoolId, pool: Option<&Pool>) -> KubeNode {
         for (key, value) in &learned.labels {
             labels.entry(key.clone()).or_insert_with(|| value.clone());
         }
+    } else if let Some(pool) = pool {
+        labels = node_labels(pool);
     }
     let mut template = KubeNode {
         id: NodeId::new(id.as_str()),
