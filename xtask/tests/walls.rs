@@ -18,6 +18,7 @@ const RINGS: &[&[&str]] = &[
         "ostler-install",
         "ostler-kube-client",
         "ostler-provider",
+        "ostler-replicas",
         "ostler-store",
         "ostler-wire",
         "ostler-workload",
@@ -55,9 +56,10 @@ const RINGS: &[&[&str]] = &[
 /// Steps within a ring that are meant.
 const MAY_ALSO: &[(&str, &str)] = &[
     ("ostler-install", "ostler-provider"), // its errors are a provider's
-    ("ostler-audit", "ostler-planner"),    // it judges plans
-    ("ostler-daemon", "ostler-console"),   // it fills the read model
-    ("ostler-demo", "ostler-console"),     // a simulated cluster on the same page
+    ("ostler-replicas", "ostler-provider"),
+    ("ostler-audit", "ostler-planner"),  // it judges plans
+    ("ostler-daemon", "ostler-console"), // it fills the read model
+    ("ostler-demo", "ostler-console"),   // a simulated cluster on the same page
     ("ostler-demo", "ostler-sim"),
     ("ostler-cli", "ostler-daemon"),
     ("ostler-cli", "ostler-demo"),

@@ -5,15 +5,15 @@
 //!
 //! | file | contains |
 //! |---|---|
-//! | `scale.rs` | the rules: start here |
-//! | `ledger.rs` | which pod is for which launch, in an annotation of the RayCluster |
+//! | `scale.rs` | worker groups under the rules of `ostler-replicas`: start here |
+//! | `annotation.rs` | which pod is for which launch, in an annotation of the RayCluster |
 //! | `state.rs` | the RayCluster and its pods at one moment, and the patch for the next |
 //! | `object.rs`, `map.rs` | KubeRay's objects, and what is read of them |
 //! | `provider.rs`, `api.rs` | calls, and the requests that they share |
 
+mod annotation;
 mod api;
 mod error;
-mod ledger;
 mod map;
 mod object;
 mod provider;

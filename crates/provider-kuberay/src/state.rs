@@ -1,13 +1,14 @@
 //! The RayCluster and its pods at one moment: read, listed, and written back as a patch. Pure.
 
+use crate::annotation::{ANNOTATION, Annotation};
 use crate::error::{LEDGER, error};
-use crate::ledger::{ANNOTATION, Ledger, launched_for};
 use crate::map::{Group, Stage, Trouble, Worker, creation_failure, groups};
 use crate::object::{Pod, RayCluster};
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, TestOperation};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, NodeKind, Timestamp, WorkloadId};
 use ostler_provider::{Listing, ProviderError};
+use ostler_replicas::launched_for;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -18,7 +19,8 @@ pub(crate) struct State {
     pub(crate) groups: Vec<Group>,
     /// The oldest first.
     pub(crate) workers: Vec<Worker>,
-    pub(crate) ledger: Ledger,
+    pub(crate) annotation: Annotation,
+    pub(crate) namespace: String,
     /// Why the operator creates no more pods.
     pub(crate) creation_failure: Option<Trouble>,
 }
@@ -33,15 +35,16 @@ impl State {
             }
         }
         workers.sort_by(|a, b| (a.created_at, &a.name).cmp(&(b.created_at, &b.name)));
-        let ledger = match annotation(cluster) {
-            Some(text) => serde_json::from_str(text).map_err(|why| {
+        let annotation = match annotation(cluster) {
+            Some(text) => Annotation::read(text, &workers).map_err(|why| {
                 let message =
                     format!("the annotation {ANNOTATION} of the RayCluster is damaged ({why}); remove it");
                 error(FailureClass::Permanent, LEDGER, message)
             })?,
-            None => adopted(&workers),
+            None => Annotation::adopting(&workers),
         };
-        Ok(Self { now, groups, workers, ledger, creation_failure: creation_failure(cluster) })
+        let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
+        Ok(Self { now, groups, workers, annotation, namespace, creation_failure: creation_failure(cluster) })
     }
 
     pub(crate) fn worker(&self, name: &str) -> Option<&Worker> {
@@ -51,12 +54,17 @@ impl State {
     /// The pods that count as machines: those that have had a node. Pods that still wait for one are launches in progress.
     pub(crate) fn listing(&self, workload: &WorkloadId) -> Listing {
         let machine = |worker: &Worker| {
-            let (launch, is_ending) = self.ledger.machine(&worker.name)?;
+            let (id, ledger) =
+                (CloudId::from(worker.name.as_str()), self.annotation.groups.get(&worker.group)?);
+            let is_ending = !ledger.machines.contains_key(&id);
+            if is_ending {
+                ledger.ending(&id)?;
+            }
             Some(CloudInstance {
-                id: CloudId::from(worker.name.as_str()),
                 workload: workload.clone(),
                 pool: worker.group.as_str().into(),
-                launched_for: launched_for(launch),
+                launched_for: ledger.launch_of(&id).and_then(launched_for),
+                id,
                 kind: NodeKind::Worker,
                 phase: match worker.stage {
                     _ if is_ending => CloudPhase::Stopping,
@@ -84,7 +92,7 @@ impl State {
                 changes.extend(self.group_patch(index, group, &old));
             }
         }
-        let text = serde_json::to_string(&self.ledger).unwrap_or_default(); // plain data: it cannot fail
+        let text = serde_json::to_string(&self.annotation).unwrap_or_default(); // plain data: it cannot fail
         let written = annotation(cluster);
         if changes.is_empty() && written == Some(&text) {
             return None;
@@ -130,16 +138,6 @@ fn test(path: PointerBuf, value: impl Serialize) -> PatchOperation {
 
 fn add(path: PointerBuf, value: impl Into<Value>) -> PatchOperation {
     PatchOperation::Add(AddOperation { path, value: value.into() })
-}
-
-/// Without a ledger, every pod that has a node may be at work.
-fn adopted(workers: &[Worker]) -> Ledger {
-    let mut ledger = Ledger::default();
-    workers
-        .iter()
-        .filter(|worker| worker.is_up())
-        .for_each(|worker| ledger.assign(&worker.group, &worker.name, None));
-    ledger
 }
 
 fn annotation(cluster: &RayCluster) -> Option<&String> {

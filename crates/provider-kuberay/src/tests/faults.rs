@@ -62,7 +62,7 @@ fn nothing_is_leaked_or_duplicated() {
             );
         }
         assert_eq!(listing.len(), world.objects().pods.len(), "seed {seed}: each pod is a machine");
-        assert_eq!(state.ledger.waiting, [], "seed {seed}");
+        assert!(state.annotation.groups.values().all(|ledger| ledger.is_settled()), "seed {seed}");
         for machine in &listing {
             callers.end(machine.id.as_str());
         }

@@ -1,34 +1,36 @@
 //! The rules, with a clock that the test turns.
 
 use super::cluster::World;
-use crate::scale::{Launch, Refusals, Wanted};
+use super::contract::spec;
 use crate::state::State;
 use ostler_model::{FailureClass, LaunchToken, Millis};
+use ostler_provider::ProviderError;
+use ostler_replicas::Requests;
 use serde_json::json;
+use std::collections::BTreeMap;
+
+type Refusals = BTreeMap<LaunchToken, ProviderError>;
 
 /// The callers of a provider, as far as the rules see them.
 pub(super) struct Callers {
     pub(super) world: World,
-    pub(super) wanted: Wanted,
+    pub(super) wanted: Requests,
+    patience: Option<Millis>,
 }
 
 impl Callers {
     pub(super) fn new(world: World, patience: Option<Millis>) -> Self {
-        Self { world, wanted: Wanted { patience, ..Wanted::default() } }
+        Self { world, wanted: Requests::default(), patience }
     }
 
     pub(super) fn launch(&mut self, group: &str, instance: &str) {
         let token = LaunchToken::of(&instance.into(), 1);
-        self.wanted.launches.push(Launch {
-            token,
-            instance: instance.into(),
-            attempt: 1,
-            group: group.into(),
-        });
+        self.wanted.specs.insert(token.clone(), spec(group, instance).into());
+        self.wanted.launches.insert(token);
     }
 
     pub(super) fn end(&mut self, pod: &str) {
-        self.wanted.ends.insert(pod.to_owned());
+        self.wanted.terminations.insert(pod.into());
     }
 
     /// One look and its patch, then the operator's turn.
@@ -36,16 +38,15 @@ impl Callers {
         let mut objects = self.world.objects();
         let (cluster, pods) = objects.read();
         let mut state = State::read(&cluster, &pods, objects.now).expect("a good ledger");
-        state.ledger.writer = "a test".into();
-        let refusals = state.apply(&self.wanted);
+        state.annotation.writer = "a test".into();
+        let answers = state.apply(&self.wanted, self.patience).launches;
         if let Some(patch) = state.patch(&cluster) {
             assert!(objects.patch(&patch), "nobody else writes");
         }
-        self.wanted.ends.clear();
-        let is_done = |launch: &Launch| {
-            refusals.contains_key(&launch.token) || state.ledger.pod_of(&launch.token).is_some()
-        };
-        self.wanted.launches.retain(|launch| !is_done(launch));
+        self.wanted.terminations.clear();
+        self.wanted.launches.retain(|launch| !answers.contains_key(launch));
+        let refusals =
+            answers.into_iter().filter_map(|(launch, answer)| Some((launch, answer.err()?))).collect();
         objects.now = objects.now + Millis::secs(1);
         objects.reconcile();
         drop(objects);
@@ -224,7 +225,7 @@ fn a_reordered_list_does_no_harm() {
     let mut state = State::read(&cluster, &pods, world.objects().now).expect("no ledger");
     let mut callers = Callers::new(world.clone(), None);
     callers.launch("small", "a");
-    state.apply(&callers.wanted);
+    state.apply(&callers.wanted, None);
     let patch = state.patch(&cluster).expect("a change");
     world.objects().cluster["spec"]["workerGroupSpecs"].as_array_mut().expect("a list").reverse();
     assert!(!world.objects().patch(&patch), "the patch is for the wrong group");
@@ -245,4 +246,22 @@ fn what_cannot_be_launched_is_said_at_once() {
         worker group paused is suspended [OSTLER-P505]
         the RayCluster has no worker group renamed, it has only small, paused; rename the pool or the group [OSTLER-P504]"#]]
     .assert_eq(&texts.join("\n"));
+}
+
+#[test]
+fn an_annotation_of_format_1_is_read_whole() {
+    let mut callers = Callers::new(World::new(&[("small", json!({"replicas": 2}))]), None);
+    {
+        let mut objects = callers.world.objects();
+        objects.reconcile();
+        objects.cluster["spec"]["workerGroupSpecs"][0]["replicas"] = json!(3);
+        let stored = r#"{"writer":"head, started 1","waiting":[{"launch":"c.1","group":"small","since":999000}],
+            "pods":{"small":{"small-1-0":"a.2","small-2-0":""}},"ended":[{"pod":"small-0-0","launch":"z.1","at":990000}]}"#;
+        objects.cluster["metadata"]["annotations"] = json!({"ostler.dev/launches": stored});
+    }
+    callers.launch("small", "z");
+    let listed = callers.settle().listing(&"demo".into()).instances;
+    let launches: Vec<_> = listed.into_iter().map(|machine| machine.launched_for).collect();
+    assert_eq!(launches, [Some(("a".into(), 2)), None, Some(("c".into(), 1))]);
+    assert_eq!(callers.world.replicas(0), 3, "the launch of the pod that has ended creates no other");
 }

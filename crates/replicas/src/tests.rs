@@ -1,0 +1,130 @@
+//! The rules, with a service that does only what the test says.
+
+use crate::{Decision, Group, Ledger, Member, Pace, Refusal, Replacements, Requests, Rules, Stage};
+use ostler_model::{Millis, Timestamp};
+
+struct World {
+    ledger: Ledger,
+    group: Group,
+    rules: Rules,
+    now: Timestamp,
+}
+
+impl World {
+    fn new(members: &[&str]) -> Self {
+        let rules = Rules {
+            replacements: Replacements::Adopted,
+            picks_victims: true,
+            grace: Millis(0),
+            patience: Some(Millis::secs(90)),
+            abandon_after: Some(Millis::secs(60)),
+            remembered: 10,
+        };
+        let group = Group::new(members.len() as i64, Vec::new());
+        let mut world = Self { ledger: Ledger::default(), group, rules, now: Timestamp(1_000_000) };
+        members.iter().for_each(|id| world.create(id));
+        world.pass(0, &[], &[]);
+        world
+    }
+
+    fn create(&mut self, id: &str) {
+        self.group.members.push(Member::new(id.into(), self.now, Stage::Up));
+    }
+
+    /// A pass after some seconds.
+    fn pass(&mut self, after: u64, launches: &[&str], terminations: &[&str]) -> Decision {
+        self.now = self.now + Millis::secs(after);
+        let requests = Requests {
+            launches: launches.iter().map(|&launch| launch.into()).collect(),
+            terminations: terminations.iter().map(|&id| id.into()).collect(),
+            uptime: Millis::secs(3600),
+            ..Requests::default()
+        };
+        let decision = self.ledger.reconcile(&self.group, &self.rules, &requests, self.now);
+        self.group.replicas = decision.replicas;
+        decision
+    }
+}
+
+#[test]
+fn launches_that_get_nothing_give_their_replicas_back() {
+    let mut world = World::new(&["a"]);
+    assert_eq!(world.pass(0, &["i.1", "j.1"], &[]).replicas, 3);
+    assert_eq!(
+        world.pass(30, &["i.2", "j.1"], &[]).replicas,
+        3,
+        "a new attempt takes the place of the old one"
+    );
+    assert_eq!(world.pass(30, &["i.2", "k.1"], &[]).replicas, 3, "nobody waits for j any more");
+    let late = world.pass(30, &["i.2"], &[]);
+    assert_eq!(late.refused, [("i.2".into(), Refusal::TimedOut(Millis::secs(90)))]);
+    assert_eq!(world.pass(60, &[], &[]).replicas, 1);
+    assert!(world.ledger.is_settled());
+}
+
+#[test]
+fn a_new_launch_takes_over_the_replica_of_an_unattended_one() {
+    let mut world = World::new(&[]);
+    world.pass(0, &["i.1"], &[]);
+    assert_eq!(world.pass(20, &["j.1"], &[]).replicas, 1);
+    world.create("a");
+    assert_eq!(world.pass(1, &["j.1"], &[]).assigned, [("a".into(), "j.1".into())]);
+}
+
+#[test]
+fn an_earlier_attempt_does_not_displace_a_later_one() {
+    let mut world = World::new(&[]);
+    world.pass(0, &["i.10"], &[]);
+    assert_eq!(world.pass(1, &["i.9", "i.10"], &[]).refused, [("i.9".into(), Refusal::Replaced)]);
+}
+
+#[test]
+fn the_extra_member_of_a_rollout_does_not_raise_the_count() {
+    let mut world = World::new(&["a", "b"]);
+    world.group.pace = Pace::Rollout;
+    world.create("surge");
+    assert_eq!(world.pass(1, &[], &[]).replicas, 2);
+    for _ in 0..3 {
+        assert_eq!(world.pass(1, &["i.1"], &[]).replicas, 3);
+    }
+}
+
+#[test]
+fn a_machine_that_one_listing_misses_keeps_its_launch() {
+    let mut world = World::new(&[]);
+    world.pass(0, &["i.1"], &[]);
+    world.create("a");
+    world.pass(1, &["i.1"], &[]);
+    let members = std::mem::take(&mut world.group.members);
+    assert_eq!(world.pass(1, &[], &[]).replicas, 1);
+    world.group.members = members;
+    assert_eq!(world.pass(1, &["j.1"], &[]).assigned, []);
+    assert_eq!(world.ledger.machines[&ostler_model::CloudId::from("a")], Some("i.1".into()));
+}
+
+#[test]
+fn a_replacement_that_may_have_work_is_adopted() {
+    for (age, removed) in [(5, 1), (600, 0)] {
+        let mut world = World::new(&["a"]);
+        (world.rules.replacements, world.rules.grace) = (Replacements::Removed, Millis::secs(5));
+        world.group.members.clear();
+        world.create("b");
+        let decision = world.pass(age, &[], &[]);
+        assert_eq!(
+            (decision.remove.len(), decision.replicas),
+            (removed, 1 - removed as i64),
+            "after {age} s"
+        );
+        assert_eq!(world.pass(1, &[], &[]).replicas, decision.replicas);
+        assert!(world.ledger.is_settled());
+    }
+}
+
+#[test]
+fn bounds_that_others_have_changed_do_not_move_the_count() {
+    let mut world = World::new(&["a", "b", "c"]);
+    world.group.max = 1;
+    let decision = world.pass(1, &["i.1"], &[]);
+    assert_eq!((decision.replicas, decision.refused), (3, vec![("i.1".into(), Refusal::Full)]));
+    assert_eq!(world.pass(1, &[], &["b"]).replicas, 2);
+}
