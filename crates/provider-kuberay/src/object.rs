@@ -14,6 +14,7 @@ pub(crate) struct RayCluster {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClusterSpec {
+    pub(crate) enable_in_tree_autoscaling: Option<bool>,
     pub(crate) suspend: Option<bool>,
     pub(crate) worker_group_specs: Option<Vec<WorkerGroup>>,
 }

@@ -23,7 +23,7 @@ const RULES: Rules = Rules {
 impl State {
     /// Changes the groups and their ledgers. `patience` is how long a launch may wait for a pod with a node.
     pub(crate) fn apply(&mut self, requests: &Requests, patience: Option<Millis>) -> Answers {
-        let rules = Rules { patience, ..RULES };
+        let rules = Rules { patience, picks_victims: self.picks_victims, ..RULES };
         let mut names: BTreeSet<String> = self.annotation.groups.keys().cloned().collect();
         names.extend(self.groups.iter().map(|group| group.name.clone()));
         names.extend(self.workers.iter().map(|worker| worker.group.clone()));
@@ -70,6 +70,11 @@ impl State {
         }
         if let Some(index) = own.filter(|_| decision.replicas != group.replicas) {
             self.groups[index].replicas = Some(decision.replicas);
+            // The operator counts a pod that is still stopping, unless it is named.
+            let ending = self.pods_of(name).filter(|worker| worker.stage == Stage::Ending);
+            let mut ending: Vec<String> = ending.map(|worker| worker.name.clone()).collect();
+            ending.retain(|pod| !self.groups[index].to_delete.contains(pod));
+            self.groups[index].to_delete.extend(ending);
         }
         answers
     }

@@ -21,6 +21,8 @@ pub(crate) struct State {
     pub(crate) workers: Vec<Worker>,
     pub(crate) annotation: Annotation,
     pub(crate) namespace: String,
+    /// Without in-tree autoscaling, the operator deletes the first pods of its list when there are more than `replicas`.
+    pub(crate) picks_victims: bool,
     /// Why the operator creates no more pods.
     pub(crate) creation_failure: Option<Trouble>,
 }
@@ -44,7 +46,16 @@ impl State {
             None => Annotation::adopting(&workers),
         };
         let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
-        Ok(Self { now, groups, workers, annotation, namespace, creation_failure: creation_failure(cluster) })
+        let picks_victims = cluster.spec.enable_in_tree_autoscaling != Some(true);
+        Ok(Self {
+            now,
+            groups,
+            workers,
+            annotation,
+            namespace,
+            picks_victims,
+            creation_failure: creation_failure(cluster),
+        })
     }
 
     pub(crate) fn worker(&self, name: &str) -> Option<&Worker> {

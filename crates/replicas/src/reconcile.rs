@@ -288,7 +288,12 @@ impl<'a> Pass<'a> {
     }
 
     fn lowest_safe_count(&self) -> i64 {
-        self.replicas_for(self.staying().len())
+        let staying = self.replicas_for(self.staying().len());
+        if !self.rules.picks_victims || self.stalled {
+            return staying;
+        }
+        // The service may be filling an empty replica at this moment, so only the replica of a named member can go.
+        staying.max(self.group.replicas - self.decision.remove.len() as i64 / self.group.hosts)
     }
 
     /// Names replicas beyond `wanted` that no launch has taken: first pending ones, and of those the oldest, which was given up.

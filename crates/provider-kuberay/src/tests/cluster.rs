@@ -27,6 +27,10 @@ pub(super) struct Objects {
     pub(super) quota: BTreeMap<String, usize>,
     /// How many pods find a node, by group.
     pub(super) nodes: BTreeMap<String, usize>,
+    /// Pods that were deleted and are still stopping, with the rounds that they still need.
+    pub(super) stopping: BTreeMap<String, u32>,
+    /// Pods that the operator deleted because there were more than `replicas`.
+    pub(super) victims: Vec<String>,
     pub(super) created: usize,
     pub(super) patches: usize,
 }
@@ -42,7 +46,7 @@ impl World {
         let groups: Vec<Value> = groups.iter().map(group).collect();
         let cluster = json!({
             "metadata": {"name": "demo", "namespace": "default", "resourceVersion": "1", "generation": 1},
-            "spec": {"workerGroupSpecs": groups},
+            "spec": {"enableInTreeAutoscaling": true, "workerGroupSpecs": groups},
         });
         let objects = Objects { cluster, now: Timestamp(1_000_000), ..Objects::default() };
         Self(Arc::new(Mutex::new(objects)))
@@ -65,11 +69,19 @@ impl World {
 }
 
 impl Objects {
+    /// `kubectl delete pod` of a pod that needs some rounds to stop.
+    pub(super) fn delete_slowly(&mut self, n: usize, rounds: u32) {
+        self.pods[n]["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z");
+        self.stopping.insert(name_of(&self.pods[n]), rounds);
+    }
+
     /// One round of the operator, the scheduler and the kubelets.
     pub(super) fn reconcile(&mut self) {
         if self.is_live {
             self.now = ostler_kube_client::now();
         }
+        self.stopping.values_mut().for_each(|rounds| *rounds = rounds.saturating_sub(1));
+        self.pods.retain(|pod| self.stopping.get(&name_of(pod)) != Some(&0));
         if self.operator_is_down {
             return;
         }
@@ -97,11 +109,17 @@ impl Objects {
                 })
                 .map(replica)
                 .collect();
-            self.pods.retain(|pod| !replicas_to_delete.contains(&replica(pod)));
-            let there =
-                self.pods.iter().filter(|pod| pod["metadata"]["labels"]["ray.io/group"] == name).count();
-            let hosts = number("numOfHosts");
+            let is_deleted = |pod: &Value| replicas_to_delete.contains(&replica(pod));
+            self.pods.retain(|pod| !is_deleted(pod) || self.stopping.contains_key(&name_of(pod)));
+            let counts = |pod: &&Value| pod["metadata"]["labels"]["ray.io/group"] == name && !is_deleted(pod);
+            let counted: Vec<String> = self.pods.iter().filter(counts).map(name_of).collect();
+            let (there, hosts) = (counted.len(), number("numOfHosts"));
             let wanted = number("replicas").clamp(number("minReplicas"), number("maxReplicas"));
+            if self.cluster["spec"]["enableInTreeAutoscaling"] != true {
+                let victims = &counted[..there.saturating_sub((wanted * hosts) as usize)];
+                self.pods.retain(|pod| !victims.contains(&name_of(pod)));
+                self.victims.extend_from_slice(victims);
+            }
             for _ in (there as i64 / hosts)..wanted {
                 let quota = self.quota.get(name).copied().unwrap_or(usize::MAX);
                 let there =
@@ -168,6 +186,10 @@ impl Objects {
         self.cluster = changed;
         true
     }
+}
+
+fn name_of(pod: &Value) -> String {
+    pod["metadata"]["name"].as_str().expect("a name").to_owned()
 }
 
 fn replica(pod: &Value) -> Value {

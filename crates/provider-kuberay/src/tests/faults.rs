@@ -26,10 +26,11 @@ fn nothing_is_leaked_or_duplicated() {
         let mut random = Random(seed);
         let hosts = if seed % 5 == 0 { 2 } else { 1 };
         let world = World::new(&[("a", json!({"numOfHosts": hosts})), ("b", json!({"minReplicas": 1}))]);
+        world.objects().cluster["spec"]["enableInTreeAutoscaling"] = json!(seed % 2 == 0);
         let mut callers = Callers::new(world.clone(), Some(Millis::secs(600)));
         let mut records = Vec::new();
         for n in 0..random.below(30) + 10 {
-            match random.below(8) {
+            match random.below(9) {
                 0..3 => {
                     let (group, instance) = (["a", "b"][random.below(2) as usize], format!("i{n}"));
                     callers.launch(group, &instance);
@@ -47,6 +48,10 @@ fn nothing_is_leaked_or_duplicated() {
                 5 if !world.objects().pods.is_empty() => {
                     let n = random.below(world.objects().pods.len() as u64) as usize;
                     world.objects().pods[n]["status"]["phase"] = json!("Failed");
+                }
+                6 if hosts == 1 && !world.objects().pods.is_empty() => {
+                    let n = random.below(world.objects().pods.len() as u64) as usize;
+                    world.objects().delete_slowly(n, 1 + random.below(4) as u32);
                 }
                 _ => drop(callers.look()),
             }
@@ -69,6 +74,7 @@ fn nothing_is_leaked_or_duplicated() {
         let state = callers.settle();
         assert_eq!(state.listing(&"demo".into()).instances.len(), 1, "seed {seed}: the minimum is left");
         assert_eq!((world.pods("a").len(), world.pods("b").len()), (0, 1), "seed {seed}");
+        assert_eq!(world.objects().victims, [""; 0], "seed {seed}");
     }
 }
 

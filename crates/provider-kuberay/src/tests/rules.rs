@@ -265,3 +265,43 @@ fn an_annotation_of_format_1_is_read_whole() {
     assert_eq!(launches, [Some(("a".into(), 2)), None, Some(("c".into(), 1))]);
     assert_eq!(callers.world.replicas(0), 3, "the launch of the pod that has ended creates no other");
 }
+
+/// Four workers of a RayCluster whose operator deletes pods of its own choice.
+fn without_in_tree_autoscaling(patience: Option<Millis>) -> (Callers, Vec<String>) {
+    let mut callers = Callers::new(World::new(&[("small", json!({}))]), patience);
+    callers.world.objects().cluster["spec"]["enableInTreeAutoscaling"] = json!(null);
+    (0..4).for_each(|n| callers.launch("small", &format!("i{n}")));
+    let before = machines(&callers.settle());
+    (callers, before)
+}
+
+#[test]
+fn a_worker_that_stops_slowly_costs_no_other() {
+    let (mut callers, before) = without_in_tree_autoscaling(None);
+    callers.world.objects().delete_slowly(3, 10);
+    assert_eq!((machines(&callers.settle()), callers.world.replicas(0)), (before[..3].to_vec(), 3));
+}
+
+#[test]
+fn a_launch_that_is_given_up_beside_a_stopping_worker_costs_no_other() {
+    let (mut callers, before) = without_in_tree_autoscaling(Some(Millis::secs(3)));
+    callers.world.objects().delete_slowly(3, 10);
+    callers.launch("small", "late");
+    assert_eq!((machines(&callers.settle()), callers.world.replicas(0)), (before[..3].to_vec(), 3));
+}
+
+#[test]
+fn a_replacement_that_is_created_during_a_pass_costs_no_other_worker() {
+    let (mut callers, before) = without_in_tree_autoscaling(None);
+    {
+        let mut objects = callers.world.objects();
+        objects.pods.pop();
+        let (cluster, pods) = objects.read();
+        objects.reconcile();
+        let mut state = State::read(&cluster, &pods, objects.now).expect("a good ledger");
+        state.apply(&callers.wanted, None);
+        assert!(objects.patch(&state.patch(&cluster).expect("the loss is recorded")));
+        objects.reconcile();
+    }
+    assert_eq!((machines(&callers.settle()), callers.world.replicas(0)), (before[..3].to_vec(), 3));
+}

@@ -1,0 +1,103 @@
+//! Workers of a RayCluster without in-tree autoscaling, from the real KubeRay operator. Their kubelet is simulated, and Ray does not run.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use kube::api::{Api, ListParams};
+use ostler_kube_client::Connection;
+use ostler_model::LaunchToken;
+use ostler_provider::{LaunchSpec, Provider, ServedPool};
+use ostler_provider_kuberay::{KubeRayConfig, KubeRayProvider};
+use ostler_provider_kwok::{KwokProvider, NodeSpec};
+use ostler_testkit::kube::{Controller, Lab, wait_until};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const PATIENCE: Duration = Duration::from_secs(120);
+
+fn ray_cluster() -> Value {
+    let template = json!({"spec": {"containers": [{"name": "ray", "image": "rayproject/ray:2.60.0"}]}});
+    json!({
+        "apiVersion": "ray.io/v1", "kind": "RayCluster", "metadata": {"name": "demo", "namespace": "default"},
+        "spec": {
+            "headGroupSpec": {"rayStartParams": {"no-monitor": "true"}, "template": template},
+            "workerGroupSpecs": [
+                {"groupName": "small", "replicas": 0, "minReplicas": 0, "maxReplicas": 8, "rayStartParams": {}, "template": template},
+            ],
+        },
+    })
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_operator_deletes_only_the_workers_that_are_named() {
+    let lab = Lab::start().await;
+    let _operator = Controller::kuberay(&lab).await;
+    let admin = lab.client().await;
+    let kubelets = KwokProvider::with_client("kuberay", admin.clone()).expect("a good site");
+    let capacity =
+        [("cpu", "8"), ("pods", "110")].map(|(name, amount)| (name.to_owned(), amount.to_owned())).into();
+    kubelets
+        .add_node(NodeSpec { name: "host".into(), capacity, ..NodeSpec::default() })
+        .await
+        .expect("a node");
+    let file = lab.directory().join("cluster.json");
+    std::fs::write(&file, ray_cluster().to_string()).expect("a file");
+    lab.create(&file);
+    let run = |arguments: &[&str]| {
+        let done = lab.kubectl(arguments);
+        assert!(done.status.success(), "{done:?}");
+        String::from_utf8_lossy(&done.stdout).into_owned()
+    };
+
+    let connection = Connection { kubeconfig: Some(lab.kubeconfig().to_owned()), context: None };
+    let config = KubeRayConfig {
+        connection,
+        namespace: "default".into(),
+        cluster: "demo".into(),
+        give_up_after: None,
+    };
+    let provider = KubeRayProvider::open(config).expect("a good configuration");
+    let pool = ServedPool { workload: "demo".into(), pool: "small".into(), template: Value::Null };
+    provider.configure(std::slice::from_ref(&pool)).expect("a good pool");
+    let mut workers = BTreeSet::new();
+    for instance in ["a", "b", "c", "d"] {
+        let spec = LaunchSpec { instance: instance.into(), ..pool.trial() };
+        let id = provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await.expect("a pod");
+        workers.insert(id.to_string());
+    }
+    let pods: Api<Pod> = Api::namespaced(admin, "default");
+    let until_only = async |stay: &BTreeSet<String>| {
+        wait_until("the other workers to go", PATIENCE, async || {
+            provider.list().await.expect("a listing");
+            let all =
+                pods.list(&ListParams::default().labels("ray.io/node-type=worker")).await.expect("a listing");
+            let living = all.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+            let living: BTreeSet<String> = living.map(ResourceExt::name_any).collect();
+            assert!(living.is_superset(stay), "{stay:?} should stay, but there are {living:?}");
+            let replicas =
+                run(&["get", "raycluster", "demo", "-o", "jsonpath={.spec.workerGroupSpecs[0].replicas}"]);
+            let is_so = all.items.len() == stay.len() && replicas == stay.len().to_string();
+            if is_so { Ok(()) } else { Err(format!("{replicas} replicas, {living:?}")) }
+        })
+        .await;
+    };
+
+    // A finalizer keeps this worker stopping until Ostler has seen it.
+    let slow = workers.pop_last().expect("four");
+    run(&[
+        "patch",
+        "pod",
+        &slow,
+        "--type=merge",
+        "-p",
+        r#"{"metadata":{"finalizers":["example.com/slow"]}}"#,
+    ]);
+    run(&["delete", "pod", &slow, "--wait=false"]);
+    provider.list().await.expect("a listing");
+    run(&["patch", "pod", &slow, "--type=merge", "-p", r#"{"metadata":{"finalizers":null}}"#]);
+    until_only(&workers).await;
+
+    let idle = workers.pop_last().expect("three");
+    provider.terminate(&idle.as_str().into()).await.expect("it is accepted");
+    until_only(&workers).await;
+}
