@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use json_patch::Patch;
 use kube::Client;
 use kube::api::{GetParams, ListParams, PatchParams};
-use kube::core::Request;
+use kube::core::{Request, Status};
 use ostler_kube_client::Connection;
 use ostler_provider::ProviderError;
 use std::fmt;
@@ -88,12 +88,17 @@ impl Api for ApiServer {
             self.clusters().patch(&self.cluster, &params, &patch).map_err(kube::Error::BuildRequest);
         match async { self.client.request::<serde::de::IgnoredAny>(request?).await }.await {
             Ok(_) => Ok(true),
-            Err(kube::Error::Api(status)) if status.code == 409 || status.message.contains("test failed") => {
-                Ok(false)
-            }
+            Err(kube::Error::Api(status)) if is_conflict(&status) => Ok(false),
             Err(why) => Err(error::request("change the RayCluster", &self.name(), &why)),
         }
     }
+}
+
+/// The API server answers a failed `test` with 422 and a generic text. An invalid or refused RayCluster is a 422 too, but that one
+/// has causes or names a webhook.
+fn is_conflict(status: &Status) -> bool {
+    let has_causes = status.details.as_ref().is_some_and(|details| !details.causes.is_empty());
+    status.code == 409 || status.code == 422 && !has_causes && !status.message.contains("denied the request")
 }
 
 /// Reads a RayCluster as it is.

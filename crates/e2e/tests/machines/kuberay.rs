@@ -2,7 +2,8 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube::api::{Api, ListParams};
+use kube::api::{Api, ApiResource, DynamicObject, ListParams, Patch, PatchParams};
+use kube::core::GroupVersionKind;
 use ostler_kube_client::Connection;
 use ostler_model::LaunchToken;
 use ostler_provider::{LaunchSpec, Provider, ServedPool};
@@ -59,6 +60,7 @@ async fn the_operator_deletes_only_the_workers_that_are_named() {
     let provider = KubeRayProvider::open(config).expect("a good configuration");
     let pool = ServedPool { workload: "demo".into(), pool: "small".into(), template: Value::Null };
     provider.configure(std::slice::from_ref(&pool)).expect("a good pool");
+    conflicts_are_retried(&lab, &provider).await;
     let mut workers = BTreeSet::new();
     for instance in ["a", "b", "c", "d"] {
         let spec = LaunchSpec { instance: instance.into(), ..pool.trial() };
@@ -100,4 +102,20 @@ async fn the_operator_deletes_only_the_workers_that_are_named() {
     let idle = workers.pop_last().expect("three");
     provider.terminate(&idle.as_str().into()).await.expect("it is accepted");
     until_only(&workers).await;
+}
+
+/// Without its annotation, Ostler's patch tests the version of the RayCluster, which another writer changes at the same moment.
+async fn conflicts_are_retried(lab: &Lab, provider: &KubeRayProvider) {
+    let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("ray.io", "v1", "RayCluster"));
+    let clusters: Api<DynamicObject> = Api::namespaced_with(lab.client().await, "default", &kind);
+    let annotate = async |n: u32| {
+        let change =
+            json!({"metadata": {"annotations": {"ostler.dev/launches": null, "other": n.to_string()}}});
+        clusters.patch("demo", &PatchParams::default(), &Patch::Merge(change)).await.expect("it is accepted");
+    };
+    for n in 0..20 {
+        annotate(2 * n).await;
+        let (listed, ()) = tokio::join!(provider.list(), annotate(2 * n + 1));
+        listed.expect("a conflict is not an error");
+    }
 }
