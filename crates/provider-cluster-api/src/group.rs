@@ -1,74 +1,119 @@
 //! A MachineDeployment or MachineSet with its machines.
 
-use crate::book::{BOOK, Book, is_deleted};
+use crate::annotation::{self, ANNOTATION};
 use crate::place::{Place, failed};
 use kube::ResourceExt;
 use kube::api::{Api, DynamicObject, Patch, PatchParams};
 use ostler_kube_client::status;
-use ostler_model::Timestamp;
+use ostler_model::CloudId;
 use ostler_provider::ProviderError;
+use ostler_replicas::Ledger;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The value of `delete-machine`, which tells Ostler's marks from those that people set.
 const OUR_MARK: &str = "ostler";
+/// The field manager of the controller that applies a ClusterClass.
+const TOPOLOGY: &str = "capi-topology";
 
 /// The group of a pool, as it is now.
 pub(crate) struct Group {
     pub(crate) object: DynamicObject,
+    /// The oldest first.
     pub(crate) machines: Vec<DynamicObject>,
-    /// New machines that no launch has asked for.
-    pub(crate) older: BTreeSet<String>,
-    pub(crate) book: Book,
-    pub(crate) now: Timestamp,
     pub(crate) place: Place,
     pub(crate) groups: Api<DynamicObject>,
     pub(crate) all_machines: Api<DynamicObject>,
 }
 
 impl Group {
-    pub(crate) fn replicas(&self) -> u64 {
-        self.object.data["spec"]["replicas"].as_u64().unwrap_or(0)
+    pub(crate) fn replicas(&self) -> i64 {
+        self.object.data["spec"]["replicas"].as_i64().unwrap_or(0)
     }
 
     /// `min` or `max`, as Cluster Autoscaler's users set it.
-    pub(crate) fn bound(&self, which: &str) -> Result<Option<u64>, ProviderError> {
-        self.place.bound(&self.object, which)
+    pub(crate) fn bound(&self, which: &str) -> Result<Option<i64>, ProviderError> {
+        Ok(self.place.bound(&self.object, which)?.map(|bound| i64::try_from(bound).unwrap_or(i64::MAX)))
     }
 
-    /// Changes the number of replicas and the book in one step. `false`: somebody else has changed the group since it was read.
-    pub(crate) async fn scale(&self, replicas: u64, book: &Book) -> Result<bool, ProviderError> {
-        let book = serde_json::to_string(book).unwrap_or_default(); // plain data: it cannot fail
+    /// A machine by its name or its id.
+    pub(crate) fn find(&self, wanted: &str) -> Option<&DynamicObject> {
+        let is_it = |machine: &&DynamicObject| {
+            machine.metadata.name.as_deref() == Some(wanted) || provider_id(machine) == Some(wanted)
+        };
+        self.machines.iter().find(is_it)
+    }
+
+    /// Machines that are not being deleted.
+    pub(crate) fn living(&self) -> impl Iterator<Item = &DynamicObject> {
+        self.machines.iter().filter(|machine| !is_deleted(machine))
+    }
+
+    /// A mark counts only within one MachineSet, and with several of them Cluster API chooses which one shrinks.
+    pub(crate) fn is_rolling_out(&self) -> bool {
+        let owners = self.machines.iter().flat_map(ResourceExt::owner_references);
+        owners
+            .filter(|owner| owner.kind == "MachineSet")
+            .map(|owner| &owner.name)
+            .collect::<BTreeSet<_>>()
+            .len()
+            > 1
+    }
+
+    /// Whether a ClusterClass topology sets the replicas. Its controller would undo every change.
+    pub(crate) fn is_scaled_by_topology(&self) -> bool {
+        self.object.managed_fields().iter().any(|entry| {
+            entry.manager.as_deref() == Some(TOPOLOGY)
+                && entry.fields_v1.as_ref().is_some_and(|fields| fields.0["f:spec"]["f:replicas"].is_object())
+        })
+    }
+
+    /// Changes the replicas and the ledger in one step. `false`: somebody else has changed the group since it was read.
+    pub(crate) async fn scale(&self, replicas: i64, ledger: &Ledger) -> Result<bool, ProviderError> {
+        let annotations = json!({(ANNOTATION): annotation::text(ledger)});
         let change = json!({
-            "metadata": {"resourceVersion": self.object.resource_version(), "annotations": {(BOOK): book}},
+            "metadata": {"resourceVersion": self.object.resource_version(), "annotations": annotations},
             "spec": {"replicas": replicas},
         });
         changed(&self.groups, &self.object, &change).await
     }
 
-    /// Annotates a machine. `false`: it is gone, or somebody else has changed it since it was read.
+    /// Annotates a machine. `false`: it is gone.
     pub(crate) async fn annotate(
         &self,
         machine: &DynamicObject,
         annotations: Value,
     ) -> Result<bool, ProviderError> {
-        let version = machine.resource_version();
-        let change = json!({"metadata": {"resourceVersion": version, "annotations": annotations}});
-        changed(&self.all_machines, machine, &change).await
+        changed(&self.all_machines, machine, &json!({"metadata": {"annotations": annotations}})).await
     }
 
-    /// Has Cluster API delete this machine when the number of replicas falls.
-    pub(crate) async fn choose(&self, machine: &DynamicObject) -> Result<bool, ProviderError> {
+    /// Has Cluster API delete these machines when the replicas fall. Marks that a crash has left on others are removed.
+    pub(crate) async fn mark(&self, chosen: &[CloudId]) -> Result<bool, ProviderError> {
         let key = format!("{}/delete-machine", self.place.api_group);
-        // A machine that was marked just before a crash could be deleted instead.
-        for other in self.machines.iter().filter(|other| other.name_any() != machine.name_any()) {
-            let is_marked = other.annotations().get(&key).is_some_and(|mark| mark == OUR_MARK);
-            if is_marked && !is_deleted(other) && !self.annotate(other, json!({ (&key): null })).await? {
+        for machine in self.living() {
+            let is_marked = machine.annotations().get(&key).is_some_and(|mark| mark == OUR_MARK);
+            let goes = chosen.contains(&id(machine));
+            if is_marked != goes
+                && !self.annotate(machine, json!({ (&key): goes.then_some(OUR_MARK) })).await?
+            {
                 return Ok(false);
             }
         }
-        self.annotate(machine, json!({ (key): OUR_MARK })).await
+        Ok(true)
     }
+}
+
+pub(crate) fn is_deleted(machine: &DynamicObject) -> bool {
+    machine.metadata.deletion_timestamp.is_some()
+}
+
+/// What its node calls the machine once the cloud has created it, and until then its name.
+pub(crate) fn id(machine: &DynamicObject) -> CloudId {
+    provider_id(machine).map_or_else(|| CloudId::new(machine.name_any()), CloudId::from)
+}
+
+fn provider_id(machine: &DynamicObject) -> Option<&str> {
+    machine.data["spec"]["providerID"].as_str().filter(|id| !id.is_empty())
 }
 
 async fn changed(

@@ -1,16 +1,15 @@
 //! Where MachineDeployments and MachineSets are found.
 
-use crate::book::{Book, is_new};
 use crate::group::Group;
 use crate::provider::ClusterApiConfig;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt, discovery};
-use ostler_kube_client::KubeError;
+use ostler_kube_client::{KubeError, Permission, denied};
 use ostler_model::{FailureClass, PoolId};
 use ostler_provider::ProviderError;
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -51,7 +50,7 @@ pub(crate) fn failed(what: &str, error: &kube::Error) -> ProviderError {
     ProviderError::new(error.cause.class(), "OSTLER-P642", error.message)
 }
 
-fn invalid(pool: &PoolId, why: &str) -> ProviderError {
+pub(crate) fn invalid(pool: &PoolId, why: &str) -> ProviderError {
     ProviderError::new(FailureClass::Permanent, "OSTLER-P640", format!("pool {pool}: {why}"))
 }
 
@@ -131,30 +130,22 @@ impl Place {
             return Err(invalid(pool, &format!("{} has no `selector.matchLabels`", object.name_any())));
         }
         let selected = ListParams::default().labels(&labels.join(","));
-        let list = async || {
-            let listed = all_machines.list(&selected).await;
-            listed.map(|listed| listed.items).map_err(|error| failed("list the machines", &error))
-        };
-        // The book is read after the machines. Otherwise a machine could appear whose request is not in the book yet.
-        let mut machines = list().await?;
-        let name = object.name_any();
-        let object =
-            groups.get(&name).await.map_err(|error| failed(&format!("read {kind} {name}"), &error))?;
-        let now = ostler_kube_client::now();
-        let book = Book::of(&object, &machines, now).map_err(|why| invalid(pool, &why))?;
-        let new = |machines: &[DynamicObject]| -> BTreeSet<String> {
-            machines.iter().filter(|machine| is_new(machine)).map(ResourceExt::name_any).collect()
-        };
-        // A launch may have taken a machine, and left the book, in between.
-        let mut older = new(&machines);
-        if book.awaits_machines() {
-            older.clear();
-        } else if !older.is_empty() {
-            machines = list().await?;
-            let still_new = new(&machines);
-            older.retain(|name| still_new.contains(name));
-        }
-        Ok(Group { object, machines, older, book, now, place: self.clone(), groups, all_machines })
+        let listed = all_machines.list(&selected).await;
+        let mut machines = listed.map_err(|error| failed("list the machines", &error))?.items;
+        machines.sort_by_key(|machine| machine.creation_timestamp());
+        Ok(Group { object, machines, place: self.clone(), groups, all_machines })
+    }
+
+    /// Reading the group has shown the permissions to read. This asks for those to write.
+    pub(crate) async fn check_permissions(&self, group: &Group) -> Result<(), ProviderError> {
+        let plural = group.groups.resource_url().rsplit('/').next().unwrap_or_default();
+        let wanted = [plural, "machines"]
+            .map(|kind| Permission::new("patch", &self.api_group, kind, Some(&self.namespace)));
+        let denied = denied(&self.client, wanted.into()).await;
+        denied.map_err(|error| failed("check the permissions", &error))?.map_or(Ok(()), |denied| {
+            let message = format!("Ostler may not {denied}; grant it the permissions in docs/cluster-api.md");
+            Err(ProviderError::new(FailureClass::Denied, "OSTLER-P642", message))
+        })
     }
 
     async fn select(

@@ -1,24 +1,24 @@
 //! The provider contract on top of the number of replicas.
 
-use crate::book::{ADOPTED, id, is_deleted, is_new, token};
-use crate::group::Group;
+use crate::group::{id, is_deleted};
 use crate::place::{MISSING, Place};
+use crate::scale::{Pool, State, not_yet};
 use async_trait::async_trait;
 use kube::ResourceExt;
-use kube::api::DynamicObject;
-use ostler_kube_client::{Connection, annotations, created_at};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, NodeKind};
+use ostler_kube_client::{Connection, created_at};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, NodeKind};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
 };
-use serde_json::json;
+use ostler_replicas::{Scaler, launched_for};
 use std::fmt;
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 /// How long a call waits for Cluster API. It is repeated.
 const PATIENCE: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(200);
+/// A Machine object normally appears within seconds. This is shorter than the time for which a launch is repeated.
+const GIVE_UP_AFTER: Millis = Millis::secs(90);
 
 /// Which machines to scale.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,9 +40,14 @@ pub struct ClusterApiProvider {
     site: String,
     place: Place,
     pools: RwLock<Vec<ServedPool>>,
-    /// Cluster API deletes any machine that is marked. If two were marked for one lower number of replicas, it could
-    /// take the one that is not counted yet, and the other would stay.
-    terminating: tokio::sync::Mutex<()>,
+    give_up_after: Millis,
+    scaled: Mutex<Vec<Arc<Scaled>>>,
+}
+
+/// A pool and its callers.
+struct Scaled {
+    pool: Pool,
+    scaler: Scaler<State>,
 }
 
 impl fmt::Debug for ClusterApiProvider {
@@ -58,44 +63,55 @@ impl ClusterApiProvider {
     /// `OSTLER-P645` if there is no way to connect.
     pub fn open(config: ClusterApiConfig) -> Result<Self, ProviderError> {
         let place = Place::open(&config)?;
-        Ok(Self { site: config.site, place, pools: RwLock::default(), terminating: Default::default() })
+        let (pools, scaled) = Default::default();
+        Ok(Self { site: config.site, place, give_up_after: GIVE_UP_AFTER, pools, scaled })
     }
 
     fn pools(&self) -> Vec<ServedPool> {
         self.pools.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    async fn group(&self, pool: &ServedPool) -> Result<Group, ProviderError> {
-        self.place.group(&pool.pool, &pool.template).await
+    /// Sets how long Cluster API may take to create a Machine object before its launch is refused.
+    #[must_use]
+    pub fn giving_up_after(self, give_up_after: Millis) -> Self {
+        Self { give_up_after, ..self }
     }
 
-    /// All machines of a pool, apart from those that a launch is about to take.
-    fn machines(&self, pool: &ServedPool, group: &Group, listing: &mut Listing) {
+    fn scaled(&self, served: ServedPool) -> Arc<Scaled> {
+        let mut all = self.scaled.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = all.iter().find(|known| known.pool.served == served) {
+            return known.clone();
+        }
+        let (place, site, give_up_after) = (self.place.clone(), self.site.clone(), self.give_up_after);
+        let pool = Pool { place, site, served, give_up_after, is_in_use: false.into() };
+        let new = Arc::new(Scaled { pool, scaler: Scaler::default() });
+        all.push(new.clone());
+        new
+    }
+
+    fn add_machines(&self, pool: &ServedPool, State { group, ledger }: &State, listing: &mut Listing) {
         for machine in &group.machines {
-            if is_new(machine) && !group.older.contains(&machine.name_any()) {
-                continue;
-            }
-            let launched_for =
-                match token(machine).and_then(|_| tags::read(&self.site, machine.annotations())) {
-                    Some(Ok(tagged)) => Some(tagged.launched_for),
-                    Some(Err(reason)) => {
-                        listing.skipped.push(format!("machine {}: {reason}", machine.name_any()));
-                        continue;
-                    }
-                    None => None,
-                };
-            let ends = is_deleted(machine) || group.book.is_ending(&machine.name_any());
+            let id = id(machine);
+            let launched_for = match tags::read(&self.site, machine.annotations()) {
+                Some(Ok(tagged)) => Some(tagged.launched_for),
+                Some(Err(reason)) => {
+                    listing.skipped.push(format!("machine {}: {reason}", machine.name_any()));
+                    continue;
+                }
+                None if machine.annotations().contains_key(tags::SITE) => None,
+                None => ledger.launch_of(&id).and_then(launched_for),
+            };
             listing.instances.push(CloudInstance {
-                id: id(machine),
                 workload: pool.workload.clone(),
                 pool: pool.pool.clone(),
                 launched_for,
                 kind: NodeKind::Worker,
                 phase: match machine.data["status"]["phase"].as_str() {
-                    _ if ends => CloudPhase::Stopping,
+                    _ if is_deleted(machine) || ledger.ending(&id).is_some() => CloudPhase::Stopping,
                     Some("Running") => CloudPhase::Running,
                     _ => CloudPhase::Pending,
                 },
+                id,
                 notice: None,
                 slice: None,
                 created_at: created_at(machine),
@@ -104,87 +120,17 @@ impl ClusterApiProvider {
         }
     }
 
-    /// One step of a launch. `None`: look again.
-    async fn advance(
-        &self,
-        group: &Group,
-        spec: &LaunchSpec,
-        token: &LaunchToken,
-    ) -> Result<Option<CloudId>, ProviderError> {
-        if let Some(ended) = group.book.ended(token) {
-            return Ok(Some(ended.clone()));
-        }
-        if let Some(machine) =
-            group.machines.iter().find(|machine| crate::book::token(machine) == Some(token.as_str()))
-        {
-            return Ok(Some(id(machine)));
-        }
-        let mut new = group.machines.iter().filter(|machine| is_new(machine));
-        if group.book.is_asked(token) {
-            let Some(machine) = new.next() else { return Ok(None) };
-            let taken =
-                group.annotate(machine, json!(annotations(tags::write(&self.site, spec, token)?))).await?;
-            return Ok(taken.then(|| id(machine)));
-        }
-        for machine in new.filter(|machine| group.older.contains(&machine.name_any())) {
-            // It is no answer to this launch.
-            if !group.annotate(machine, json!({ (ADOPTED): "true" })).await? {
-                return Ok(None);
-            }
-        }
-        // Raised now, the number of replicas would be as before, and the machines that should go would stay.
-        if !group.book.awaits_ends() {
-            self.ask(group, spec, token).await?;
-        }
-        Ok(None)
-    }
-
-    async fn ask(&self, group: &Group, spec: &LaunchSpec, token: &LaunchToken) -> Result<(), ProviderError> {
-        let replicas = group.replicas() + 1;
-        if let Some(max) = group.bound("max")?.filter(|max| replicas > *max) {
-            let message = format!(
-                "pool {}: {} is at its maximum of {max} machines",
-                spec.pool,
-                group.object.name_any()
-            );
-            return Err(ProviderError::new(FailureClass::Quota, "OSTLER-P646", message));
-        }
-        let mut book = group.book.clone();
-        book.ask(token, group.now);
-        group.scale(replicas, &book).await.map(drop)
-    }
-
-    /// One step of a termination. `false`: look again.
-    async fn end(&self, group: &Group, machine: &DynamicObject) -> Result<bool, ProviderError> {
-        if is_deleted(machine) || group.book.is_ending(&machine.name_any()) {
-            return Ok(true);
-        }
-        // Lowered now, the number of replicas would be as before, and this machine would stay.
-        if group.book.awaits_machines() {
-            return Ok(false);
-        }
-        // Marked now, this machine could go in place of the previous one.
-        if group.book.awaits_ends() {
-            return Ok(false);
-        }
-        let replicas = group.replicas().saturating_sub(1);
-        if let Some(min) = group.bound("min")?.filter(|min| replicas < *min) {
-            let message = format!(
-                "{} is at its minimum of {min} machines; lower its annotation to remove more",
-                group.object.name_any()
-            );
-            return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P647", message));
-        }
-        let mut book = group.book.clone();
-        book.end(machine, group.now);
-        Ok(group.choose(machine).await? && group.scale(replicas, &book).await?)
+    async fn try_out(&self, pool: &ServedPool) -> Result<(), ProviderError> {
+        let group = self.place.group(&pool.pool, &pool.template).await?;
+        self.scaled(pool.clone()).pool.unusable(&group).map_or(Ok(()), Err)?;
+        self.place.check_permissions(&group).await
     }
 }
 
 fn late(what: &str) -> ProviderError {
-    let message =
-        format!("{what}: Cluster API has not finished yet. If this persists, see the log of its controllers");
-    ProviderError::new(FailureClass::Transient, "OSTLER-P648", message)
+    not_yet(format!(
+        "{what}: Cluster API has not finished yet. If this persists, see the log of its controllers"
+    ))
 }
 
 #[async_trait]
@@ -201,26 +147,32 @@ impl Provider for ClusterApiProvider {
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
         *self.pools.write().unwrap_or_else(PoisonError::into_inner) = pools.to_vec();
+        let mut scaled = self.scaled.lock().unwrap_or_else(PoisonError::into_inner);
+        scaled.retain(|known| pools.contains(&known.pool.served));
         Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let mut listing = Listing::default();
+        let (mut listing, since) = (Listing::default(), Instant::now());
         for pool in self.pools() {
-            match self.group(&pool).await {
-                Ok(group) => {
-                    self.machines(&pool, &group, &mut listing);
-                    match group.bound("min") {
-                        Ok(min) => {
-                            let min = min.and_then(|min| u32::try_from(min).ok()).filter(|min| *min > 0);
-                            listing.minimums.extend(min.map(|min| ((pool.workload, pool.pool), min)));
-                        }
-                        Err(error) => listing.warnings.push(error.to_string()),
-                    }
+            let scaled = self.scaled(pool.clone());
+            let state = match scaled.scaler.observe(&scaled.pool, since).await {
+                Err(error) if error.code == MISSING => {
+                    listing.warnings.push(error.to_string());
+                    continue;
                 }
-                Err(error) if error.code == MISSING => listing.warnings.push(error.to_string()),
-                Err(error) => return Err(error),
+                state => state?,
+            };
+            self.add_machines(&pool, &state, &mut listing);
+            listing.warnings.extend(scaled.pool.unusable(&state.group).map(|error| error.to_string()));
+            if state.group.is_rolling_out() {
+                let name = state.group.object.name_any();
+                listing.warnings.push(format!(
+                    "{name} is being rolled out; until that has finished, none of its machines are removed"
+                ));
             }
+            let min = state.group.bound("min").ok().flatten().and_then(|min| u32::try_from(min).ok());
+            listing.minimums.extend(min.filter(|min| *min > 0).map(|min| ((pool.workload, pool.pool), min)));
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(listing)
@@ -228,50 +180,34 @@ impl Provider for ClusterApiProvider {
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         tags::write(&self.site, spec, token)?;
-        let deadline = Instant::now() + PATIENCE;
-        while Instant::now() < deadline {
-            let group = self.place.group(&spec.pool, &spec.template).await?;
-            if let Some(id) = self.advance(&group, spec, token).await? {
-                return Ok(id);
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-        Err(late(&format!("pool {}: create a machine", spec.pool)))
+        let (workload, pool, template) = (spec.workload.clone(), spec.pool.clone(), spec.template.clone());
+        let scaled = self.scaled(ServedPool { workload, pool, template });
+        let launched = scaled.scaler.launch(&scaled.pool, spec, token, PATIENCE).await?;
+        launched.ok_or_else(|| late(&format!("pool {}: create a machine", spec.pool)))
     }
 
     async fn terminate(&self, machine: &CloudId) -> Result<(), ProviderError> {
-        let is_it = |one: &&DynamicObject| id(one) == *machine || one.name_any() == machine.as_str();
-        let deadline = Instant::now() + PATIENCE;
-        let _turn = self.terminating.lock().await;
+        let since = Instant::now();
         for pool in self.pools() {
-            loop {
-                let group = match self.group(&pool).await {
-                    Err(error) if error.code == MISSING => break,
-                    group => group?,
+            let scaled = self.scaled(pool);
+            let state = match scaled.scaler.observe(&scaled.pool, since).await {
+                Err(error) if error.code == MISSING => continue,
+                state => state?,
+            };
+            if let Some(found) = state.group.find(machine.as_str()) {
+                let accepted = scaled.scaler.terminate(&scaled.pool, machine, PATIENCE).await?;
+                return if accepted {
+                    Ok(())
+                } else {
+                    Err(late(&format!("delete machine {}", found.name_any())))
                 };
-                let Some(found) = group.machines.iter().find(is_it) else { break };
-                if self.end(&group, found).await? {
-                    return Ok(());
-                }
-                if Instant::now() >= deadline {
-                    return Err(late(&format!("delete machine {machine}")));
-                }
-                tokio::time::sleep(PAUSE).await;
             }
         }
         Ok(())
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        for pool in pools {
-            let found =
-                self.group(pool).await.and_then(|group| Ok((group.bound("min")?, group.bound("max")?)));
-            if let Err(error) = found {
-                problems.push(Problem { pool: Some(pool.pool.clone()), error });
-            }
-        }
-        problems
+        Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await
     }
 
     fn details(&self, _: &CloudId) -> Option<String> {

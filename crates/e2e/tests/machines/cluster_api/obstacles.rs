@@ -1,0 +1,140 @@
+//! Rollouts, pauses and other controllers, which keep Cluster API from doing what the replicas say.
+
+use super::rig::{Cluster, PATIENCE, pool};
+use super::spec;
+use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
+use ostler_provider::{Provider, ProviderError};
+use ostler_testkit::kube::wait_until;
+use serde_json::json;
+use std::collections::BTreeSet;
+
+impl Cluster {
+    fn run(&self, arguments: &[&str]) -> String {
+        let done = self.lab.kubectl(&[&["-n", self.namespace], arguments].concat());
+        assert!(done.status.success(), "{arguments:?}: {done:?}");
+        String::from_utf8_lossy(&done.stdout).into_owned()
+    }
+
+    fn replicas(&self) -> String {
+        self.run(&["get", "machinedeployment", "general", "-o", "jsonpath={.spec.replicas}"])
+    }
+
+    async fn until_machines(&self, what: &str, so: impl Fn(&BTreeSet<String>) -> bool) -> BTreeSet<String> {
+        wait_until(what, PATIENCE, async || {
+            let names = self.names("general").await;
+            if so(&names) { Ok(()) } else { Err(format!("{names:?}")) }
+        })
+        .await;
+        self.names("general").await
+    }
+}
+
+async fn launch(provider: &impl Provider, instance: &str) -> Result<CloudId, ProviderError> {
+    let spec = spec("general", instance);
+    provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_do_not_pile_up_while_no_machine_is_created() {
+    let cluster = Cluster::new("capi-paused").await;
+    cluster.create("MachineDeployment", "general", 0, &json!({"cluster.x-k8s.io/paused": ""}));
+    let provider = cluster.provider(&["general"]).giving_up_after(Millis(500));
+    for round in 0..3 {
+        let (first, second) = (format!("a{round}"), format!("b{round}"));
+        let (first, second) = tokio::join!(launch(&provider, &first), launch(&provider, &second));
+        for error in [first, second].map(|launched| launched.expect_err("nothing is created")) {
+            assert_eq!((error.class, error.code), (FailureClass::OutOfCapacity, "OSTLER-P649"));
+        }
+        assert_eq!(cluster.replicas(), "0");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removal_waits_for_the_end_of_a_rollout_and_blocks_no_launch() {
+    let cluster = Cluster::new("capi-rollout").await;
+    cluster.create("MachineDeployment", "general", 1, &json!({}));
+    let old =
+        cluster.until_machines("the first machine", |names| names.len() == 1).await.pop_first().expect("one");
+    // The finalizer holds the rollout, as a PodDisruptionBudget would.
+    cluster.run(&[
+        "patch",
+        "machine",
+        &old,
+        "--type=merge",
+        "-p",
+        r#"{"metadata":{"finalizers":["example.com/hold"]}}"#,
+    ]);
+    let change = json!({"spec": {
+        "rollout": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 1}}},
+        "template": {"spec": {"bootstrap": {"dataSecretName": "other"}}},
+    }});
+    cluster.run(&["patch", "machinedeployment", "general", "--type=merge", "-p", &change.to_string()]);
+    let both = cluster.until_machines("the machine of the rollout", |names| names.len() == 2).await;
+    let new = both.into_iter().find(|name| *name != old).expect("two");
+
+    let provider = cluster.provider(&["general"]);
+    let error =
+        provider.terminate(&new.as_str().into()).await.expect_err("Cluster API could delete another one");
+    assert!(error.class == FailureClass::Transient && error.message.contains(&new), "{error}");
+    assert_eq!(cluster.replicas(), "1");
+    launch(&provider, "during").await.expect("launches go on");
+    assert_eq!(cluster.replicas(), "2");
+
+    cluster.run(&["patch", "machine", &old, "--type=merge", "-p", r#"{"metadata":{"finalizers":null}}"#]);
+    let mut stay = cluster.until_machines("the end of the rollout", |names| !names.contains(&old)).await;
+    provider.terminate(&new.as_str().into()).await.expect("now it can go");
+    stay.remove(&new);
+    cluster.until_machines("exactly that machine to go", |names| *names == stay && stay.len() == 1).await;
+}
+
+/// The annotation is what an earlier release left behind when Cluster API had deleted another machine than the marked one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_marked_machine_that_stayed_blocks_nothing() {
+    let cluster = Cluster::new("capi-stayed").await;
+    cluster.create("MachineDeployment", "general", 1, &json!({}));
+    let stayed =
+        cluster.until_machines("a machine", |names| names.len() == 1).await.pop_first().expect("one");
+    let stored = format!(r#"ostler.dev/launches={{"asked":{{}},"ending":["{stayed}"],"ended":{{}}}}"#);
+    cluster.run(&["annotate", "machinedeployment", "general", &stored]);
+    let provider = cluster.provider(&["general"]);
+    assert_ne!(provider.list().await.expect("a listing").instances[0].phase, CloudPhase::Stopping);
+    launch(&provider, "next").await.expect("a machine");
+    provider.terminate(&stayed.as_str().into()).await.expect("it is accepted");
+    cluster.until_machines("it to go", |names| names.len() == 1 && !names.contains(&stayed)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_check_finds_a_topology_that_sets_replicas_and_missing_permissions() {
+    let cluster = Cluster::new("capi-check").await;
+    cluster.create("MachineDeployment", "general", 0, &json!({}));
+    let provider = cluster.provider(&["general"]);
+    let problems = async || format!("{:?}", provider.check(&[pool("general")]).await);
+    assert_eq!(problems().await, "[]");
+
+    cluster.run(&[
+        "patch",
+        "role",
+        "ostler",
+        "--type=json",
+        "-p",
+        r#"[{"op":"replace","path":"/rules/1/verbs","value":["list"]}]"#,
+    ]);
+    wait_until("the missing permission", PATIENCE, async || {
+        let found = problems().await;
+        if found.contains("may not patch machines.cluster.x-k8s.io") { Ok(()) } else { Err(found) }
+    })
+    .await;
+
+    let replicas = r#"{"spec":{"replicas":1}}"#;
+    cluster.run(&[
+        "patch",
+        "machinedeployment",
+        "general",
+        "--field-manager=capi-topology",
+        "--type=merge",
+        "-p",
+        replicas,
+    ]);
+    assert!(problems().await.contains("Remove `replicas`"));
+    assert_eq!(launch(&provider, "i").await.expect_err("it would be undone").class, FailureClass::Permanent);
+}

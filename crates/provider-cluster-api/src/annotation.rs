@@ -1,0 +1,96 @@
+//! The ledger of a MachineDeployment or MachineSet, in an annotation that changes together with its replicas. Pure.
+
+use kube::ResourceExt;
+use kube::api::DynamicObject;
+use ostler_model::{CloudId, LaunchToken, Timestamp};
+use ostler_replicas::{End, Ended, Ledger, Waiting};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) const ANNOTATION: &str = "ostler.dev/launches";
+const FORMAT: u64 = 2;
+
+/// `id_of` gives the present id of a machine by its name.
+pub(crate) fn read(
+    group: &DynamicObject,
+    id_of: impl Fn(&str) -> CloudId,
+    now: Timestamp,
+) -> Result<Ledger, String> {
+    let Some(text) = group.annotations().get(ANNOTATION) else { return Ok(Ledger::default()) };
+    let damaged = |why: &dyn std::fmt::Display| {
+        format!("annotation {ANNOTATION} of {} cannot be read ({why}); remove it", group.name_any())
+    };
+    let value: Value = serde_json::from_str(text).map_err(|why| damaged(&why))?;
+    match value["format"].as_u64() {
+        None => Format1::deserialize(&value).map(|old| old.migrate(id_of, now)),
+        Some(FORMAT) => Ledger::deserialize(&value["ledger"]),
+        Some(format) => {
+            return Err(damaged(&format!("its format is {format}, and this Ostler knows {FORMAT}")));
+        }
+    }
+    .map_err(|why| damaged(&why))
+}
+
+/// What is worth storing. Machines carry their launch in annotations of their own, and the others have to be told apart from new ones
+/// only while the count is changing.
+pub(crate) fn stored_part(ledger: &Ledger) -> Ledger {
+    let mut part = ledger.clone();
+    part.machines.retain(|_, launch| launch.is_none() && !ledger.is_settled());
+    part.ended.retain(|ended| ended.launch.is_some() || ended.how == End::Terminating);
+    part
+}
+
+pub(crate) fn text(ledger: &Ledger) -> String {
+    json!({"format": FORMAT, "ledger": ledger}).to_string()
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Format1 {
+    asked: BTreeMap<LaunchToken, Timestamp>,
+    /// The names of the machines for which the count was lowered.
+    ending: BTreeSet<String>,
+    ended: BTreeMap<LaunchToken, (CloudId, Timestamp)>,
+}
+
+impl Format1 {
+    fn migrate(self, id_of: impl Fn(&str) -> CloudId, now: Timestamp) -> Ledger {
+        let mut waiting: Vec<_> =
+            self.asked.into_iter().map(|(launch, since)| Waiting { launch, since }).collect();
+        waiting.sort_by_key(|waiting| waiting.since);
+        let mut ending: BTreeSet<CloudId> = self.ending.iter().map(|name| id_of(name)).collect();
+        let mut ended = Vec::new();
+        for (launch, (id, at)) in self.ended {
+            let id = id_of(id.as_str());
+            let how = if ending.remove(&id) { End::Terminating } else { End::Terminated };
+            ended.push(Ended { id, launch: Some(launch), at, how });
+        }
+        ended.extend(ending.into_iter().map(|id| Ended { id, launch: None, at: now, how: End::Terminating }));
+        ended.sort_by_key(|ended| ended.at);
+        Ledger { waiting, ended, ..Ledger::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_1_is_read_whole() {
+        let stored = r#"{"asked":{"b.1":20,"c.1":10},"ending":["m1","m2"],"ended":{"a.1":["lab:///m1",7],"z.1":["lab:///m0",5]}}"#;
+        let group = |text: &str| {
+            DynamicObject::deserialize(json!({"metadata": {"annotations": {(ANNOTATION): text}}}))
+                .expect("an object")
+        };
+        let id_of = |name: &str| CloudId::new(format!("lab:///{}", name.trim_start_matches("lab:///")));
+        let ledger = read(&group(stored), id_of, Timestamp(30)).expect("it is read");
+        assert_eq!(
+            ledger.waiting.iter().map(|waiting| waiting.launch.as_str()).collect::<Vec<_>>(),
+            ["c.1", "b.1"]
+        );
+        assert_eq!(ledger.terminating().map(CloudId::as_str).collect::<Vec<_>>(), ["lab:///m1", "lab:///m2"]);
+        assert_eq!(ledger.machine_of(&"z.1".into()), Some(&"lab:///m0".into()));
+        assert_eq!(read(&group(&text(&ledger)), id_of, Timestamp(40)), Ok(ledger));
+    }
+}
