@@ -1,20 +1,34 @@
-//! One group: looks at it, and what is done about it. Two locks, always in this order: `turn` for what
-//! changes the group, `looked` for a look and what the book makes of it. Whoever waited for another's look
-//! takes that one.
+//! One node group as a group of replicas, and the calls that carry out each decision.
 
-use crate::book::{Ending, Launch, Lowering, Raised, Shelf, Stage, Standing, Trouble, Why};
 use crate::client::Client;
 use crate::config::{Config, Group, Timing};
-use crate::error::{NO_ANSWER, STILL_THERE, refuse};
-use crate::ledger::Ledger;
-use crate::look::Look;
-use ostler_model::{CloudId, FailureClass, Millis, Timestamp};
+use crate::error::{FAILED, FULL, GIVEN_UP, NO_ANSWER, OVERTAKEN, REFUSED, STILL_THERE, refuse};
+use crate::look::{Look, Seen};
+use crate::state::{Lowering, Raised, Record, Stage, Step};
+use crate::store::Store;
+use async_trait::async_trait;
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, NodeKind, Timestamp};
 use ostler_provider::ProviderError;
+pub(crate) use ostler_provider::now;
+use ostler_replicas::{
+    self as replicas, Answers, Member, Refusal, Replacements, Requests, Rules, Scaler, Service,
+};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
-/// The server, and when it was last told to refresh what it knows.
+const RULES: Rules = Rules {
+    replacements: Replacements::Adopted,
+    // The protocol forbids a decrease to delete machines.
+    picks_victims: false,
+    grace: Millis(0),
+    patience: None,
+    // A cloud may take longer for a machine than its launch is repeated, and the next launch takes the replica over.
+    abandon_after: None,
+    remembered: 2_000,
+};
+
+/// The server, and when it last refreshed what it knows.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) client: Client,
@@ -26,10 +40,10 @@ impl Server {
         Ok(Self { client: Client::new(config)?, refreshed: Mutex::default() })
     }
 
-    /// Servers that keep what they know look again now. Once for all that have asked before it began.
-    pub(crate) async fn refresh(&self, asked: Instant) -> Result<(), ProviderError> {
+    /// Has the server refresh its cache, unless it has done so since `since`.
+    pub(crate) async fn refresh(&self, since: Instant) -> Result<(), ProviderError> {
         let mut last = self.refreshed.lock().await;
-        if last.is_none_or(|began| began < asked) {
+        if last.is_none_or(|began| began < since) {
             let began = Instant::now();
             self.client.refresh().await?;
             *last = Some(began);
@@ -38,261 +52,163 @@ impl Server {
     }
 }
 
-/// When a look began, and what it saw.
-type LastLook = (Instant, Arc<Look>);
-
-/// See the module.
-#[derive(Debug)]
-pub(crate) struct Herd {
+/// Clones share the scaler, so their passes take turns even if they use different connections.
+#[derive(Debug, Clone)]
+pub(crate) struct NodeGroup {
     pub(crate) group: Group,
-    timing: Timing,
-    server: Arc<Server>,
-    ledger: Ledger,
-    looked: Arc<Mutex<Option<LastLook>>>,
-    turn: Arc<Mutex<Option<Instant>>>,
+    pub(crate) timing: Timing,
+    pub(crate) server: Arc<Server>,
+    pub(crate) store: Store,
+    pub(crate) scaler: Arc<Scaler<Observed>>,
 }
 
-/// What is to be done about an end.
-enum Step {
-    Call,
-    Done,
-    /// It may still be heard.
-    Wait,
-    Stuck,
+/// A group after a pass.
+#[derive(Debug)]
+pub(crate) struct Observed {
+    pub(crate) look: Arc<Look>,
+    pub(crate) record: Arc<Record>,
 }
 
-impl Herd {
-    pub(crate) fn new(group: Group, timing: Timing, server: Arc<Server>, ledger: Ledger) -> Self {
-        Self { group, timing, server, ledger, looked: Arc::default(), turn: Arc::default() }
-    }
+/// The change of the size that was recorded with a decision.
+enum Resize {
+    Up { by: i64, before: Option<Raised> },
+    Down { by: i64 },
+}
 
-    /// The same group over another connection. Both take turns for as long as calls over the old one are under way.
-    pub(crate) fn over(&self, server: Arc<Server>, timing: Timing) -> Self {
-        Self {
-            group: self.group.clone(),
-            timing,
-            server,
-            ledger: self.ledger.clone(),
-            looked: self.looked.clone(),
-            turn: self.turn.clone(),
+#[async_trait]
+impl Service for NodeGroup {
+    type State = Observed;
+
+    async fn reconcile(&self, requests: &Requests) -> Result<(Observed, Answers), ProviderError> {
+        let client = &self.server.client;
+        self.server.refresh(ago(self.timing.poll)).await?;
+        let look = Arc::new(client.look(self.id()).await?);
+        let mut group =
+            replicas::Group::new(client.target(self.id()).await?, look.machines.iter().map(member).collect());
+        if !requests.launches.is_empty() {
+            if let Some(bounds) = client.bounds().await?.get(self.id()) {
+                (group.min, group.max) = (bounds.min, bounds.max);
+            } else {
+                let text = format!("the server has no group {:?}; correct template.group", self.id());
+                group.closed = Some(refuse(FailureClass::Permanent, REFUSED, text));
+            }
         }
+        let (seen, asked, timing, max) = (look.clone(), requests.clone(), self.timing, group.max);
+        let decide = move |record: &mut Record| decide(record, group, &seen, &asked, &timing);
+        let (refused, resize) = self.store.change(self.id(), decide).await?;
+        let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(max, launch, refusal);
+        let mut answers = Answers::new(&self.record().ledger, requests, &refused, explain);
+
+        for id in self.deletions_due(&look, requests) {
+            let deleted = self.delete(&id).await;
+            if let Some(error) = deleted.as_ref().err().filter(|error| error.code != NO_ANSWER) {
+                tracing::warn!(machine = %id, %error, "cannot delete a machine");
+            }
+            answers.terminations.insert(id, deleted);
+        }
+        match resize {
+            Some(Resize::Up { by, before }) => self.increase(by, before, requests, &mut answers).await?,
+            Some(Resize::Down { by }) => self.decrease(by).await?,
+            None => {}
+        }
+        Ok((Observed { look, record: self.record() }, answers))
     }
 
+    fn poll(&self) -> Duration {
+        self.timing.poll
+    }
+}
+
+fn member((id, seen): (&CloudId, &Seen)) -> Member {
+    let stage = match &seen.trouble {
+        _ if seen.is_deleting() => replicas::Stage::Ending,
+        Some(trouble) => {
+            let text = format!("the cloud could not create machine {id}: {}", trouble.text);
+            replicas::Stage::Failed(refuse(trouble.class, FAILED, text))
+        }
+        None => replicas::Stage::Up,
+    };
+    Member::new(id.clone(), Timestamp(0), stage)
+}
+
+/// Reconciles the ledger, and records the call that changes the size.
+fn decide(
+    record: &mut Record,
+    mut group: replicas::Group,
+    look: &Look,
+    requests: &Requests,
+    timing: &Timing,
+) -> (Vec<(LaunchToken, Refusal)>, Option<Resize>) {
+    let (target, now) = (group.replicas, now());
+    group.replicas = record.size(target, now, millis(timing.settle));
+    let rules = Rules { patience: Some(millis(timing.give_up_after)), ..RULES };
+    let decision = record.ledger.reconcile(&group, &rules, requests, now);
+
+    let ledger = &record.ledger;
+    let heads = requests.specs.iter().filter(|(_, spec)| spec.kind == NodeKind::Head);
+    record.heads.extend(heads.map(|(launch, _)| launch.clone()));
+    record.heads.retain(|launch| ledger.is_waiting(launch) || ledger.machine_of(launch).is_some());
+    record.deletions.retain(|id, _| look.machines.contains_key(id));
+    record.failures.retain(|id, _| look.machines.get(id).is_some_and(Seen::is_deleting));
+    let failures =
+        look.machines.iter().filter_map(|(id, seen)| Some((id.clone(), seen.trouble.as_ref()?.text.clone())));
+    record.failures.extend(failures);
+
+    // Each deletion lowers the size by itself. An increase waits for the pass after it.
+    let change = decision.replicas - group.replicas + decision.remove.len() as i64;
+    let resize = if change > 0 && decision.remove.is_empty() {
+        let (by, before) = (change.min(ledger.waiting.len() as i64), record.raised);
+        let unanswered = record.lowering.map_or(0, |lowering| lowering.by);
+        record.moved_by(by);
+        record.raised = Some(Raised { to: group.replicas + unanswered + by, at: now });
+        Some(Resize::Up { by, before })
+    } else if change < 0 && record.lowering.is_none() {
+        record.lowering = Some(Lowering { to: target + change, by: -change, at: now });
+        Some(Resize::Down { by: -change })
+    } else {
+        record.ledger.surplus -= change.min(0);
+        None
+    };
+    (decision.refused, resize)
+}
+
+impl NodeGroup {
     fn id(&self) -> &str {
         &self.group.group
     }
 
-    /// The group at a time after `asked`; the book knows all of it.
-    pub(crate) async fn look(&self, asked: Instant) -> Result<Arc<Look>, ProviderError> {
-        let mut last = self.looked.lock().await;
-        if let Some((_, look)) = last.as_ref().filter(|(began, _)| *began >= asked) {
-            return Ok(look.clone());
-        }
-        let began = Instant::now();
-        self.server.refresh(asked).await?;
-        let look = Arc::new(self.server.client.look(self.id()).await?);
-        let (seen, now) = (look.clone(), now());
-        self.ledger.change(self.id(), move |shelf| shelf.settle(&seen, now)).await?;
-        *last = Some((began, look.clone()));
-        Ok(look)
+    pub(crate) fn record(&self) -> Arc<Record> {
+        self.store.state().groups.get(self.id()).cloned().unwrap_or_default()
     }
 
-    /// A machine for this launch. Ends with an error that is not transient only if there will be none.
-    pub(crate) async fn obtain(&self, launch: Launch) -> Result<CloudId, ProviderError> {
-        let standing = || self.ledger.read(self.id(), |shelf| shelf.standing(&launch.token));
-        if standing() == Standing::Over {
-            // What is there before the wish is noted is not its machine.
-            self.look(ago(self.timing.poll)).await?;
-            let (wish, now) = (launch.clone(), now());
-            self.ledger.change(self.id(), move |shelf| shelf.wish(&wish, now)).await??;
-        }
-        loop {
-            match standing() {
-                Standing::Here(id) => return Ok(id),
-                Standing::Over => {
-                    let launch = launch.clone();
-                    return Err(self.ledger.change(self.id(), move |shelf| shelf.answer(&launch)).await?);
-                }
-                Standing::Waiting => {}
-            }
-            self.advance(Instant::now()).await.map_err(unsure)?;
-            if standing() == Standing::Waiting {
-                tokio::time::sleep(self.timing.poll).await;
-            }
-        }
+    pub(crate) async fn observe(&self, since: Instant) -> Result<Arc<Observed>, ProviderError> {
+        self.scaler.observe(self, since).await
     }
 
-    /// Brings the group nearer to what the book says, once for all that have asked before it began: ends what
-    /// could not be made, takes back what did not come, and asks for what is missing.
-    pub(crate) async fn advance(&self, asked: Instant) -> Result<(), ProviderError> {
-        let mut turn = self.turn.lock().await;
-        if turn.is_some_and(|began| began >= asked) {
-            return Ok(());
-        }
-        let began = Instant::now();
-        let look = self.look(began).await?;
-        self.clear_broken(&look).await;
-        self.give_up(&look).await?;
-        self.level(&look).await?;
-        *turn = Some(began);
-        Ok(())
+    /// Machines that must go, that the server is not deleting, and for which a call may be needed.
+    fn deletions_due(&self, look: &Look, requests: &Requests) -> Vec<CloudId> {
+        let record = self.record();
+        let is_due = |id: &&CloudId| {
+            let is_old = |at| now().since(at) >= millis(self.timing.ask_again_after);
+            let may_repeat = requests.terminations.contains(*id) || record.failures.contains_key(*id);
+            look.machines.get(*id).is_some_and(|seen| !seen.is_deleting())
+                && record
+                    .deletions
+                    .get(*id)
+                    .is_none_or(|it| it.stage == Stage::Asked || may_repeat && is_old(it.at))
+        };
+        record.ledger.terminating().filter(is_due).cloned().collect()
     }
 
-    /// What could not be made is ended, so that the group's size falls with it.
-    async fn clear_broken(&self, look: &Look) {
-        let again = millis(self.timing.ask_again_after);
-        for (id, _) in look.machines.iter().filter(|(_, seen)| seen.trouble.is_some()) {
-            let ending = self.ledger.read(self.id(), |shelf| shelf.machines.get(id).and_then(|m| m.ending));
-            let due = ending.is_none_or(|e| e.stage == Stage::Asked || now().since(e.at) >= again);
-            if !due {
-                continue;
-            }
-            match self.end(look, id).await {
-                Ok(()) => {}
-                Err(error) if error.code == NO_ANSWER => {
-                    tracing::debug!(machine = %id, %error, "the end of a machine that could not be made");
-                }
-                Err(error) => {
-                    tracing::warn!(machine = %id, %error, "cannot delete a machine that failed to start")
-                }
-            }
-        }
-    }
-
-    /// What was asked for long ago and has not come is taken back, once.
-    async fn give_up(&self, look: &Look) -> Result<(), ProviderError> {
-        let (after, now) = (millis(self.timing.give_up_after), now());
-        let (overdue, wanted, broken, lowering) = self.ledger.read(self.id(), |shelf| {
-            (shelf.overdue(after, now), shelf.wanted(look), shelf.broken(look), shelf.lowering)
-        });
-        if overdue == 0 && lowering.is_none() {
-            return Ok(());
-        }
+    async fn delete(&self, id: &CloudId) -> Result<(), ProviderError> {
         let target = self.server.client.target(self.id()).await?;
-        let to = (target - overdue).max(wanted - overdue + broken).max(0);
-        let done_before = lowering.filter(|lowering| target <= lowering.to);
-        let mut moved = done_before.map_or(0, |lowering| -lowering.by);
-        let by = target - to;
-        let settle = millis(self.timing.settle);
-        if done_before.is_none() && lowering.is_some_and(|lowering| now.since(lowering.at) < settle) {
-            return Ok(()); // it may still be heard
-        }
-        if done_before.is_none() && overdue > 0 && by > 0 {
-            let intent = Lowering { to, by, at: now };
-            self.ledger.change(self.id(), move |shelf| shelf.lowering = Some(intent)).await?;
-            match self.server.client.decrease(self.id(), by).await {
-                Ok(()) => moved = -by,
-                // Asked again at the next turn, unless the size has fallen.
-                Err(error) if error.code == NO_ANSWER => {
-                    tracing::warn!(group = self.id(), by, %error, "the size of a node group may not have been lowered");
-                    return Ok(());
-                }
-                Err(error) => {
-                    tracing::warn!(group = self.id(), by, %error, "cannot lower the size of a node group")
-                }
-            }
-        }
-        let over = move |shelf: &mut Shelf| {
-            shelf.refuse_overdue(after, now);
-            shelf.moved_by(moved);
-            shelf.lowering = None;
-        };
-        self.ledger.change(self.id(), over).await
-    }
-
-    /// Asks for as many more as launches wait for and are not coming. What is overdue is asked for no more.
-    async fn level(&self, look: &Look) -> Result<(), ProviderError> {
-        let (after, now) = (millis(self.timing.give_up_after), now());
-        if self.ledger.read(self.id(), |shelf| shelf.waiting() - shelf.overdue(after, now)) == 0 {
-            return Ok(());
-        }
-        let target = self.server.client.target(self.id()).await?;
-        let settle = millis(self.timing.settle);
-        let (size, broken, missing) = self.ledger.read(self.id(), |shelf| {
-            let (size, broken, overdue) =
-                (shelf.size(target, now, settle), shelf.broken(look), shelf.overdue(after, now));
-            let missing = shelf.wanted(look) - overdue - (size - broken);
-            (size, broken, missing.clamp(0, shelf.waiting() - overdue))
-        });
-        if missing == 0 {
-            return Ok(());
-        }
-        let Some(bounds) = self.server.client.bounds().await?.remove(self.id()) else {
-            let text = format!("the server has no group {:?}; correct template.group", self.id());
-            return self.refuse(missing, Why::Refused, FailureClass::Permanent, text).await;
-        };
-        let room = (bounds.max - size.max(target)).max(0);
-        let by = missing.min(room);
-        // Where something broken makes room soon, a launch waits for it.
-        let too_many = missing - by - broken;
-        if too_many > 0 {
-            let text = format!(
-                "group {} is at its maximum of {} machines. Raise it on the server",
-                self.id(),
-                bounds.max
-            );
-            self.refuse(too_many, Why::Full, FailureClass::Quota, text).await?;
-        }
-        if by > 0 { self.raise(size + by, by, now).await } else { Ok(()) }
-    }
-
-    async fn raise(&self, to: i64, by: i64, at: Timestamp) -> Result<(), ProviderError> {
-        let note = move |shelf: &mut Shelf| {
-            shelf.moved_by(by);
-            shelf.raised.replace(Raised { to, at })
-        };
-        let before = self.ledger.change(self.id(), note).await?;
-        match self.server.client.increase(self.id(), by).await {
-            Err(error) if error.class != FailureClass::Transient => {
-                let undo = move |shelf: &mut Shelf| {
-                    shelf.raised = before;
-                    shelf.moved -= by;
-                };
-                self.ledger.change(self.id(), undo).await?;
-                self.refuse(by, Why::Refused, error.class, error.message).await
-            }
-            other => other,
-        }
-    }
-
-    async fn refuse(&self, n: i64, why: Why, class: FailureClass, text: String) -> Result<(), ProviderError> {
-        let now = now();
-        let refuse = move |shelf: &mut Shelf| {
-            shelf.refuse_newest(n, why, &Trouble { class, text }, now);
-        };
-        self.ledger.change(self.id(), refuse).await
-    }
-
-    /// Ends a machine, if it is there and not ending.
-    pub(crate) async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        if self.is_accepted(id) {
-            return Ok(());
-        }
-        let _turn = self.turn.lock().await;
-        let look = self.look(Instant::now()).await?;
-        match look.machines.get(id) {
-            Some(seen) if !seen.is_deleting() => self.end(&look, id).await,
-            _ => Ok(()),
-        }
-    }
-
-    /// The server said yes to its end a short while ago.
-    fn is_accepted(&self, id: &CloudId) -> bool {
-        let ending = self.ledger.read(self.id(), |shelf| shelf.machines.get(id).and_then(|m| m.ending));
-        let again = millis(self.timing.ask_again_after);
-        ending.is_some_and(|e| e.stage == Stage::Accepted && now().since(e.at) < again)
-    }
-
-    /// Asks for the end of one machine that is listed. A repeated call would lower the group's size again at
-    /// some servers, and a healthy machine would go: what may have been heard is looked for in the size
-    /// first.
-    async fn end(&self, look: &Look, id: &CloudId) -> Result<(), ProviderError> {
-        let target = self.server.client.target(self.id()).await?;
-        let (key, now, again) = (id.clone(), now(), millis(self.timing.ask_again_after));
-        let look = look.clone();
-        let settle = millis(self.timing.settle);
-        let ask = move |shelf: &mut Shelf| step(shelf, &look, &key, target, now, (settle, again));
-        match self.ledger.change(self.id(), ask).await? {
+        let (key, settle, again) =
+            (id.clone(), millis(self.timing.settle), millis(self.timing.ask_again_after));
+        match self
+            .store
+            .change(self.id(), move |record| record.delete(&key, target, now(), settle, again))
+            .await?
+        {
             Step::Done => return Ok(()),
             Step::Stuck => {
                 let text = format!(
@@ -317,65 +233,71 @@ impl Herd {
             Err(_) => Stage::Refused,
         };
         let key = id.clone();
-        let note = move |shelf: &mut Shelf| note_end(shelf, &key, stage, now);
-        self.ledger.change(self.id(), note).await?;
+        self.store.change(self.id(), move |record| record.deleted(&key, stage, now())).await?;
         outcome
     }
 
-    pub(crate) fn needs_care(&self) -> bool {
-        self.ledger.read(self.id(), Shelf::needs_care)
+    async fn increase(
+        &self,
+        by: i64,
+        before: Option<Raised>,
+        requests: &Requests,
+        answers: &mut Answers,
+    ) -> Result<(), ProviderError> {
+        let Err(error) = self.server.client.increase(self.id(), by).await else { return Ok(()) };
+        let concerned = if error.class == FailureClass::Transient {
+            requests
+                .launches
+                .iter()
+                .filter(|launch| !answers.launches.contains_key(*launch))
+                .cloned()
+                .collect()
+        } else {
+            let undo = move |record: &mut Record| {
+                record.moved_by(-by);
+                record.raised = before;
+                record.ledger.drop_newest(usize::try_from(by).unwrap_or(0))
+            };
+            self.store.change(self.id(), undo).await?
+        };
+        answers.launches.extend(concerned.into_iter().map(|launch| (launch, Err(error.clone()))));
+        Ok(())
     }
-}
 
-fn step(
-    shelf: &mut Shelf,
-    look: &Look,
-    id: &CloudId,
-    target: i64,
-    now: Timestamp,
-    (settle, again): (Millis, Millis),
-) -> Step {
-    let (moved, wanted) = (shelf.moved, shelf.wanted(look));
-    let Some(machine) = shelf.machines.get_mut(id) else { return Step::Done };
-    match machine.ending {
-        Some(ending) if ending.stage == Stage::Accepted => {
-            if now.since(ending.at) < again {
-                return Step::Done;
-            }
-            if target <= wanted {
-                return Step::Stuck;
-            }
+    async fn decrease(&self, by: i64) -> Result<(), ProviderError> {
+        let Err(error) = self.server.client.decrease(self.id(), by).await else {
+            return self.store.change(self.id(), Record::lowered).await;
+        };
+        tracing::warn!(group = self.id(), by, %error, "cannot lower the size of a node group");
+        if error.code == NO_ANSWER {
+            return Ok(());
         }
-        Some(ending) if ending.stage == Stage::Asked && target < ending.target + moved - ending.moved => {
-            note_end(shelf, id, Stage::Accepted, now);
-            return Step::Done;
+        self.store.change(self.id(), |record| record.lowering = None).await
+    }
+
+    fn explain(&self, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
+        match refusal {
+            Refusal::Full => {
+                let text = format!(
+                    "group {} is at its maximum of {max} machines. Raise it on the server",
+                    self.id()
+                );
+                refuse(FailureClass::Quota, FULL, text)
+            }
+            Refusal::Replaced => refuse(
+                FailureClass::Transient,
+                OVERTAKEN,
+                format!("launch {launch} was replaced by a newer attempt"),
+            ),
+            Refusal::TimedOut(after) => {
+                let text = format!(
+                    "no machine appeared within {after}, so Ostler withdrew the request. Check the cloud for the cause"
+                );
+                refuse(FailureClass::OutOfCapacity, GIVEN_UP, text)
+            }
+            Refusal::Service(error) => error.clone(),
         }
-        Some(ending) if ending.stage == Stage::Asked && now.since(ending.at) < settle => return Step::Wait,
-        _ => {}
     }
-    machine.ending = Some(Ending { stage: Stage::Asked, at: now, target, moved });
-    Step::Call
-}
-
-fn note_end(shelf: &mut Shelf, id: &CloudId, stage: Stage, now: Timestamp) {
-    // It may have left the listing, and the book, while the server answered.
-    let ended = shelf.ended.iter_mut().rev().find(|ended| ended.id == *id).map(|ended| &mut ended.machine);
-    if let Some(ending) = shelf.machines.get_mut(id).or(ended).and_then(|machine| machine.ending.as_mut()) {
-        (ending.stage, ending.at) = (stage, now);
-    }
-    if stage == Stage::Accepted {
-        shelf.moved_by(-1);
-    }
-}
-
-/// A launch was noted, and may be under way.
-fn unsure(error: ProviderError) -> ProviderError {
-    ProviderError { class: FailureClass::Transient, ..error }
-}
-
-pub(crate) fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(since.as_millis() as u64)
 }
 
 pub(crate) fn ago(span: Duration) -> Instant {

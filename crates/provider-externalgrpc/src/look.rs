@@ -1,6 +1,5 @@
 //! What a server shows of a group, in our words: pure.
 
-use crate::book::Trouble;
 use crate::error::{TOO_MUCH, cut, of_creation, refuse};
 use crate::proto::Instance;
 use crate::proto::instance_status::InstanceState;
@@ -30,14 +29,16 @@ pub(crate) struct Seen {
     pub(crate) trouble: Option<Trouble>,
 }
 
+/// Why a machine could not be created.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Trouble {
+    pub(crate) class: FailureClass,
+    pub(crate) text: String,
+}
+
 impl Seen {
     pub(crate) fn is_deleting(&self) -> bool {
         self.phase == CloudPhase::Stopping
-    }
-
-    /// It is up or coming.
-    pub(crate) fn is_good(&self) -> bool {
-        !self.is_deleting() && self.trouble.is_none()
     }
 }
 

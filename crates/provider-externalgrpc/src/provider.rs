@@ -1,14 +1,15 @@
 //! The trait in front of the groups.
 
-use crate::book::Launch;
 use crate::config::{Config, Group, group_of, groups_of};
 use crate::error::{NO_ANSWER, NOT_OURS, NOT_SEEN, refuse};
-use crate::group::{Herd, Server, ago, millis};
-use crate::ledger::{FileStorage, Ledger, Storage};
-use crate::look::{Look, Seen};
+use crate::group::{NodeGroup, Observed, Server, ago, millis};
+use crate::look::Seen;
+use crate::state::Record;
+use crate::store::{FileStorage, Storage, Store};
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, NodeKind};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags};
+use ostler_replicas::launched_for;
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 use std::time::{Duration, Instant};
@@ -35,12 +36,12 @@ pub struct ExternalGrpcProvider {
 struct Core {
     config: Config,
     server: Arc<Server>,
-    ledger: Ledger,
+    store: Store,
     /// The groups that Ostler works with, by the server's id. All others of the server are left alone.
-    herds: RwLock<Arc<Herds>>,
+    groups: RwLock<Arc<Groups>>,
 }
 
-type Herds = BTreeMap<String, Arc<Herd>>;
+type Groups = BTreeMap<String, Arc<NodeGroup>>;
 
 /// Ends with the last provider.
 #[derive(Debug)]
@@ -72,8 +73,8 @@ impl ExternalGrpcProvider {
     pub fn open_with(config: Config, storage: Arc<dyn Storage>) -> Result<Self, ProviderError> {
         config.check()?;
         let server = Arc::new(Server::new(&config)?);
-        let ledger = Ledger::open(storage, &config.state_file)?;
-        Ok(Self::start(Core { config, server, ledger, herds: RwLock::default() }))
+        let store = Store::open(storage, &config.state_file)?;
+        Ok(Self::start(Core { config, server, store, groups: RwLock::default() }))
     }
 
     /// The same groups and ledger under changed settings. `self` keeps its own, for calls that are under way.
@@ -87,11 +88,18 @@ impl ExternalGrpcProvider {
             return Ok(None);
         }
         let server = Arc::new(Server::new(&config)?);
-        let over = |(id, herd): (&String, &Arc<Herd>)| {
-            (id.clone(), Arc::new(herd.over(server.clone(), config.timing)))
+        let over = |(id, node_group): (&String, &Arc<NodeGroup>)| {
+            (
+                id.clone(),
+                Arc::new(NodeGroup {
+                    server: server.clone(),
+                    timing: config.timing,
+                    ..NodeGroup::clone(node_group)
+                }),
+            )
         };
-        let herds = RwLock::new(Arc::new(self.core.herds().iter().map(over).collect()));
-        Ok(Some(Self::start(Core { config, server, ledger: self.core.ledger.clone(), herds })))
+        let groups = RwLock::new(Arc::new(self.core.groups().iter().map(over).collect()));
+        Ok(Some(Self::start(Core { config, server, store: self.core.store.clone(), groups })))
     }
 
     fn start(core: Core) -> Self {
@@ -106,9 +114,9 @@ async fn see_to(core: Weak<Core>, round: Duration) {
     loop {
         tokio::time::sleep(round).await;
         let Some(core) = core.upgrade() else { return };
-        for herd in core.herds().values().filter(|herd| herd.needs_care()) {
-            if let Err(error) = herd.advance(ago(round)).await {
-                tracing::debug!(group = herd.group.group, %error, "cannot see to a group");
+        for node_group in core.groups().values().filter(|node_group| node_group.record().needs_care()) {
+            if let Err(error) = node_group.observe(ago(round)).await {
+                tracing::debug!(group = node_group.group.group, %error, "cannot see to a group");
             }
         }
     }
@@ -131,38 +139,35 @@ impl Core {
         refuse(FailureClass::Transient, NO_ANSWER, text)
     }
 
-    fn herds(&self) -> Arc<Herds> {
-        self.herds.read().unwrap_or_else(PoisonError::into_inner).clone()
+    fn groups(&self) -> Arc<Groups> {
+        self.groups.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// A group that stays keeps what it has under way.
-    fn serve(&self, groups: Vec<Group>) {
-        let old = self.herds();
-        let herd = |group: Group| {
-            let same = old.get(&group.group).filter(|herd| herd.group == group).cloned();
+    fn serve(&self, served: Vec<Group>) {
+        let old = self.groups();
+        let node_group = |group: Group| {
+            let same = old.get(&group.group).filter(|node_group| node_group.group == group).cloned();
             let new = || {
-                Arc::new(Herd::new(
-                    group.clone(),
-                    self.config.timing,
-                    self.server.clone(),
-                    self.ledger.clone(),
-                ))
+                let (timing, server, store) = (self.config.timing, self.server.clone(), self.store.clone());
+                Arc::new(NodeGroup { group: group.clone(), timing, server, store, scaler: Arc::default() })
             };
             (group.group.clone(), same.unwrap_or_else(new))
         };
-        let herds = Arc::new(groups.into_iter().map(herd).collect());
-        *self.herds.write().unwrap_or_else(PoisonError::into_inner) = herds;
+        let groups = Arc::new(served.into_iter().map(node_group).collect());
+        *self.groups.write().unwrap_or_else(PoisonError::into_inner) = groups;
     }
 
-    fn herd(&self, group: &str) -> Option<Arc<Herd>> {
-        self.herds().get(group).cloned()
+    fn node_group(&self, group: &str) -> Option<Arc<NodeGroup>> {
+        self.groups().get(group).cloned()
     }
 
     /// The group that a launch is for.
-    fn herd_for(&self, spec: &LaunchSpec) -> Result<Arc<Herd>, ProviderError> {
+    fn group_for(&self, spec: &LaunchSpec) -> Result<Arc<NodeGroup>, ProviderError> {
         let id = group_of(&spec.pool, &spec.template)?;
-        let herd = self.herd(&id).filter(|h| h.group.pool == spec.pool && h.group.workload == spec.workload);
-        herd.ok_or_else(|| {
+        let node_group =
+            self.node_group(&id).filter(|h| h.group.pool == spec.pool && h.group.workload == spec.workload);
+        node_group.ok_or_else(|| {
             let text = format!(
                 "pool {} of {}: group {id:?} is not configured for this pool. Check template.group",
                 spec.pool, spec.workload
@@ -172,26 +177,26 @@ impl Core {
     }
 
     /// All groups, or none.
-    async fn look_at_all(&self) -> Result<Vec<(Arc<Herd>, Arc<Look>)>, ProviderError> {
+    async fn look_at_all(&self) -> Result<Vec<(Arc<NodeGroup>, Arc<Observed>)>, ProviderError> {
         let asked = Instant::now();
         self.server.refresh(asked).await?;
         let permits = Arc::new(Semaphore::new(LOOKS_AT_ONCE));
         let mut tasks = JoinSet::new();
-        for (n, herd) in self.herds().values().cloned().enumerate() {
+        for (n, node_group) in self.groups().values().cloned().enumerate() {
             let permits = permits.clone();
             tasks.spawn(async move {
                 let _permit = permits.acquire().await;
-                let look = herd.look(asked).await?;
-                Ok::<_, ProviderError>((n, herd, look))
+                let look = node_group.observe(asked).await?;
+                Ok::<_, ProviderError>((n, node_group, look))
             });
         }
         let mut looks = BTreeMap::new();
         while let Some(done) = tasks.join_next().await {
-            let (n, herd, look) = done.map_err(|why| {
+            let (n, node_group, look) = done.map_err(|why| {
                 let text = format!("listing a group was interrupted: {why}. Ostler tries again");
                 refuse(FailureClass::Transient, NO_ANSWER, text)
             })??;
-            looks.insert(n, (herd, look));
+            looks.insert(n, (node_group, look));
         }
         Ok(looks.into_values().collect())
     }
@@ -199,23 +204,20 @@ impl Core {
     async fn list(&self) -> Result<Listing, ProviderError> {
         let looks = self.look_at_all().await?;
         let bounds = self.server.client.bounds().await?;
-        let minimum = |(herd, _): &(Arc<Herd>, Arc<Look>)| {
-            let group = &herd.group;
+        let minimum = |(node_group, _): &(Arc<NodeGroup>, Arc<Observed>)| {
+            let group = &node_group.group;
             let min = u32::try_from(bounds.get(&group.group)?.min).ok().filter(|min| *min > 0)?;
             Some(((group.workload.clone(), group.pool.clone()), min))
         };
         let minimums = looks.iter().filter_map(minimum).collect();
-        let book = self.ledger.book();
         let (mut instances, mut skipped) = (BTreeMap::new(), Vec::new());
-        for (herd, look) in looks {
-            skipped.extend(look.odd.iter().cloned());
-            let Some(shelf) = book.groups.get(&herd.group.group) else { continue };
-            for (id, seen) in &look.machines {
-                // A later look had it no more.
-                let Some(machine) = shelf.machines.get(id) else { continue };
-                let described = describe(&herd, id, seen, machine);
+        for (node_group, observed) in looks {
+            skipped.extend(observed.look.odd.iter().cloned());
+            for (id, seen) in &observed.look.machines {
+                let described = describe(&node_group.group, id, seen, &observed.record);
                 if let Some(first) = instances.insert(id.clone(), described) {
-                    skipped.push(format!("{id} is listed in two groups, {} among them", herd.group.group));
+                    skipped
+                        .push(format!("{id} is listed in two groups, {} among them", node_group.group.group));
                     instances.insert(id.clone(), first);
                 }
             }
@@ -223,36 +225,42 @@ impl Core {
         Ok(Listing { instances: instances.into_values().collect(), skipped, minimums, ..Listing::default() })
     }
 
+    /// The group of a machine, by the server's id.
+    fn recorded(&self, id: &CloudId) -> Option<(String, Arc<Record>)> {
+        let state = self.store.state();
+        let has = |record: &Record| {
+            record.ledger.machines.contains_key(id) || record.ledger.terminating().any(|it| it == id)
+        };
+        state
+            .groups
+            .iter()
+            .find(|(_, record)| has(record))
+            .map(|(group, record)| (group.clone(), record.clone()))
+    }
+
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        let book = self.ledger.book();
-        let known = book.groups.iter().find(|(_, shelf)| shelf.machines.contains_key(id));
-        if let Some((group, _)) = known {
-            return match self.herd(group) {
-                Some(herd) => herd.terminate(id).await,
-                None => Ok(()), // its group is ours no more
-            };
+        if self.recorded(id).is_none() && !id.as_str().is_empty() {
+            self.look_at_all().await?;
         }
-        if id.as_str().is_empty() {
+        // The machine is gone, or no pool has its group any more.
+        let Some(node_group) = self.recorded(id).and_then(|(group, _)| self.node_group(&group)) else {
             return Ok(());
-        }
-        let looks = self.look_at_all().await?;
-        match looks.iter().find(|(_, look)| look.machines.contains_key(id)) {
-            Some((herd, _)) => herd.terminate(id).await,
-            None => Ok(()),
-        }
+        };
+        let accepted = node_group.scaler.terminate(&*node_group, id, self.config.patience()).await?;
+        if accepted { Ok(()) } else { Err(self.slow("terminate", self.config.patience())) }
     }
 }
 
-fn describe(herd: &Herd, id: &CloudId, seen: &Seen, machine: &crate::book::Machine) -> CloudInstance {
-    let launch = machine.launch.as_ref();
-    let ends = machine.is_ending() || machine.trouble.is_some();
+fn describe(group: &Group, id: &CloudId, seen: &Seen, record: &Record) -> CloudInstance {
+    let launch = record.ledger.launch_of(id);
+    let is_head = launch.is_some_and(|launch| record.heads.contains(launch));
     CloudInstance {
         id: id.clone(),
-        workload: herd.group.workload.clone(),
-        pool: herd.group.pool.clone(),
-        launched_for: launch.map(|launch| (launch.instance.clone(), launch.attempt)),
-        kind: launch.map_or(NodeKind::Worker, Launch::kind),
-        phase: if ends { CloudPhase::Stopping } else { seen.phase },
+        workload: group.workload.clone(),
+        pool: group.pool.clone(),
+        launched_for: launch.and_then(launched_for),
+        kind: if is_head { NodeKind::Head } else { NodeKind::Worker },
+        phase: if record.ledger.machines.contains_key(id) { seen.phase } else { CloudPhase::Stopping },
         notice: None,
         slice: None,
         created_at: None,
@@ -286,15 +294,20 @@ impl Provider for ExternalGrpcProvider {
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         // The wire carries no tags; ours are in the ledger, and the user's are for clouds that have them.
         tags::write("", spec, token)?;
-        let herd = self.core.herd_for(spec)?;
+        let node_group = self.core.group_for(spec)?;
         let late = |limit| {
-            let group = &herd.group.group;
+            let group = &node_group.group.group;
             let text = format!(
                 "group {group}: the machine for launch {token} has not appeared after {limit:?}. Ostler keeps waiting for it"
             );
             refuse(FailureClass::Transient, NOT_SEEN, text)
         };
-        self.core.bounded(herd.obtain(Launch::of(spec, token)), late).await
+        // The last pass gets the time for one call, so that it is not cut off.
+        let limit = self.core.config.patience().saturating_sub(self.core.config.timeout);
+        self.core
+            .bounded(node_group.scaler.launch(&*node_group, spec, token, limit), late)
+            .await?
+            .ok_or_else(|| late(limit))
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
@@ -302,10 +315,8 @@ impl Provider for ExternalGrpcProvider {
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
-        let book = self.core.ledger.book();
-        let (group, shelf) = book.groups.iter().find(|(_, shelf)| shelf.machines.contains_key(id))?;
-        let trouble = shelf.machines.get(id)?.trouble.as_ref();
-        let trouble = trouble.map(|trouble| format!(", could not be made: {}", trouble.text));
+        let (group, record) = self.core.recorded(id)?;
+        let trouble = record.failures.get(id).map(|why| format!(", could not be made: {why}"));
         Some(format!("node group {group} of {}{}", self.core.config.address, trouble.unwrap_or_default()))
     }
 }

@@ -172,6 +172,8 @@ async fn k28_what_is_taken_back_late_is_taken_back_once() {
         code == "OSTLER-P310"
     })
     .await;
+    until("the call takes effect", async || place.target() == 0).await;
+    listed(&provider).await;
     assert_eq!(place.changes(), ["increase g +1", "decrease g -1"]);
 }
 

@@ -229,7 +229,7 @@ async fn a_ledger_has_one_owner_and_one_form() {
     drop(provider);
     let text = std::fs::read_to_string(&place.config.state_file).expect("a ledger");
     assert!(!text.contains("a-secret"), "{text}");
-    for bad in ["{", "[]", &text.replace("\"format\":1", "\"format\":2")] {
+    for bad in ["{", "[]", &text.replace("\"format\":2", "\"format\":3")] {
         std::fs::write(&place.config.state_file, bad).expect("written");
         let error = ExternalGrpcProvider::open(place.config.clone()).await.expect_err("not a ledger of ours");
         assert_eq!(error.code, "OSTLER-P302", "{error}");
@@ -249,4 +249,30 @@ async fn no_secret_is_printed() {
     for text in [format!("{config:?}"), format!("{provider:?}")] {
         assert!(!text.contains(&key) && !text.contains(&bytes[1..100]), "a key is printed");
     }
+}
+
+#[tokio::test]
+async fn a_state_file_of_format_1_is_read_whole() {
+    let place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default().with(&["a", "b", "c"]) }).await;
+    place.fleet(|fleet| (fleet.machines[2].ended, fleet.dry) = (Some(Instant::now()), true));
+    let file = &place.config.state_file;
+    std::fs::create_dir_all(file.parent().expect("a directory")).expect("it is made");
+    let now = ostler_provider::now().0.to_string();
+    std::fs::write(file, include_str!("format1.json").replace("1700000000000", &now)).expect("written");
+    let provider = place.open().await;
+    let machines = provider.list().await.expect("a listing").instances;
+    let machines: Vec<_> = machines
+        .iter()
+        .map(|it| format!("{} {:?} {:?} {:?}", it.id, it.launched_for, it.kind, it.phase))
+        .collect();
+    expect_test::expect![[r#"
+        a Some(("i", 2)) Head Running
+        b None Worker Running
+        c Some(("j", 1)) Worker Stopping"#]]
+    .assert_eq(&machines.join("\n"));
+    assert_eq!(launch(&provider, "z").await.as_str(), "gone");
+    provider.terminate(&"c".into()).await.expect("it was accepted before");
+    place.fleet(|fleet| fleet.dry = false);
+    launch(&provider, "k").await;
+    assert_eq!(place.changes(), [""; 0], "nothing is asked for a second time");
 }

@@ -1,7 +1,7 @@
-//! The book on disk: whole or not at all, and on the disk before anything that follows from it is done.
+//! The state on disk: whole or not at all, and on the disk before anything that follows from it is done.
 
-use crate::book::{Book, Shelf};
 use crate::error::{NOT_WRITTEN, STATE, TAKEN, refuse};
+use crate::state::{Record, State};
 use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
 use std::fmt;
@@ -11,8 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-/// What this version writes.
-const FORMAT: u32 = 1;
 /// A machine takes some hundred bytes.
 const BYTES_MAX: u64 = 256 << 20;
 /// An Ostler that is just leaving is waited for.
@@ -98,12 +96,12 @@ impl Storage for FileStorage {
     }
 }
 
-/// The book, and where it is kept. A clone is the same.
+/// The state, and where it is kept. A clone is the same.
 #[derive(Clone)]
-pub(crate) struct Ledger {
+pub(crate) struct Store {
     storage: Arc<dyn Storage>,
     /// Readers never wait for the disk.
-    book: Arc<RwLock<Arc<Book>>>,
+    state: Arc<RwLock<Arc<State>>>,
     writing: Arc<Mutex<()>>,
     queue: Arc<Mutex<Vec<Change>>>,
 }
@@ -111,35 +109,27 @@ pub(crate) struct Ledger {
 /// A change that waits to be made.
 struct Change {
     group: String,
-    apply: Box<dyn FnOnce(&mut Shelf) + Send>,
+    apply: Box<dyn FnOnce(&mut Record) + Send>,
     outcome: Outcome,
 }
 
 /// Whether a change is on disk; `None` until it was tried.
 type Outcome = Arc<Mutex<Option<Result<(), String>>>>;
 
-impl Ledger {
+impl Store {
     /// Reads what is there.
     pub(crate) fn open(storage: Arc<dyn Storage>, place: &Path) -> Result<Self, ProviderError> {
-        let book = match storage.load().map_err(|why| unusable(place, &why))? {
-            None => Book { format: FORMAT, ..Book::default() },
+        let state = match storage.load().map_err(|why| unusable(place, &why))? {
+            None => State::default(),
             Some(bytes) => read(&bytes).map_err(|why| unusable(place, &why))?,
         };
-        let book = Arc::new(RwLock::new(Arc::new(book)));
-        Ok(Self { storage, book, writing: Arc::default(), queue: Arc::default() })
+        let state = Arc::new(RwLock::new(Arc::new(state)));
+        Ok(Self { storage, state, writing: Arc::default(), queue: Arc::default() })
     }
 
-    /// The book as it is on disk.
-    pub(crate) fn book(&self) -> Arc<Book> {
-        self.book.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// What it says of a group.
-    pub(crate) fn read<T>(&self, group: &str, look: impl FnOnce(&Shelf) -> T) -> T {
-        match self.book().groups.get(group) {
-            Some(shelf) => look(shelf),
-            None => look(&Shelf::default()),
-        }
+    /// The state as it is on disk.
+    pub(crate) fn state(&self) -> Arc<State> {
+        self.state.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Changes what it says of a group; on disk when this has ended. Changes that come together are written
@@ -150,14 +140,14 @@ impl Ledger {
     pub(crate) async fn change<T: Send + 'static>(
         &self,
         group: &str,
-        change: impl FnOnce(&mut Shelf) -> T + Send + 'static,
+        change: impl FnOnce(&mut Record) -> T + Send + 'static,
     ) -> Result<T, ProviderError> {
         let (answer, outcome) = (Arc::new(Mutex::new(None)), Arc::new(Mutex::new(None)));
         let slot = answer.clone();
-        let apply = Box::new(move |shelf: &mut Shelf| *lock(&slot) = Some(change(shelf)));
+        let apply = Box::new(move |record: &mut Record| *lock(&slot) = Some(change(record)));
         lock(&self.queue).push(Change { group: group.to_owned(), apply, outcome: outcome.clone() });
-        let ledger = self.clone();
-        let done = tokio::task::spawn_blocking(move || ledger.write(&outcome)).await;
+        let store = self.clone();
+        let done = tokio::task::spawn_blocking(move || store.write(&outcome)).await;
         let done = done.map_err(|why| why.to_string()).and_then(|written| written);
         let answer = lock(&answer).take();
         done.and_then(|()| answer.ok_or_else(|| "it was not tried".into())).map_err(|why| not_written(&why))
@@ -170,7 +160,7 @@ impl Ledger {
             return done;
         }
         let changes = std::mem::take(&mut *lock(&self.queue));
-        let mut new = Book::clone(&self.book());
+        let mut new = State::clone(&self.state());
         let outcomes: Vec<_> = changes.into_iter().map(|change| change.make(&mut new)).collect();
         let written = self.keep(new).map_err(|why| why.to_string());
         for one in &outcomes {
@@ -180,31 +170,31 @@ impl Ledger {
         lock(outcome).take().unwrap_or_else(|| Err("another change failed".into()))
     }
 
-    fn keep(&self, new: Book) -> io::Result<()> {
-        if *self.book() != new {
+    fn keep(&self, new: State) -> io::Result<()> {
+        if *self.state() != new {
             self.storage.save(&serde_json::to_vec(&new)?)?;
-            *self.book.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
+            *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
         }
         Ok(())
     }
 }
 
 impl Change {
-    fn make(self, book: &mut Book) -> Outcome {
-        let shelf = book.groups.entry(self.group).or_default();
-        let mut new = Shelf::clone(shelf);
+    fn make(self, state: &mut State) -> Outcome {
+        let record = state.groups.entry(self.group).or_default();
+        let mut new = Record::clone(record);
         (self.apply)(&mut new);
-        if **shelf != new {
-            *shelf = Arc::new(new);
+        if **record != new {
+            *record = Arc::new(new);
         }
         self.outcome
     }
 }
 
-impl fmt::Debug for Ledger {
+impl fmt::Debug for Store {
     /// Where it lies; what it says is long.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Ledger").field("storage", &self.storage).finish_non_exhaustive()
+        f.debug_struct("Store").field("storage", &self.storage).finish_non_exhaustive()
     }
 }
 
@@ -213,15 +203,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn read(bytes: &[u8]) -> Result<Book, io::Error> {
+fn read(bytes: &[u8]) -> Result<State, io::Error> {
     let odd = |why: String| {
         io::Error::other(format!("{why}. Restore the file, or remove it: Ostler then adopts all machines"))
     };
-    let book: Book = serde_json::from_slice(bytes).map_err(|why| odd(why.to_string()))?;
-    if book.format != FORMAT {
-        return Err(odd(format!("its format is {}, and this Ostler knows {FORMAT}", book.format)));
-    }
-    Ok(book)
+    crate::state::read(bytes).map_err(odd)
 }
 
 fn unusable(path: &Path, why: &io::Error) -> ProviderError {
