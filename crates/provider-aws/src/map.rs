@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The tag with which AWS marks the instances of an Auto Scaling group.
 pub(crate) const GROUP: &str = "aws:autoscaling:groupName";
 /// For this long, a new instance of an Auto Scaling group waits for the launch that it came for. Launches are repeated within minutes.
-const EXPECTED: Millis = Millis::secs(600);
+pub(crate) const EXPECTED: Millis = Millis::secs(600);
 /// A spot instance runs this long after its interruption is announced.
 const SPOT_NOTICE_MS: u64 = 120_000;
 
@@ -146,14 +146,12 @@ impl Instance {
         self.tag(tags::SITE) == Some(site)
     }
 
-    /// May a launch take it?
-    pub(crate) fn is_free(&self, now: Timestamp) -> bool {
-        let exists = matches!(self.phase(), Some(CloudPhase::Pending | CloudPhase::Running));
-        exists && self.tag(tags::SITE).is_none() && self.age(now) < EXPECTED
+    pub(crate) fn launched_at(&self) -> Option<Timestamp> {
+        self.launch_time.as_deref().and_then(time)
     }
 
     fn age(&self, now: Timestamp) -> Millis {
-        self.launch_time.as_deref().and_then(time).map_or(Millis(0), |at| now.since(at))
+        self.launched_at().map_or(Millis(0), |at| now.since(at))
     }
 
     /// `None` if it has ended or is none of ours.
@@ -166,7 +164,7 @@ impl Instance {
             launched_for,
             kind,
             phase,
-            created_at: self.launch_time.as_deref().and_then(time),
+            created_at: self.launched_at(),
             address: self.private_ip_address.clone().unwrap_or_default(),
             notice: notice.cloned(),
             slice: None,

@@ -84,9 +84,9 @@ impl AwsProvider {
         };
         let ec2 = Arc::new(api(EC2)?);
         Ok(Self {
-            groups: Groups::new(ec2.clone(), api(AUTO_SCALING)?),
             runs: Runs::new(ec2.clone()),
             events: Events::new(ec2.clone()),
+            groups: Groups::new(ec2.clone(), api(AUTO_SCALING)?, &config.site),
             ec2,
             config,
             pools: Mutex::default(),
@@ -228,6 +228,7 @@ impl Provider for AwsProvider {
             format!("pool {pool}: cannot find out its price: {error}")
         };
         listing.warnings.extend(lock(&self.unpriced).iter().map(unpriced));
+        self.groups.correct(&groups, &instances, &mut listing).await?;
         Ok(listing)
     }
 
@@ -277,8 +278,8 @@ impl Provider for AwsProvider {
             if !found.is_of(&self.config.site) && !is_adopted {
                 return Ok(());
             }
-            if found.group().is_some() {
-                return self.groups.terminate(instance).await;
+            if let Some(group) = found.group() {
+                return self.groups.terminate(group, &found.id(), PATIENCE).await;
             }
         }
         let ended = self.ends.ask(instance.to_owned(), ENDS_MAX, |ids| self.end_all(ids)).await;

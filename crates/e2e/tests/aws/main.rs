@@ -3,5 +3,6 @@
 mod cloud;
 mod contract;
 mod faults;
+mod groups;
 mod queries;
 mod ray;

@@ -1,0 +1,298 @@
+//! An Auto Scaling group with what moto lacks: lifecycle states, warm pools, weights and cancelled activities. The stand-in follows the
+//! API reference of Auto Scaling.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken};
+use ostler_provider::{LaunchSpec, Provider, ProviderError, ServedPool};
+use ostler_provider_aws::{AwsConfig, AwsProvider, Template};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+#[derive(Default)]
+struct Group {
+    min: usize,
+    desired: usize,
+    instances: Vec<Instance>,
+    /// More elements of the group's description.
+    more: &'static str,
+    /// Launches end with this status, and create nothing.
+    launches_end_as: Option<&'static str>,
+    denied: &'static str,
+    calls: Vec<String>,
+}
+
+struct Instance {
+    state: &'static str,
+    protected: bool,
+    launched: &'static str,
+    tags: BTreeMap<String, String>,
+}
+
+impl Group {
+    /// Instances that have been there for long.
+    fn with(states: &[&'static str]) -> Self {
+        let old = |&state| Instance {
+            state,
+            protected: true,
+            launched: "2020-01-01T00:00:00Z",
+            tags: BTreeMap::new(),
+        };
+        let mut group = Self { instances: states.iter().map(old).collect(), ..Self::default() };
+        group.desired = group.in_service();
+        group
+    }
+
+    fn in_service(&self) -> usize {
+        self.instances.iter().filter(|one| one.state == "InService").count()
+    }
+
+    fn instance(&mut self, id: &str) -> &mut Instance {
+        &mut self.instances[id[2..].parse::<usize>().expect("an id")]
+    }
+
+    fn answer(&mut self, query: &BTreeMap<String, String>) -> Result<String, &'static str> {
+        let action = query["Action"].as_str();
+        self.calls.push(action.to_owned());
+        match action {
+            _ if action == self.denied => return Err("AccessDenied"),
+            "DescribeAutoScalingGroups" => return Ok(self.describe()),
+            "DescribeInstances" => return Ok(self.describe_instances(query)),
+            "DescribeInstanceStatus" => return Ok("<instanceStatusSet/>".to_owned()),
+            "DescribeScalingActivities" => {
+                let activity = self.launches_end_as.map(|status| {
+                    format!("<member><StartTime>2100-01-01T00:00:00Z</StartTime><StatusCode>{status}</StatusCode><StatusMessage>no capacity</StatusMessage></member>")
+                });
+                return Ok(format!(
+                    "<{action}Result><Activities>{}</Activities></{action}Result>",
+                    activity.unwrap_or_default()
+                ));
+            }
+            "SetDesiredCapacity" => self.desired = query["DesiredCapacity"].parse().expect("a number"),
+            "TerminateInstanceInAutoScalingGroup" => {
+                let decrement = usize::from(query["ShouldDecrementDesiredCapacity"] == "true");
+                self.desired = self
+                    .desired
+                    .checked_sub(decrement)
+                    .filter(|size| *size >= self.min)
+                    .ok_or("ValidationError")?;
+                self.instance(&query["InstanceId"]).state = "Terminating:Wait";
+            }
+            "CreateTags" => {
+                let tags = (1..).map_while(|n| {
+                    Some((
+                        query.get(&format!("Tag.{n}.Key"))?.clone(),
+                        query[&format!("Tag.{n}.Value")].clone(),
+                    ))
+                });
+                self.instance(&query["ResourceId.1"]).tags.extend(tags);
+            }
+            "SetInstanceProtection" => {
+                let ids = (1..).map_while(|n| query.get(&format!("InstanceIds.member.{n}")));
+                ids.for_each(|id| self.instance(id).protected = query["ProtectedFromScaleIn"] == "true");
+            }
+            _ => return Err("InvalidAction"),
+        }
+        while self.launches_end_as.is_none() && self.in_service() < self.desired {
+            let launched = "2100-01-01T00:00:00Z";
+            self.instances.push(Instance {
+                state: "InService",
+                protected: true,
+                launched,
+                tags: BTreeMap::new(),
+            });
+        }
+        Ok(String::new())
+    }
+
+    fn describe(&self) -> String {
+        let member = |(n, Instance { state, protected, .. }): (usize, &Instance)| {
+            format!(
+                "<member><InstanceId>i-{n}</InstanceId><AvailabilityZone>a</AvailabilityZone><LifecycleState>{state}</LifecycleState>\
+                 <ProtectedFromScaleIn>{protected}</ProtectedFromScaleIn></member>"
+            )
+        };
+        // The warm pool has a call of its own.
+        let members: String = self
+            .instances
+            .iter()
+            .enumerate()
+            .filter(|(_, one)| !one.state.starts_with("Warmed"))
+            .map(member)
+            .collect();
+        let Self { min, desired, more, .. } = self;
+        format!(
+            "<DescribeAutoScalingGroupsResult><AutoScalingGroups><member><AutoScalingGroupName>g</AutoScalingGroupName>\
+             <MinSize>{min}</MinSize><MaxSize>9</MaxSize><DesiredCapacity>{desired}</DesiredCapacity><Instances>{members}</Instances>\
+             <NewInstancesProtectedFromScaleIn>true</NewInstancesProtectedFromScaleIn>{more}</member></AutoScalingGroups>\
+             </DescribeAutoScalingGroupsResult>"
+        )
+    }
+
+    fn describe_instances(&self, query: &BTreeMap<String, String>) -> String {
+        let mut items = String::new();
+        for (n, one) in self.instances.iter().enumerate() {
+            let mut tags = one.tags.clone();
+            tags.insert("aws:autoscaling:groupName".into(), "g".into());
+            let mut filters = (1..).map_while(|k| {
+                Some((query.get(&format!("Filter.{k}.Name"))?, &query[&format!("Filter.{k}.Value.1")]))
+            });
+            let matches = filters.all(|(name, value)| match name.strip_prefix("tag:") {
+                Some(key) => tags.get(key).is_some_and(|own| own == value.trim_matches('*')),
+                None => name != "instance-id" || *value == format!("i-{n}"),
+            });
+            if matches {
+                let tags: String = tags
+                    .iter()
+                    .map(|(key, value)| format!("<item><key>{key}</key><value>{value}</value></item>"))
+                    .collect();
+                let state = if one.state == "Warmed:Stopped" { "stopped" } else { "running" };
+                items += &format!(
+                    "<item><instanceId>i-{n}</instanceId><instanceState><name>{state}</name></instanceState><launchTime>{}</launchTime>\
+                     <placement><availabilityZone>a</availabilityZone></placement><tagSet>{tags}</tagSet></item>",
+                    one.launched
+                );
+            }
+        }
+        format!("<reservationSet><item><instancesSet>{items}</instancesSet></item></reservationSet>")
+    }
+}
+
+struct Place {
+    group: Arc<Mutex<Group>>,
+    provider: AwsProvider,
+}
+
+fn pool() -> ServedPool {
+    ServedPool { workload: "w".into(), pool: "p".into(), template: json!({"auto_scaling_group": "g"}) }
+}
+
+fn id(n: usize) -> CloudId {
+    CloudId::new(format!("aws:///a/i-{n}"))
+}
+
+impl Place {
+    async fn new(group: Group) -> Self {
+        let group = Arc::new(Mutex::new(group));
+        let answer = async |State(group): State<Arc<Mutex<Group>>>, body: String| {
+            let pairs = body.split('&').filter_map(|pair| pair.split_once('='));
+            let query = pairs.map(|(key, value)| (key.to_owned(), value.replace("%3A", ":"))).collect();
+            match group.lock().expect("no panic").answer(&query) {
+                Ok(text) => (StatusCode::OK, format!("<Response>{text}</Response>")),
+                Err(code) => {
+                    let error = format!("<Error><Code>{code}</Code><Message>refused</Message></Error>");
+                    (StatusCode::BAD_REQUEST, format!("<ErrorResponse>{error}</ErrorResponse>"))
+                }
+            }
+        };
+        let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let endpoint = Some(format!("http://{}", socket.local_addr().expect("an address")));
+        tokio::spawn(
+            axum::serve(socket, axum::Router::new().fallback(answer).with_state(group.clone())).into_future(),
+        );
+        let (site, region, template) = ("ours".into(), "us-west-2".into(), Template::default());
+        let provider = AwsProvider::open(AwsConfig {
+            site,
+            region,
+            endpoint,
+            profile: None,
+            prices_file: None,
+            template,
+        });
+        let provider = provider.expect("a good configuration");
+        provider.configure(&[pool()]).expect("a good pool");
+        Self { group, provider }
+    }
+
+    fn group(&self) -> MutexGuard<'_, Group> {
+        self.group.lock().expect("no panic")
+    }
+
+    async fn launch(&self, instance: &str) -> Result<CloudId, ProviderError> {
+        let spec = LaunchSpec { instance: instance.into(), ..pool().trial() };
+        self.provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await
+    }
+
+    async fn listed(&self) -> Vec<(CloudId, CloudPhase)> {
+        self.provider
+            .list()
+            .await
+            .expect("a listing")
+            .instances
+            .into_iter()
+            .map(|one| (one.id, one.phase))
+            .collect()
+    }
+}
+
+/// Runs a test once more with credentials in its environment, so that no other source of them is asked.
+fn has_credentials(test: &str) -> bool {
+    if std::env::var("AWS_ACCESS_KEY_ID").is_ok_and(|key| key == "stand-in") {
+        return true;
+    }
+    let mut again = std::process::Command::new(std::env::current_exe().expect("a path"));
+    again.args(["--exact", &format!("groups::{test}"), "--nocapture"]);
+    again.envs(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| (name, "stand-in")));
+    assert!(again.status().expect("it starts").success());
+    false
+}
+
+#[tokio::test]
+async fn only_instances_in_service_count() {
+    if !has_credentials("only_instances_in_service_count") {
+        return;
+    }
+    let place = Place::new(Group::with(&["InService", "InService", "Warmed:Stopped", "Standby"])).await;
+    for _ in 0..2 {
+        place.provider.terminate(&id(0)).await.expect("it is accepted");
+    }
+    assert_eq!(place.group().desired, 1, "the termination that waits for its hook is not sent again");
+    assert_eq!(place.listed().await, [(id(0), CloudPhase::Stopping), (id(1), CloudPhase::Running)]);
+    assert_eq!(place.launch("new").await, Ok(id(4)));
+    assert_eq!(place.group().desired, 2);
+}
+
+#[tokio::test]
+async fn a_minimum_is_reported_and_kept() {
+    if !has_credentials("a_minimum_is_reported_and_kept") {
+        return;
+    }
+    let place = Place::new(Group { min: 1, ..Group::with(&["InService"]) }).await;
+    let minimums = place.provider.list().await.expect("a listing").minimums;
+    assert_eq!(minimums.into_values().collect::<Vec<_>>(), [1]);
+    let error = place.provider.terminate(&id(0)).await.expect_err("it is the minimum");
+    assert!(error.message.contains("minimum of 1"), "{error}");
+}
+
+#[tokio::test]
+async fn weights_are_refused() {
+    if !has_credentials("weights_are_refused") {
+        return;
+    }
+    for more in [
+        "<DesiredCapacityType>vcpu</DesiredCapacityType>",
+        "<MixedInstancesPolicy><LaunchTemplate><Overrides><member><InstanceType>m5.large</InstanceType>\
+         <WeightedCapacity>2</WeightedCapacity></member></Overrides></LaunchTemplate></MixedInstancesPolicy>",
+    ] {
+        let place = Place::new(Group { more, ..Group::default() }).await;
+        let error = place.launch("i").await.expect_err("the size is not in instances");
+        assert!(
+            place.provider.check(&[pool()]).await.iter().any(|problem| problem.error == error),
+            "{error}"
+        );
+        assert_eq!((error.code, place.group().desired), ("OSTLER-P824", 0));
+    }
+}
+
+#[tokio::test]
+async fn a_launch_that_comes_to_nothing_gives_its_replica_back() {
+    if !has_credentials("a_launch_that_comes_to_nothing_gives_its_replica_back") {
+        return;
+    }
+    for status in ["Failed", "Cancelled"] {
+        let place = Place::new(Group { launches_end_as: Some(status), ..Group::with(&["InService"]) }).await;
+        let error = place.launch("i").await.expect_err("nothing comes");
+        assert_eq!((error.class, place.group().desired), (FailureClass::OutOfCapacity, 1), "{error}");
+    }
+}

@@ -1,0 +1,221 @@
+//! The calls of Auto Scaling, and what they answer.
+
+use crate::api::{Api, Parameters};
+use crate::map::time;
+use ostler_model::{CloudId, FailureClass, Millis, Timestamp};
+use ostler_provider::{ProviderError, one_line};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+/// How far the clocks of AWS and of this host may be apart.
+const CLOCKS: Millis = Millis::secs(10);
+/// AWS accepts this many groups or instances in one call.
+const NAMES_MAX: usize = 50;
+
+/// `<…Result><AutoScalingGroups><member>`, and the same with activities.
+#[derive(Deserialize)]
+struct Answer<T> {
+    #[serde(alias = "DescribeAutoScalingGroupsResult", alias = "DescribeScalingActivitiesResult")]
+    result: Lists<T>,
+}
+
+#[derive(Deserialize)]
+struct Lists<T> {
+    #[serde(alias = "AutoScalingGroups", alias = "Activities")]
+    list: Members<T>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(bound = "T: Deserialize<'de>")]
+struct Members<T> {
+    #[serde(default = "Vec::new")]
+    member: Vec<T>,
+}
+
+/// A group as Auto Scaling sees it.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Description {
+    #[serde(rename = "AutoScalingGroupName")]
+    pub(super) name: String,
+    pub(super) min_size: i64,
+    pub(super) max_size: i64,
+    pub(super) desired_capacity: i64,
+    #[serde(default)]
+    desired_capacity_type: String,
+    #[serde(default)]
+    new_instances_protected_from_scale_in: bool,
+    instances: Option<Members<Member>>,
+    mixed_instances_policy: Option<Policy>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Member {
+    pub(super) instance_id: String,
+    availability_zone: String,
+    lifecycle_state: String,
+    #[serde(default)]
+    protected_from_scale_in: bool,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Policy {
+    launch_template: Option<PolicyTemplate>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct PolicyTemplate {
+    overrides: Option<Members<Override>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Override {
+    #[serde(default)]
+    weighted_capacity: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Activity {
+    start_time: String,
+    status_code: String,
+    #[serde(default)]
+    status_message: String,
+}
+
+/// What the lifecycle state of an instance means for the size of its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It is part of the desired capacity.
+    Counted,
+    /// The group terminates it. A lifecycle hook may keep it running for hours.
+    Terminating,
+    Standby,
+    /// It is in the warm pool, or is being detached.
+    Outside,
+}
+
+impl Member {
+    pub(super) fn id(&self) -> CloudId {
+        CloudId::new(format!("aws:///{}/{}", self.availability_zone, self.instance_id))
+    }
+
+    pub(super) fn role(&self) -> Role {
+        match self.lifecycle_state.split(':').next().unwrap_or_default() {
+            "Terminating" | "Terminated" => Role::Terminating,
+            "Standby" | "EnteringStandby" => Role::Standby,
+            "Warmed" | "Detaching" | "Detached" => Role::Outside,
+            _ => Role::Counted,
+        }
+    }
+}
+
+impl Description {
+    pub(super) fn members(&self) -> &[Member] {
+        self.instances.as_ref().map_or(&[], |all| &all.member)
+    }
+
+    /// Why Ostler cannot launch instances in this group.
+    pub(super) fn unusable(&self) -> Option<ProviderError> {
+        let name = &self.name;
+        let overrides = self
+            .mixed_instances_policy
+            .iter()
+            .filter_map(|policy| policy.launch_template.as_ref()?.overrides.as_ref());
+        let has_weights = overrides
+            .flat_map(|all| &all.member)
+            .any(|one| !["", "1"].contains(&one.weighted_capacity.as_str()));
+        if has_weights || !["", "units"].contains(&self.desired_capacity_type.as_str()) {
+            let why = "does not count its size in instances, so Ostler cannot ask it for one. Remove its instance weights, and set its \
+                       desired capacity type to units";
+            return Some(unusable(name, why));
+        }
+        (!self.new_instances_protected_from_scale_in).then(|| {
+            let why = format!(
+                "may terminate busy machines. Run `aws autoscaling update-auto-scaling-group --auto-scaling-group-name {name} \
+                 --new-instances-protected-from-scale-in`"
+            );
+            unusable(name, &why)
+        })
+    }
+}
+
+pub(super) fn unusable(name: &str, why: &str) -> ProviderError {
+    ProviderError::new(FailureClass::Permanent, "OSTLER-P824", format!("Auto Scaling group {name} {why}"))
+}
+
+pub(super) fn missing(name: &str) -> ProviderError {
+    unusable(name, "does not exist in this region; correct `auto_scaling_group`")
+}
+
+#[derive(Debug)]
+pub(super) struct AutoScaling(pub(super) Api);
+
+impl AutoScaling {
+    /// Groups that do not exist are left out.
+    pub(super) async fn describe(&self, names: &[&str]) -> Result<Vec<Description>, ProviderError> {
+        let mut groups = Vec::new();
+        for names in names.chunks(NAMES_MAX) {
+            let answer: Answer<Description> =
+                self.call("DescribeAutoScalingGroups", &[], ("AutoScalingGroupNames", names)).await?;
+            groups.extend(answer.result.list.member);
+        }
+        Ok(groups)
+    }
+
+    pub(super) async fn resize(&self, name: &str, size: i64) -> Result<(), ProviderError> {
+        let size = size.to_string();
+        let values = [("AutoScalingGroupName", name), ("DesiredCapacity", &size), ("HonorCooldown", "false")];
+        self.call::<IgnoredAny>("SetDesiredCapacity", &values, ("", &[])).await.map(drop)
+    }
+
+    pub(super) async fn terminate(&self, instance: &str, decrement: bool) -> Result<(), ProviderError> {
+        let values = [("InstanceId", instance), ("ShouldDecrementDesiredCapacity", &decrement.to_string())];
+        self.call::<IgnoredAny>("TerminateInstanceInAutoScalingGroup", &values, ("", &[])).await.map(drop)
+    }
+
+    /// Why the group has given up since that time. After a failure in one zone, it first tries the others.
+    pub(super) async fn failure(
+        &self,
+        name: &str,
+        since: Timestamp,
+    ) -> Result<Option<ProviderError>, ProviderError> {
+        let answer: Answer<Activity> =
+            self.call("DescribeScalingActivities", &[("AutoScalingGroupName", name)], ("", &[])).await?;
+        let newest = answer.result.list.member.into_iter().next().filter(|newest| {
+            let is_new = time(&newest.start_time).is_some_and(|at| at + CLOCKS >= since);
+            is_new && ["Failed", "Cancelled"].contains(&newest.status_code.as_str())
+        });
+        Ok(newest.map(|newest| {
+            let message = format!("Auto Scaling group {name}: {}", one_line(&newest.status_message));
+            ProviderError::new(class(&newest.status_message), "OSTLER-P825", message)
+        }))
+    }
+
+    async fn call<T: DeserializeOwned>(
+        &self,
+        action: &'static str,
+        values: &[(&str, &str)],
+        (list, items): (&str, &[&str]),
+    ) -> Result<T, ProviderError> {
+        let mut parameters: Parameters =
+            values.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+        parameters.extend((1..).zip(items).map(|(n, &item)| (format!("{list}.member.{n}"), item.to_owned())));
+        self.0.call(action, &parameters).await?.map_err(|refusal| refusal.error())
+    }
+}
+
+/// AWS explains failures only in words.
+fn class(message: &str) -> FailureClass {
+    let has = |words: &[&str]| words.iter().any(|word| message.contains(word));
+    match () {
+        () if has(&["limit", "Limit", "quota", "MaxSpotInstanceCountExceeded"]) => FailureClass::Quota,
+        () if has(&["capacity", "Capacity", "SpotMaxPriceTooLow"]) => FailureClass::OutOfCapacity,
+        () if has(&["not authorized", "UnauthorizedOperation", "AccessDenied"]) => FailureClass::Denied,
+        () => FailureClass::Permanent,
+    }
+}
