@@ -67,7 +67,7 @@ impl Groups {
     /// Can the group be used?
     pub(crate) async fn check(&self, name: &str) -> Result<(), ProviderError> {
         let described = self.scaling.describe(&[name]).await?.pop().ok_or_else(|| missing(name))?;
-        described.unusable().map_or(Ok(()), Err)
+        described.unusable().or_else(|| described.exposure()).map_or(Ok(()), Err)
     }
 
     /// All instances with the tag of some groups: those that have ended recently and those of warm pools, too.
@@ -90,7 +90,9 @@ impl Groups {
             roles.extend(group.members().iter().map(|member| (member.id(), member.role())));
             let min = u32::try_from(group.min_size).ok().filter(|min| *min > 0);
             listing.minimums.extend(pools.get(&group.name).cloned().zip(min));
-            listing.warnings.extend(group.unusable().map(|error| error.to_string()));
+            listing
+                .warnings
+                .extend(group.unusable().or_else(|| group.exposure()).map(|error| error.to_string()));
         }
         let untagged: BTreeSet<CloudId> =
             instances.iter().filter(|one| !one.is_of(&self.site)).map(Instance::id).collect();

@@ -296,3 +296,36 @@ async fn a_launch_that_comes_to_nothing_gives_its_replica_back() {
         assert_eq!((error.class, place.group().desired), (FailureClass::OutOfCapacity, 1), "{error}");
     }
 }
+
+#[tokio::test]
+async fn existing_instances_are_protected_before_the_group_shrinks() {
+    if !has_credentials("existing_instances_are_protected_before_the_group_shrinks") {
+        return;
+    }
+    let place =
+        Place::new(Group { denied: "SetInstanceProtection", ..Group::with(&["InService", "InService"]) })
+            .await;
+    place.group().instances[1].protected = false;
+    let command = "--protected-from-scale-in --instance-ids i-1`";
+    assert!(
+        place.provider.check(&[pool()]).await.iter().any(|problem| problem.error.message.contains(command))
+    );
+    assert!(
+        place
+            .provider
+            .list()
+            .await
+            .expect("a listing")
+            .warnings
+            .iter()
+            .any(|warning| warning.contains(command))
+    );
+    assert!(place.group().calls.iter().all(|call| call.starts_with("Describe")), "a check changes nothing");
+    let error = place.provider.terminate(&id(0)).await.expect_err("the other instance could be terminated");
+    assert!(error.message.contains(command) && place.group().desired == 2, "{error}");
+
+    place.group().denied = "";
+    place.provider.terminate(&id(0)).await.expect("it is accepted");
+    let group = place.group();
+    assert!(group.instances[1].protected && group.desired == 1);
+}

@@ -119,6 +119,24 @@ impl Description {
         self.instances.as_ref().map_or(&[], |all| &all.member)
     }
 
+    /// Protection of new instances does not cover those that were there before it was turned on.
+    pub(super) fn unprotected(&self) -> Vec<&str> {
+        let is_exposed = |one: &&Member| one.lifecycle_state == "InService" && !one.protected_from_scale_in;
+        self.members().iter().filter(is_exposed).map(|one| one.instance_id.as_str()).collect()
+    }
+
+    /// Names the instances that AWS may terminate without a drain, and the command that protects them.
+    pub(super) fn exposure(&self) -> Option<ProviderError> {
+        let (name, ids) = (&self.name, self.unprotected());
+        let first = ids.chunks(NAMES_MAX).next()?.join(" ");
+        let why = format!(
+            "may terminate busy machines, because {} of its instances are not protected from scale-in. Run `aws autoscaling \
+             set-instance-protection --auto-scaling-group-name {name} --protected-from-scale-in --instance-ids {first}`",
+            ids.len()
+        );
+        Some(unusable(name, &why))
+    }
+
     /// Why Ostler cannot launch instances in this group.
     pub(super) fn unusable(&self) -> Option<ProviderError> {
         let name = &self.name;
@@ -171,6 +189,14 @@ impl AutoScaling {
         let size = size.to_string();
         let values = [("AutoScalingGroupName", name), ("DesiredCapacity", &size), ("HonorCooldown", "false")];
         self.call::<IgnoredAny>("SetDesiredCapacity", &values, ("", &[])).await.map(drop)
+    }
+
+    pub(super) async fn protect(&self, group: &Description) -> Result<(), ProviderError> {
+        let values = [("AutoScalingGroupName", group.name.as_str()), ("ProtectedFromScaleIn", "true")];
+        for ids in group.unprotected().chunks(NAMES_MAX) {
+            self.call::<IgnoredAny>("SetInstanceProtection", &values, ("InstanceIds", ids)).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn terminate(&self, instance: &str, decrement: bool) -> Result<(), ProviderError> {

@@ -118,7 +118,7 @@ impl Scaled<'_> {
         Group { min, max, closed, ..Group::new(described.desired_capacity, members) }
     }
 
-    /// Takes the terminations out of `requests` that must not lower the size, and answers them.
+    /// Protects all instances. Then takes the terminations out of `requests` that must not lower the size, and answers them.
     async fn hold_back(
         &self,
         described: &Description,
@@ -126,6 +126,15 @@ impl Scaled<'_> {
         counted: i64,
         requests: &mut Requests,
     ) -> Terminations {
+        // A smaller group may rebalance its zones, at the cost of any instance that is not protected.
+        let exposure = self.groups.scaling.protect(described).await.err().and_then(|error| {
+            let exposure = described.exposure()?;
+            Some(ProviderError {
+                message: format!("{}. {}", exposure.message, error.message),
+                class: error.class,
+                ..exposure
+            })
+        });
         let (mut answers, mut left) = (Terminations::new(), counted.max(described.desired_capacity));
         for member in described.members().iter().filter(|member| requests.terminations.contains(&member.id()))
         {
@@ -142,7 +151,8 @@ impl Scaled<'_> {
                 }
                 Role::Counted => {
                     left -= 1;
-                    continue;
+                    let Some(error) = exposure.clone() else { continue };
+                    Err(error)
                 }
             };
             answers.insert(member.id(), answer);
