@@ -25,6 +25,16 @@ data:
     store: {kubernetes: {namespace: ostler, name: ostler}}
     api: {listen: "0.0.0.0:8270", token_file: /etc/ostler-api/token}
 ---
+# GKE admits pods of the system priority classes only in namespaces that have a quota for them. It is not meant to limit anything.
+apiVersion: v1
+kind: ResourceQuota
+metadata: {name: ostler, namespace: ostler}
+spec:
+  hard: {pods: "1000"}
+  scopeSelector:
+    matchExpressions:
+      - {scopeName: PriorityClass, operator: In, values: [system-cluster-critical]}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: ostler, namespace: ostler, labels: {app.kubernetes.io/name: ostler}}

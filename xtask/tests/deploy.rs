@@ -90,6 +90,18 @@ fn configuration(objects: &Objects, at: &str) -> Value {
     serde_saphyr::from_str(objects[at]["data"]["ostler.yaml"].as_str().expect("a text")).expect("YAML")
 }
 
+/// GKE creates no pod of a system priority class without one. The chart is compared with the manifest below.
+#[test]
+fn a_quota_covers_the_priority_class() {
+    let objects = objects(&text("deploy/ostler.yaml"));
+    let class = &objects["Deployment ostler/ostler"]["spec"]["template"]["spec"]["priorityClassName"];
+    let scope = json!({"scopeName": "PriorityClass", "operator": "In", "values": [class]});
+    assert_eq!(
+        objects["ResourceQuota ostler/ostler"]["spec"]["scopeSelector"]["matchExpressions"],
+        json!([scope])
+    );
+}
+
 #[test]
 fn the_chart_makes_the_objects_of_the_manifests() {
     let Some(helm) = Helm::built() else { return };
