@@ -315,6 +315,9 @@ fn tls(file: &File<'_>) -> Option<RayTls> {
     Some(RayTls { ca_file, cert_file, key_file })
 }
 
+/// Where KubeRay mounts the service account token for Kubernetes token authentication.
+const KUBERNETES_TOKEN: &str = "/var/run/secrets/ray.io/serviceaccount/token";
+
 /// Where the token is: as the file says, or where Ray itself looks for it.
 fn auth(settings: &Auth, file: &File<'_>) -> RayAuth {
     let required = match (settings.mode, file.variable("RAY_AUTH_MODE").as_deref()) {
@@ -335,6 +338,12 @@ fn auth(settings: &Auth, file: &File<'_>) -> RayAuth {
     }
     if let Some(path) = file.variable("RAY_AUTH_TOKEN_PATH") {
         return RayAuth::File(path.into());
+    }
+    if file
+        .variable("RAY_ENABLE_K8S_TOKEN_AUTH")
+        .is_some_and(|on| on == "1" || on.eq_ignore_ascii_case("true"))
+    {
+        return RayAuth::File(KUBERNETES_TOKEN.into());
     }
     let default = file.variable("HOME").map(|home| Path::new(&home).join(".ray/auth_token"));
     match default {

@@ -89,8 +89,12 @@ impl Link {
     {
         let mut session = self.session().await?;
         let mut outcome = self.attempt(name, make(Arc::clone(&session))).await;
-        if matches!(&outcome, Err(Trouble::WrongCluster(_))) {
+        let is_replaced = matches!(&outcome, Err(Trouble::WrongCluster(_)));
+        if is_replaced {
             tracing::info!(address = self.config.address, "Ray's GCS was restarted or replaced");
+        }
+        // A token of a Kubernetes service account expires, and a new session reads its file again.
+        if is_replaced || matches!(&outcome, Err(Trouble::Answer(error)) if error.code == "ray.auth") {
             self.forget(&session).await;
             session = self.session().await?;
             outcome = self.attempt(name, make(Arc::clone(&session))).await;

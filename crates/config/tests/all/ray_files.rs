@@ -257,6 +257,8 @@ fn the_token_is_where_ray_looks_for_it() {
     assert_eq!(auth(&[home, ("RAY_AUTH_MODE", "token")]), RayAuth::File(default()));
     assert_eq!(auth(&[home, ("RAY_AUTH_MODE", "disabled"), ("RAY_AUTH_TOKEN", "x")]), RayAuth::None);
     assert_eq!(auth(&[home, ("RAY_AUTH_TOKEN_PATH", "/t")]), RayAuth::File("/t".into()));
+    let mounted = auth(&[home, ("RAY_AUTH_MODE", "token"), ("RAY_ENABLE_K8S_TOKEN_AUTH", "true")]);
+    assert_eq!(mounted, RayAuth::File("/var/run/secrets/ray.io/serviceaccount/token".into()));
     let both = auth(&[("RAY_AUTH_TOKEN", "sesame"), ("RAY_AUTH_TOKEN_PATH", "/t")]);
     assert_eq!(both, RayAuth::Variable("RAY_AUTH_TOKEN".into()));
 }

@@ -164,6 +164,18 @@ async fn a_token_is_needed_taken_and_never_shown() {
 }
 
 #[tokio::test]
+async fn a_token_that_has_expired_is_read_again() {
+    let gcs = Gcs::start(script());
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let workload = RayWorkload::new(Config { token: TokenSource::File(file.path().into()), ..config(&gcs) });
+    for token in ["first", "second"] {
+        std::fs::write(&file, token).expect("it is written");
+        gcs.lock().token = Some(token.into());
+        workload.observe().await.expect("the present token is used");
+    }
+}
+
+#[tokio::test]
 async fn addresses_that_are_none_are_refused_with_a_hint() {
     let mut errors = vec![];
     for address in ["", "host", "host:", "host:99999", ":6379", "ho st:1"] {
