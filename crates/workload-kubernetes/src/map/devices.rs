@@ -15,6 +15,8 @@ use std::sync::Arc;
 const RESOURCE: &str = "deviceclass.resource.kubernetes.io/";
 /// Marks a claim that was created from a template, for one pod.
 const OF_POD: &str = "resource.kubernetes.io/pod-claim-name";
+/// Marks a claim that the scheduler has created for the extended resources of a pod.
+const OF_EXTENDED: &str = "resource.kubernetes.io/extended-resource-claim";
 
 /// Driver and name of a pool of devices.
 type Pool = (String, String);
@@ -46,6 +48,8 @@ pub struct DeviceClaimFacts {
     requests: Requests,
     /// Its devices by pool and name, each with the class under which the requests of its pod count it.
     allocated: Vec<(Pool, String, Option<String>)>,
+    /// Its pod requests the devices as a resource of its containers.
+    is_extended: bool,
 }
 
 /// What is kept of a ResourceSlice.
@@ -59,7 +63,7 @@ pub struct SliceFacts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Device {
     name: String,
-    attributes: BTreeMap<String, String>,
+    attributes: BTreeMap<String, Value>,
     /// `None` unless it is a whole device for one claim on one node.
     node: Option<String>,
 }
@@ -93,7 +97,8 @@ pub fn device_claim(object: Value) -> Result<Option<DeviceClaimFacts>, String> {
         let class = counted.and_then(|requests| requests.get(&one.request)).map(|(class, _)| class.clone());
         ((one.driver, one.pool), one.device, class)
     });
-    Ok(Some(DeviceClaimFacts { allocated: allocated.collect(), requests }))
+    let is_extended = annotation(&metadata, &[OF_EXTENDED]).is_some();
+    Ok(Some(DeviceClaimFacts { allocated: allocated.collect(), requests, is_extended }))
 }
 
 fn requests(spec: Option<resource::ResourceClaimSpec>) -> Requests {
@@ -125,11 +130,15 @@ pub fn slice(object: Value) -> Result<Option<SliceFacts>, String> {
     let read = |device: resource::Device| {
         let qualified = |key: String| if key.contains('/') { key } else { format!("{}/{key}", spec.driver) };
         let attributes = device.attributes.into_iter().flatten();
-        let attributes = attributes.filter_map(|(key, value)| Some((qualified(key), value.string?)));
+        let attributes = attributes.filter_map(|(key, value)| {
+            let value =
+                value.string.map(Value::from).or(value.int.map(Value::from)).or(value.bool.map(Value::from));
+            Some((qualified(key), value?))
+        });
         let whole = device.allow_multiple_allocations != Some(true) && !has_any(&device.consumes_counters);
         Device {
             name: device.name,
-            attributes: attributes.chain([(DRIVER.to_owned(), spec.driver.clone())]).collect(),
+            attributes: attributes.chain([(DRIVER.to_owned(), spec.driver.as_str().into())]).collect(),
             node: device.node_name.or_else(|| spec.node_name.clone()).filter(|_| whole),
         }
     };
@@ -145,6 +154,8 @@ pub(super) struct Devices {
     facts: DeviceFacts,
     /// By node, without devices that are in use in a way that the requests of pods do not show.
     allocatable: BTreeMap<String, Resources>,
+    /// The same under the extended resource names of the classes.
+    extended: BTreeMap<String, Resources>,
     /// Classes with a device that is shared, partitioned or not on one node.
     uncountable: BTreeSet<Arc<str>>,
 }
@@ -156,17 +167,32 @@ impl Devices {
             return false;
         }
         *self = Self { facts: facts.clone(), ..Self::default() };
-        let allocated = facts.claims.iter().flat_map(|(_, claim)| &claim.allocated);
-        let in_use: BTreeMap<_, _> =
-            allocated.map(|(pool, name, class)| ((pool, name), class.as_deref())).collect();
+        let mut in_use = BTreeMap::new();
+        for (_, claim) in facts.claims.iter() {
+            let held = claim.allocated.iter();
+            in_use.extend(
+                held.map(|(pool, name, class)| ((pool, name), (class.as_deref(), claim.is_extended))),
+            );
+        }
         for (pool, device) in current(&facts.slices) {
-            let used_as = in_use.get(&(pool, &device.name));
-            for ((_, class), _) in facts.classes.iter().filter(|(_, class)| class.selects(&device.attributes))
+            let used = in_use.get(&(pool, &device.name));
+            for ((_, name), class) in
+                facts.classes.iter().filter(|(_, class)| class.selects(&device.attributes))
             {
-                match &device.node {
-                    None => drop(self.uncountable.insert(class.clone())),
-                    Some(_) if used_as.is_some_and(|used_as| *used_as != Some(&**class)) => {}
-                    Some(node) => self.allocatable.entry(node.clone()).or_default().add(&amount(class, 1)),
+                let Some(node) = &device.node else {
+                    self.uncountable.insert(name.clone());
+                    continue;
+                };
+                if used.is_none_or(|(as_class, _)| *as_class == Some(&**name)) {
+                    self.allocatable.entry(node.clone()).or_default().add(&amount(name, 1));
+                }
+                if let Some(resource) =
+                    class.extended_resource.as_deref().filter(|_| used.is_none_or(|(_, extended)| *extended))
+                {
+                    self.extended
+                        .entry(node.clone())
+                        .or_default()
+                        .add(&Resources([(resource.into(), Quantity::ONE)].into()));
                 }
             }
         }
@@ -178,6 +204,13 @@ impl Devices {
         node.allocatable.0.retain(|name, _| !name.starts_with(RESOURCE));
         if let Some(devices) = self.allocatable.get(node.id.as_str()) {
             node.allocatable.add(devices);
+        }
+        // Where a device plugin provides the resource, the scheduler uses that.
+        for (name, count) in self.extended.get(node.id.as_str()).into_iter().flat_map(|extended| &extended.0)
+        {
+            if node.allocatable.get(name).is_zero() {
+                node.allocatable.0.insert(name.clone(), *count);
+            }
         }
         node
     }

@@ -73,3 +73,25 @@ fn other_claims_cannot_be_judged() {
         assert!(said.contains(why), "{to}: {said}");
     }
 }
+
+#[test]
+fn devices_of_a_class_are_also_its_extended_resource() {
+    let named = CLUSTER.replace("spec: {selectors:", "spec: {extendedResourceName: x.io/gpu, selectors:");
+    let counts = |text: &str| {
+        let allocatable = look(text).cluster.expect("a cluster").nodes[0].allocatable.clone();
+        [GPU, "x.io/gpu"].map(|name| allocatable.get(name))
+    };
+    assert_eq!(counts(&named), [2, 1].map(Quantity::units), "a claim holds one of two");
+    let extended = named.replace("pod-claim-name: card", "extended-resource-claim: 'true'");
+    assert_eq!(counts(&extended), [1, 2].map(Quantity::units), "the request of a container holds it");
+    let plugin = named.replace("{name: n1}}", "{name: n1}, status: {allocatable: {x.io/gpu: '8'}}}");
+    assert_eq!(counts(&plugin), [2, 8].map(Quantity::units));
+}
+
+#[test]
+fn a_class_may_compare_an_attribute_with_a_number() {
+    let text =
+        CLUSTER.replace(".type == 'gpu'", ".id == 0").replace("x.io/type: {string: gpu}", "id: {int: 0}");
+    let cluster = look(&text.replace("type: {string: nic}", "id: {string: '0'}")).cluster.expect("a cluster");
+    assert_eq!((cluster.nodes[0].allocatable.get(GPU), &cluster.specs[0].unjudged), (Quantity::ONE, &None));
+}
