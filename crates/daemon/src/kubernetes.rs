@@ -5,11 +5,12 @@ use crate::connect::{Opened, of_type};
 use crate::connections::{Connected, Providers};
 use crate::error::DaemonError;
 use crate::heartbeat::Heartbeat;
+use crate::live::LiveProblem;
 use crate::standby::Standby;
 use crate::store_writer::{in_cluster, process_name};
 use ostler_config::{
     ClusterStore, Configuration, ExternalGrpcConfig, KubeConnection, KubernetesConfig, LeaseConfig,
-    WorkloadConfig, WorkloadKind,
+    ProviderConfig, WorkloadConfig, WorkloadKind,
 };
 use ostler_kube_client::Connection;
 use ostler_model::ProviderId;
@@ -52,6 +53,26 @@ fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config {
         shadow: kube.shadow,
         ..Config::default()
     }
+}
+
+/// Asks whether Ostler may do all that it will do in the cluster of a workload. Other kinds of workloads pass.
+pub(crate) async fn check_workload(config: &WorkloadConfig) -> Result<(), String> {
+    let WorkloadKind::Kubernetes(kind) = &config.kind else { return Ok(()) };
+    let lease = kind.lease.as_ref().map(|lease| lease.name.as_str());
+    ostler_workload_kubernetes::check_permissions(&client(config, kind), lease)
+        .await
+        .map_err(|error| error.to_string())
+}
+
+/// The same for a store in a cluster.
+pub(crate) async fn check_store(all: &Configuration) -> Option<LiveProblem> {
+    let ClusterStore { connection: settings, namespace, name, .. } = all.store.kubernetes.as_ref()?;
+    let keepers =
+        all.providers.iter().filter(|(_, provider)| matches!(provider, ProviderConfig::ExternalGrpc(_)));
+    let keepers: Vec<&str> = keepers.map(|(id, _)| id.as_str()).collect();
+    let checked =
+        ostler_store_kubernetes::check_permissions(&connection(settings), namespace, name, &keepers).await;
+    Some(LiveProblem { kind: "store", name: name.clone(), pool: None, message: checked.err()?.to_string() })
 }
 
 pub(crate) fn connection(settings: &KubeConnection) -> Connection {

@@ -35,7 +35,7 @@ pub struct LiveProblem {
 
 /// Connects to every provider and workload and asks whether it can be used. Launches nothing.
 pub async fn check(connect: &dyn Connect, config: &Configuration) -> Vec<LiveProblem> {
-    let mut problems = Vec::new();
+    let mut problems = Vec::from_iter(crate::kubernetes::check_store(config).await);
     for id in config.providers.keys() {
         let found = provider(connect, config, id).await;
         problems.extend(found.into_iter().map(|(pool, message)| of_provider(id, pool, message)));
@@ -142,6 +142,8 @@ async fn reach(
 ) -> Result<(), String> {
     let connected = connect.workload(config, &workload.id);
     let connected = connected.map_err(|error| text(&error, &format!("workload {}: ", workload.id)))?;
+    let permitted = async { Ok::<_, Failure>(crate::kubernetes::check_workload(workload).await) };
+    within(config.deadlines.observe, permitted).await.map_err(|failure| failure.message)??;
     // A scaling service answers once it knows the machines of its providers.
     for pool in &workload.pools {
         connected.workload.machines(&pool.pool.provider, Some(&[]));

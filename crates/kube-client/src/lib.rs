@@ -13,4 +13,4 @@ pub use connection::Connection;
 pub use error::{Cause, KubeError, reason, status};
 pub use machines::{Condition, MACHINE, Machines, SITE, age, condition, created_at, now, timestamp};
 pub use names::{annotations, is_label_value, label_value, object_name, taint};
-pub use permission::{Permission, denied};
+pub use permission::{Permission, require, try_create};

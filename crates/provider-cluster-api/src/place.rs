@@ -4,7 +4,7 @@ use crate::group::Group;
 use crate::provider::ClusterApiConfig;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt, discovery};
-use ostler_kube_client::{KubeError, Permission, denied};
+use ostler_kube_client::{KubeError, Permission, require};
 use ostler_model::{FailureClass, PoolId};
 use ostler_provider::ProviderError;
 use serde::Deserialize;
@@ -141,11 +141,8 @@ impl Place {
         let plural = group.groups.resource_url().rsplit('/').next().unwrap_or_default();
         let wanted = [plural, "machines"]
             .map(|kind| Permission::new("patch", &self.api_group, kind, Some(&self.namespace)));
-        let denied = denied(&self.client, wanted.into()).await;
-        denied.map_err(|error| failed("check the permissions", &error))?.map_or(Ok(()), |denied| {
-            let message = format!("Ostler may not {denied}; grant it the permissions in docs/cluster-api.md");
-            Err(ProviderError::new(FailureClass::Denied, "OSTLER-P642", message))
-        })
+        let allowed = require(&self.client, wanted.into(), "docs/cluster-api.md").await;
+        allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P642", error.message))
     }
 
     async fn select(

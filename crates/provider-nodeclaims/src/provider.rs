@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
 use kube::{ResourceExt, discovery};
 use ostler_kube_client::{
-    Cause, Connection, KubeError, Machines, Permission, denied, is_label_value, object_name,
+    Cause, Connection, KubeError, Machines, Permission, is_label_value, object_name, require,
 };
 use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, PoolId};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
@@ -61,12 +61,8 @@ impl NodeClaimsProvider {
         wanted.extend(
             ["get", "list", "create"].map(|verb| Permission::new(verb, "", "events", Some("default"))),
         );
-        let denied = denied(&self.client, wanted).await;
-        let Some(denied) = denied.map_err(|error| failed("check the permissions", &error))? else {
-            return Ok(());
-        };
-        let message = format!("Ostler may not {denied}; grant it the permissions in docs/karpenter.md");
-        Err(ProviderError::new(FailureClass::Denied, "OSTLER-P622", message))
+        let allowed = require(&self.client, wanted, "docs/karpenter.md").await;
+        allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P622", error.message))
     }
 
     /// Everything that a launch in this pool would run into, apart from the cloud.

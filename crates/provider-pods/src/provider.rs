@@ -7,7 +7,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject};
-use ostler_kube_client::{Connection, KubeError, Machines, Permission, denied, is_label_value, object_name};
+use ostler_kube_client::{Connection, KubeError, Machines, Permission, is_label_value, object_name, require};
 use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, PoolId, WorkloadId};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
 use serde_json::Value;
@@ -161,12 +161,8 @@ impl PodsProvider {
         if uses_deployments {
             wanted.push(needs("get", "apps", "deployments"));
         }
-        let denied = denied(&self.client, wanted).await;
-        let Some(denied) = denied.map_err(|error| self.failed("check the permissions", &error))? else {
-            return Ok(());
-        };
-        let message = format!("Ostler may not {denied}; grant it the permissions in docs/polars.md");
-        Err(ProviderError::new(FailureClass::Denied, "OSTLER-P605", message))
+        let allowed = require(&self.client, wanted, "docs/polars.md").await;
+        allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P605", error.message))
     }
 }
 

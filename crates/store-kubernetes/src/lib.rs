@@ -18,7 +18,9 @@
 mod config_maps;
 mod document;
 mod format;
+mod permissions;
 mod store;
 
 pub use document::Document;
+pub use permissions::check_permissions;
 pub use store::KubernetesStore;

@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 
 /// Parts of one snapshot.
-const PARTS: usize = 4;
+pub(crate) const PARTS: usize = 4;
 /// Commits that the head holds before they become a snapshot. Each commit writes all of them once more.
 const COMMITS_MAX: usize = 128 * 1024;
 /// Entries of the journal that are kept at most. A disk has more room than etcd.

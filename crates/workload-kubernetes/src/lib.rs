@@ -16,6 +16,7 @@ pub mod lease;
 mod look;
 pub mod map;
 mod object;
+mod permissions;
 mod publish;
 mod requests;
 mod watch;
@@ -23,6 +24,7 @@ mod watch;
 pub use config::Config;
 pub use kubernetes::KubernetesWorkload;
 pub use map::Farewell;
+pub use permissions::check_permissions;
 
 /// The clock.
 fn now() -> ostler_model::Timestamp {

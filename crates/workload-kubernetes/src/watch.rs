@@ -36,30 +36,32 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Ends the tasks when it is dropped.
 pub(crate) type Tasks = JoinSet<()>;
 
+/// The kinds that are watched if the cluster has them.
+pub(crate) const KINDS: &[Kind] = &[
+    object::PODS,
+    object::NODES,
+    object::NAMESPACES,
+    object::CLAIMS,
+    object::VOLUMES,
+    object::CLASSES,
+    object::CSI_NODES,
+    object::ATTACHMENTS,
+    object::DAEMONS,
+    object::BUDGETS,
+    object::BUFFERS[0],
+    object::TEMPLATES,
+    object::REQUESTS,
+    object::DRIVERS,
+    object::CAPACITIES,
+    object::DEVICE_CLASSES,
+    object::SLICES,
+    object::DEVICE_CLAIMS,
+    object::CLAIM_TEMPLATES,
+];
+
 /// Names of kinds that must have been listed before a look answers.
 pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
-    let all = [
-        object::PODS,
-        object::NODES,
-        object::NAMESPACES,
-        object::CLAIMS,
-        object::VOLUMES,
-        object::CLASSES,
-        object::CSI_NODES,
-        object::ATTACHMENTS,
-        object::DAEMONS,
-        object::BUDGETS,
-        object::BUFFERS[0],
-        object::TEMPLATES,
-        object::REQUESTS,
-        object::DRIVERS,
-        object::CAPACITIES,
-        object::DEVICE_CLASSES,
-        object::SLICES,
-        object::DEVICE_CLAIMS,
-        object::CLAIM_TEMPLATES,
-    ];
-    all.into_iter().map(|kind| kind.name)
+    KINDS.iter().map(|kind| kind.name)
 }
 
 /// Kinds that are read differently from release to release.
@@ -317,7 +319,7 @@ async fn optional<T: PartialEq + Send + Sync + 'static>(
 }
 
 /// The first of these versions that the API server has.
-async fn known(client: &Client, versions: &[Kind]) -> Result<Option<Kind>, kube::Error> {
+pub(crate) async fn known(client: &Client, versions: &[Kind]) -> Result<Option<Kind>, kube::Error> {
     for &kind in versions {
         match client.list_api_group_resources(&kind.api_version()).await {
             Ok(list) if list.resources.iter().any(|resource| resource.name == kind.plural) => {

@@ -2,10 +2,11 @@
 
 use crate::deploy::manifest;
 use crate::make::{Deployment, Pool, buffer, request, template};
-use crate::world::World;
-use ostler_testkit::kube::{Lab, Request};
+use crate::world::{PATIENCE, World};
+use ostler_testkit::kube::{Lab, Request, wait_until};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::process::Command;
 
 /// A right, as a rule grants it: verb, group, resource, and the names that it is limited to (empty: all).
 type Right = (String, String, String, BTreeSet<String>);
@@ -93,6 +94,59 @@ async fn the_rights_of_the_manifest_are_enough_and_all_needed() {
     let idle = idle.chain(own.iter().filter(|right| !is_used(right, "ostler", &requests)));
     let idle: Vec<_> = idle.map(|(verb, _, what, _)| (verb.as_str(), what.as_str())).collect();
     assert_eq!(idle, [("", ""); 0], "rights that a whole life of Ostler does not use");
+    world.finish(&[]).await;
+}
+
+/// The account is a copy of the manifest's, from which rules are taken away.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_live_check_names_the_rights_that_are_missing() {
+    let pools = [Pool::of("general", 1)];
+    let world = World::without_ostler(&pools).await;
+    let manifest = std::fs::read_to_string(manifest("rbac.yaml")).expect("a manifest");
+    let manifest = manifest
+        .replace("name: ostler\n", "name: checked\n")
+        .replace("namespace: ostler\n", "namespace: checked\n");
+    let apply = |text: &str| {
+        let file = world.ostler.path("rbac.yaml");
+        std::fs::write(&file, text).expect("a file");
+        let applied = world.lab.kubectl(&["apply", "-f", &file.display().to_string()]);
+        assert!(applied.status.success(), "{applied:?}");
+    };
+    apply(&manifest);
+    let account = json!(world.lab.kubeconfig_of("checked", "checked").await);
+    let mut config = world.config(&pools, json!({"namespace": "checked", "lease": {"name": "ostler"}}));
+    config["workloads"]["prod"]["kubeconfig"] = account.clone();
+    config["store"]["kubernetes"] = json!({"kubeconfig": account, "namespace": "checked", "name": "ostler"});
+    world.ostler.configure(config);
+    let until_it_says = async |passes: bool, parts: &[&str]| {
+        wait_until("the check", PATIENCE, async || {
+            let mut check = Command::new(ostler_e2e::ostler_binary());
+            let done = check
+                .args(["check", "--live"])
+                .arg(world.ostler.path("ostler.yaml"))
+                .output()
+                .expect("it starts");
+            let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
+            let is_so = done.status.success() == passes && parts.iter().all(|part| said.contains(part));
+            if is_so { Ok(()) } else { Err(said) }
+        })
+        .await;
+    };
+    until_it_says(true, &[]).await;
+
+    let less = manifest.replace("[pods/eviction]", "[pods/log]").replace("[get, patch]", "[get]");
+    apply(
+        &less
+            .replace("    - ostler-records-5\n", "")
+            .replace("resourceNames: [ostler]", "resourceNames: [other]"),
+    );
+    let missing = [
+        "create pods/eviction",
+        "patch nodes",
+        "update leases.coordination.k8s.io ostler",
+        "update configmaps ostler-records-5",
+    ];
+    until_it_says(false, &missing).await;
     world.finish(&[]).await;
 }
 
