@@ -6,7 +6,7 @@ rules:
 - apiGroups: [karpenter.sh]
   resources: [nodeclaims]
   verbs: [get, list, create, delete]
-# `ostler check --live` checks that the pools' node classes exist.
+# Ostler reports node classes that are missing or not ready.
 - apiGroups: [karpenter.k8s.aws]
   resources: [ec2nodeclasses]
   verbs: [get]

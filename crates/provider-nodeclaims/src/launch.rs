@@ -15,6 +15,8 @@ const EVENT_DELAY: Duration = Duration::from_secs(3);
 pub(crate) enum Outcome {
     Launched,
     Refused(FailureClass, String),
+    /// Karpenter has deleted the claim without an event, as it does when the node class is not ready.
+    Deleted,
     /// Karpenter still tries. It may have said what the trouble is.
     Waiting(String),
 }
@@ -36,15 +38,17 @@ pub(crate) async fn follow(
                 if claims.was_deleted(name).await? {
                     return Ok(Outcome::Launched);
                 }
-                let (class, reason) = match gone.or(last) {
+                let refusal = match gone.or(last) {
                     Some(claim) => why(claims, &claim).await?,
-                    None => unexplained(),
+                    None => None,
                 };
                 // As long as the claim is there, the launch cannot be repeated.
                 while claims.was_created(name).await? && Instant::now() < deadline {
                     tokio::time::sleep(PAUSE).await;
                 }
-                return Ok(Outcome::Refused(class, reason));
+                return Ok(
+                    refusal.map_or(Outcome::Deleted, |(class, reason)| Outcome::Refused(class, reason))
+                );
             }
         }
         if Instant::now() >= deadline {
@@ -56,15 +60,18 @@ pub(crate) async fn follow(
 }
 
 /// Why Karpenter has deleted a claim.
-async fn why(claims: &Machines, claim: &DynamicObject) -> Result<(FailureClass, String), kube::Error> {
+async fn why(
+    claims: &Machines,
+    claim: &DynamicObject,
+) -> Result<Option<(FailureClass, String)>, kube::Error> {
     let deadline = Instant::now() + EVENT_DELAY;
     loop {
         let events = claims.events(claim).await?;
         if let Some(refusal) = events.iter().find_map(|(reason, message)| refusal(reason, message)) {
-            return Ok(refusal);
+            return Ok(Some(refusal));
         }
         if Instant::now() >= deadline {
-            return Ok(unexplained());
+            return Ok(None);
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -81,11 +88,4 @@ fn refusal(reason: &str, message: &str) -> Option<(FailureClass, String)> {
         _ => return None,
     };
     Some((class, message.to_owned()))
-}
-
-fn unexplained() -> (FailureClass, String) {
-    (
-        FailureClass::OutOfCapacity,
-        "the NodeClaim was deleted without a reason; see Karpenter's log".to_owned(),
-    )
 }

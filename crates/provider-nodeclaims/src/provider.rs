@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
 use kube::{ResourceExt, discovery};
 use ostler_kube_client::{
-    Cause, Connection, KubeError, Machines, Permission, is_label_value, object_name, require,
+    Cause, Connection, KubeError, Machines, Permission, condition, is_label_value, object_name, require,
 };
 use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, PoolId};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
@@ -85,10 +85,20 @@ impl NodeClaimsProvider {
             return missing(&format!("the cluster has no {} of {}", class.kind, class.group));
         };
         let classes: Api<DynamicObject> = Api::all_with(self.client.clone(), &kind);
-        match classes.get_metadata_opt(&class.name).await {
+        match classes.get_opt(&class.name).await {
             Ok(None) => missing(&format!("there is no {} {}", class.kind, class.name)),
+            Ok(Some(found)) => {
+                let unready = condition(&found, "Ready").filter(|ready| ready.status == Some(false));
+                let Some(unready) = unready else { return Ok(()) };
+                let (kind, name) = (&class.kind, &class.name);
+                let message = format!(
+                    "pool {pool}: {kind} {name} is not ready: {}; see `kubectl describe {kind} {name}`",
+                    unready.message
+                );
+                Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P623", message))
+            }
             // A node class that Ostler may not read can still be used.
-            _ => Ok(()),
+            Err(_) => Ok(()),
         }
     }
 }
@@ -152,6 +162,18 @@ impl Provider for NodeClaimsProvider {
             Outcome::Refused(class, reason) => {
                 let message = format!("pool {}: Karpenter cannot launch a machine: {reason}", spec.pool);
                 Err(ProviderError::new(class, "OSTLER-P625", message))
+            }
+            Outcome::Deleted => {
+                self.check_node_class(
+                    &spec.pool,
+                    &Template::read(spec.pool.as_str(), &spec.template)?.node_class,
+                )
+                .await?;
+                let message = format!(
+                    "pool {}: Karpenter has deleted NodeClaim {name} without a reason; see its log",
+                    spec.pool
+                );
+                Err(ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P625", message))
             }
             Outcome::Waiting(reason) => {
                 let reason = if reason.is_empty() { "is Karpenter running?" } else { &reason };

@@ -139,6 +139,27 @@ async fn nodeclaims_keep_the_contract() {
     let cluster = Cluster::new().await;
     conformance::documented("nodeclaims", &cluster.provider("ours").capabilities());
     conformance::suite(&cluster).await;
+
+    // Karpenter sends no event when it deletes a claim because of its node class.
+    let unready = json!({"status": {"conditions": [{
+        "type": "Ready", "status": "False", "reason": "NoSubnets", "message": "no subnet matches", "lastTransitionTime": "2020-01-01T00:00:00Z",
+    }]}});
+    let patch = [
+        "patch",
+        "kwoknodeclass",
+        "default",
+        "--subresource=status",
+        "--type=merge",
+        "-p",
+        &unready.to_string(),
+    ];
+    assert!(cluster.lab.kubectl(&patch).status.success());
+    let (provider, spec) = (cluster.provider("ours"), spec("late", "default"));
+    let error = provider
+        .launch(&spec, &LaunchToken::of(&spec.instance, 1))
+        .await
+        .expect_err("the class is not ready");
+    assert!(error.class == FailureClass::Permanent && error.message.contains("no subnet matches"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
