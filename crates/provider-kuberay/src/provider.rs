@@ -188,8 +188,9 @@ impl Provider for KubeRayProvider {
     async fn list(&self) -> Result<Listing, ProviderError> {
         let state = self.scaler.observe(&Groups(self), Instant::now()).await?;
         let workload = self.workload.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let others = self.last().others.values().map(|(_, warning)| warning.clone()).collect();
-        Ok(Listing { warnings: others, ..state.listing(&workload) })
+        let mut listing = state.listing(&workload);
+        listing.warnings.extend(self.last().others.values().map(|(_, warning)| warning.clone()));
+        Ok(listing)
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {

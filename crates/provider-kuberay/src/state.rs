@@ -91,7 +91,20 @@ impl State {
         };
         let mut instances: Vec<CloudInstance> = self.workers.iter().filter_map(machine).collect();
         instances.sort_by(|a, b| a.id.cmp(&b.id));
-        Listing { instances, ..Listing::default() }
+        let warnings = self.groups.iter().filter_map(|group| self.unlinked_hosts(group)).collect();
+        Listing { instances, warnings, ..Listing::default() }
+    }
+
+    /// Only a label of the operator says which hosts form a replica.
+    fn unlinked_hosts(&self, group: &Group) -> Option<String> {
+        let is_alone = |worker: &Worker| worker.group == group.name && worker.replica == worker.name;
+        (group.hosts > 1 && self.workers.iter().any(is_alone)).then(|| {
+            format!(
+                "KubeRay does not say which pods of worker group {} form a replica, so Ostler may remove an idle host beside a busy \
+                 one. Use KubeRay 1.6 or newer, or the feature gate RayMultiHostIndexing of 1.5",
+                group.name
+            )
+        })
     }
 
     /// What turns the RayCluster into this state. The API server applies it as a whole or, if a `test` fails because somebody else

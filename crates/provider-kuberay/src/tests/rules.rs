@@ -305,3 +305,13 @@ fn a_replacement_that_is_created_during_a_pass_costs_no_other_worker() {
     }
     assert_eq!((machines(&callers.settle()), callers.world.replicas(0)), (before[..3].to_vec(), 3));
 }
+
+#[test]
+fn hosts_that_an_older_operator_does_not_link_are_reported() {
+    let mut callers = Callers::new(World::new(&[("slices", json!({"numOfHosts": 2, "replicas": 1}))]), None);
+    assert_eq!(callers.settle().listing(&"demo".into()).warnings, [""; 0]);
+    for pod in &mut callers.world.objects().pods {
+        pod["metadata"]["labels"].as_object_mut().expect("labels").remove("ray.io/worker-group-replica-name");
+    }
+    assert!(callers.settle().listing(&"demo".into()).warnings[0].contains("RayMultiHostIndexing"));
+}
