@@ -30,6 +30,7 @@ async fn a_request_gets_all_of_its_nodes_or_none() {
     world.apply(template("worker", "3")).await;
     world.apply(request("large", "worker", 4)).await;
     until_condition(&world, "large", "Provisioned", "False").await;
+    until_condition(&world, "large", "Failed", "True").await;
     world.apply(request("job", "worker", 2)).await;
     until_condition(&world, "job", "Provisioned", "True").await;
     world

@@ -35,6 +35,8 @@ pub enum RequestStage {
 pub enum Provisioning {
     /// Not all of its pods can get room, so none do.
     NoCapacity,
+    /// Its pods would not fit even if the cluster were empty and every pool at its maximum.
+    Impossible,
     /// Nodes are starting for it.
     Launching,
     /// Its room is on nodes that are up.

@@ -90,12 +90,17 @@ impl RequestFacts {
                 ["Provisioned", "True", "CapacityIsFound", "all pods fit on ready nodes"]
             }
             Provisioning::Launching => ["Provisioned", "False", "Provisioning", "nodes are starting"],
-            Provisioning::NoCapacity => {
+            Provisioning::NoCapacity | Provisioning::Impossible => {
                 ["Provisioned", "False", "CapacityIsNotFound", "not all pods can get a node now"]
             }
         };
         let mut conditions = self.conditions.clone();
-        for [kind, status, reason, message] in [["Accepted", "True", "Accepted", "served by Ostler"], news] {
+        let accepted = ["Accepted", "True", "Accepted", "served by Ostler"];
+        // Kueue releases the quota of a job only on `Failed`.
+        let why = "its pods would not fit even with every pool at its maximum";
+        let failed =
+            (answer == Provisioning::Impossible).then_some(["Failed", "True", "CapacityIsNotFound", why]);
+        for [kind, status, reason, message] in [accepted, news].into_iter().chain(failed) {
             if !conditions
                 .iter()
                 .any(|one| one["type"] == kind && one["status"] == status && one["reason"] == reason)

@@ -12,6 +12,7 @@ mod constrained;
 mod existing_nodes;
 mod explain;
 mod headroom;
+mod impossible;
 mod leaving;
 pub(super) mod new_nodes;
 mod pending;

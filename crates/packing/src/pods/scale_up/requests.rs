@@ -2,6 +2,7 @@
 
 use super::attempts;
 use super::headroom::{Kept, counts, place_on_up, placed_since};
+use super::impossible::is_impossible;
 use super::pending::PendingGroup;
 use super::probe::Probes;
 use crate::pods::simulation::Simulation;
@@ -19,7 +20,12 @@ pub(super) fn serve(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>
         let before = sets.clone().map(|&(spec, _)| (sim.rank[spec as usize], (spec, counts(sim, spec))));
         let before: BTreeMap<_, _> = before.collect();
         let pending = sets.map(|&(spec, count)| PendingGroup::of_others(spec, count.into())).collect();
-        answers.push(answer(sim, probes, request.stage, pending));
+        answers.push(match answer(sim, probes, request.stage, pending) {
+            Provisioning::NoCapacity if is_impossible(sim, probes, &request.pod_sets) => {
+                Provisioning::Impossible
+            }
+            answer => answer,
+        });
         kept.extend(before.values().flat_map(|(spec, before)| placed_since(sim, before, *spec, None)));
     }
     (kept, answers)

@@ -11,8 +11,24 @@ fn k14_a_request_gets_all_of_its_nodes_or_none() {
          request scale_up count=2 cpu=3",
         &expect![[r#"
             launch a x2 for headroom
-            request: no_capacity
+            request: impossible
             request: launching
+        "#]],
+    );
+}
+
+#[test]
+fn only_a_request_that_an_empty_cluster_could_not_hold_is_impossible() {
+    check(
+        "pool a cpu=4 mem=16 max=2
+         request scale_up count=1 cpu=5
+         request scale_up count=2 cpu=3
+         request scale_up count=2 cpu=3",
+        &expect![[r#"
+            launch a x2 for headroom
+            request: impossible
+            request: launching
+            request: no_capacity
         "#]],
     );
 }
