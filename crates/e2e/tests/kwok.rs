@@ -148,6 +148,9 @@ impl conformance::Subject for Subject {
         let (id, _) = self.other.launch("theirs", json!({"boot": "0s"})).await;
         vec![id, self.unmanaged.clone()]
     }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(KwokProvider::with_client("second", self.client.clone()).expect("a good site")))
+    }
     async fn foreign_lives(&self) -> bool {
         let theirs = self.other.provider.list().await.expect("a listing").instances.len();
         let name = self.unmanaged.as_str().rsplit('/').next().expect("a name");

@@ -75,6 +75,8 @@ pub struct Fleet {
     pub dry: bool,
     /// What comes cannot be made: code, message, class.
     pub failing: Option<(&'static str, &'static str, i32)>,
+    /// Its machines are missing from listings, as from a cache that is not filled yet.
+    pub hidden: bool,
     /// What is under way.
     pub course: Course,
 }
@@ -114,6 +116,7 @@ impl Default for Fleet {
             ends: quick,
             lag: Duration::ZERO,
             dry: false,
+            hidden: false,
             failing: None,
             course: Course::default(),
         }
@@ -189,7 +192,7 @@ impl Fleet {
             let status = p::InstanceStatus { instance_state: state.into(), error_info };
             p::Instance { id: machine.id.clone(), status: Some(status) }
         };
-        self.machines.iter().map(one).collect()
+        self.machines.iter().filter(|_| !self.hidden).map(one).collect()
     }
 }
 

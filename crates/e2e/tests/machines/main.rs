@@ -7,6 +7,7 @@ mod nodeclaims;
 #[path = "../kubernetes/ostler.rs"]
 mod ostler;
 mod pods;
+mod rule;
 
 use ostler::Ostler;
 use ostler_e2e::Random;

@@ -1,6 +1,7 @@
 //! Nodes from a real Karpenter with its simulated cloud, with no more permissions than `deploy` grants.
 
 use crate::ostler::Ostler;
+use crate::rule::Rule;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DynamicObject, ListParams};
@@ -128,6 +129,14 @@ impl conformance::Subject for Cluster {
     async fn announce_end(&self, id: &CloudId) {
         let deleted = self.lab.kubectl(&["delete", "nodeclaim", id.as_str(), "--wait=false"]);
         assert!(deleted.status.success(), "{deleted:?}");
+    }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.provider("second")))
+    }
+    async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
+        let (role, resource) = ("clusterrole/ostler-karpenter", "nodeclaims");
+        let rule = Rule { namespace: "ostler", role, index: 0, verb: "delete", resource };
+        rule.disturb(&self.lab, &["get", "list", "create"], disturbance).await
     }
     async fn foreign_lives(&self) -> bool {
         self.claims().await == BTreeSet::from(["theirs-1".to_owned()])

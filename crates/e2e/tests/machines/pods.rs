@@ -1,6 +1,7 @@
 //! Workers that are pods, with no more permissions than `deploy/polars.yaml` grants.
 
 use crate::ostler::Ostler;
+use crate::rule::Rule;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, ServiceAccount};
 use kube::api::{Api, DynamicObject, ListParams, PostParams};
@@ -25,6 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A namespace with a worker Deployment as Polars' chart creates it, and a node for its pods.
 struct Cluster {
+    lab: &'static Lab,
     namespace: &'static str,
     admin: Client,
     account: PathBuf,
@@ -54,7 +56,7 @@ impl Cluster {
         };
         node.add_node(spec).await.expect("a node");
         let account = lab.kubeconfig_of(namespace, "ostler").await;
-        let cluster = Self { namespace, admin, account, _node: node };
+        let cluster = Self { lab, namespace, admin, account, _node: node };
         cluster.create("apps/v1", "Deployment", cluster.worker("polars-worker", 0)).await;
         cluster
     }
@@ -142,6 +144,19 @@ impl conformance::Subject for Cluster {
         self.create("v1", "Pod", pod).await;
         let launched = launch(&theirs, "theirs", json!({"deployment": "polars-worker"})).await;
         vec![launched.expect("a good launch"), "by-hand".into()]
+    }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        Some(Arc::new(self.provider("second", Millis::secs(60))))
+    }
+    async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
+        let rule = Rule {
+            namespace: self.namespace,
+            role: "role/ostler",
+            index: 0,
+            verb: "delete",
+            resource: "pods",
+        };
+        rule.disturb(self.lab, &["get", "list", "create"], disturbance).await
     }
     async fn foreign_lives(&self) -> bool {
         let names: BTreeSet<_> = self.pods().await.iter().map(ResourceExt::name_any).collect();

@@ -4,7 +4,7 @@ use crate::common::{Place, ms, spec};
 use async_trait::async_trait;
 use ostler_model::CloudId;
 use ostler_provider::{LaunchSpec, Provider, conformance};
-use ostler_provider_externalgrpc::double::Fleet;
+use ostler_provider_externalgrpc::double::{Fault, Fleet};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -23,6 +23,14 @@ impl conformance::Subject for Subject {
     }
     async fn foreign(&self) -> Vec<CloudId> {
         self.0.cloud.world(|w| w.fleets["theirs"].machines.iter().map(|m| m.id.as_str().into()).collect())
+    }
+    async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
+        self.0.fleet(|fleet| fleet.hidden = disturbance == Some(conformance::Disturbance::EmptyListing));
+        if disturbance == Some(conformance::Disturbance::DeniedTermination) {
+            let denied = vec![Fault::Status(tonic::Code::PermissionDenied); 2];
+            self.0.cloud.world(|world| world.fault("NodeGroupDeleteNodes", &denied));
+        }
+        disturbance != Some(conformance::Disturbance::Noise)
     }
     async fn foreign_lives(&self) -> bool {
         self.0.cloud.world(|world| world.fleets["theirs"].alive().count() == 1)

@@ -5,8 +5,9 @@ use crate::map::CLUSTER;
 use crate::object::{Pod, RayCluster};
 use async_trait::async_trait;
 use json_patch::Patch;
-use ostler_model::Timestamp;
+use ostler_model::{FailureClass, Timestamp};
 use ostler_provider::ProviderError;
+use ostler_provider::conformance::Disturbance;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -31,6 +32,7 @@ pub(super) struct Objects {
     pub(super) stopping: BTreeMap<String, u32>,
     /// Pods that the operator deleted because there were more than `replicas`.
     pub(super) victims: Vec<String>,
+    pub(super) disturbance: Option<Disturbance>,
     pub(super) created: usize,
     pub(super) patches: usize,
 }
@@ -200,12 +202,22 @@ fn replica(pod: &Value) -> Value {
 impl Api for World {
     async fn read(&self) -> Result<(RayCluster, Vec<Pod>), ProviderError> {
         let mut objects = self.objects();
-        let seen = objects.read();
+        let mut seen = objects.read();
+        if objects.disturbance == Some(Disturbance::EmptyListing) {
+            seen.1.clear();
+        }
         objects.reconcile();
         Ok(seen)
     }
 
     async fn patch(&self, patch: Patch, dry_run: bool) -> Result<bool, ProviderError> {
+        if self.objects().disturbance == Some(Disturbance::DeniedTermination) {
+            return Err(ProviderError::new(
+                FailureClass::Denied,
+                crate::error::REQUEST,
+                "patch is forbidden",
+            ));
+        }
         Ok(dry_run || self.objects().patch(&patch))
     }
 }

@@ -49,6 +49,10 @@ impl conformance::Subject for Subject {
     async fn foreign(&self) -> Vec<CloudId> {
         vec!["demo-head".into()]
     }
+    async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
+        self.0.objects().disturbance = disturbance;
+        disturbance != Some(conformance::Disturbance::Noise)
+    }
     async fn foreign_lives(&self) -> bool {
         self.0.objects().cluster["metadata"]["name"] == "demo"
     }

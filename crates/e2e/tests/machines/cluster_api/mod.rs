@@ -5,6 +5,7 @@ mod openshift;
 mod rig;
 
 use crate::ostler::Ostler;
+use crate::rule::Rule;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
@@ -59,6 +60,11 @@ impl conformance::Subject for Cluster {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         self.names("theirs").await.iter().map(|name| name.as_str().into()).collect()
+    }
+    async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
+        let resource = "machinedeployments.cluster.x-k8s.io";
+        let rule = Rule { namespace: self.namespace, role: "role/ostler", index: 0, verb: "patch", resource };
+        rule.disturb(self.lab, &["get", "list"], disturbance).await
     }
     async fn foreign_lives(&self) -> bool {
         self.names("theirs").await.len() == 1
