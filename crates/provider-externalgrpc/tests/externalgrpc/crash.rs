@@ -87,10 +87,10 @@ impl Lives {
     ) -> Result<T, ProviderError> {
         for _ in 0..100 {
             match ask(self.provider()).await {
+                // A restart here would bring a healthy disk, so that a slow host would see fewer deaths.
+                Err(error) if error.code == "OSTLER-P307" => {}
                 Err(error) if error.class == FailureClass::Transient => {
-                    if error.code != "OSTLER-P307" {
-                        self.deaths += 1;
-                    }
+                    self.deaths += 1;
                     self.provider = None;
                     tokio::time::sleep(ms(50)).await;
                     self.provider = Some(self.place.open().await);
