@@ -102,6 +102,14 @@ impl conformance::Subject for Grouped {
     async fn foreign(&self) -> Vec<CloudId> {
         conformance::Subject::foreign(&self.0).await
     }
+    async fn second_site(&self) -> Option<Arc<dyn Provider>> {
+        conformance::Subject::second_site(&self.0).await
+    }
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        let is_denied = disturbance == Some(Disturbance::DeniedTermination);
+        self.0.deny(if is_denied { "TerminateInstanceInAutoScalingGroup" } else { "" });
+        is_denied
+    }
     async fn foreign_lives(&self) -> bool {
         conformance::Subject::foreign_lives(&self.0).await
     }
