@@ -42,6 +42,8 @@ impl World {
         };
         let decision = self.ledger.reconcile(&self.group, &self.rules, &requests, self.now);
         self.group.replicas = decision.replicas;
+        let named = self.group.members.iter_mut().filter(|member| decision.remove.contains(&member.id));
+        named.for_each(|member| member.stage = Stage::Ending);
         decision
     }
 }
