@@ -614,3 +614,78 @@ fn a_machine_with_the_address_of_a_live_node_is_not_terminated() {
         assert_eq!(ostler_audit::check(&snapshot, &plan(&snapshot)), []);
     }
 }
+
+#[test]
+fn a_launch_during_a_pause_and_the_drain_of_a_protected_node() {
+    check(
+        |snapshot| snapshot.memory.overrides.paused = true,
+        |snapshot, plan| drain(snapshot, plan, "i2", EndCause::Idle),
+        expect![[r#"
+            i2: scaling is paused [operators_obeyed]
+        "#]],
+    );
+    check(
+        |snapshot| snapshot.memory.overrides.protected = ["i2".into()].into(),
+        |snapshot, plan| drain(snapshot, plan, "i2", EndCause::Idle),
+        expect![[r#"
+            i2 is protected [operators_obeyed]
+        "#]],
+    );
+}
+
+#[test]
+fn a_drain_beyond_a_budget() {
+    let frozen = |snapshot: &mut Snapshot| {
+        with_pod(snapshot);
+        let WorkloadPolicy::Kubernetes(policy) = &mut snapshot.policy.workload else { return };
+        let (nodes, reasons) = (ostler_model::kube::Share::Count(0), Default::default());
+        policy.budgets = vec![ostler_model::kube::DrainBudget {
+            nodes,
+            per: None,
+            reasons,
+            windows: Vec::new(),
+            within: None,
+        }];
+        let Some(Ok(state)) = snapshot.state.as_mut().map(|look| &mut look.result) else { return };
+        Arc::make_mut(state.cluster.as_mut().expect("a cluster")).nodes.push(ostler_model::kube::KubeNode {
+            id: "idle".into(),
+            labels: Default::default(),
+            taints: Vec::new(),
+            unschedulable: false,
+            allocatable: Resources::default(),
+            attach_limits: Default::default(),
+            features: Default::default(),
+            ready: true,
+            ready_since: Timestamp(1),
+            created_at: Timestamp(1),
+            draining: false,
+            held: None,
+        });
+    };
+    check(
+        frozen,
+        |snapshot, plan| drain(snapshot, plan, "i2", EndCause::Outdated),
+        expect![[r#"
+            1 drains, a budget allows 0 [drain_budgets_kept]
+        "#]],
+    );
+}
+
+#[test]
+fn a_launch_above_the_maximum_of_a_group() {
+    let grouped = |snapshot: &mut Snapshot| {
+        let node = ostler_model::kube::NodeTemplate {
+            group: Some("g".into()),
+            group_max: Some(2),
+            ..Default::default()
+        };
+        snapshot.pools.iter_mut().for_each(|pool| pool.node = Some(Box::new(node.clone())));
+    };
+    check(
+        grouped,
+        |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
+        expect![[r#"
+            group g has 4 machines, at most 2 [bounds_kept]
+        "#]],
+    );
+}

@@ -36,7 +36,8 @@ pub(crate) fn quantity(at: &Cursor<'_>) -> Option<Quantity> {
     let (text, quantity) = match &at.node?.value {
         Value::Integer(n) => (n.to_string(), Some(Quantity::ten_thousandths(n.saturating_mul(10_000)))),
         Value::Decimal(text) => (text.clone(), decimal(text)),
-        Value::Text(text) => (text.clone(), with_unit(text)),
+        // YAML 1.1 reads `16e9` as text.
+        Value::Text(text) => (text.clone(), with_unit(text).or_else(|| exponent(text))),
         _ => return at.mismatch("a quantity", ""),
     };
     match quantity {
@@ -59,8 +60,11 @@ fn decimal(text: &str) -> Option<Quantity> {
     let plain = text.strip_prefix('+').unwrap_or(text).trim_end_matches('0');
     let plain = plain.strip_suffix('.').unwrap_or(plain);
     let exact = if plain.starts_with('.') { format!("0{plain}").parse() } else { plain.parse() };
-    let float = || text.parse().ok().and_then(Quantity::from_f64).filter(|_| text.contains(['e', 'E']));
-    exact.ok().or_else(float)
+    exact.ok().filter(|_| !text.contains(['e', 'E'])).or_else(|| exponent(text))
+}
+
+fn exponent(text: &str) -> Option<Quantity> {
+    text.parse().ok().and_then(Quantity::from_f64).filter(|_| text.contains(['e', 'E']))
 }
 
 pub(crate) fn with_unit(text: &str) -> Option<Quantity> {

@@ -13,6 +13,7 @@ use crate::schedule::{self, Scheduled};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
 use crate::value::{Address, Hundredths, Named, OrNever, Text, choices};
+use ostler_model::demand::is_special;
 use ostler_model::{
     Labels, Millis, Policy, Pool, PoolId, Price, RayPolicy, Resources, Scoring, Timeouts, Totals, WorkloadId,
     WorkloadPolicy,
@@ -76,9 +77,11 @@ settings! {
         max_workers: Option<u32> = ("no limit");
         /// Remove nodes that have been idle for this long.
         idle_timeout: OrNever = "5min";
-        /// Cancel launches that have not been needed for this long.
+        /// Cancel launches that have not been needed for this long. With `never`, machines that were requested from the
+        /// provider may join, and launches that were not requested yet are dropped at once (except with `ray-exact`).
         pending_idle_timeout: OrNever = "never";
-        /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one.
+        /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. It does not limit
+        /// minimums, `request_resources` and placement groups.
         upscaling_speed: Hundredths = "1.0";
         /// Maximum number of launches in progress, over all node types.
         max_concurrent_launches: u32 = 10;
@@ -123,6 +126,9 @@ settings! {
         start_timeout: Option<Millis> = ("`timeouts.allocate` of the policy");
         /// Higher values are preferred among node types that fit equally well.
         priority: i32 = 0;
+        /// Launch this type only for work that asks for one of its GPUs, other accelerators or custom resources. Other
+        /// work may still run on its nodes.
+        reserved: bool = false;
         /// Price of a machine per hour, in any currency as long as it is the same for all node types.
         price: Price = 0;
         /// The provider's name for this type of machine.
@@ -173,9 +179,6 @@ choices! {
     Scoring: [("ray", Scoring::Ray), ("ray-exact", Scoring::RayExact)];
 }
 
-/// `idle_timeout: never` of a pool, where `None` means the policy's: a hundred years.
-const NEVER: Millis = Millis(3_200_000_000_000);
-
 pub(crate) fn workload(
     id: WorkloadId,
     settings: Ray,
@@ -199,7 +202,7 @@ pub(crate) fn workload(
             labels: pool.labels,
             min: pool.min,
             max: pool.max,
-            idle_timeout: pool.idle_timeout.map(|limit| limit.0.unwrap_or(NEVER)),
+            idle_timeout: pool.idle_timeout.map(|limit| limit.0.unwrap_or(Millis::NEVER)),
             priority: pool.priority,
             price: pool.price,
             launch_hash,
@@ -216,9 +219,27 @@ pub(crate) fn workload(
         limits: settings.limits,
         ..policy(settings.policy, &at.key("policy"), &pools)
     };
+    reserve(&settings.pools, &named, &mut policy);
     limits::check(&policy, at, &pools);
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
     WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools }
+}
+
+fn reserve(pools: &Named<NodeType>, named: &Cursor<'_>, policy: &mut Policy) {
+    let WorkloadPolicy::Ray(ray) = &mut policy.workload else { return };
+    for (name, pool) in pools.0.iter().filter(|(_, pool)| pool.reserved) {
+        let at = named.key(name);
+        let (is_declared, at) = (at.key("resources").is_set(), at.key("reserved"));
+        if ray.scoring == Scoring::RayExact {
+            let message = format!("{at} is set, but `ray-exact` knows no reservations");
+            at.error(Code::Conflict, message, "remove it, or use `scoring: ray`");
+        } else if is_declared && !pool.resources.iter().any(|(name, has)| is_special(name) && !has.is_zero())
+        {
+            let message = format!("{at} is set, but the pool has no accelerator and no custom resource");
+            at.error(Code::Conflict, message, "add the resource that its work asks for, such as `GPU: 1`");
+        }
+        ray.reserved.insert(name.as_str().into());
+    }
 }
 
 fn check_resources(pool: &Cursor<'_>, settings: &NodeType, provider: Option<&ProviderConfig>) {
@@ -250,7 +271,7 @@ fn policy(settings: PolicySettings, at: &Cursor<'_>, pools: &[PoolConfig]) -> Po
             pending_idle_timeout: settings.pending_idle_timeout.0,
             conserve_gpu: settings.conserve_gpu,
             not_taken_after: settings.not_taken_after,
-            idle_stop: None,
+            ..RayPolicy::default()
         }),
         max_workers: settings.max_workers,
         upscaling_speed_percent: settings.upscaling_speed.0,

@@ -7,7 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_lifecycle::Act;
+use ostler_lifecycle::{Act, StateName};
 use ostler_model::{
     CloudInstance, CloudPhase, EffectOutcome, EffectReport, Millis, Observed, ProviderId, Scale, Timestamp,
     WorkloadId,
@@ -323,4 +323,29 @@ fn run_due(now: Timestamp, session: &mut WorkloadSession, outputs: &mut Vec<Outp
     if let Some(next) = due.next {
         outputs.push(Output::WakeAt(next));
     }
+    list_early(now, session, outputs);
+}
+
+/// Queued launches wait until earlier ones are listed. Meanwhile the providers of those are listed before their next
+/// poll, less often the longer it takes.
+fn list_early(now: Timestamp, session: &mut WorkloadSession, outputs: &mut Vec<Output>) {
+    const SOON: Millis = Millis::secs(1);
+    const SLOW: Millis = Millis::secs(60);
+    if session.list_at.is_some_and(|at| now < at) {
+        return;
+    }
+    let (is_due, records) = (session.list_at.take().is_some(), session.records.values());
+    let awaited =
+        records.clone().filter(|i| i.state().name() == StateName::Requested && now.since(i.since()) < SLOW);
+    let Some(newest) = awaited.clone().map(|i| i.since()).max() else { return };
+    if !records.clone().any(|i| i.state().name() == StateName::Queued) {
+        return;
+    }
+    let pools =
+        session.setup.pools.iter().filter(|pool| is_due && awaited.clone().any(|i| *i.pool() == pool.id));
+    let providers: BTreeSet<&ProviderId> = pools.map(|pool| &pool.provider).collect();
+    outputs.extend(providers.into_iter().map(|provider| Output::Look(Source::Provider(provider.clone()))));
+    let next = now + SOON.max(Millis(now.since(newest).0 / 2));
+    session.list_at = Some(next);
+    outputs.push(Output::WakeAt(next));
 }

@@ -27,6 +27,8 @@ pub(crate) struct WorkloadSession {
     pub(crate) state: Option<Observed<WorkloadState>>,
     pub(crate) reports: Vec<EffectReport>,
     pub(crate) effects: Effects,
+    /// When to list providers before their next poll.
+    pub(crate) list_at: Option<Timestamp>,
     pub(crate) stage: Stage,
     /// How far the cluster's clock is ahead of ours, as far as that shows.
     pub(crate) ahead: Millis,
@@ -87,6 +89,7 @@ impl WorkloadSession {
             state: None,
             reports: Vec::new(),
             effects: Effects::default(),
+            list_at: None,
             stage: Stage::Loading,
             ahead: Millis(0),
             reconciled: false,
@@ -138,12 +141,7 @@ impl WorkloadSession {
                 record.skip(waited, now);
             }
         }
-        if let Some(policy) = policy.kubernetes() {
-            self.memory.kube.unready_since.retain(|_, since| now.since(*since) < policy.unready);
-        }
-        if policy.polars().is_some() {
-            self.memory.announced.values_mut().for_each(|since| *since = now);
-        }
+        self.memory.restart_timeouts(policy, now);
     }
 
     /// Requests may have been missed until now, so a plan that is in progress may rest on an outdated one.
@@ -166,6 +164,7 @@ impl WorkloadSession {
         self.ahead = Millis(0);
         self.reports.clear();
         self.effects = Effects::default();
+        self.list_at = None;
         self.rests_until = now;
         self.reconciled = false;
         self.dirty = true;

@@ -7,6 +7,25 @@ use alloc::vec::Vec;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
+/// Ray's names of accelerators.
+pub const ACCELERATORS: [&str; 5] = ["GPU", "HPU", "NPU", "TPU", "neuron_cores"];
+
+/// Part of the name of a resource that Ostler adds to count fractions of an accelerator: `GPU shares above 1/2`.
+pub const SHARES: &str = " shares above 1/";
+
+/// Did the user make this resource up? Ray sets `accelerator_type:A100` and `node:10.0.0.1` itself.
+pub fn is_custom(name: &str) -> bool {
+    let by_ray = ["accelerator_type:", "node:"].iter().any(|prefix| name.starts_with(prefix));
+    let is_standard =
+        ["CPU", "memory", "object_store_memory"].contains(&name) || ACCELERATORS.contains(&name);
+    !by_ray && !is_standard && !name.contains(SHARES)
+}
+
+/// Can a pool be reserved for work that asks for this resource?
+pub fn is_special(name: &str) -> bool {
+    is_custom(name) || ACCELERATORS.contains(&name)
+}
+
 /// Everything that a Ray cluster requests.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Demand {

@@ -102,13 +102,16 @@ pub struct RayPolicy {
     pub head_pool: Option<PoolId>,
     /// A node that has been idle for longer is removed; `None` is never.
     pub idle_timeout: Option<Millis>,
-    /// An instance on its way that nothing has needed for longer is withdrawn; `None` is never.
+    /// An instance on its way that nothing has needed for longer is withdrawn. With `None`, only queued launches are.
     pub pending_idle_timeout: Option<Millis>,
     /// Take machines with GPUs last for demand that asks for none.
     pub conserve_gpu: bool,
     /// A free node that does not take a pending task for this long no longer counts as capacity.
     #[serde(default = "default_not_taken_after")]
     pub not_taken_after: Millis,
+    /// Pools that launch machines only for work that asks for their accelerators or custom resources.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub reserved: BTreeSet<PoolId>,
     /// `None`: the cluster is never stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_stop: Option<IdleStop>,
@@ -237,6 +240,7 @@ impl Default for RayPolicy {
             idle_timeout: Some(Millis::secs(300)),
             pending_idle_timeout: None,
             conserve_gpu: true,
+            reserved: BTreeSet::new(),
             idle_stop: None,
             not_taken_after: default_not_taken_after(),
         }

@@ -15,6 +15,9 @@ pub struct Timestamp(pub u64);
 pub struct Millis(pub u64);
 
 impl Millis {
+    /// A hundred years, for `never` where `None` means something else.
+    pub const NEVER: Self = Self(3_200_000_000_000);
+
     /// Whole seconds.
     pub const fn secs(n: u64) -> Self {
         Self(n.saturating_mul(1000))

@@ -76,6 +76,8 @@ pub enum Unfit {
     Strategy,
     /// The head's pool gives no workers.
     HeadPool,
+    /// The pool is reserved for work that asks for its accelerators or custom resources.
+    Reserved,
     /// The pools of its group together are at the maximum.
     GroupAtMax {
         /// The maximum.

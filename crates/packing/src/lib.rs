@@ -1,16 +1,16 @@
 //! Which machines should exist: pure functions, one folder for each policy, each with its own question and answer.
 //!
 //! [`ray`] is for Ray clusters, and [`ray_exact`] repeats what Ray 2.60.0 decides. [`pods`] is for Kubernetes, [`polars`]
-//! for Polars. They share [`fleet`] (how far a machine is), [`limits`] (how many there may be) and [`decision`].
+//! for Polars. They share [`fleet`] (how far a machine is), [`supply`] (what may be launched) and [`decision`].
 #![no_std]
 
 extern crate alloc;
 
 pub mod decision;
 pub mod fleet;
-pub mod limits;
 pub mod pods;
 pub mod polars;
 pub mod quote;
 pub mod ray;
 pub mod ray_exact;
+pub mod supply;

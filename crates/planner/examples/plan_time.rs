@@ -1,15 +1,17 @@
-//! How long a plan takes in which nothing changes: `cargo run --release -p ostler-planner --example plan_time`.
+//! How long a whole plan and its audit take: `cargo run --release -p ostler-planner --example plan_time`.
 //!
-//! Running instances at work in five pools, each with its machine and node, and no demand. Then with a tenth of the
-//! nodes dead and a late report about each of their records, and with all pools but one removed.
+//! Running instances at work in five pools, each with its machine and node. First with no demand; then with a tenth of
+//! the nodes dead and a late report about each of their records, with all pools but one removed, and with all nodes
+//! idle. Last come ten pending requests per node, of 100 shapes, as Ray tasks and as pods.
 
 #![allow(clippy::print_stdout, reason = "this is what it is for")]
 
 use ostler_lifecycle::{Event, Instance};
+use ostler_model::kube::{Cluster, Eviction, KubeNode, Owner, PODS, Pod, PodSpec};
 use ostler_model::{
     CloudInstance, CloudPhase, EffectOutcome, EffectReport, Failure, FailureClass, LaunchCause, Millis, Node,
-    NodeKind, NodeStatus, Observed, Policy, Pool, Price, Quantity, RayPolicy, Resources, Timestamp,
-    WorkloadState,
+    NodeKind, NodeStatus, Observed, Policy, Pool, Price, Quantity, RayPolicy, Resources, Shape, Task,
+    Timestamp, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Snapshot, plan};
 use std::sync::Arc;
@@ -17,10 +19,11 @@ use std::time::{Duration, Instant};
 
 const NOW: Timestamp = Timestamp(1_000_000);
 const POOLS: usize = 5;
+const SHAPES: usize = 100;
 const RUNS: u32 = 5;
 
 fn main() {
-    println!("{:>9}  {:<22}  {:>9}  {:>9}", "instances", "what", "plan ms", "audit ms");
+    println!("instances  what                       steps    plan ms   audit ms  peak MiB so far");
     for count in [1_000, 10_000] {
         for (what, dead, gone, idle) in [
             ("nothing changes", 0, 0, 0),
@@ -34,12 +37,90 @@ fn main() {
                 (node.status, node.idle) = (NodeStatus::Idle, Millis::secs(idle));
                 node.available = node.total.clone();
             }
-            let planned = plan(&snapshot);
-            let plan_time = time(|| drop(plan(&snapshot)));
-            let audit_time = time(|| drop(ostler_audit::check(&snapshot, &planned)));
-            println!("{count:>9}  {what:<22}  {:>9.2}  {:>9.2}", millis(plan_time), millis(audit_time));
+            measure(what, &snapshot);
         }
+        measure("Ray, pending tasks", &with_tasks(count));
+        measure("Kubernetes, pending pods", &with_pods(count));
     }
+}
+
+fn measure(what: &str, snapshot: &Snapshot) {
+    let planned = plan(snapshot);
+    let plan_time = millis(time(|| drop(plan(snapshot))));
+    let audit_time = millis(time(|| drop(ostler_audit::check(snapshot, &planned))));
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let peak =
+        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
+    let (count, steps, peak) = (snapshot.instances.len(), planned.steps.len(), peak.unwrap_or(0_u64) / 1024);
+    println!("{count:>9}  {what:<24}  {steps:>6}  {plan_time:>9.2}  {audit_time:>9.2}  {peak:>15}");
+}
+
+/// From a quarter of a CPU to 2.5 CPUs, and from 1 to 10 GiB.
+fn request(cpu: &str, n: usize) -> Resources {
+    let (quarters, gib) = (1 + n as i128 % 10, 1 + n as i64 / 10);
+    Resources::from_iter([
+        (cpu, Quantity::ten_thousandths(2500 * quarters)),
+        ("memory", Quantity::units(gib << 30)),
+    ])
+}
+
+fn state(snapshot: &mut Snapshot) -> &mut WorkloadState {
+    snapshot.state.as_mut().and_then(|look| look.result.as_mut().ok()).expect("it was observed")
+}
+
+fn with_tasks(count: usize) -> Snapshot {
+    let mut snapshot = snapshot(count, 0, 0);
+    let shape = |n| Shape { resources: request("CPU", n), selectors: Vec::new() };
+    let task = |n| Task { shape: shape(n), count: (10 * count / SHAPES) as u64 };
+    state(&mut snapshot).demand.tasks = (0..SHAPES).map(task).collect();
+    snapshot
+}
+
+/// Each node runs five pods.
+fn with_pods(count: usize) -> Snapshot {
+    let mut snapshot = snapshot(count, 0, 0);
+    let has =
+        [("cpu", 16), ("memory", 1 << 36), (PODS, 110)].map(|(name, amount)| (name, Quantity::units(amount)));
+    snapshot.pools.iter_mut().for_each(|pool| pool.resources = Resources::from_iter(has));
+    snapshot.policy.workload = WorkloadPolicy::Kubernetes(Box::default());
+    let spec = |n| {
+        let mut requests = request("cpu", n);
+        requests.0.insert(PODS.into(), Quantity::ONE);
+        PodSpec { requests, scheduler: "default-scheduler".into(), ..PodSpec::default() }
+    };
+    let node = |n: usize| KubeNode {
+        id: format!("n-{n}").into(),
+        labels: Default::default(),
+        taints: Vec::new(),
+        unschedulable: false,
+        allocatable: Resources::from_iter(has),
+        attach_limits: Default::default(),
+        features: Default::default(),
+        ready: true,
+        ready_since: Timestamp(1),
+        created_at: Timestamp(1),
+        draining: false,
+        held: None,
+    };
+    let owner = Arc::new(Owner { kind: "ReplicaSet".into(), name: "app".into(), uid: "app".into() });
+    let pod = |n: usize| Pod {
+        name: format!("pod-{n}").into(),
+        uid: format!("uid-{n}").into(),
+        spec: (n % SHAPES) as u32,
+        node: (n < 5 * count).then(|| format!("n-{}", n / 5).into()),
+        nominated: None,
+        created_at: NOW - Millis::secs(30),
+        terminating: false,
+        ignored: None,
+        owner: Some(owner.clone()),
+        eviction: Eviction::default(),
+    };
+    let state = state(&mut snapshot);
+    Arc::make_mut(&mut state.nodes).pop();
+    let (specs, nodes) = ((0..SHAPES).map(spec).collect(), (0..count).map(node).collect());
+    let pods = (0..15 * count).map(pod).collect();
+    state.cluster = Some(Arc::new(Cluster { specs, nodes, pods, ..Cluster::default() }));
+    snapshot
 }
 
 fn time(mut work: impl FnMut()) -> Duration {

@@ -5,10 +5,9 @@ use crate::memory::Memory;
 use crate::notices::Notices;
 use crate::plan::{Note, Plan, Severity, Step, Subject};
 use crate::reason::{HoldReason, Reason};
-use crate::refusal::Unavailable;
 use crate::report::Report;
 use crate::snapshot::Snapshot;
-use crate::target_status::{Names, just_asked_for_fewer};
+use crate::supply::health::Unavailable;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
@@ -25,7 +24,6 @@ use ostler_packing::ray::problem::Keep;
 /// snapshot.
 pub(crate) type Serial = u64;
 
-#[derive(Clone)]
 pub(crate) struct Draft<'a> {
     pub(crate) snapshot: &'a Snapshot,
     pub(crate) instances: BTreeMap<Serial, Instance>,
@@ -102,11 +100,6 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// What has been decided so far.
-    pub(crate) fn steps(&self) -> &[Step] {
-        &self.steps
-    }
-
     pub(crate) fn has_cancelled_a_drain(&self) -> bool {
         self.steps.iter().any(|step| step.event == Some(Event::DrainCancelled))
     }
@@ -167,24 +160,6 @@ impl<'a> Draft<'a> {
     pub(crate) fn waits_for_room(&self, serial: Serial) -> bool {
         let reason = self.explained.get(&serial).and_then(|explained| explained.reason.as_deref());
         matches!(reason, Some(Reason::LaunchHeld { why: HoldReason::RoomTaken }))
-    }
-
-    /// Did the last request name this worker to keep?
-    pub(crate) fn is_protected(&self, serial: Serial) -> bool {
-        let Some(target) = self.memory.target.as_ref().filter(|target| !target.request.keep.is_empty())
-        else {
-            return false;
-        };
-        let names = Names::of_listings(&self.snapshot.listings, &self.snapshot.workload);
-        self.instances.get(&serial).is_some_and(|instance| target.request.keep.contains(names.of(instance)))
-    }
-
-    /// May a query run on this worker, which has not answered or is to end since then? The scheduler names busy workers
-    /// only with its next request, and a request for more means that a query is about to start.
-    pub(crate) fn may_be_busy(&self, serial: Serial, silent_since: Timestamp) -> bool {
-        let asked_since = self.memory.target.as_ref().is_some_and(|target| target.accepted_at > silent_since);
-        let spared = asked_since && just_asked_for_fewer(&self.memory, self.snapshot.now);
-        self.is_protected(serial) || (self.snapshot.policy.polars().is_some() && !spared)
     }
 
     /// Serials of the records for which `wanted` holds, oldest first.
@@ -313,8 +288,7 @@ impl<'a> Draft<'a> {
 
     /// Is the pool not to be asked for machines, because its provider refused or because they fail during startup?
     pub(crate) fn unavailable(&self, pool: &PoolId) -> Option<Unavailable<'_>> {
-        let (now, policy) = (self.snapshot.now, &self.snapshot.policy);
-        self.memory.unavailable(self.pool(pool)?, self.instances.values(), policy, now)
+        self.health(self.pool(pool)?).closed(self.instances.values())
     }
 
     /// Is the provider of this pool listed well enough to act on the pool?

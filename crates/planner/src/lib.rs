@@ -10,8 +10,6 @@ extern crate std;
 
 mod action;
 mod addresses;
-mod allowance;
-mod crash_loop;
 mod draft;
 mod fleet;
 mod goes_at;
@@ -20,26 +18,27 @@ mod notices;
 mod ownership;
 mod plan;
 mod reason;
-mod refusal;
 mod report;
 mod scale_request;
 mod sizes;
 mod snapshot;
 mod steps;
+mod supply;
 mod target_status;
+mod worker_stays;
 
 pub use action::{Action, Overrides};
 pub use memory::{
     Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest,
-    Replacing, Smaller, TakenTurn,
+    Replacing, Smaller, TakenTurn, Timers,
 };
 pub use ostler_packing::pods::problem::Keep as NodeStays;
 pub use ownership::UnownedMachine;
 pub use plan::{Note, Plan, Severity, Step, Subject, plan};
 pub use reason::{HoldReason, REASONS, Reason, ReasonDoc, Vocabulary};
-pub use refusal::{Refusal, Shortage};
 pub use report::{DemandReport, InstanceReport, PodsReport, PoolReport, Report, TargetReport};
 pub use scale_request::{Refusal as ScaleRefusal, Verdict};
 pub use sizes::Measured;
 pub use snapshot::Snapshot;
+pub use supply::health::{Losses, Refusal, Shortage};
 pub use target_status::{Listings, TargetStatus};

@@ -106,7 +106,7 @@ pub enum Severity {
 }
 
 /// Plans one workload. It never fails, and the order of the lists in the snapshot does not matter. Planning again after
-/// a plan was applied changes nothing.
+/// a plan was applied changes nothing, except at a limit: there the next plan may add to this one.
 ///
 /// A workload that cannot be observed gets an empty plan. If a provider cannot be listed, its pools stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {

@@ -1,27 +1,22 @@
 //! The state of a Polars cluster, as a question for `packing::polars`. The planner, new requests and the scale that the
 //! scheduler sees all use the same question.
 
-use crate::allowance::Allowance;
 use crate::fleet::exists;
 use crate::memory::Memory;
 use crate::notices::Notices;
+use crate::supply::health::PoolHealth;
+use crate::supply::{allowances, max_within};
+use crate::worker_stays::WorkerStays;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, State};
 use ostler_model::{
-    CloudInstance, FailureClass, InstanceId, Millis, NodeId, Observed, Policy, Pool, ProviderId, Scale,
-    Timestamp, WorkloadId, WorkloadState,
+    CloudInstance, FailureClass, InstanceId, NodeId, Observed, Policy, Pool, ProviderId, Scale, Timestamp,
+    WorkloadId, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::polars::{self, Bounds, Question, Worker};
-
-/// For so long after a request for fewer workers, those that it does not keep have no query.
-pub(crate) const FRESH: Millis = Millis::secs(15);
-
-/// Only then is it safe to terminate the workers that the request does not keep.
-pub(crate) fn just_asked_for_fewer(memory: &Memory, now: Timestamp) -> bool {
-    memory.target.as_ref().is_some_and(|target| target.fewer && now.since(target.accepted_at) <= FRESH)
-}
+use ostler_packing::supply::Allowance;
 
 /// What each provider lists.
 pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;
@@ -80,23 +75,24 @@ impl TargetStatus<'_> {
                 continue;
             }
             let name = names.of(instance);
-            let keep = request.is_some_and(|request| request.keep.contains(name))
-                || self.memory.overrides.protected.contains(instance.id());
+            let stays = self.memory.why_worker_stays(name, None, self.now);
+            let keep =
+                stays == Some(WorkerStays::Kept) || self.memory.overrides.protected.contains(instance.id());
             workers.push(Worker {
                 pool: self.pools.iter().position(|pool| pool.id == *instance.pool()),
                 stage,
                 keep,
+                may_be_busy: stays.is_some(),
                 listed: !keep && request.is_some_and(|request| request.delete.contains(name)),
                 unseen: !self.is_seen(instance),
             });
             records.push(*instance);
         }
-        let allowance =
-            Allowance::new(self.policy, self.pools, self.memory, self.now, self.instances.iter().copied());
-        let pools = self.pools.iter().map(|pool| self.pool(pool, &allowance)).collect();
+        let allowances =
+            allowances(self.policy, self.pools, self.memory, self.now, self.instances.iter().copied());
+        let pools = (0..self.pools.len()).map(|n| self.pool(n, &allowances)).collect();
         let amount = request.map(|request| request.amount).or(self.memory.found);
-        let stale = !just_asked_for_fewer(self.memory, self.now);
-        (Question { amount, stale, max_total: self.policy.max_workers, pools, workers }, records)
+        (Question { amount, max_total: self.policy.max_workers, allowances, pools, workers }, records)
     }
 
     /// Had the worker stopped answering before the last request? Then another takes its place, even if it cannot go yet.
@@ -155,22 +151,22 @@ impl TargetStatus<'_> {
         }
     }
 
-    fn pool(&self, pool: &Pool, allowance: &Allowance) -> polars::Pool {
-        let memory = self.memory.pools.get(&pool.id);
-        let instances = self.instances.iter().copied();
-        let unavailable = self.memory.unavailable(pool, instances, self.policy, self.now);
+    fn pool(&self, n: usize, allowances: &[Allowance]) -> polars::Pool {
+        let pool = &self.pools[n];
+        let health = PoolHealth { memory: self.memory, pool, policy: self.policy, now: self.now };
+        let unavailable = health.closed(self.instances.iter().copied());
         let seen = self.listings.get(&pool.provider).is_some_and(|look| look.result.is_ok());
-        let timed_out = memory.and_then(|memory| memory.timed_out_at);
         let refusal = unavailable.as_ref().and_then(|one| one.refusal);
         let quota = refusal.is_some_and(|refusal| refusal.class == FailureClass::Quota);
         let there = self.instances.iter().filter(|i| *i.pool() == pool.id && !i.state().name().is_final());
-        let max = allowance.max(pool, || there.count());
+        let min = self.policy.min_at(pool, self.now);
+        // Other pools may stand in for this minimum, so the limits that they use up must not lower it.
+        let max = max_within(allowances, n, pool, || there.clone().count()).max(min.min(pool.max));
         polars::Pool {
-            min: self.policy.min_at(pool, self.now),
+            min,
             max: if quota { max.min(self.existing(pool)) } else { max },
             unavailable: unavailable.is_some() || !seen,
-            recently_failed: timed_out
-                .is_some_and(|at| self.now.since(at) < self.policy.availability_recovery),
+            recently_failed: health.is_last_resort(),
             leaving: self.leaving(pool),
             provider_picks_victims: self
                 .policy

@@ -15,6 +15,7 @@ mod end;
 mod expect;
 mod happen;
 pub mod kube;
+mod operator;
 pub mod polars;
 mod random;
 pub mod ray;

@@ -108,6 +108,18 @@ impl Shell {
         Input::Asked { workload: workload.clone(), request }
     }
 
+    /// An operator acts, and does not wait for the answer.
+    pub(crate) fn act(
+        &mut self,
+        now: Timestamp,
+        workload: &WorkloadId,
+        action: ostler_planner::Action,
+    ) -> Input {
+        self.requests += 1;
+        let request = Request { id: self.requests, ask: Ask::Action(action), give_up_at: now + PATIENCE };
+        Input::Asked { workload: workload.clone(), request }
+    }
+
     /// What one output of the engine asks for.
     pub(crate) fn carry_out(&mut self, now: Timestamp, output: Output) -> Vec<Wish> {
         let wish = match output {

@@ -206,7 +206,7 @@ impl Simulation {
         self.world.sites.values_mut().for_each(|site| site.cluster.forget_demand());
         self.trace.say(self.world.now, || "nobody asks for anything any more".to_owned());
         self.quiet(quiet, within)?;
-        check::settled(&self.world)
+        check::settled(&self.world, self.clock())
     }
 
     fn quiet(&mut self, quiet: Millis, within: Millis) -> Result<(), Broken> {
@@ -260,6 +260,7 @@ impl Simulation {
             Next::Beat => {
                 self.world.turn();
                 self.serve_schedulers();
+                self.take_back_actions();
                 let beat = self.scenario.speed.poll.0 / 5;
                 self.at(now + Millis(beat.clamp(200, 6000)), Next::Beat);
             }
@@ -309,6 +310,7 @@ impl Simulation {
                 self.paused_until = self.paused_until.max(self.world.now + *lasts);
                 self.world.troubled_until = self.world.troubled_until.max(self.paused_until);
             }
+            Event::Operate(order) => happening.workload.iter().for_each(|id| self.operate(id, order)),
             Event::Clock(Clock { forward, back, .. }) => {
                 self.skew = self.skew.saturating_add_unsigned(forward.0).saturating_sub_unsigned(back.0);
                 self.world.troubled_until = self.world.troubled_until.max(self.world.now);

@@ -28,6 +28,8 @@ pub struct World {
     pub tally: Tally,
     /// When something last went wrong, or a fault that lasts ends.
     pub troubled_until: Timestamp,
+    /// When the actions of operators are taken back, if there were any.
+    pub(crate) operated_until: Option<Timestamp>,
     /// Until when a cluster shows no nodes, or nodes that make no sense.
     pub odd_until: Timestamp,
     pub(crate) clouds: BTreeMap<ProviderId, FakeCloud>,
@@ -132,6 +134,7 @@ impl World {
                 .collect(),
             tally: Tally::default(),
             troubled_until: START,
+            operated_until: None,
             odd_until: START,
             clouds: clouds.collect(),
             neighbours: BTreeMap::new(),

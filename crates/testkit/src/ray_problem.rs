@@ -25,6 +25,7 @@ pub fn problem(case: &Case, scene: &Scene) -> Problem {
         pending_idle_timeout: config.pending_idle_timeout_s.map(millis),
         replace_outdated: !config.disable_launch_config_check,
         conserve_gpu: true,
+        ..Problem::default()
     }
 }
 
@@ -105,6 +106,7 @@ fn up(instance: &case::Instance, node: &case::RayNode) -> Up {
         available: resources(&node.available_resources),
         labels: all,
         idle: Millis(u64::try_from(node.idle_duration_ms).unwrap_or(0)),
+        unused: Millis(u64::try_from(node.idle_duration_ms).unwrap_or(0)),
         busy: node.idle_duration_ms == 0,
     }
 }

@@ -65,6 +65,7 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
             pools: course.scenario.pools.clone(),
             machines: course.machines.clone(),
             max_machines: None,
+            allowances: Vec::new(),
             quiet_until: None,
             disruptions: Vec::new(),
             work: WORK,

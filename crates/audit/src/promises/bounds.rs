@@ -21,6 +21,7 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     }
     let pools: BTreeSet<&PoolId> = launched.into_iter().collect();
     let mut found: Vec<String> = pools.iter().filter_map(|pool| pool_over(world, pool)).collect();
+    found.extend(pools.iter().find_map(|pool| group_over(world, pool)));
     found.extend(limits_exceeded(world, &pools));
     let policy = &world.snapshot.policy;
     let all = World::machines(world.after.values(), None);
@@ -41,6 +42,16 @@ fn pool_over(world: &World<'_>, id: &PoolId) -> Option<String> {
     let machines = World::machines(world.after.values(), Some(id));
     (machines > u64::from(pool.max))
         .then(|| format!("pool {id} has {machines} machines, at most {}", pool.max))
+}
+
+fn group_over(world: &World<'_>, id: &PoolId) -> Option<String> {
+    let node = world.pool(id)?.node.as_ref()?;
+    let (group, max) = (node.group.as_ref()?, node.group_max?);
+    let is_member = |pool: &&Pool| pool.node.as_ref().is_some_and(|node| node.group.as_ref() == Some(group));
+    let members: BTreeSet<&PoolId> =
+        world.snapshot.pools.iter().filter(is_member).map(|pool| &pool.id).collect();
+    let machines = World::machines(world.after.values().filter(|i| members.contains(i.pool())), None);
+    (machines > u64::from(max)).then(|| format!("group {group} has {machines} machines, at most {max}"))
 }
 
 /// A pool may launch although a limit is exceeded if its machines take nothing of that limit.

@@ -2,6 +2,7 @@
 
 mod addressed;
 mod bounds;
+mod budgets;
 mod busy;
 mod drained;
 mod held;
@@ -9,6 +10,7 @@ mod ids;
 mod kept;
 mod minimum;
 mod moved;
+mod operator;
 mod owed;
 mod owned;
 
@@ -18,7 +20,7 @@ use crate::Promise;
 pub const PROMISES: &[Promise] = &[
     Promise {
         code: "bounds_kept",
-        says: "No launch takes a pool, all pools together, or the launches under way above their maximum, or exceeds one of the `limits`.",
+        says: "No launch takes a pool, the offerings of a pool, all pools together, or the launches under way above their maximum, or exceeds one of the `limits`.",
         judge: bounds::judge,
     },
     Promise {
@@ -65,6 +67,16 @@ pub const PROMISES: &[Promise] = &[
         code: "machines_are_ours",
         says: "No machine is managed, and so none is terminated, without proof that it belongs to this cluster.",
         judge: owned::judge,
+    },
+    Promise {
+        code: "drain_budgets_kept",
+        says: "No drain that Ostler chooses to begin exceeds one of the `budgets`.",
+        judge: budgets::judge,
+    },
+    Promise {
+        code: "operators_obeyed",
+        says: "Nothing is launched or scaled down during a pause, and no protected node is scaled down.",
+        judge: operator::judge,
     },
     Promise {
         code: "ids_are_new",

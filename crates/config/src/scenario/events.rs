@@ -157,6 +157,8 @@ settings! {
         anti_affinity: Option<String> = ("as before");
         /// The pods are spread evenly over the values of this node label, such as `topology.kubernetes.io/zone`.
         spread: Option<String> = ("as before");
+        /// The pods form a PodGroup: the scheduler places all of them or none.
+        gang: bool = false;
         /// The pods have a scheduling gate, like those over a quota: they wait for something other than a node.
         gated: bool = false;
     }
@@ -349,6 +351,21 @@ settings! {
         lasts: Millis = "1min";
     }
 
+    /// An operator acts by hand. All actions are taken back once the last one has lasted its time.
+    struct Operate("event: operator") {
+        /// When.
+        when: When = flat;
+        /// `pause` stops scaling of the pool's workload. `protect` and `drain` apply to the pool's oldest node. `cap` lowers
+        /// its maximum.
+        action: Operation = required;
+        /// The pool.
+        pool: String = required;
+        /// The maximum for `cap`.
+        max: u32 = 0;
+        /// For how long.
+        lasts: Millis = "1min";
+    }
+
     /// The clock of Ostler's host is changed.
     struct Clock("event: clock") {
         /// When.
@@ -387,7 +404,18 @@ one_of! {
         Restart(Restart) = "restart";
         Pause(Pause) = "pause";
         Clock(Clock) = "clock";
+        Operate(Operate) = "operator";
     }
+}
+
+/// What an operator does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each is the command of that name")]
+pub enum Operation {
+    Pause,
+    Protect,
+    Drain,
+    Cap,
 }
 
 /// A method of a provider.
@@ -455,6 +483,12 @@ choices! {
         ("SPREAD", Strategy::Spread),
         ("STRICT_PACK", Strategy::StrictPack),
         ("STRICT_SPREAD", Strategy::StrictSpread),
+    ];
+    Operation: [
+        ("pause", Operation::Pause),
+        ("protect", Operation::Protect),
+        ("drain", Operation::Drain),
+        ("cap", Operation::Cap),
     ];
     ProviderCall: [
         ("launch", ProviderCall::Launch),

@@ -10,9 +10,9 @@ mod write;
 pub use change::Change;
 pub use events::{
     BadRecords, Bounds, CallFault, Calls, Clock, Cloud, Event, Expect, Found, Hang, Kill, NeverJoin,
-    NotReady, Outage, Outdate, Pause, PlacementGroup, Pods, ProviderCall, Query, Reclaim, Refuse,
-    RejectDrains, Rejoin, RemovePool, ReplaceHead, RequestResources, Restart, Silence, Speed, StoreFault,
-    StoreTrouble, Tasks, When,
+    NotReady, Operate, Operation, Outage, Outdate, Pause, PlacementGroup, Pods, ProviderCall, Query, Reclaim,
+    Refuse, RejectDrains, Rejoin, RemovePool, ReplaceHead, RequestResources, Restart, Silence, Speed,
+    StoreFault, StoreTrouble, Tasks, When,
 };
 pub use flow::flow;
 pub use habits::Habits;

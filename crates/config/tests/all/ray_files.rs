@@ -163,6 +163,7 @@ fn rays_variables_are_honoured() {
                     ),
                     conserve_gpu: false,
                     not_taken_after: 5 min,
+                    reserved: {},
                     idle_stop: None,
                 },
             ),

@@ -223,6 +223,7 @@ pub(crate) fn in_one_plan(size: Size, deployments: &[Deployment]) -> Bill {
         pools: all.iter().map(|pool| option(pool, size)).collect(),
         machines: Vec::new(),
         max_machines: None,
+        allowances: Vec::new(),
         quiet_until: None,
         disruptions: Vec::new(),
         work: WORK,

@@ -116,3 +116,28 @@ gate()",
         assert!(output.lines().any(|line| line == placed), "no {placed:?}:\n{output}");
     }
 }
+
+/// Ray reports 1.6 free GPUs of 4 here, although none of them has room for the fifth actor.
+#[test]
+fn a_fraction_of_a_gpu_fits_on_one_gpu() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let yaml =
+        pools(&cluster, "max_workers: 4", &["gpu: {resources: {GPU: 4}, max_workers: 4, node_config: {}}"]);
+    let world = World::start(&cluster, &yaml);
+    let driver = cluster.start_driver(
+        "
+import ray
+ray.init(logging_level='ERROR')
+@ray.remote(num_cpus=0, num_gpus=0.6)
+class Actor:
+    def node(self): return ray.get_runtime_context().get_node_id()
+actors = [Actor.remote() for _ in range(4)]
+print('four on', len(set(ray.get([actor.node.remote() for actor in actors]))))
+actors.append(Actor.remote())
+print('five on', len(set(ray.get([actor.node.remote() for actor in actors]))))",
+    );
+    let output = world.finish(driver);
+    assert!(output.contains("four on 1") && output.contains("five on 2"), "{output}");
+    world.settle("gpu 2 running");
+}

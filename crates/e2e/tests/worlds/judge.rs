@@ -39,6 +39,7 @@ pub(crate) fn judge(world: &World, look: &Look) -> Answer {
         pools: world.pools.iter().map(option).collect(),
         machines,
         max_machines: Some(NODES_MAX),
+        allowances: Vec::new(),
         quiet_until: None,
         disruptions: Vec::new(),
         work: WORK,

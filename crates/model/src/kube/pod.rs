@@ -55,6 +55,9 @@ pub struct PodSpec {
     pub never_preempts: bool,
     /// Its scheduler (`spec.schedulerName`).
     pub scheduler: Arc<str>,
+    /// The PodGroup with whose other pods it is scheduled (`spec.schedulingGroup`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<Arc<str>>,
     /// Why Ostler cannot tell where it fits, for example because of a shared device. This is reported, never guessed.
     pub unjudged: Option<Arc<str>>,
 }

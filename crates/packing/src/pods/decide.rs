@@ -4,7 +4,7 @@ use super::problem::{Decision, Keep, Place, Problem};
 use super::purchase::Purchase;
 use super::scale_down;
 use super::scale_up;
-use super::simulation::{Simulation, limits};
+use super::simulation::{Simulation, supply};
 use super::unused;
 use crate::decision::{Launch, Removal};
 use crate::fleet::{MachineIx, Stage};
@@ -30,7 +30,12 @@ pub fn decide(problem: &Problem<'_>) -> Decision {
 
 fn choose(problem: &Problem<'_>) -> (Decision, Option<Purchase>) {
     let onto = decide_once(problem);
-    if !onto.0.launches.iter().any(|launch| launch.cause == LaunchCause::Demand) {
+    if !onto
+        .0
+        .launches
+        .iter()
+        .any(|launch| matches!(launch.cause, LaunchCause::Demand | LaunchCause::Headroom))
+    {
         return onto;
     }
     let unused = unused::machines(problem);
@@ -38,7 +43,9 @@ fn choose(problem: &Problem<'_>) -> (Decision, Option<Purchase>) {
     for last in last_purchases(problem, unused.clone()) {
         let (anew, purchase) = bought_anew(problem, &unused, &last);
         let is_better = cost(problem, &anew) < cost(problem, &best.0);
-        if is_better && is_within(problem, &anew) && fits_together(problem, &unused, &anew) {
+        // The limits of that question were widened by the unused machines of all pools.
+        let is_within = supply(problem).allows(anew.launches.iter().map(|one| (one.pool, one.count)));
+        if is_better && is_within && fits_together(problem, &unused, &anew) {
             best = (anew, purchase);
         }
     }
@@ -61,16 +68,10 @@ fn last_purchases(problem: &Problem<'_>, mut unused: Vec<MachineIx>) -> impl Ite
     })
 }
 
-/// Do the limits hold that pools share? Those of the question were widened by what is unused in any of the pools.
-fn is_within(problem: &Problem<'_>, decision: &Decision) -> bool {
-    let mut limits = limits(problem);
-    decision.launches.iter().for_each(|launch| limits.add(Some(launch.pool), launch.count));
-    limits.shared_hold()
-}
-
-/// Pods without a place, the price of what is launched, and how much that is.
+/// Pods and headroom without a place, the price of what is launched, and how much that is.
 fn cost(problem: &Problem<'_>, decision: &Decision) -> (u64, Price, u64) {
-    let left = decision.unplaced.iter().map(|left| left.count).sum();
+    let headroom = decision.headroom_short.iter().map(|&(_, places)| u64::from(places));
+    let left = decision.unplaced.iter().map(|left| left.count).chain(headroom).sum();
     let price = decision.launches.iter().map(|launch| problem.pools[launch.pool].price.times(launch.count));
     (left, price.sum(), decision.launches.iter().map(|launch| launch.count).sum())
 }
@@ -180,9 +181,7 @@ fn keep(problem: &Problem<'_>, unused: &[MachineIx], decision: &mut Decision) {
 
 fn decide_once(problem: &Problem<'_>) -> (Decision, Option<Purchase>) {
     let shapes = scale_up::shapes(problem);
-    let waiting = scale_up::waiting(problem);
-    let mut sim = Simulation::of(problem, &shapes);
-    let grown = scale_up::grow(&mut sim, &waiting);
+    let (mut sim, grown) = scale_up::grow_whole(problem, &shapes);
     let mut launches: BTreeMap<_, u64> = BTreeMap::new();
     for opened in &sim.opened {
         *launches.entry((opened.pool, opened.cause)).or_default() += 1;
@@ -212,11 +211,11 @@ fn refill(sim: &mut Simulation<'_>, decision: &mut Decision) {
         };
         let gone = decision.removals.iter().filter(goes).count() as u64;
         let lacks = (u64::from(option.min) + gone).saturating_sub(sim.size_of(pool));
-        let count = lacks.min(sim.limits.left(pool));
+        let count = lacks.min(sim.supply.left(pool));
         if gone == 0 || count == 0 {
             continue;
         }
-        sim.limits.add(Some(pool), count);
+        sim.supply.take(pool, count);
         let cause = LaunchCause::Min;
         match decision.launches.iter_mut().find(|launch| launch.pool == pool && launch.cause == cause) {
             Some(launch) => launch.count += count,

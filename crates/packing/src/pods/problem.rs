@@ -3,6 +3,7 @@
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
 use crate::quote::Quote;
+use crate::supply::Allowance;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, Disruption, Hindrance, KubeNode, KubePolicy, PoolRules, Provisioning};
@@ -24,6 +25,8 @@ pub struct Problem<'a> {
     pub machines: Vec<Machine>,
     /// Machines at most over all pools; `None` is no limit.
     pub max_machines: Option<u64>,
+    /// What the `limits` allow beside `machines`.
+    pub allowances: Vec<Allowance>,
     /// Removals wait until then, because a node was added or could not be drained recently.
     pub quiet_until: Option<Timestamp>,
     /// Recent drains that budgets still count.

@@ -4,7 +4,7 @@ use super::binpack::{self, Ask, Batch, Choice, Group, Kind};
 use super::problem::{Decision, Problem};
 use super::scale_up::{new_nodes, probe::Probes};
 use super::simulation::Simulation;
-use crate::limits::Limits;
+use crate::supply::Supply;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis};
@@ -14,7 +14,7 @@ pub(super) struct Purchase {
     groups: Vec<(u32, Group)>,
     kinds: Vec<Kind>,
     /// Without these machines.
-    limits: Limits,
+    supply: Supply,
     /// Each with its number among the new ones of its pool.
     pub(super) machines: Vec<(usize, Batch)>,
 }
@@ -25,8 +25,12 @@ impl Purchase {
         if opened.is_empty() || sim.problem.pools.iter().all(|pool| pool.price.is_zero()) {
             return None;
         }
-        let (kinds, limits) = (new_nodes::kinds(sim, probes), sim.limits.clone());
-        let mut this = Self { groups: Vec::new(), kinds, limits, machines: Vec::new() };
+        let (mut kinds, mut supply) = (new_nodes::kinds(sim, probes), sim.supply.clone());
+        opened.iter().for_each(|one| supply.give_back(one.pool, 1));
+        for (pool, kind) in kinds.iter_mut().enumerate() {
+            kind.room = if sim.problem.pools[pool].unavailable { 0 } else { supply.left_in_pool(pool) };
+        }
+        let mut this = Self { groups: Vec::new(), kinds, supply, machines: Vec::new() };
         // Pods fit although daemons overcommit a resource, if they ask for none of it.
         this.kinds.iter_mut().flat_map(|kind| &mut kind.has).for_each(|has| *has = (*has).max(0));
         let daemons: BTreeSet<u32> = sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
@@ -46,8 +50,6 @@ impl Purchase {
                 });
                 *holds.entry(*group).or_default() += equal.len() as u64;
             }
-            this.kinds[one.pool].room += 1;
-            this.limits.remove(Some(one.pool), 1);
             this.machines
                 .push((one.nth, Batch { kind: one.pool, count: 1, holds: holds.into_iter().collect() }));
         }
@@ -61,8 +63,7 @@ impl Purchase {
         let ask = Ask {
             groups: &groups,
             kinds: &self.kinds,
-            shares: &self.limits.left_in_groups(),
-            total: self.limits.left_in_total(),
+            supply: &self.supply,
             choice: Choice::Cost,
             search: search(problem),
         };

@@ -4,7 +4,7 @@
 use super::ledger::{Ledger, Mark, NodeIx};
 use super::problem::{Machine, Place, Problem};
 use crate::fleet::{MachineIx, Stage};
-use crate::limits::{Limits, PoolLimit};
+use crate::supply::{PoolLimit, Supply};
 use alloc::vec::Vec;
 use ostler_model::LaunchCause;
 use ostler_model::kube::PodSpec;
@@ -35,7 +35,7 @@ pub(super) struct Simulation<'a> {
     new_of: Vec<usize>,
     /// Machines of each pool that are up or coming, those that are lost left out.
     there_of: Vec<usize>,
-    pub(super) limits: Limits,
+    pub(super) supply: Supply,
     /// Where waiting pods go.
     pub(super) placed: Vec<(usize, Place)>,
     /// Specs in an order that does not depend on that of the lists: the rank of each.
@@ -60,7 +60,7 @@ pub(super) struct Checkpoint {
     /// How many had been opened.
     pub(super) opened: usize,
     new_of: Vec<usize>,
-    pub(super) limits: Limits,
+    pub(super) supply: Supply,
     /// How many waiting pods had a place.
     pub(super) placed: usize,
 }
@@ -105,7 +105,7 @@ impl<'a> Simulation<'a> {
             opened: Vec::new(),
             new_of: alloc::vec![0; problem.pools.len()],
             there_of: alloc::vec![0; problem.pools.len()],
-            limits: limits(problem),
+            supply: supply(problem),
             placed: Vec::new(),
             rank: ranks(cluster.specs.iter().chain(extra)),
         };
@@ -199,7 +199,7 @@ impl<'a> Simulation<'a> {
     pub(super) fn is_of(&self, pool: Option<usize>, only: Option<usize>) -> bool {
         let Some(only) = only else { return true };
         let is_other =
-            |pool| self.limits.group(only).is_some_and(|group| self.limits.group(pool) == Some(group));
+            |pool| self.supply.group(only).is_some_and(|group| self.supply.group(pool) == Some(group));
         pool.is_some_and(|pool| pool == only || is_other(pool))
     }
 
@@ -211,7 +211,7 @@ impl<'a> Simulation<'a> {
         self.what.truncate(node.0 as usize);
         self.what.push(What::Opened(self.opened.len()));
         self.opened.push(Opened { pool, nth, node, cause });
-        self.limits.add(Some(pool), 1);
+        self.supply.take(pool, 1);
         node
     }
 
@@ -221,7 +221,7 @@ impl<'a> Simulation<'a> {
             ledger: self.ledger.mark(),
             opened: self.opened.len(),
             new_of: self.new_of.clone(),
-            limits: self.limits.clone(),
+            supply: self.supply.clone(),
             placed: self.placed.len(),
         }
     }
@@ -232,7 +232,7 @@ impl<'a> Simulation<'a> {
         self.opened.truncate(checkpoint.opened);
         self.what.truncate(self.ledger.len());
         self.new_of.clone_from(&checkpoint.new_of);
-        self.limits.clone_from(&checkpoint.limits);
+        self.supply.clone_from(&checkpoint.supply);
         self.placed.truncate(checkpoint.placed);
     }
 
@@ -300,19 +300,19 @@ fn ranks<'s>(specs: impl Iterator<Item = &'s PodSpec>) -> Vec<u32> {
 }
 
 /// The limits, with every machine of ours counted. Those that are not ours count toward none.
-pub(super) fn limits(problem: &Problem<'_>) -> Limits {
-    let mut limits = empty_limits(problem);
+pub(super) fn supply(problem: &Problem<'_>) -> Supply {
+    let mut supply = empty_supply(problem);
     let pools = problem.machines.iter().filter_map(|machine| machine.pool);
-    pools.filter(|&pool| pool < problem.pools.len()).for_each(|pool| limits.add(Some(pool), 1));
-    limits
+    pools.filter(|&pool| pool < problem.pools.len()).for_each(|pool| supply.take(pool, 1));
+    supply.within(&problem.allowances)
 }
 
 /// The same before anything is counted.
-pub(super) fn empty_limits(problem: &Problem<'_>) -> Limits {
+pub(super) fn empty_supply(problem: &Problem<'_>) -> Supply {
     let pools = problem.pools.iter().map(|pool| PoolLimit {
         max: pool.max.into(),
         group: pool.group.as_deref(),
         group_max: pool.group_max,
     });
-    Limits::new(pools, problem.max_machines)
+    Supply::new(pools, problem.max_machines)
 }

@@ -58,6 +58,7 @@ pub(super) fn given_up<'a>(problem: &Problem<'a>, unused: &[MachineIx]) -> Probl
         let max = if pool.unavailable { there[n] } else { pool.max };
         pool.max = max.saturating_add(counts[n]);
         pool.unavailable &= counts[n] == 0;
+        given_up.allowances.iter_mut().for_each(|allowance| allowance.take(n, -i128::from(counts[n])));
         let group = pool.group.as_ref().and_then(|group| groups.get(group)).copied().unwrap_or(0);
         pool.group_max = pool.group_max.map(|max| max.saturating_add(group));
     }

@@ -12,7 +12,7 @@ mod tests;
 
 use crate::decision::Launch;
 use crate::fleet::Stage;
-use crate::limits::{Limits, PoolLimit};
+use crate::supply::{Allowance, PoolLimit, Supply};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::EndCause;
@@ -24,10 +24,10 @@ pub use bounds::Bounds;
 pub struct Question {
     /// The number that was requested; `None` before the first request, and then existing workers stay.
     pub amount: Option<u32>,
-    /// Workers that the request does not keep may have a query by now: it is old, or was made for more workers.
-    pub stale: bool,
     /// The maximum over all pools.
     pub max_total: Option<u32>,
+    /// What the `limits` allow beside the machines that exist.
+    pub allowances: Vec<Allowance>,
     /// Pools in order of preference.
     pub pools: Vec<Pool>,
     /// Workers that exist or are on their way, oldest first, without those on their way out.
@@ -60,6 +60,8 @@ pub struct Worker {
     pub stage: Stage,
     /// Must not be removed.
     pub keep: bool,
+    /// It may have a query by now: the request is old, or was made for more workers.
+    pub may_be_busy: bool,
     /// The scheduler named it for deletion. It is replaced if necessary.
     pub listed: bool,
     /// Its provider cannot be reached, so nothing is decided about it.
@@ -100,12 +102,12 @@ fn goal(question: &Question, answer: &Answer) -> u32 {
 }
 
 /// The limits of the pools, with the workers counted that stay.
-fn limits(question: &Question, answer: &Answer) -> Limits {
+fn supply(question: &Question, answer: &Answer) -> Supply {
     let maximum = |pool: &Pool| PoolLimit { max: pool.max.into(), ..PoolLimit::default() };
-    let mut limits = Limits::new(question.pools.iter().map(maximum), None);
+    let mut supply = Supply::new(question.pools.iter().map(maximum), None);
     let staying = staying(question, answer).into_iter().enumerate();
-    staying.for_each(|(pool, workers)| limits.add(Some(pool), workers.into()));
-    limits
+    staying.for_each(|(pool, workers)| supply.take(pool, workers.into()));
+    supply.within(&question.allowances)
 }
 
 /// Workers of each pool that the answer does not remove.

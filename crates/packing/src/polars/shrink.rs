@@ -3,7 +3,7 @@
 //! With each request the scheduler says which workers run a query, and that is true only at that moment. So ready
 //! workers go only when it requests fewer, never because a limit, a pool or a probe has changed since.
 
-use super::{Answer, Bounds, Question, Worker, count, limits, staying};
+use super::{Answer, Bounds, Question, Worker, count, staying, supply};
 use crate::fleet::Stage;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -25,7 +25,7 @@ pub(super) fn forced(question: &Question, answer: &mut Answer) {
         }
     }
     for pool in 0..question.pools.len() {
-        let mut over = limits(question, answer).over_in_pool(pool);
+        let mut over = supply(question, answer).over_in_pool(pool);
         for n in victims(question, answer) {
             if over > 0 && question.workers[n].pool == Some(pool) {
                 over -= u64::from(release(question, answer, n, EndCause::MaxPerPool));
@@ -51,7 +51,7 @@ pub(super) fn to_goal(question: &Question, answer: &mut Answer) {
 
 /// Lets a worker go. One that is ready goes only if fewer have just been asked for.
 fn release(question: &Question, answer: &mut Answer, n: usize, cause: EndCause) -> bool {
-    let spare = !question.stale
+    let spare = !question.workers[n].may_be_busy
         && question
             .amount
             .is_some_and(|amount| left(question, answer) > amount.max(Bounds::of(question).min));

@@ -22,6 +22,7 @@ fn ask(amount: Option<u32>, pools: &str, workers: &str) -> Question {
     });
     let workers = workers.split_whitespace().map(|text| Worker {
         pool: text[..1].parse().ok(),
+        may_be_busy: false,
         stage: match &text[1..2] {
             "a" => Stage::Queued,
             "s" => Stage::Allocated,
@@ -31,7 +32,7 @@ fn ask(amount: Option<u32>, pools: &str, workers: &str) -> Question {
         listed: text[2..].contains('d'),
         unseen: text[2..].contains('u'),
     });
-    Question { amount, stale: false, max_total: None, pools: pools.collect(), workers: workers.collect() }
+    Question { amount, pools: pools.collect(), workers: workers.collect(), ..Question::default() }
 }
 
 fn told(question: &Question) -> String {
@@ -171,8 +172,14 @@ fn judge(question: &Question) {
         !removed.contains_key(&(n - 1))
     });
     for one in &answer.launches {
-        let new =
-            Worker { pool: Some(one.pool), stage: Stage::Queued, keep: false, listed: false, unseen: false };
+        let new = Worker {
+            pool: Some(one.pool),
+            stage: Stage::Queued,
+            keep: false,
+            may_be_busy: false,
+            listed: false,
+            unseen: false,
+        };
         next.workers.extend((0..one.count).map(|_| new));
     }
     let again = decide(&next);

@@ -46,14 +46,11 @@ pub(super) fn take_off(
         }
     }
     plan.launches.retain(|_, count| *count > 0);
-    let new = plan.by_pool(world.fresh.len());
-    let minimum: u64 = standing.minimum.iter().map(|(_, count)| count).sum();
-    let total = standing.total_room.saturating_add(minimum).checked_sub(new.iter().sum())?;
-    plan.ledger.total_room = total;
-    for (pool, new) in new.iter().enumerate() {
-        let minimum: u64 = standing.minimum.iter().filter(|(n, _)| *n == pool).map(|(_, count)| count).sum();
-        plan.ledger.room[pool] = standing.room[pool].saturating_add(minimum).saturating_sub(*new);
+    let (new, mut supply) = (plan.by_pool(world.fresh.len()), standing.whole_supply());
+    if !new.into_iter().enumerate().all(|(pool, count)| supply.take_up_to(pool, count) == count) {
+        return None;
     }
+    plan.ledger.supply = supply;
     plan.standing = Rc::clone(standing);
     plan.add_up(world);
     Some(plan)

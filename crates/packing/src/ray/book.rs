@@ -5,6 +5,7 @@ use super::ledger::{Kind, Ledger, Slot};
 use super::mark::Mark;
 use super::pass::{Pick, Placed, spec};
 use super::world::World;
+use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::LaunchCause;
 
@@ -28,8 +29,7 @@ pub(super) fn book(
     next.extend(slots.into_iter().filter(|slot| slot.count > 0));
     for pick in &placed.fresh {
         let slot = Slot::fresh(world, pick.slot, pick.count, cause);
-        ledger.room[pick.slot] = ledger.room[pick.slot].saturating_sub(pick.count);
-        ledger.total_room = ledger.total_room.saturating_sub(pick.count);
+        ledger.supply.take(pick.slot, pick.count);
         next.push(with(world, slot, ask, &pick.takes));
     }
     ledger.slots = next;
@@ -69,31 +69,31 @@ pub(super) fn passed_over(world: &World<'_>, ledger: &Ledger, ask: &Ask, placed:
     old.chain(new).fold(0, u64::saturating_add)
 }
 
-/// Exchanges each new machine for the cheapest that takes the same, within the bounds of the pools.
-pub(super) fn cheapen(world: &World<'_>, ledger: &Ledger, ask: &Ask, placed: &mut Placed) {
-    let mut room = ledger.room.clone();
-    placed.fresh.iter().for_each(|pick| room[pick.slot] = room[pick.slot].saturating_sub(pick.count));
+/// Exchanges each new machine for the cheapest that takes the same. The machines have been taken from `supply`.
+pub(super) fn cheapen(world: &World<'_>, supply: &mut Supply, ask: &Ask, fresh: Vec<Pick>) -> Vec<Pick> {
     let mut out: Vec<Pick> = Vec::new();
-    for mut pick in core::mem::take(&mut placed.fresh) {
-        while let Some(pool) = cheaper(world, &room, ask, &pick) {
-            let count = pick.count.min(room[pool]);
-            room[pool] -= count;
-            room[pick.slot] += count;
-            out.push(Pick { slot: pool, count, takes: pick.takes.clone() });
-            pick.count -= count;
-            if pick.count == 0 {
-                break;
+    for mut pick in fresh {
+        while pick.count > 0 {
+            supply.give_back(pick.slot, pick.count);
+            let pool = cheaper(world, supply, ask, &pick).unwrap_or(pick.slot);
+            let mut count = if pool == pick.slot { pick.count } else { pick.count.min(supply.left(pool)) };
+            // The machines that are not exchanged need their share of the limits too.
+            let fits = |count| supply.allows([(pool, count), (pick.slot, pick.count - count)]);
+            let pool = if count == pick.count || fits(count) { pool } else { pick.slot };
+            if pool == pick.slot {
+                count = pick.count;
             }
-        }
-        if pick.count > 0 {
-            out.push(pick);
+            pick.count -= count;
+            supply.take(pool, count);
+            supply.take(pick.slot, pick.count);
+            out.push(Pick { slot: pool, count, takes: pick.takes.clone() });
         }
     }
-    placed.fresh = out;
+    out
 }
 
 /// The cheapest pool of which a machine takes the same, if there is a cheaper one.
-fn cheaper(world: &World<'_>, room: &[u64], ask: &Ask, pick: &Pick) -> Option<usize> {
+fn cheaper(world: &World<'_>, supply: &Supply, ask: &Ask, pick: &Pick) -> Option<usize> {
     let mut need = alloc::vec![0_i128; world.names.len()];
     let (mut touched, mut elsewhere) = (0, true);
     for &(item, n) in &pick.takes {
@@ -116,6 +116,6 @@ fn cheaper(world: &World<'_>, room: &[u64], ask: &Ask, pick: &Pick) -> Option<us
     };
     let fits = |pool: usize| need.iter().zip(&world.fresh[pool].total).all(|(need, total)| need <= total);
     let now = cost(pick.slot);
-    let others = (0..room.len()).filter(|&pool| room[pool] > 0 && cost(pool) < now);
+    let others = (0..world.fresh.len()).filter(|&pool| cost(pool) < now && supply.left(pool) > 0);
     others.filter(|&pool| fits(pool) && as_good(pool)).min_by_key(|&pool| cost(pool))
 }

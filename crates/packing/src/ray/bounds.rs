@@ -5,7 +5,7 @@ use super::victims;
 use super::world::World;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
-use crate::limits::{Limits, PoolLimit};
+use crate::supply::{PoolLimit, Supply};
 use alloc::vec::Vec;
 use ostler_model::{EndCause, NodeKind};
 
@@ -20,31 +20,39 @@ pub(super) struct Standing {
     pub(super) minimum: Vec<(usize, u64)>,
     /// A minimum could not be met for the bound over all pools.
     pub(super) short: bool,
-    /// Machines that each pool may still launch.
-    pub(super) room: Vec<u64>,
-    /// The same over all pools.
-    pub(super) total_room: u64,
+    /// What may be launched beside the minimums.
+    pub(super) supply: Supply,
 }
 
 pub(super) fn standing(world: &World<'_>) -> Standing {
     let problem = world.problem;
+    let machines = 0..problem.machines.len();
+    let maximum = |pool| PoolLimit { max: limit(world, pool), ..PoolLimit::default() };
+    let mut supply = Supply::new((0..problem.pools.len()).map(maximum), problem.max_machines);
+    world.pool_of.iter().for_each(|&pool| supply.take(pool, 1));
     let mut out = Standing {
-        stays: (0..problem.machines.len()).map(|n| is_there(world, n)).collect(),
+        stays: alloc::vec![true; machines.len()],
         removals: Vec::new(),
         minimum: Vec::new(),
         short: false,
-        room: Vec::new(),
-        total_room: 0,
+        supply: supply.within(&problem.allowances),
     };
-    world.released.iter().for_each(|removal| out.stays[removal.machine] = false);
+    let released = world.released.iter().map(|removal| removal.machine.0);
+    machines.clone().filter(|&n| !is_there(world, n)).chain(released).for_each(|n| out.leave(world, n));
     out.outdated(world);
-    let limits = out.limits(world);
     for pool in 0..problem.pools.len() {
-        out.remove(world, Some(pool), limits.over_in_pool(pool), EndCause::MaxPerPool);
+        out.remove(world, Some(pool), out.supply.over_in_pool(pool), EndCause::MaxPerPool);
     }
-    let over = out.limits(world).over_in_total();
-    out.remove(world, None, over, EndCause::MaxTotal);
-    out.launch_minimum(world, &[]);
+    out.remove(world, None, out.supply.over_in_total(), EndCause::MaxTotal);
+    out.withdraw_overdrawn(world);
+    if problem.head_pool.is_some() && !machines.into_iter().any(|n| world.is_head(n)) {
+        out.supply.take(None, 1); // room for the head
+    }
+    for (pool, _) in problem.pools.iter().enumerate().filter(|(_, option)| option.backing_off) {
+        out.supply.cap(pool, 0);
+    }
+    problem.last_resort.iter().for_each(|&pool| out.supply.defer(pool, u64::MAX));
+    out.launch_minimum(world);
     out
 }
 
@@ -72,16 +80,6 @@ impl Standing {
         (0..self.stays.len()).filter(|n| self.stays[*n]).filter(of_pool).count() as u64
     }
 
-    /// The limits, with the machines counted that stay.
-    fn limits(&self, world: &World<'_>) -> Limits {
-        let maximum = |pool| PoolLimit { max: limit(world, pool), ..PoolLimit::default() };
-        let pools = 0..world.problem.pools.len();
-        let mut limits = Limits::new(pools.map(maximum), world.problem.max_machines);
-        let staying = (0..self.stays.len()).filter(|&n| self.stays[n]);
-        staying.for_each(|n| limits.add(world.pool_of[n], 1));
-        limits
-    }
-
     /// Machines of an older configuration go, and so do those that are on their way for a pool that is gone.
     fn outdated(&mut self, world: &World<'_>) {
         if !world.problem.replace_outdated {
@@ -90,13 +88,32 @@ impl Standing {
         for (n, machine) in world.problem.machines.iter().enumerate() {
             let gone = world.pool_of[n].is_none() && machine.stage.is_coming();
             if self.stays[n] && (machine.outdated || gone) && is_free_to_go(world, n) {
-                self.drop(n, if gone { EndCause::PoolGone } else { EndCause::Outdated });
+                self.drop(world, n, if gone { EndCause::PoolGone } else { EndCause::Outdated });
             }
         }
     }
 
-    pub(super) fn drop(&mut self, machine: usize, cause: EndCause) {
+    /// Weighted limits remove no machine, but a queued launch above one could never be sent. The newest go first.
+    fn withdraw_overdrawn(&mut self, world: &World<'_>) {
+        for &n in world.canonical.iter().rev().filter(|&&n| world.problem.machines[n].stage == Stage::Queued)
+        {
+            let is_over = world.pool_of[n].is_some_and(|pool| self.supply.is_overdrawn(pool));
+            if is_over && self.stays[n] && is_free_to_go(world, n) {
+                self.drop(world, n, EndCause::MaxTotal);
+            }
+        }
+    }
+
+    /// Its room can be planned with, but a launch into it waits until the machine is gone.
+    fn leave(&mut self, world: &World<'_>, machine: usize) {
         self.stays[machine] = false;
+        self.supply.give_back(world.pool_of[machine], 1);
+        let exists = world.problem.machines[machine].stage != Stage::Queued;
+        world.pool_of[machine].into_iter().for_each(|pool| self.supply.defer(pool, exists.into()));
+    }
+
+    fn drop(&mut self, world: &World<'_>, machine: usize, cause: EndCause) {
+        self.leave(world, machine);
         self.removals.push(Removal { machine: MachineIx(machine), cause });
     }
 
@@ -108,38 +125,34 @@ impl Standing {
         let candidates: Vec<usize> = world.canonical.iter().copied().filter(of_pool).collect();
         let ranked = victims::ranked(world, &candidates);
         for machine in victims::choose(world, self, &ranked, over) {
-            self.drop(machine, cause);
+            self.drop(world, machine, cause);
         }
+    }
+
+    /// What may be launched, the minimums included.
+    pub(super) fn whole_supply(&self) -> Supply {
+        let mut supply = self.supply.clone();
+        self.minimum.iter().for_each(|&(pool, count)| supply.give_back(pool, count));
+        supply
     }
 
     /// The same as if nothing were on its way. `coming`: what is, by pool.
     pub(super) fn without(&self, world: &World<'_>, coming: &[Vec<usize>]) -> Self {
-        let mut out = Self { minimum: Vec::new(), room: Vec::new(), ..self.clone() };
-        coming.iter().flatten().for_each(|&n| out.stays[n] = false);
-        out.launch_minimum(world, coming);
+        let mut out = Self { minimum: Vec::new(), supply: self.whole_supply(), ..self.clone() };
+        for &n in coming.iter().flatten() {
+            out.stays[n] = false;
+            out.supply.give_back(world.pool_of[n], 1);
+        }
+        out.launch_minimum(world);
         out
     }
 
-    /// `coming`: machines on their way, by pool, that are launched anew.
-    fn launch_minimum(&mut self, world: &World<'_>, coming: &[Vec<usize>]) {
-        let problem = world.problem;
-        let mut limits = self.limits(world);
-        if problem.head_pool.is_some() && !(0..self.stays.len()).any(|n| world.is_head(n)) {
-            limits.add(None, 1); // room for the head
+    fn launch_minimum(&mut self, world: &World<'_>) {
+        for (pool, option) in world.problem.pools.iter().enumerate().filter(|(_, one)| one.pool.min > 0) {
+            let lacks = u64::from(option.pool.min).saturating_sub(self.count(world, Some(pool)));
+            self.short |= self.supply.left_in_total() < lacks.min(self.supply.left_in_pool(pool));
+            let count = self.supply.take_up_to(pool, lacks);
+            self.minimum.extend((count > 0).then_some((pool, count)));
         }
-        for (pool, option) in problem.pools.iter().enumerate() {
-            let coming = coming.get(pool).map_or(0, Vec::len) as u64;
-            let room = if option.backing_off { coming } else { limits.left_in_pool(pool) };
-            let have = self.count(world, Some(pool));
-            let lacks = u64::from(option.pool.min).saturating_sub(have).min(room);
-            let count = lacks.min(limits.left_in_total());
-            self.short |= count < lacks;
-            if count > 0 {
-                self.minimum.push((pool, count));
-            }
-            limits.add(None, count);
-            self.room.push(room - count);
-        }
-        self.total_room = limits.left_in_total();
     }
 }

@@ -1,6 +1,7 @@
 //! The best of several plans.
 //!
 //! What Ray places must be placed. Of the plans that do so the best leaves the least waiting, then uses what is there,
+//! then needs the least room that is a last resort,
 //! then passes over the fewest preferred labels, then launches the fewest machines with custom resources that nothing asks
 //! for, then is the cheapest, then leaves the fewest accelerators idle (without prices this comes before custom resources),
 //! then is the smallest. Among equals Ray's documented score wins, which is tried first.
@@ -33,7 +34,7 @@ pub(super) fn best(world: &World<'_>, candidates: Candidates) -> Plan {
         return scored;
     }
     let asks_ray = can_ask_ray(world, &scored);
-    let rays = |standing: &Rc<Standing>| asks_ray.then(|| rays::plan(world, standing));
+    let rays = |standing: &Rc<Standing>| asks_ray.then(|| rays::plan(world, standing)).flatten();
     let ray = rays(&standing).unwrap_or_else(|| scored.clone());
     let coming = anew::coming(world, &standing);
     let nothing_coming = coming.iter().all(Vec::is_empty);
@@ -58,8 +59,12 @@ pub(super) fn best(world: &World<'_>, candidates: Candidates) -> Plan {
     plans.into_iter().min_by_key(|plan| quality(world, plan)).unwrap_or(ray)
 }
 
-/// Ray's plan is made machine by machine, and its counts may overflow: absurd problems are decided without it.
+/// Ray's plan is made machine by machine, and its counts may overflow: absurd problems are decided without it. So
+/// are placement groups during a shortage, of which Ray knows nothing.
 fn can_ask_ray(world: &World<'_>, scored: &Plan) -> bool {
+    if world.has_shortage() {
+        return false;
+    }
     let wanted = world.wanted();
     let requests = wanted.iter().chain(world.floors.iter().flatten()).map(|(_, count)| *count);
     let launches = scored.launches.values().copied();
@@ -68,12 +73,22 @@ fn can_ask_ray(world: &World<'_>, scored: &Plan) -> bool {
 
 /// What is there, or on its way, is used before anything is launched, whatever was preferred: so what was launched
 /// in one decision is not found wanting in the next.
-fn quality(world: &World<'_>, plan: &Plan) -> (u64, bool, u64, u64, u64, u128, u64, i128) {
+fn quality(world: &World<'_>, plan: &Plan) -> impl Ord + use<> {
     let launches = launches_for_demand(plan);
     let Plan { passed_over, idle_custom, price, idle_accelerators, weight, .. } = *plan;
     // Prices tell what an accelerator costs; without them it is dear.
     let spared = if world.has_prices { 0 } else { idle_accelerators };
-    (plan.unplaced(), launches, passed_over, spared, idle_custom, price, idle_accelerators, weight)
+    (
+        plan.unplaced(),
+        launches,
+        plan.deferred(),
+        passed_over,
+        spared,
+        idle_custom,
+        price,
+        idle_accelerators,
+        weight,
+    )
 }
 
 fn launches_for_demand(plan: &Plan) -> bool {

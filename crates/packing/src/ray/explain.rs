@@ -1,10 +1,10 @@
 //! Why demand found no place, pool by pool.
 
-use super::bounds::limit;
 use super::plan::Plan;
-use super::problem::{Decision, Unplaced};
+use super::problem::{Decision, PoolOption, Unplaced};
 use super::world::World;
 use crate::decision::Unfit;
+use crate::supply::Supply;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_model::{PoolId, Quantity};
@@ -26,23 +26,40 @@ pub(super) fn unplaced(world: &World<'_>, plan: &Plan, decision: &mut Decision) 
 
 fn pools(world: &World<'_>, plan: &Plan, request: usize) -> Vec<(PoolId, Unfit)> {
     let all = world.problem.pools.iter().enumerate();
-    all.map(|(pool, option)| (option.pool.id.clone(), unfit(world, plan, pool, request))).collect()
+    all.map(|(pool, option)| (option.pool.id.clone(), unfit(world, &plan.ledger.supply, pool, request)))
+        .collect()
 }
 
-/// The first part of the gang that a pool cannot take; if it can take each, they do not go together.
+/// The first part of the gang that a pool cannot take. If it can take each, the gang would need more of its machines
+/// than some limit allows.
 fn gang(world: &World<'_>, plan: &Plan, gang: usize) -> Vec<(PoolId, Unfit)> {
     let parts: Vec<usize> =
         world.gangs[gang].first().into_iter().flat_map(|set| &set.parts).map(|p| p.0).collect();
-    let of_pool = |pool: usize| {
-        let mut reasons = parts.iter().map(|&part| unfit(world, plan, pool, part));
-        reasons.find(|why| *why != Unfit::Strategy).unwrap_or(Unfit::Strategy)
+    let mut supply = plan.ledger.supply.clone();
+    let of_pool = |(pool, option): (usize, &PoolOption)| {
+        let mut reasons = parts.iter().map(|&part| unfit(world, &supply, pool, part));
+        let why = match reasons.find(|why| *why != Unfit::Strategy) {
+            None | Some(Unfit::PoolAtMax { .. }) if world.problem.shortages.contains_key(&pool) => {
+                Some(Unfit::BackingOff)
+            }
+            None if !world.has_shortage() => {
+                supply.take_up_to(pool, world.problem.gangs[gang].size().saturating_sub(1));
+                supply.blocker(pool).map(|why| as_configured(option, why))
+            }
+            why => why,
+        };
+        (option.pool.id.clone(), why.unwrap_or(Unfit::Strategy))
     };
-    let all = world.problem.pools.iter().enumerate();
-    all.map(|(pool, option)| (option.pool.id.clone(), of_pool(pool))).collect()
+    world.problem.pools.iter().enumerate().map(of_pool).collect()
+}
+
+/// The supply counts the head toward its pool, and `max` does not.
+fn as_configured(option: &PoolOption, why: Unfit) -> Unfit {
+    if let Unfit::PoolAtMax { .. } = why { Unfit::PoolAtMax { max: option.pool.max } } else { why }
 }
 
 /// `Strategy` if nothing speaks against one more machine of this pool.
-fn unfit(world: &World<'_>, plan: &Plan, pool: usize, request: usize) -> Unfit {
+fn unfit(world: &World<'_>, supply: &Supply, pool: usize, request: usize) -> Unfit {
     let problem = world.problem;
     let option = &problem.pools[pool];
     if world.head_pool() == Some(pool) && option.pool.max == 0 {
@@ -56,17 +73,14 @@ fn unfit(world: &World<'_>, plan: &Plan, pool: usize, request: usize) -> Unfit {
             has: Quantity::ten_thousandths(spec.total[r]),
         };
     }
+    if world.classes[spec.class].refuses(wanted.mask) {
+        return Unfit::Reserved;
+    }
     if world.rank(request, spec.class).is_none() {
         return Unfit::Labels;
     }
     if option.backing_off {
         return Unfit::BackingOff;
     }
-    if plan.ledger.room[pool] == 0 || limit(world, pool) == 0 {
-        return Unfit::PoolAtMax { max: option.pool.max };
-    }
-    match problem.max_machines {
-        Some(max) if plan.ledger.total_room == 0 => Unfit::TotalAtMax { max },
-        _ => Unfit::Strategy,
-    }
+    supply.blocker(pool).map_or(Unfit::Strategy, |why| as_configured(option, why))
 }

@@ -1,11 +1,19 @@
 //! Gangs: placed as a whole or not at all, the most constrained and largest first, versions in order.
+//!
+//! A provider may give fewer machines than a group needs. The others would then wait until they are removed as idle, and
+//! be launched again. [`Shortage`] says what a group does instead.
 
-use super::fit::{Ask, Item};
+use super::book::book;
+use super::bounds::limit;
+use super::fit::Ask;
 use super::order;
-use super::pass::Placed;
+use super::pass::{Pick, Placed};
 use super::plan::Need;
+use super::problem::Shortage;
 use super::run::Run;
 use super::world::BundleSet;
+use crate::fleet::Stage;
+use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::{Gang, LaunchCause, Strategy};
 
@@ -25,37 +33,59 @@ fn rank(gang: &Gang) -> (u64, u64) {
     (if strict { gang.size() } else { 0 }, gang.size())
 }
 
+/// Returns whether all machines of the gang exist or are launched.
 fn place_one(run: &mut Run<'_, '_>, gang: usize) -> bool {
     let world = run.world;
-    world.gangs[gang].iter().any(|set| place_version(run, gang, set))
-}
-
-fn place_version(run: &mut Run<'_, '_>, gang: usize, set: &BundleSet) -> bool {
-    let strategy = run.world.problem.gangs[gang].strategy;
-    if let Some(whole) = set.whole
-        && settle(run, ask(run, &[(whole, 1)], None), true)
-    {
-        return true;
+    let (shortages, mut supply) = (&world.problem.shortages, run.plan.ledger.supply.clone());
+    for (&pool, shortage) in shortages {
+        let Shortage::Only(most) = *shortage else { continue };
+        let has = limit(world, pool).saturating_sub(supply.left_in_pool(pool));
+        supply.cap(pool, most.saturating_sub(has));
     }
-    let apart = Some(gang);
-    match strategy {
-        Strategy::StrictSpread => settle(run, ask(run, &set.parts, apart), true),
-        Strategy::Spread if settle(run, ask(run, &set.parts, apart), false) => true,
-        _ => settle(run, ask(run, &set.parts, None), true),
-    }
-}
-
-fn ask(run: &Run<'_, '_>, parts: &[(usize, u64)], apart: Option<usize>) -> Ask {
-    let items: Vec<Item> = order::sorted(run.world, parts.iter().copied());
-    Ask::of(run.world, items, apart)
-}
-
-/// Books it if all of it finds a place.
-fn settle(run: &mut Run<'_, '_>, mut ask: Ask, launch: bool) -> bool {
-    let placed: Placed = run.attempt(&mut ask, launch);
-    let done = ask.is_done();
-    if done {
+    if let Some((ask, mut placed)) = attempt(run, gang, &supply) {
+        let machines = placed.fresh.len();
+        if is_unproven(run, &placed) {
+            placed.fresh.retain(|pick| shortages.get(&pick.slot) == Some(&Shortage::Probe));
+        }
         run.commit(&ask, &placed, LaunchCause::Gang, Need::Demand);
+        return placed.fresh.len() == machines;
     }
-    done
+    let held = || shortages.iter().filter(|(_, one)| **one == Shortage::Hold).map(|(&pool, _)| pool);
+    held().for_each(|pool| supply.uncap(pool, limit(world, pool)));
+    if let Some((ask, placed)) = held().next().and_then(|_| attempt(run, gang, &supply)) {
+        // Tasks may use the nodes meanwhile, so only a copy of the ledger is booked.
+        let needed = &mut run.plan.needed;
+        let keep = |machine: usize| needed[machine] = Need::Demand;
+        book(world, &mut run.plan.ledger.clone(), &ask, &placed, LaunchCause::Gang, keep);
+    }
+    false
+}
+
+/// Does the placement count on a machine that the provider refused last time, and has not given since?
+fn is_unproven(run: &Run<'_, '_>, placed: &Placed) -> bool {
+    let world = run.world;
+    let probes = |pool: usize| world.problem.shortages.get(&pool) == Some(&Shortage::Probe);
+    let is_probe = |&n: &usize| {
+        world.problem.machines[n].stage <= Stage::Requested && world.pool_of[n].is_some_and(probes)
+    };
+    let on_probe = |pick: &Pick| run.plan.ledger.slots[pick.slot].machines().iter().any(is_probe);
+    world.has_shortage()
+        && (placed.fresh.iter().any(|pick| probes(pick.slot)) || placed.picks.iter().any(on_probe))
+}
+
+/// The first version of the gang of which everything finds a place.
+fn attempt(run: &Run<'_, '_>, gang: usize, supply: &Supply) -> Option<(Ask, Placed)> {
+    let all = |parts: &[(usize, u64)], apart: Option<usize>, supply: Option<&Supply>| {
+        let mut ask = Ask::of(run.world, order::sorted(run.world, parts.iter().copied()), apart);
+        let placed = run.attempt(&mut ask, supply);
+        ask.is_done().then_some((ask, placed))
+    };
+    run.world.gangs[gang].iter().find_map(|BundleSet { parts, whole }| {
+        let on_one = whole.and_then(|whole| all(&[(whole, 1)], None, Some(supply)));
+        on_one.or_else(|| match run.world.problem.gangs[gang].strategy {
+            Strategy::StrictSpread => all(parts, Some(gang), Some(supply)),
+            Strategy::Spread => all(parts, Some(gang), None).or_else(|| all(parts, None, Some(supply))),
+            _ => all(parts, None, Some(supply)),
+        })
+    })
 }

@@ -36,7 +36,11 @@ pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
         release(world, plan, *pool, members, min, &mut spare, &mut why, &mut removals);
         if let Some(p) = *pool {
             let waits = |&&n: &&usize| is_unneeded_coming(world, plan, n) && why[n] == Some(Keep::Coming);
-            if members.iter().any(|n| waits(&n)) {
+            // Without a timeout, the time matters only if a queued launch can be withdrawn.
+            let matters = |&n: &usize| {
+                world.problem.pending_idle_timeout.is_some() || spare > 0 && may_withdraw(world, n)
+            };
+            if members.iter().any(|n| waits(&n) && matters(n)) {
                 pending_unneeded.push(world.problem.pools[p].pool.id.clone());
             }
         }
@@ -64,9 +68,8 @@ fn release(
     let coming: Vec<usize> =
         members.iter().copied().filter(|&n| is_unneeded_coming(world, plan, n)).collect();
     let waited = pool.and_then(|p| world.problem.pools[p].pending_unneeded);
-    if waited.is_some_and(|waited| world.problem.pending_idle_timeout.is_some_and(|limit| waited > limit)) {
-        // Asked for and not yet there cannot be called back; it goes once it has come.
-        for &n in coming.iter().filter(|&&n| world.problem.machines[n].stage != Stage::Requested) {
+    if waited.is_some_and(|waited| waited > world.problem.pending_idle_timeout.unwrap_or_default()) {
+        for &n in coming.iter().filter(|&&n| may_withdraw(world, n)) {
             if *spare > 0 {
                 *spare -= 1;
                 go(n, EndCause::PendingIdle, why, removals);
@@ -89,6 +92,12 @@ fn release(
     for &n in expired.iter().take(usize::try_from(goes - swap).unwrap_or(usize::MAX)) {
         go(n, EndCause::Idle, why, removals);
     }
+}
+
+/// A launch in progress cannot be cancelled. Its machine is removed once it exists, if there is a timeout for that.
+fn may_withdraw(world: &World<'_>, n: usize) -> bool {
+    let stage = world.problem.machines[n].stage;
+    stage == Stage::Queued || stage != Stage::Requested && world.problem.pending_idle_timeout.is_some()
 }
 
 fn plan_new(plan: &Plan, pool: Option<usize>) -> u64 {
@@ -135,13 +144,13 @@ fn reason(world: &World<'_>, plan: &Plan, n: usize) -> Keep {
     }
 }
 
-fn timeout(world: &World<'_>, n: usize) -> Option<Millis> {
+pub(super) fn timeout(world: &World<'_>, n: usize) -> Option<Millis> {
     let own = world.pool_of[n].and_then(|p| world.problem.pools[p].pool.idle_timeout);
     own.or(world.problem.idle_timeout)
 }
 
-/// Has it been idle for longer than the timeout, and may it go?
-pub(super) fn is_expired(world: &World<'_>, n: usize) -> bool {
-    let idle = world.problem.machines[n].up.as_ref().filter(|up| !up.busy).map(|up| up.idle);
-    is_free_to_go(world, n) && idle.is_some_and(|idle| timeout(world, n).is_some_and(|most| idle > most))
+/// Has nothing run on it for longer than the timeout, and may it go?
+pub(super) fn is_unused(world: &World<'_>, n: usize) -> bool {
+    let unused = world.problem.machines[n].up.as_ref().filter(|up| !up.busy).map(|up| up.unused);
+    is_free_to_go(world, n) && unused.zip(timeout(world, n)).is_some_and(|(unused, most)| unused > most)
 }

@@ -14,6 +14,15 @@ pub(super) struct Class {
     pub(super) met: Vec<Option<u32>>,
     /// Strictly spread gangs that already have a part here.
     pub(super) parts_of: Vec<usize>,
+    /// Work must ask for one of these resources, given as bits, unless there are none.
+    pub(super) reserved: u128,
+}
+
+impl Class {
+    /// Is it reserved for other work than that which asks for these resources?
+    pub(super) const fn refuses(&self, asked: u128) -> bool {
+        self.reserved != 0 && self.reserved & asked == 0
+    }
 }
 
 /// Gives label sets their class.
@@ -35,8 +44,9 @@ impl Classes {
         Self { all: Vec::new(), known: BTreeMap::new(), marks, plain: None }
     }
 
-    pub(super) fn number(&mut self, labels: &Labels, requests: &Requests<'_>) -> usize {
-        let plain = labels.is_empty() || (requests.lists.is_empty() && self.marks.is_empty());
+    pub(super) fn number(&mut self, labels: &Labels, reserved: u128, requests: &Requests<'_>) -> usize {
+        let plain =
+            reserved == 0 && (labels.is_empty() || requests.lists.is_empty() && self.marks.is_empty());
         if let (true, Some(class)) = (plain, self.plain) {
             return class;
         }
@@ -46,7 +56,7 @@ impl Classes {
         };
         let here = self.marks.iter().filter(|(mark, _)| labels.contains_key(mark.as_str()));
         let parts_of = here.map(|(_, gang)| *gang).collect();
-        let class = Class { met: requests.lists.iter().map(first).collect(), parts_of };
+        let class = Class { met: requests.lists.iter().map(first).collect(), parts_of, reserved };
         let next = self.all.len();
         let number = *self.known.entry(class.clone()).or_insert(next);
         if number == next {

@@ -2,10 +2,11 @@
 
 use super::bounds::Standing;
 use super::fit::fits;
-use super::idle::is_expired;
+use super::idle::is_unused;
 use super::mark::Mark;
 use super::world::World;
 use crate::fleet::Stage;
+use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
@@ -54,15 +55,12 @@ pub(super) enum FillOrder {
 #[derive(Clone)]
 pub(super) struct Ledger {
     pub(super) slots: Vec<Slot>,
-    /// Machines that each pool may still launch.
-    pub(super) room: Vec<u64>,
-    /// The same over all pools.
-    pub(super) total_room: u64,
+    pub(super) supply: Supply,
 }
 
 impl Ledger {
     pub(super) fn of(standing: &Standing, slots: Vec<Slot>) -> Self {
-        Self { slots, room: standing.room.clone(), total_room: standing.total_room }
+        Self { slots, supply: standing.supply.clone() }
     }
 }
 
@@ -128,7 +126,7 @@ fn fill_order(world: &World<'_>, machine: usize, whole: bool) -> FillOrder {
         return FillOrder::Coming;
     }
     let price = world.pool_of[machine].map_or(0, |pool| world.price[pool]);
-    if whole && price > 0 && is_expired(world, machine) {
+    if whole && price > 0 && is_unused(world, machine) {
         FillOrder::Expired(price)
     } else {
         FillOrder::Running

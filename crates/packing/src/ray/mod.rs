@@ -36,6 +36,7 @@ mod score;
 mod tests;
 mod victims;
 mod world;
+mod yielding;
 
 use crate::decision::Launch;
 use crate::fleet::Stage;
@@ -111,7 +112,11 @@ fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
 fn settle(world: &mut world::World<'_>, candidates: Candidates) -> (plan::Plan, idle::Idle) {
     loop {
         let plan = choose::best(world, candidates);
+        let plan = yielding::to_cheaper(world, candidates, plan);
         let mut idle = idle::idle(world, &plan);
+        if idle.removals.is_empty() {
+            idle.removals = yielding::to_waiting(world, candidates, &plan);
+        }
         if idle.removals.is_empty() {
             return (plan, idle);
         }

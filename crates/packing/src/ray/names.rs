@@ -4,13 +4,11 @@ use super::problem::Problem;
 use super::request::bit;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use ostler_model::demand::{ACCELERATORS, is_custom};
 use ostler_model::{Resources, Shape};
 
 /// Every machine has one of whatever carries this prefix (Ray: `IMPLICIT_RESOURCE_PREFIX`).
 const IMPLICIT: &str = "node:__internal_implicit_resource_";
-
-/// What a machine with it costs so much more for that it should not idle: Ray's names of accelerators.
-const ACCELERATORS: [&str; 5] = ["GPU", "HPU", "NPU", "TPU", "neuron_cores"];
 
 /// The amount of an implicit resource: one unit, in ten-thousandths.
 const ONE: i128 = 10_000;
@@ -71,12 +69,6 @@ impl<'a> Names<'a> {
         }
         out
     }
-}
-
-/// Ray sets `accelerator_type:A100` and `node:10.0.0.1` itself.
-fn is_custom(name: &str) -> bool {
-    let by_ray = ["accelerator_type:", "node:"].iter().any(|prefix| name.starts_with(prefix));
-    !by_ray && !["CPU", "memory", "object_store_memory"].contains(&name) && !ACCELERATORS.contains(&name)
 }
 
 /// Every shape that the problem asks for.

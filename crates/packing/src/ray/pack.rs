@@ -1,10 +1,10 @@
 //! New machines for requests at the lowest price, packed in the way that pods are.
 
 use super::fit::{Ask, fits};
-use super::ledger::Ledger;
 use super::pass::Pick;
 use super::world::World;
 use crate::pods::binpack::{self, Batch, Choice, Group, Kind};
+use crate::supply::Supply;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::Millis;
@@ -16,19 +16,17 @@ pub(super) const MOST_REQUESTS: u64 = 1 << 40;
 /// Amounts are brought below this power of two, for the same reason.
 const AMOUNT_BITS: u32 = 50;
 
-/// Machines for what is left in `ask`, within the bounds of `ledger`. A request goes to the pools that suit it best;
+/// Machines for what is left in `ask`, taken from `supply`. A request goes to the pools that suit it best;
 /// the next best have their turn once those are full.
-pub(super) fn pack(world: &World<'_>, ledger: &Ledger, ask: &mut Ask) -> Vec<Pick> {
+pub(super) fn pack(world: &World<'_>, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick> {
     let mut picks = Vec::new();
-    let (mut room, mut total) = (ledger.room.clone(), ledger.total_room);
     loop {
-        let batches = turn(world, &room, total, ask);
+        let batches = turn(world, supply, ask);
         if batches.is_empty() {
             return picks;
         }
         for Batch { kind: slot, count, holds: takes } in batches {
-            room[slot] -= count;
-            total -= count;
+            supply.take(slot, count);
             takes.iter().for_each(|&(item, each)| ask.items[item].left -= each * count);
             picks.push(Pick { slot, count, takes });
         }
@@ -37,10 +35,10 @@ pub(super) fn pack(world: &World<'_>, ledger: &Ledger, ask: &mut Ask) -> Vec<Pic
 }
 
 /// Batches by pool and item.
-fn turn(world: &World<'_>, room: &[u64], total: u64, ask: &Ask) -> Vec<Batch> {
+fn turn(world: &World<'_>, supply: &Supply, ask: &Ask) -> Vec<Batch> {
     let items: Vec<usize> = (0..ask.items.len()).filter(|&item| ask.items[item].left > 0).collect();
-    let mut pools: Vec<usize> = (0..room.len()).filter(|&pool| room[pool] > 0).collect();
-    if items.is_empty() || pools.is_empty() || total == 0 {
+    let mut pools: Vec<usize> = (0..world.fresh.len()).filter(|&pool| supply.left(pool) > 0).collect();
+    if items.is_empty() || pools.is_empty() {
         return Vec::new();
     }
     // Of equals the first is taken.
@@ -66,13 +64,8 @@ fn turn(world: &World<'_>, room: &[u64], total: u64, ask: &Ask) -> Vec<Batch> {
     let groups: Vec<Group> = items.iter().map(group).collect();
     let kind = |(n, &pool): (usize, &usize)| Kind {
         has: columns.free(&world.fresh[pool].total),
-        price: if world.has_prices {
-            world.price[pool]
-        } else {
-            (world.weight[pool] >> 20).clamp(1, 1 << 36) as u64
-        },
-        room: room[pool],
-        share: None,
+        price: world.cost(pool),
+        room: supply.left_in_pool(pool),
         // Pools that cost the same are filled one after the other.
         priority: n as i32,
         recently_failed: false,
@@ -82,8 +75,7 @@ fn turn(world: &World<'_>, room: &[u64], total: u64, ask: &Ask) -> Vec<Batch> {
     let packed = binpack::pack(&binpack::Ask {
         groups: &groups,
         kinds: &kinds,
-        shares: &[],
-        total,
+        supply: &supply.of_pools(&pools),
         choice: Choice::Cost,
         search: if world.has_prices { SEARCH } else { Millis(0) },
     });

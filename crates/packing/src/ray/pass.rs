@@ -1,11 +1,13 @@
 //! One pass of placing: first on the machines that exist, then on those that may be launched.
 
+use super::book::cheapen;
 use super::fit::{Ask, Takes};
 use super::ledger::{FillOrder, Kind, Ledger, Slot};
 use super::pack::pack;
 use super::race::Race;
 use super::run::Way;
 use super::world::{Spec, World};
+use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::LaunchCause;
 
@@ -33,8 +35,14 @@ pub(super) fn spec<'w>(world: &'w World<'_>, kind: Kind) -> &'w Spec {
     }
 }
 
-/// Places what it can of `ask` and leaves the rest in it. `launch`: new machines may be taken.
-pub(super) fn place(world: &World<'_>, way: Way, ledger: &Ledger, ask: &mut Ask, launch: bool) -> Placed {
+/// Places what it can of `ask` and leaves the rest in it. New machines come from `supply`, if there is one.
+pub(super) fn place(
+    world: &World<'_>,
+    way: Way,
+    ledger: &Ledger,
+    ask: &mut Ask,
+    supply: Option<Supply>,
+) -> Placed {
     let mut placed = Placed::default();
     // Machines at work come first: what waits can start there at once. So what was launched for the rest is found to
     // suffice for it in the next decision.
@@ -43,19 +51,37 @@ pub(super) fn place(world: &World<'_>, way: Way, ledger: &Ledger, ask: &mut Ask,
     orders.dedup();
     for order in orders {
         let of_order = |(n, slot): (usize, &Slot)| (slot.order == order).then_some((n, slot.count));
-        let supply = ledger.slots.iter().enumerate().filter_map(of_order).collect();
-        Race::new(world, &ledger.slots, supply).run(ask, u64::MAX, &mut placed.picks);
+        let candidates = ledger.slots.iter().enumerate().filter_map(of_order).collect();
+        Race::new(world, &ledger.slots, candidates).run(ask, |_, count| count, &mut placed.picks);
     }
-    if !launch || ask.is_done() || ledger.total_room == 0 {
-        return placed;
+    let Some(mut supply) = supply else { return placed };
+    if let Some(mut preferred) = supply.preferred() {
+        placed.fresh = launch(world, way, &mut preferred, ask);
+        placed.fresh.iter().for_each(|pick| supply.take(pick.slot, pick.count));
     }
-    if way == Way::Packed && ask.apart.is_none() {
-        placed.fresh = pack(world, ledger, ask);
-    } else {
-        let slots: Vec<Slot> =
-            (0..world.fresh.len()).map(|pool| Slot::fresh(world, pool, 1, LaunchCause::Demand)).collect();
-        let supply = ledger.room.iter().copied().enumerate().filter(|(_, room)| *room > 0).collect();
-        Race::new(world, &slots, supply).run(ask, ledger.total_room, &mut placed.fresh);
-    }
+    placed.fresh.extend(launch(world, way, &mut supply, ask));
     placed
+}
+
+/// Takes new machines from the supply. Exchanging them for cheaper ones may leave room for more.
+fn launch(world: &World<'_>, way: Way, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick> {
+    let mut fresh = Vec::new();
+    while !ask.is_done() {
+        let mut picks = Vec::new();
+        if way == Way::Packed && ask.apart.is_none() {
+            picks = pack(world, supply, ask);
+        } else {
+            let pools = 0..world.fresh.len();
+            let slots: Vec<Slot> =
+                pools.clone().map(|pool| Slot::fresh(world, pool, 1, LaunchCause::Demand)).collect();
+            let candidates = pools.map(|pool| (pool, supply.left(pool))).filter(|(_, left)| *left > 0);
+            let mut race = Race::new(world, &slots, candidates.collect());
+            race.run(ask, |pool, count| supply.take_up_to(pool, count), &mut picks);
+        }
+        if picks.is_empty() {
+            break;
+        }
+        fresh.extend(cheapen(world, supply, ask, picks));
+    }
+    fresh
 }

@@ -99,6 +99,12 @@ impl Plan {
         self.launches.iter().for_each(|((pool, _), n)| out[*pool] += n);
         out
     }
+    /// How many of the new machines need room that is a last resort.
+    pub(super) fn deferred(&self) -> u64 {
+        let Some(mut preferred) = self.standing.supply.preferred() else { return 0 };
+        let launches = self.launches.iter().filter(|((_, cause), _)| *cause != LaunchCause::Min);
+        launches.map(|(&(pool, _), &n)| n - preferred.take_up_to(pool, n)).fold(0, u64::saturating_add)
+    }
     /// Requests, gangs and floors that found no place.
     pub(super) fn unplaced(&self) -> u64 {
         let tasks = self.tasks_left.iter().fold(0, |sum: u64, n| sum.saturating_add(*n));

@@ -3,6 +3,8 @@
 
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
+use crate::supply::Allowance;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_model::{
@@ -19,6 +21,14 @@ pub struct Problem {
     pub head_pool: Option<PoolId>,
     /// Machines at most over all pools, the head included; `None` is no limit.
     pub max_machines: Option<u64>,
+    /// What the `limits` allow beside `machines`.
+    pub allowances: Vec<Allowance>,
+    /// Pools whose provider gave fewer machines than were asked for, by place in `pools`.
+    pub shortages: BTreeMap<usize, Shortage>,
+    /// Pools that are used only if no other will do, by place in `pools`.
+    pub last_resort: BTreeSet<usize>,
+    /// Pools that launch machines only for work that asks for their accelerators or custom resources.
+    pub reserved: BTreeSet<PoolId>,
     /// What exists or is on its way, oldest first.
     pub machines: Vec<Machine>,
     /// Independent requests.
@@ -29,7 +39,8 @@ pub struct Problem {
     pub floors: Vec<Floor>,
     /// A machine idle for strictly longer goes; `None` is never. A pool's own timeout overrides it.
     pub idle_timeout: Option<Millis>,
-    /// A machine on its way that nothing has needed for strictly longer is withdrawn.
+    /// A machine on its way that nothing has needed for strictly longer is withdrawn. With `None`, only queued
+    /// launches are, and at once.
     pub pending_idle_timeout: Option<Millis>,
     /// Remove machines that are `outdated`.
     pub replace_outdated: bool,
@@ -50,6 +61,17 @@ pub struct PoolOption {
     pub backing_off: bool,
     /// For how long nothing has needed this pool's machines on their way (`None`: they are needed).
     pub pending_unneeded: Option<Millis>,
+}
+
+/// What a placement group may expect of a pool whose provider refused to give more machines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shortage {
+    /// The refused machines will soon be requested again. Until then the group keeps the nodes that it has.
+    Hold,
+    /// The refused machines are requested first, and the group's other machines once these exist.
+    Probe,
+    /// The group may count on only this many machines in the pool. Trying for more would launch these in vain again.
+    Only(u64),
 }
 
 /// A machine that exists or is on its way.
@@ -82,8 +104,10 @@ pub struct Up {
     pub available: Resources,
     /// Labels.
     pub labels: Labels,
-    /// How long nothing has run on it; zero unless idle.
+    /// How long nothing has run on it or needed it.
     pub idle: Millis,
+    /// How long nothing has run on it, whether or not `request_resources` needs it.
+    pub unused: Millis,
     /// The workload says that it is at work.
     pub busy: bool,
 }

@@ -78,14 +78,13 @@ impl Purchase {
         let kind = |pool: usize| Kind {
             has: columns.free(&world.fresh[pool].total),
             price: world.price[pool],
-            room: self.standing.room[pool],
+            room: self.standing.supply.left_in_pool(pool),
             ..Kind::default()
         };
         let ask = binpack::Ask {
             groups: &self.requests.iter().map(group).collect::<Vec<_>>(),
             kinds: &pools.map(kind).collect::<Vec<_>>(),
-            shares: &[],
-            total: self.standing.total_room,
+            supply: &self.standing.supply,
             choice: Choice::Cost,
             search: SEARCH,
         };

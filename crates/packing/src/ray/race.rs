@@ -38,8 +38,13 @@ impl<'r, 'a> Race<'r, 'a> {
         Self { world, slots, supply, scratch: RefCell::default() }
     }
 
-    /// Runs until nobody can take anything, or `limit` machines have taken.
-    pub(super) fn run(&mut self, ask: &mut Ask, mut limit: u64, picks: &mut Vec<Pick>) {
+    /// Runs until nobody can take anything. `grant` says how many of so many machines of a slot can be had.
+    pub(super) fn run(
+        &mut self,
+        ask: &mut Ask,
+        mut grant: impl FnMut(usize, u64) -> u64,
+        picks: &mut Vec<Pick>,
+    ) {
         let mut offers: Vec<Offer> = self.supply.iter().map(|_| Offer::default()).collect();
         let mut queue = Queue::new();
         // For each item who takes how many of it, at most `most` of them at once.
@@ -48,14 +53,16 @@ impl<'r, 'a> Race<'r, 'a> {
         for (n, offer) in offers.iter_mut().enumerate() {
             self.judge(n, ask, offer, &mut queue, &mut takers, &mut most);
         }
-        while limit > 0 {
-            let Some((best, Reverse(n), version)) = queue.pop() else { break };
+        while let Some((best, Reverse(n), version)) = queue.pop() {
             let n = n as usize;
             if offers[n].version != version {
                 continue;
             }
             let (slot, supply) = self.supply[n];
-            let count = steady(&offers[n].takes, ask, &most).min(supply).min(limit);
+            let count = grant(slot, steady(&offers[n].takes, ask, &most).min(supply));
+            if count == 0 {
+                continue;
+            }
             for &(item, takes) in &offers[n].takes {
                 ask.items[item].left -= takes * count;
             }
@@ -63,7 +70,6 @@ impl<'r, 'a> Race<'r, 'a> {
                 ask.refresh(self.world);
             }
             picks.push(Pick { slot, count, takes: offers[n].takes.clone() });
-            limit -= count;
             self.supply[n].1 -= count;
             if self.supply[n].1 > 0 {
                 queue.push((best, Reverse(n as u32), version));

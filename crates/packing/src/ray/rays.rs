@@ -1,6 +1,7 @@
 //! What Ray 2.60.0 itself would launch on the same state: the measure of our own plans, and one of them.
 
 use super::bounds::{Standing, limit};
+use super::labels::Class;
 use super::ledger::Ledger;
 use super::plan::{Need, Plan};
 use super::world::World;
@@ -18,8 +19,9 @@ struct New {
     requests: Vec<usize>,
 }
 
-/// Ray's plan for the machines that stay. Bounds, minimums and idle machines are our own matter.
-pub(super) fn plan(world: &World<'_>, standing: &Rc<Standing>) -> Plan {
+/// Ray's plan for the machines that stay. Bounds, minimums and idle machines are our own matter. `None` if it
+/// breaks a rule that Ray does not know: a weighted limit, or a reservation.
+pub(super) fn plan(world: &World<'_>, standing: &Rc<Standing>) -> Option<Plan> {
     let labels = GangLabels::of(world.problem);
     let mut input = adapter::input(world.problem, &labels);
     let minimum = standing.minimum.iter().flat_map(|&(pool, count)| (0..count).map(move |_| pool));
@@ -31,13 +33,14 @@ pub(super) fn plan(world: &World<'_>, standing: &Rc<Standing>) -> Plan {
     for (n, pool) in input.pools.iter_mut().enumerate() {
         let launched: u64 =
             standing.minimum.iter().filter(|(pool, _)| *pool == n).map(|(_, count)| count).sum();
-        let most = standing.count(world, Some(n)).saturating_add(launched).saturating_add(standing.room[n]);
+        let most =
+            standing.count(world, Some(n)).saturating_add(launched).saturating_add(standing.supply.left(n));
         let head = limit(world, n) - u64::from(world.problem.pools[n].pool.max);
         (pool.min_workers, pool.max_workers, pool.idle_timeout_s) = (0, most.saturating_sub(head), None);
     }
     // Ray does not count machines whose node type is no longer configured.
     let now = (there.iter().filter(|&&n| world.pool_of[n].is_some()).count() + minimum.len()) as u64;
-    input.max_nodes = world.problem.max_machines.map(|_| now.saturating_add(standing.total_room));
+    input.max_nodes = world.problem.max_machines.map(|_| now.saturating_add(standing.supply.left_in_total()));
     (input.idle_timeout_s, input.pending_idle, input.disable_launch_config_check) = (None, None, true);
     let (decision, _) = ray::decide(&input, &ray::Memory::default());
     read(world, standing, &decision, &minimum, &there)
@@ -60,7 +63,7 @@ fn read(
     decision: &ray::Decision,
     minimum: &[usize],
     there: &[usize],
-) -> Plan {
+) -> Option<Plan> {
     let mut plan = Plan::new(world, standing, Ledger::of(standing, Vec::new()));
     let mut new: BTreeMap<usize, New> = BTreeMap::new();
     for placed in &decision.placed {
@@ -84,15 +87,24 @@ fn read(
                 }
             },
         };
+        let refuses = |class: &Class| requests.iter().all(|&n| class.refuses(world.requests.all[n].mask));
+        if matches!(placed.node, NodeRef::Instance(_))
+            && !requests.is_empty()
+            && world.classes.get(class).is_some_and(refuses)
+        {
+            return None;
+        }
         let passed = requests.iter().filter_map(|&request| world.rank(request, class)).max().unwrap_or(0);
         plan.passed_over = plan.passed_over.saturating_add(u64::from(passed).saturating_mul(placed.count));
     }
     for New { pool, cause, requests } in new.into_values() {
         *plan.launches.entry((pool, cause)).or_default() += 1;
         plan.purchase.launch(world, cause, pool, 1);
-        plan.ledger.room[pool] = plan.ledger.room[pool].saturating_sub(1);
-        plan.ledger.total_room = plan.ledger.total_room.saturating_sub(1);
+        plan.ledger.supply.take(pool, 1);
         let touched = requests.iter().fold(0, |mask, &n| mask | world.requests.all[n].mask);
+        if plan.ledger.supply.is_overdrawn(pool) || world.classes[world.fresh[pool].class].refuses(touched) {
+            return None;
+        }
         plan.judge(world, pool, 1, touched, requests.iter().all(|&n| world.elsewhere[n]));
     }
     for left in &decision.infeasible_requests {
@@ -106,7 +118,7 @@ fn read(
         }
     }
     plan.add_up(world);
-    plan
+    Some(plan)
 }
 
 const fn cause(placed: &Placed) -> LaunchCause {

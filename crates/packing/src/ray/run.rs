@@ -1,6 +1,6 @@
 //! One way of placing everything: floors, then gangs, then tasks.
 
-use super::book::{book, cheapen, passed_over};
+use super::book::{book, passed_over};
 use super::bounds::Standing;
 use super::fit::{Ask, Item};
 use super::gang;
@@ -9,6 +9,7 @@ use super::order;
 use super::pass::{Pick, Placed, place};
 use super::plan::{Need, Plan};
 use super::world::World;
+use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
@@ -48,7 +49,7 @@ pub(super) fn run(world: &World<'_>, way: Way, standing: &Rc<Standing>, free: &[
     run.floors();
     if way == Way::Packed {
         gang::place_all(&mut run, is_spread);
-        if !run.gangs_and_tasks_at_once() {
+        if world.has_shortage() || !run.gangs_and_tasks_at_once() {
             gang::place_all(&mut run, |strategy| !is_spread(strategy));
             run.tasks();
         }
@@ -70,12 +71,31 @@ fn minimum(world: &World<'_>, standing: &Standing) -> Vec<Slot> {
     standing.minimum.iter().map(new).collect()
 }
 
+/// Takes the machines out of `fresh` that hold the bundles. Unlike those for tasks, they are launched all at once.
+fn with_bundles(ask: &Ask, fresh: &mut Vec<Pick>, bundles: &[(usize, u64)]) -> Vec<Pick> {
+    let mut left: BTreeMap<usize, u64> = BTreeMap::new();
+    for &(request, count) in bundles {
+        left.entry(request).and_modify(|left| *left = left.saturating_add(count)).or_insert(count);
+    }
+    let mut taken = Vec::new();
+    for pick in fresh.iter_mut() {
+        let holds = || pick.takes.iter().map(|&(item, each)| (ask.items[item].request, each));
+        let needed = holds().filter_map(|(request, each)| Some(left.get(&request)?.div_ceil(each)));
+        let count = needed.max().unwrap_or(0).min(pick.count);
+        for (request, each) in holds() {
+            left.entry(request).and_modify(|left| *left = left.saturating_sub(each.saturating_mul(count)));
+        }
+        taken.extend((count > 0).then(|| Pick { slot: pick.slot, count, takes: pick.takes.clone() }));
+        pick.count -= count;
+    }
+    fresh.retain(|pick| pick.count > 0);
+    taken
+}
+
 impl Run<'_, '_> {
-    /// Tries `ask` on the ledger; what cannot be placed stays in it. `launch`: new machines may be taken.
-    pub(super) fn attempt(&self, ask: &mut Ask, launch: bool) -> Placed {
-        let mut placed = place(self.world, self.way, &self.plan.ledger, ask, launch);
-        cheapen(self.world, &self.plan.ledger, ask, &mut placed);
-        placed
+    /// Tries `ask` on the ledger; what cannot be placed stays in it. New machines come from `supply`, if there is one.
+    pub(super) fn attempt(&self, ask: &mut Ask, supply: Option<&Supply>) -> Placed {
+        place(self.world, self.way, &self.plan.ledger, ask, supply.cloned())
     }
 
     /// Makes it so.
@@ -103,7 +123,7 @@ impl Run<'_, '_> {
         let mut whole = minimum(world, &self.plan.standing);
         whole.extend(slots(world, &self.plan.standing.stays, true));
         let free = core::mem::replace(&mut self.plan.ledger.slots, whole);
-        let placed = self.attempt(&mut ask, true);
+        let placed = self.attempt(&mut ask, Some(&self.plan.ledger.supply));
         self.commit(&ask, &placed, LaunchCause::Floor, Need::Floor);
         self.plan.ledger.slots = free;
         for Pick { slot: pool, count, takes } in &placed.fresh {
@@ -133,7 +153,7 @@ impl Run<'_, '_> {
     }
 
     fn tasks(&mut self) {
-        let left = self.requests(self.world.wanted(), LaunchCause::Demand);
+        let left = self.requests(&[]);
         let mut left: BTreeMap<usize, u64> = left.iter().map(|item| (item.request, item.left)).collect();
         for (n, request) in self.world.tasks.iter().enumerate().rev() {
             if let Some(missing) = left.get_mut(request) {
@@ -143,19 +163,23 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Gives back what has no place.
-    fn requests(&mut self, wanted: Vec<(usize, u64)>, cause: LaunchCause) -> Vec<Item> {
+    /// Places the tasks together with these bundles of placement groups, and returns what has no place.
+    fn requests(&mut self, bundles: &[(usize, u64)]) -> Vec<Item> {
         let world = self.world;
         // What needs special machines goes first: others fill the room beside it.
         let is_special = |(request, _): &(usize, u64)| {
             self.way == Way::Packed && world.requests.all[*request].mask & world.special != 0
         };
-        let (first, then): (Vec<_>, Vec<_>) = wanted.into_iter().partition(is_special);
+        let (first, then): (Vec<_>, Vec<_>) =
+            bundles.iter().copied().chain(world.wanted()).partition(is_special);
         let mut left = Vec::new();
         for part in [first, then].into_iter().filter(|part| !part.is_empty()) {
             let mut ask = Ask::of(world, order::sorted(world, part.into_iter()), None);
-            let placed = self.attempt(&mut ask, true);
-            self.commit(&ask, &placed, cause, Need::Demand);
+            let mut placed = self.attempt(&mut ask, Some(&self.plan.ledger.supply));
+            let for_gangs =
+                Placed { picks: Vec::new(), fresh: with_bundles(&ask, &mut placed.fresh, bundles) };
+            self.commit(&ask, &placed, LaunchCause::Demand, Need::Demand);
+            self.commit(&ask, &for_gangs, LaunchCause::Gang, Need::Demand);
             left.extend(ask.items.into_iter().filter(|item| item.left > 0));
         }
         left
@@ -169,11 +193,9 @@ impl Run<'_, '_> {
         let parts = |set: &super::world::BundleSet| {
             set.whole.map_or_else(|| set.parts.clone(), |whole| alloc::vec![(whole, 1)])
         };
-        let mut wanted: Vec<(usize, u64)> = gangs.flat_map(parts).collect();
-        wanted.extend(world.wanted());
-        let cause = if world.tasks.is_empty() { LaunchCause::Gang } else { LaunchCause::Demand };
+        let bundles: Vec<(usize, u64)> = gangs.flat_map(parts).collect();
         let before = self.plan.clone();
-        let done = self.requests(wanted, cause).is_empty();
+        let done = self.requests(&bundles).is_empty();
         if !done {
             self.plan = before;
         }

@@ -52,6 +52,7 @@ fn running(id: &str, pool: &str, has: &str, idle_s: u64) -> Machine {
         available: resources(has),
         labels: Default::default(),
         idle: Millis::secs(idle_s),
+        unused: Millis::secs(idle_s),
         busy: idle_s == 0,
     };
     Machine { up: Some(up), ..coming(id, pool, Stage::Up) }

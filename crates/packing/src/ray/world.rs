@@ -1,6 +1,7 @@
 //! The problem in the form that placing needs: distinct machines with counts, requests and names by number.
 
 use super::fit::fits;
+use super::idle::is_unused;
 use super::labels::{Class, Classes};
 use super::names::{Names, shapes};
 use super::problem::{Machine, PoolOption, Problem};
@@ -136,7 +137,8 @@ impl<'a> World<'a> {
         for option in &problem.pools {
             let total = self.names.amounts(&option.pool.resources);
             let declared = mask(&total);
-            let class = classes.number(&option.pool.labels, &self.requests);
+            let class =
+                classes.number(&option.pool.labels, self.reserved(&option.pool.id, declared), &self.requests);
             self.fresh.push(Spec {
                 pool: Some(self.fresh.len()),
                 has: declared,
@@ -174,15 +176,36 @@ impl<'a> World<'a> {
         let free = self.names.amounts(&up.available);
         let has = mask(&total);
         let fresh = pool.map(|p| &self.fresh[p]);
+        // Ray runs any work on a reserved node, but such work is no reason to keep it.
+        let reserved = if is_unused(self, n) { self.reserved(&machine.pool, has) } else { 0 };
         let spec = Spec {
             pool,
             has,
             declared: fresh.map_or(has, |f| f.declared & has),
-            class: classes.number(&up.labels, &self.requests),
+            class: classes.number(&up.labels, reserved, &self.requests),
             total,
             standing: fresh.map_or(0, |f| f.standing),
         };
         Some((spec, free))
+    }
+
+    /// The resources, of those that a machine `has`, of which work must ask for one.
+    fn reserved(&self, pool: &PoolId, has: u128) -> u128 {
+        if self.problem.reserved.contains(pool) {
+            has & (self.names.custom | self.names.accelerators())
+        } else {
+            0
+        }
+    }
+
+    /// Is there a placement group that may need machines which a provider has refused?
+    pub(super) fn has_shortage(&self) -> bool {
+        !self.problem.shortages.is_empty() && !self.gangs.is_empty()
+    }
+
+    /// What a machine of the pool costs; without prices, what it weighs.
+    pub(super) fn cost(&self, pool: usize) -> u64 {
+        if self.has_prices { self.price[pool] } else { (self.weight[pool] >> 20).clamp(1, 1 << 36) as u64 }
     }
 
     fn find_special(&mut self) {
@@ -227,8 +250,8 @@ impl<'a> World<'a> {
         self.meets(&self.requests.all[request], class)
     }
     fn meets(&self, request: &Request, class: usize) -> Option<u32> {
-        let lists = &request.lists;
-        lists.iter().try_fold(0, |worst, &list| self.classes[class].met[list].map(|met| worst.max(met)))
+        let class = Some(&self.classes[class]).filter(|class| !class.refuses(request.mask))?;
+        request.lists.iter().try_fold(0, |worst, &list| class.met[list].map(|met| worst.max(met)))
     }
 }
 

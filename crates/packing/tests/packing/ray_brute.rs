@@ -95,6 +95,7 @@ fn random(seed: u64) -> Problem {
             available: free(&mut dice, &pool.resources),
             labels: pool.labels.clone(),
             idle: ostler_model::Millis(0),
+            unused: ostler_model::Millis(0),
             busy: true,
         });
         problem.machines.push(Machine {

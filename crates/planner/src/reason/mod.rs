@@ -53,6 +53,11 @@ pub enum Reason {
         /// What it said.
         failure: Failure,
     },
+    /// Machines of the pool keep being taken away, so other pools come first.
+    PoolLosesMachines {
+        /// When the pool is trusted again.
+        until: Timestamp,
+    },
     /// Machines of the pool end before their node is up, or just after; it is left alone for a while.
     PoolRests {
         /// Until then.
@@ -474,6 +479,7 @@ reasons! {
     Self::LaunchGivenUp { .. } => "launch_given_up", "The provider showed no machine after the last attempt. Ostler gave up.", "Check the provider. A machine that still appears later is adopted.";
     Self::LaunchRefused { .. } => "launch_refused", "The provider refused the launch. The pool backs off, and other pools take over its demand.", "The provider's message names the cause: capacity, quota or permissions.";
     Self::PoolRests { .. } => "pool_rests", "Nodes of this pool fail during startup. The pool backs off, twice as long after each failure, and other pools take over its demand.", "Run `ostler explain` on one of the failed nodes, and read its log: wrong command, wrong version, not enough memory?";
+    Self::PoolLosesMachines { .. } => "pool_loses_machines", "Three times in a row, machines of this pool were taken away within half an hour of their start. Other pools come first for `availability_recovery`, and twice as long after each further loss, up to two hours.", "Offer more instance types or zones, or an on-demand pool.";
     Self::MachineAppeared => "machine_appeared", "The provider created the machine.", "";
     Self::MachineAppearedLate => "machine_appeared_late", "The provider created a machine for an earlier attempt. Ostler uses it.", "";
     Self::MachineRenamed => "machine_renamed", "The provider gave the machine another id, as some do while it starts.", "";
@@ -496,7 +502,7 @@ reasons! {
     Self::NodeDead => "node_dead", "The cluster reports the node as dead. Its machine is terminated.", "";
     Self::NodeLost { .. } => "node_lost", "The cluster no longer lists the node. Its machine is terminated.", "";
     Self::EndAnnounced { .. } => "end_announced", "The provider announced that it will take the machine away. Nothing new is planned on it, and what needs it gets another node. The node is drained once that is up, or when `drain_grace` is left.", "";
-    Self::Removed { cause: E::Idle } => "removed_idle", "The node was idle for longer than the idle timeout, and nothing needs it.", "";
+    Self::Removed { cause: E::Idle } => "removed_idle", "Nothing needs the node. It was idle for longer than the idle timeout, or work that waits at a limit needs its place.", "";
     Self::Removed { cause: E::MaxPerPool } => "removed_max_per_pool", "The pool has more nodes than its maximum allows.", "";
     Self::Removed { cause: E::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
     Self::Removed { cause: E::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";

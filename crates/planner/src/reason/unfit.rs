@@ -68,6 +68,7 @@ impl Vocabulary {
             Unfit::BackingOff => "backing off after a failure".to_string(),
             Unfit::Strategy => "cannot meet the placement strategy".to_string(),
             Unfit::HeadPool => "only for the head node".to_string(),
+            Unfit::Reserved => "reserved for work that asks for its GPUs or custom resources".to_string(),
             Unfit::GroupAtMax { max } => {
                 format!("its group is at its maximum of {}", self.nodes((*max).into()))
             }

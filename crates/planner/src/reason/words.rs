@@ -28,6 +28,9 @@ impl Reason {
                 format!("no machine after {}, giving up", counted((*attempts).into(), "attempt"))
             }
             Self::LaunchRefused { failure } => format!("launch failed: {failure}"),
+            Self::PoolLosesMachines { until } => {
+                format!("its machines keep being taken away; it is a last resort for {}", left(*until, now))
+            }
             Self::PoolRests { until } => {
                 format!("its {node}s fail during startup; backing off for {}", left(*until, now))
             }

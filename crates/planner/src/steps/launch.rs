@@ -1,21 +1,21 @@
 //! Requests queued launches from their providers, oldest first and within all limits.
 
-use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
 use crate::fleet::exists;
 use crate::reason::{HoldReason, Reason};
-use crate::refusal::Refusal;
-use alloc::collections::BTreeMap;
+use crate::supply::health::Refusal;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_lifecycle::{Event, StateName};
+use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{LaunchCause, Pool, PoolId, Timestamp};
-use ostler_packing::limits::{Limits, PoolLimit};
+use ostler_packing::decision::Unfit;
+use ostler_packing::supply::Supply;
 
 /// Queued → Requested. Machines count toward the limits until they are gone. Launches in progress count toward speed
 /// and concurrency, so planning again launches no more.
 pub(crate) fn launch(draft: &mut Draft<'_>) {
     let queued = draft.serials(|i| i.state().name() == StateName::Queued);
-    if queued.is_empty() || draft.report.hold.is_some() {
+    if queued.is_empty() || draft.report.hold.is_some() || draft.memory.overrides.paused {
         return;
     }
     let mut counts = Counts::of(draft);
@@ -27,19 +27,24 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
             Some(why) => draft.explain(serial, None, Some(Reason::LaunchHeld { why })),
             None => {
                 counts.add(Some(pool), StateName::Requested);
-                counts.allowance.take(&draft.snapshot.pools[pool], 1);
+                counts.supply.take(pool, 1);
                 let launch_hash = draft.snapshot.pools[pool].launch_hash.clone();
                 draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
             }
         }
     }
+    // Without a timeout, this timer is only about queued launches.
+    if draft.snapshot.policy.ray().is_some_and(|ray| ray.pending_idle_timeout.is_none()) {
+        let queued = draft.instances.values().filter(|i| i.state().name() == StateName::Queued);
+        let queued: BTreeSet<&PoolId> = queued.map(Instance::pool).collect();
+        let others = draft.memory.pools.iter_mut().filter(|(pool, _)| !queued.contains(pool));
+        others.for_each(|(_, memory)| memory.pending_unneeded_since = None);
+    }
 }
 
 /// What limits launches.
 struct Counts<'a> {
-    limits: Limits,
-    allowance: Allowance,
-    /// The place of each pool in the limits.
+    supply: Supply,
     places: BTreeMap<&'a PoolId, usize>,
     pools: Vec<PoolCounts>,
     requested: u32,
@@ -56,19 +61,15 @@ impl<'a> Counts<'a> {
     /// Counts machines that exist or were requested.
     fn of(draft: &Draft<'a>) -> Self {
         let pools = &draft.snapshot.pools;
-        let limit = |pool: &Pool| PoolLimit { max: pool.max.into(), ..PoolLimit::default() };
-        let total = draft.snapshot.policy.max_workers.map(u64::from);
         let backing_off = |pool: &Pool| PoolCounts {
             backing_off_until: draft.unavailable(&pool.id).map(|one| one.until),
             ..PoolCounts::default()
         };
         let mut counts = Self {
-            limits: Limits::new(pools.iter().map(limit), total),
-            // Of two pools with one name the first counts.
-            places: pools.iter().enumerate().rev().map(|(n, pool)| (&pool.id, n)).collect(),
+            supply: draft.supply(exists),
+            places: draft.pool_places(),
             pools: pools.iter().map(backing_off).collect(),
             requested: 0,
-            allowance: Allowance::counting(draft, exists),
         };
         for instance in draft.instances.values().filter(|instance| exists(instance)) {
             counts.add(counts.places.get(instance.pool()).copied(), instance.state().name());
@@ -77,7 +78,6 @@ impl<'a> Counts<'a> {
     }
 
     fn add(&mut self, pool: Option<usize>, state: StateName) {
-        self.limits.add(pool, 1);
         self.requested += u32::from(state == StateName::Requested);
         if let Some(pool) = pool {
             self.pools[pool].requested += u64::from(state == StateName::Requested);
@@ -96,11 +96,10 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, pool: usize) -> 
     if let Some(until) = of_pool.backing_off_until {
         return Some(HoldReason::BackingOff { until });
     }
-    if counts.limits.left(pool) == 0 {
-        return Some(HoldReason::RoomTaken);
-    }
-    if let Some(limit) = counts.allowance.reached(&draft.snapshot.pools[pool]) {
-        return Some(HoldReason::AtLimit { limit });
+    match counts.supply.blocker(pool) {
+        Some(Unfit::AtLimit { limit }) => return Some(HoldReason::AtLimit { limit }),
+        Some(_) => return Some(HoldReason::RoomTaken),
+        None => {}
     }
     if counts.requested >= policy.max_concurrent_launches {
         return Some(HoldReason::ConcurrentLaunches { limit: policy.max_concurrent_launches });
@@ -111,14 +110,15 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, pool: usize) -> 
         let concerns = |n: usize, other: &Pool| n == pool || refusal.covers(other);
         pools.filter(|(n, (other, _))| concerns(*n, other)).any(|(_, (_, counts))| counts.requested > 0)
     };
-    if !policy.is_ray_exact() && draft.memory.refusals(&draft.snapshot.pools[pool]).any(refused) {
+    if !policy.is_ray_exact() && draft.health(&draft.snapshot.pools[pool]).refusals().any(refused) {
         return Some(HoldReason::Probing);
     }
-    // Explicitly requested capacity comes at once. Only observed demand grows step by step.
-    let asked_for = matches!(
-        draft.instances[&serial].launched_for(),
-        Some(LaunchCause::Min | LaunchCause::Floor | LaunchCause::Target)
-    );
+    // Capacity that was requested as a whole comes at once. Only observed demand grows step by step.
+    let asked_for = match draft.instances[&serial].launched_for() {
+        Some(LaunchCause::Min | LaunchCause::Floor | LaunchCause::Target) => true,
+        Some(LaunchCause::Gang) => !policy.is_ray_exact(),
+        _ => false,
+    };
     let allowed = allowed_by_speed(policy.upscaling_speed_percent, of_pool.running);
     (!asked_for && of_pool.requested >= allowed).then_some(HoldReason::UpscalingSpeed { allowed })
 }

@@ -7,7 +7,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
-use crate::refusal::Refusal;
+use crate::supply::health::Refusal;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use alloc::vec::Vec;

@@ -225,5 +225,5 @@ fn lose_missing(draft: &mut Draft<'_>, not_up: &[Serial], state: &WorkloadState,
             missing.insert(id, since);
         }
     }
-    draft.memory.missing_since = missing;
+    *draft.memory.missing_since = missing;
 }

@@ -3,7 +3,7 @@
 use crate::draft::{Draft, Serial};
 use crate::fleet::exists;
 use crate::reason::Reason;
-use crate::refusal::{Refusal, Shortage};
+use crate::supply::health::{Refusal, Shortage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
@@ -82,7 +82,7 @@ fn refused(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason: Rea
     let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
     let id = draft.instances[&serial].pool().clone();
     let pool = draft.pool(&id);
-    let last = pool.and_then(|pool| draft.memory.refusals(pool).max_by_key(|last| last.until(policy)));
+    let last = pool.and_then(|pool| draft.health(pool).refusals().max_by_key(|last| last.until(policy)));
     let (at, in_a_row) = match last {
         // Refusals of one burst count once: ten launches that fail together are one answer, not ten.
         Some(last) if now < last.until(policy) => (last.at, last.in_a_row),

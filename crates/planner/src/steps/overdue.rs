@@ -3,6 +3,7 @@
 use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
+use crate::supply::health::backoff;
 use alloc::collections::BTreeMap;
 use ostler_lifecycle::{Event, StateName, due_effect};
 use ostler_model::kube::Pod;
@@ -81,7 +82,7 @@ fn start_limit(draft: &Draft<'_>, serial: Serial, timeouts: &Timeouts) -> Millis
     let pool = draft.instances[&serial].pool();
     let limit = draft.snapshot.policy.start_timeouts.get(pool).unwrap_or(&timeouts.allocate);
     let late = draft.memory.pools.get(pool).map_or(0, |memory| memory.late);
-    Millis(limit.0.saturating_mul(1 << late.min(DOUBLINGS)))
+    backoff(*limit, 1 + late.min(DOUBLINGS), Millis(u64::MAX))
 }
 
 fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeouts) {

@@ -20,7 +20,7 @@ pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
         // A listing that fails, or lacks the machine, does not take the notice back.
         let names = Names::of_listings(&draft.snapshot.listings, &draft.snapshot.workload);
         let unlisted = draft.instances.values().filter(|i| i.state().cloud().is_some() && !names.lists(i));
-        draft.memory.announced =
+        *draft.memory.announced =
             unlisted.filter_map(|i| Some((i.id().clone(), *before.get(i.id())?))).collect();
     }
     for serial in draft.serials(|i| draft.notices.get(i).is_some()) {

@@ -1,6 +1,5 @@
 //! Reports what is wrong and is not corrected by this plan.
 
-use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
@@ -16,16 +15,18 @@ pub(crate) fn say(draft: &mut Draft<'_>) {
     say_bounds(draft);
 }
 
-/// Why pools have another minimum than usual, or cannot reach their maximum.
+/// Why pools have another minimum than usual, cannot reach their maximum, or are a last resort.
 fn say_bounds(draft: &mut Draft<'_>) {
-    let (snapshot, allowance) = (draft.snapshot, Allowance::of(draft));
+    let (snapshot, supply) = (draft.snapshot, draft.supply(|_| true));
     for (n, pool) in snapshot.pools.iter().enumerate() {
         let scheduled = snapshot.policy.scheduled(&pool.id, snapshot.now).filter(|one| one.min == pool.min);
         let scheduled =
             scheduled.map(|one| (Severity::Info, Reason::Scheduled { name: one.name.clone(), min: one.min }));
-        let reached = allowance.reached(pool).filter(|_| pool.max > 0);
+        let reached = supply.reached(n).filter(|_| pool.max > 0);
         let reached = reached.map(|limit| (Severity::Warning, Reason::LimitReached { limit }));
-        for (severity, reason) in scheduled.into_iter().chain(reached) {
+        let loses = draft.health(pool).loses_machines();
+        let loses = loses.map(|until| (Severity::Warning, Reason::PoolLosesMachines { until }));
+        for (severity, reason) in scheduled.into_iter().chain(reached).chain(loses) {
             draft.report.pools[n].reasons.push(reason.clone());
             draft.note(Subject::Pool(pool.id.clone()), severity, reason);
         }
@@ -47,13 +48,14 @@ fn say_faults(draft: &mut Draft<'_>) {
     }
 }
 
-/// Records that have been for too long in a state without a timeout, as in Ray.
+/// Records that have been for too long in a state without a timeout. A queued launch is not stuck: it waits for a
+/// reason that its record shows.
 fn say_stuck(draft: &mut Draft<'_>) {
     let warn = draft.snapshot.policy.timeouts.warn;
     let waits = |i: &Instance| {
-        use StateName::{Drained, Draining, InstallFailed, Queued, TerminationFailed, UndrainRequested};
+        use StateName::{Drained, Draining, InstallFailed, TerminationFailed, UndrainRequested};
         let state = i.state().name();
-        matches!(state, Queued | Draining | UndrainRequested | Drained | InstallFailed | TerminationFailed)
+        matches!(state, Draining | UndrainRequested | Drained | InstallFailed | TerminationFailed)
             && draft.snapshot.now.since(i.since()) > warn
     };
     let stuck: Vec<Serial> = draft.serials(waits);

@@ -1,8 +1,8 @@
 //! Keeps count of what the month has cost, if that has a limit.
 
-use crate::allowance::by_pool;
 use crate::draft::Draft;
 use crate::fleet::exists;
+use crate::supply::by_pool;
 use ostler_model::Spending;
 
 /// A machine costs from its request until it is gone.

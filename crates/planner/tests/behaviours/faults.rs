@@ -160,7 +160,6 @@ fn a_provider_that_cannot_be_listed_holds_its_pools_only() {
             i5: running -> drained for node_dead [node_dead]
             i5: drained -> terminating for node_dead [machine_left_over]
             error: provider q: cannot list machines: no (denied) [held_provider_failure]
-            warning: record i4: stuck in state `queued` [stuck]
             i1: running stays, needed for pending tasks or actors
             i2: running stays, needed for pending tasks or actors
             i3: requested stays, needed for pending tasks or actors

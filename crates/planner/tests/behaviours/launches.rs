@@ -28,7 +28,8 @@ fn b57_standing_capacity_is_not_held_by_the_speed() {
     let text = "policy concurrent=4\npool a CPU=1 max=100\n";
     let queued = |cause| (0..9).map(|n| format!("inst q{n} a queued for={cause}\n")).collect::<String>();
     let all = ["demand", "gang", "floor", "min"].map(|cause| launched(&format!("{text}{}", queued(cause))));
-    assert_eq!(all, [1, 1, 4, 4]);
+    assert_eq!(all, [1, 4, 4, 4]);
+    assert_eq!(launched(&format!("policy ray-exact\n{text}{}", queued("gang"))), 1);
 }
 
 // What the workload is told is the records as the report lists them: pending with its machine, requested, refused.
@@ -46,8 +47,6 @@ fn b70_autoscaler_state() {
         task 4 CPU=1
         ",
         expect![[r#"
-            warning: record i3: stuck in state `queued` [stuck]
-            warning: record i4: stuck in state `queued` [stuck]
             i1: allocated stays, needed for pending tasks or actors
             i2: requested stays, needed for pending tasks or actors
             i3: queued waiting: its node type grows by at most 1 at a time [held_speed]

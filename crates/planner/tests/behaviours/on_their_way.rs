@@ -89,7 +89,6 @@ fn b36_pending_idle_timeout() {
         inst q4 a installing
         ",
         expect![[r#"
-            warning: record q1: stuck in state `queued` [stuck]
             q1: queued waiting: its node type grows by at most 1 at a time [held_speed]
             q2: requested stays, starting
             q3: allocated stays, starting

@@ -308,7 +308,6 @@ fn b64_warn_stuck_transient_instances() {
         task 2 CPU=1
         ",
         expect![[r#"
-            warning: record i1: stuck in state `queued` [stuck]
             i1: queued waiting: at the limit of concurrent launches (0) [held_concurrent]
             i2: queued waiting: at the limit of concurrent launches (0) [held_concurrent]
         "#]],

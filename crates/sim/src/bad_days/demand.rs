@@ -1,15 +1,15 @@
 //! What is asked of the clusters.
 
-use super::{Facts, TROUBLE_S, line};
+use super::{Facts, Features, TROUBLE_S, line};
 use crate::random::Random;
 
-pub(super) fn write(text: &mut String, random: &mut Random, facts: &Facts) {
+pub(super) fn write(text: &mut String, random: &mut Random, facts: &Facts, features: &mut Features) {
     for workload in facts.workloads() {
         for n in 0..random.between(2, 6) {
             let at = random.between(0, TROUBLE_S);
             let what = match workload {
-                "ray" => ray(random, facts),
-                "kubernetes" => pods(random, facts, n % 3),
+                "ray" => ray(random, facts, features),
+                "kubernetes" => pods(random, facts, features, n % 3),
                 _ => query(random, facts),
             };
             line(text, format_args!("  - {{at: {at}s, {what}}}"));
@@ -17,11 +17,13 @@ pub(super) fn write(text: &mut String, random: &mut Random, facts: &Facts) {
     }
 }
 
-fn ray(random: &mut Random, facts: &Facts) -> String {
+fn ray(random: &mut Random, facts: &Facts, features: &mut Features) -> String {
     let pools = facts.of("ray");
     let pool = random.pick(&pools);
-    let (cpus, count, lasts) = (random.between(1, pool.cpus), random.between(1, 4), random.between(5, 120));
-    let gpu = if pool.gpu && random.chance(50) { ", GPU: 1" } else { "" };
+    let (cpus, count, lasts) =
+        (random.between(1, pool.cpus), random.between(1, 4) * features.size(), random.between(5, 120));
+    let gpu =
+        if pool.gpu && random.chance(50) { format!(", GPU: {}", features.gpu()) } else { String::new() };
     let what = match random.between(0, 9) {
         0 => "request_resources",
         1 => "placement_group, strategy: PACK",
@@ -34,14 +36,15 @@ fn ray(random: &mut Random, facts: &Facts) -> String {
 }
 
 /// Three apps, which grow and shrink.
-fn pods(random: &mut Random, facts: &Facts, app: u64) -> String {
+fn pods(random: &mut Random, facts: &Facts, features: &mut Features, app: u64) -> String {
     let pools = facts.of("kubernetes");
     let cpu = random.pick(&pools).cpus * *random.pick(&[250, 500, 900]);
-    let replicas = random.between(0, 6);
+    let replicas = random.between(0, 6) * features.size();
+    let placement = features.placement();
     let budget = if random.chance(20) { format!(", min_available: {}", replicas / 2) } else { String::new() };
     let job = if random.chance(10) { ", job: true" } else { "" };
     format!(
-        "event: pods, app: app{app}, replicas: {replicas}, requests: {{cpu: {cpu}m, memory: 1Gi, pods: 1}}{budget}{job}"
+        "event: pods, app: app{app}, replicas: {replicas}, requests: {{cpu: {cpu}m, memory: 1Gi, pods: 1}}{budget}{job}{placement}"
     )
 }
 

@@ -3,6 +3,7 @@
 
 mod demand;
 mod faults;
+mod features;
 mod neighbour;
 mod shorten;
 mod world;
@@ -11,6 +12,7 @@ pub use shorten::shorten;
 
 use crate::random::Random;
 use crate::simulation::{Broken, Simulation};
+use features::Features;
 use ostler_config::scenario::{Event, Happening, load_scenario};
 use ostler_model::Millis;
 use std::fmt::Write as _;
@@ -28,11 +30,21 @@ const WITHIN: Millis = Millis::secs(3600);
 /// The scenario of a seed. Each seed chooses which kinds of trouble there are at all: that finds more than days on
 /// which everything goes wrong.
 pub fn scenario(seed: u64) -> String {
+    day(seed, Features::of(seed))
+}
+
+/// The same day without optional features, such as limits and schedules.
+pub fn plain_scenario(seed: u64) -> String {
+    day(seed, Features::none())
+}
+
+fn day(seed: u64, mut features: Features) -> String {
     let mut text = format!("seed: {seed}\nend: {TROUBLE_S}s\n");
-    let facts = world::write(&mut text, &mut Random::stream(seed, "world"));
+    let facts = world::write(&mut text, &mut Random::stream(seed, "world"), &mut features);
     text.push_str("timeline:\n");
-    demand::write(&mut text, &mut Random::stream(seed, "demand"), &facts);
+    demand::write(&mut text, &mut Random::stream(seed, "demand"), &facts, &mut features);
     faults::write(&mut text, seed, &facts);
+    features.operators(&mut text, &facts);
     text
 }
 
@@ -40,9 +52,9 @@ pub fn scenario(seed: u64) -> String {
 /// cluster.
 ///
 /// # Panics
-/// If [`scenario`] writes none.
+/// If [`plain_scenario`] writes none.
 pub fn queries(seed: u64) -> Vec<(Millis, u32, Millis)> {
-    let text = scenario(seed);
+    let text = plain_scenario(seed);
     let day = load_scenario(&text, Path::new("scenario")).unwrap_or_else(|problems| panic!("{problems}"));
     let query = |happening: &Happening| match &happening.event {
         Event::Query(query) => Some((happening.at, query.workers, query.lasts)),
@@ -81,6 +93,7 @@ struct PoolFacts {
     workload: &'static str,
     cpus: u64,
     gpu: bool,
+    min: u64,
     max: u64,
 }
 

@@ -1,12 +1,16 @@
-//! `again`: planning again, after a plan has been written, changes nothing.
+//! `again`: planning again, after a plan has been written, changes nothing. At a limit, up to four further plans may add to
+//! the first, and none undoes an earlier one.
 
 use ostler_lifecycle::{Event, Instance};
-use ostler_model::InstanceId;
-use ostler_planner::{Plan, Snapshot, Step, plan};
+use ostler_model::{EndCause, InstanceId, LaunchCause};
+use ostler_planner::{Plan, PoolReport, Reason, Snapshot, Step, plan};
 use std::collections::BTreeMap;
 
 /// Ray's own way counts on nodes that it ends in the same round. What is missing then comes with the next ones.
 const RAYS_ROUNDS: usize = 5;
+
+/// Nearly always, the second plan is the last that adds something.
+const FOLLOW_UPS: usize = 4;
 
 /// # Errors
 /// What the second plan changes.
@@ -19,11 +23,53 @@ pub(crate) fn again(snapshot: &Snapshot, first: &Plan) -> Result<(), String> {
     for _ in 1..rounds {
         next = after(&next, &plan(&next));
     }
-    let second = plan(&next);
-    if second.steps.is_empty() {
-        return Ok(());
+    let follow_ups = if rounds == 1 && is_at_a_limit(&next, first) { FOLLOW_UPS } else { 0 };
+    let mut earlier = vec![first.steps.clone()];
+    loop {
+        let further = plan(&next);
+        if further.steps.is_empty() {
+            return Ok(());
+        }
+        let undoes = further.steps.iter().any(|step| earlier.iter().any(|plan| undoes(step, plan)));
+        if earlier.len() > follow_ups || undoes {
+            let earlier: Vec<String> = earlier.iter().map(|one| steps(one)).collect();
+            return Err(format!(
+                "after {} planning again gives {}",
+                earlier.join(", then "),
+                steps(&further.steps)
+            ));
+        }
+        next = after(&next, &further);
+        earlier.push(further.steps);
     }
-    Err(format!("after {} planning again gives {}", steps(first), steps(&second)))
+}
+
+/// Did a limit hold something back, or force something? `next` is the state after the plan.
+fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
+    use EndCause::{MaxPerPool, MaxTotal, Outdated, PendingIdle, PoolGone, Unready};
+    let is_forced = |step: &Step| {
+        matches!(
+            step.reason,
+            Reason::Removed { cause: MaxPerPool | MaxTotal | Outdated | PendingIdle | PoolGone | Unready }
+                | Reason::Wanted { cause: LaunchCause::Min }
+        )
+    };
+    let is_full =
+        |pool: &PoolReport| pool.states.values().sum::<u32>() >= pool.max.max(1) || !pool.reasons.is_empty();
+    plan.steps.iter().any(is_forced)
+        || plan.report.pools.iter().any(is_full)
+        || plan.report.unplaced.iter().any(|left| !left.impossible)
+        || plan.report.instances.iter().any(|one| next.pools.iter().all(|pool| pool.id != one.pool))
+        || next.memory.pools.values().any(|pool| pool.shortage.is_some())
+        || !next.memory.announced.is_empty()
+}
+
+/// Does the step remove what the plan launched, or keep what it removed?
+fn undoes(step: &Step, plan: &[Step]) -> bool {
+    let is_decision = |step: &Step| {
+        matches!(step.reason, Reason::Wanted { .. } | Reason::Removed { .. } | Reason::DrainTakenBack)
+    };
+    is_decision(step) && plan.iter().any(|earlier| earlier.instance == step.instance && is_decision(earlier))
 }
 
 /// The same moment once the plan has been written.
@@ -47,10 +93,10 @@ fn after(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
     }
 }
 
-fn steps(plan: &Plan) -> String {
+fn steps(plan: &[Step]) -> String {
     let step = |step: &Step| {
         let event = step.event.as_ref().map_or("made", Event::code);
         format!("{} of {} {event} ({})", step.instance, step.pool, step.reason.code())
     };
-    plan.steps.iter().map(step).collect::<Vec<_>>().join(", ")
+    plan.iter().map(step).collect::<Vec<_>>().join(", ")
 }

@@ -1,6 +1,6 @@
-//! `bounds`: no more machines than the maximums, counting all that exist.
+//! `bounds`: no more machines than the maximums and the `limits` allow, counting all that exist.
 
-use super::{Check, asked_for, record_of};
+use super::{Check, asked_for, limits, record_of};
 use crate::world::{Site, World};
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{CloudInstance, PoolId, Timestamp};
@@ -25,10 +25,15 @@ fn within(world: &World, site: &Site) -> Result<(), String> {
     let new = site.machines.iter().filter(|machine| machine.created_at == Some(world.now));
     for machine in new.filter(|machine| is_expected(site, machine) && !is_older_wish(site, machine)) {
         let Some(pool) = site.pool(&machine.pool) else { continue };
+        let asked_at = asked_for(site, machine).map_or(world.now, Instance::since);
+        if let Some(limit) =
+            limits::exceeded(site, pool, asked_at, |one| counted(site, Some(&one.id), asked_at))
+        {
+            return Err(format!("a new machine of pool {} exceeds {limit}", pool.id));
+        }
         if site.machines.len() <= site.setup.policy.max_workers.unwrap_or(u32::MAX).min(pool.max) as usize {
             continue;
         }
-        let asked_at = asked_for(site, machine).map_or(world.now, Instance::since);
         let count = counted(site, Some(&pool.id), asked_at);
         if count > u64::from(pool.max) {
             return Err(format!("pool {} has {count} machines, at most {} may be", pool.id, pool.max));

@@ -3,19 +3,22 @@
 use super::Check;
 use crate::cluster::AnyCluster;
 use crate::world::{Site, World};
-use ostler_model::{EndCause, Millis, NodeId, WorkloadId};
-use std::collections::{BTreeMap, BTreeSet};
+use ostler_model::{EndCause, Millis, NodeId, Timestamp, WorkloadId};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Busy {
     seen: BTreeMap<WorkloadId, usize>,
     /// Polars workers that Ostler let go right after their scheduler had spared them. The protocol has no drain, so
     /// nothing can keep the scheduler from starting a query on one while it is being terminated.
-    released: BTreeSet<NodeId>,
+    released: BTreeMap<NodeId, Timestamp>,
 }
 
 /// From a request for fewer workers until the decision is in the store.
 const RIGHT_AFTER: Millis = Millis::secs(30);
+
+/// From that decision, or from the end of the faults that delayed it, until the machine is gone.
+const ENDS_WITHIN: Millis = Millis::secs(120);
 
 impl Check for Busy {
     fn name(&self) -> &'static str {
@@ -30,7 +33,9 @@ impl Check for Busy {
                     .filter(|record| record.state().cloud().is_some())
                     .map(|record| record.name().as_str());
                 self.released.extend(
-                    names.filter(|name| polars.has_spared(name, world.now - RIGHT_AFTER)).map(NodeId::from),
+                    names
+                        .filter(|name| polars.has_spared(name, world.now - RIGHT_AFTER))
+                        .map(|name| (name.into(), world.now)),
                 );
             }
             let killed = site.cluster.killed();
@@ -39,7 +44,12 @@ impl Check for Busy {
                 continue;
             }
             self.seen.insert(id.clone(), killed.len());
-            for one in killed[seen..].iter().filter(|one| !self.released.contains(&one.node)) {
+            let is_excused = |node: &NodeId| {
+                self.released
+                    .get(node)
+                    .is_some_and(|&at| world.now <= at.max(world.troubled_until) + ENDS_WITHIN)
+            };
+            for one in killed[seen..].iter().filter(|one| !is_excused(&one.node)) {
                 if let Some(cause) = one.by_us.filter(|cause| !is_allowed(world, site, *cause)) {
                     return Err(format!(
                         "{} at work on {} failed: it was ended as {cause}",

@@ -1,9 +1,9 @@
 //! `minimum`: a pool is not below its minimum for long while nothing is in the way.
 
-use super::Check;
+use super::{Check, limits};
 use crate::cluster::AnyCluster;
 use crate::world::{Site, World};
-use ostler_model::{Millis, PoolId, Timestamp, WorkloadId};
+use ostler_model::{Millis, Pool, PoolId, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
 /// Longer than a machine takes to be found missing, asked for again (over the longest back-off of the scenarios),
@@ -25,7 +25,8 @@ impl Check for Minimum {
             for pool in site.setup.pools.iter().filter(|pool| pool.min > 0 && !is_by_number(site)) {
                 let key = (id.clone(), pool.id.clone());
                 let count = site.live_machines().filter(|machine| machine.pool == pool.id).count();
-                let below = (count as u64) < u64::from(pool.min.min(pool.max)) && is_possible(site);
+                let below =
+                    (count as u64) < u64::from(pool.min.min(pool.max)) && is_possible(site, pool, world.now);
                 // Busy machines of other pools are not ended to make room.
                 let is_full =
                     site.setup.policy.max_workers.is_some_and(|max| site.machines.len() >= max as usize);
@@ -51,9 +52,9 @@ pub(super) fn is_by_number(site: &Site) -> bool {
     matches!(site.cluster, AnyCluster::Polars(_))
 }
 
-/// A maximum over all pools comes before the minimums, and so do `limits`.
-pub(super) fn is_possible(site: &Site) -> bool {
+/// A maximum over all pools comes before the minimums, and so does a limit that other machines have used up.
+pub(super) fn is_possible(site: &Site, pool: &Pool, now: Timestamp) -> bool {
     let total: u64 = site.setup.pools.iter().map(|pool| u64::from(pool.min.min(pool.max))).sum();
-    site.setup.policy.limits.is_none()
+    limits::allow(site, pool, 1, now)
         && site.setup.policy.max_workers.is_none_or(|max| total <= u64::from(max))
 }

@@ -5,6 +5,7 @@ mod again;
 mod bounds;
 mod busy;
 mod legal;
+mod limits;
 mod minimum;
 mod neglected;
 mod owned;

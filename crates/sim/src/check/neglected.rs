@@ -1,6 +1,6 @@
 //! `neglected`: once faults are over, no request waits for long if a pool could serve it.
 
-use super::Check;
+use super::{Check, limits};
 use crate::world::{Site, World};
 use ostler_model::{Millis, Pool, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
@@ -48,14 +48,14 @@ impl Check for Neglected {
     }
 }
 
-/// Requests that wait although a pool could get another machine for them. Workloads with `limits` are not judged.
+/// Requests that wait although a pool could get another machine for them.
 pub(crate) fn neglected<'w>(world: &'w World, site: &'w Site) -> impl Iterator<Item = String> {
     let has_room = |pool: &Pool, more: u64| {
         let here = site.machines.iter().filter(|machine| machine.pool == pool.id).count() as u64;
         let all = site.machines.len() as u64;
         let max = site.pool(&pool.id).map_or(0, |pool| u64::from(pool.max));
         here + more <= max
-            && site.setup.policy.limits.is_none()
+            && limits::allow(site, pool, more, world.now)
             && site.setup.policy.max_workers.is_none_or(|max| all + more <= u64::from(max))
     };
     site.cluster.neglected(world.now, &has_room).into_iter()

@@ -6,16 +6,22 @@ use super::record_of;
 use crate::simulation::Broken;
 use crate::world::{Site, World};
 use ostler_lifecycle::Instance;
+use ostler_model::{Millis, Pool, Timestamp};
 
+/// Machines of a schedule that has just ended may still be waiting for their timeout.
+const JUST_NOW: Millis = Millis::secs(100);
+
+/// `clock` is Ostler's time, by which schedules apply.
+///
 /// # Errors
 /// The first thing that is not so.
-pub(crate) fn settled(world: &World) -> Result<(), Broken> {
-    let judge = |site| at_rest(world, site);
+pub(crate) fn settled(world: &World, clock: Timestamp) -> Result<(), Broken> {
+    let judge = |site| at_rest(world, site, clock);
     let broken = |what| Broken { at: world.now, check: "settled", what };
     world.sites.values().try_for_each(judge).map_err(broken)
 }
 
-fn at_rest(world: &World, site: &Site) -> Result<(), String> {
+fn at_rest(world: &World, site: &Site, clock: Timestamp) -> Result<(), String> {
     if let Some(machine) = site.machines.iter().find(|machine| record_of(site, machine).is_none()) {
         return Err(format!("machine {} of {} has no record", machine.id, machine.pool));
     }
@@ -27,11 +33,17 @@ fn at_rest(world: &World, site: &Site) -> Result<(), String> {
         return Err(format!("record {} ({}) has no machine", record.id(), record.state().name()));
     }
     let workers = site.cluster.workers(world.now);
+    let policy = &site.setup.policy;
+    let scheduled =
+        |pool: &Pool| policy.min_at(pool, clock).max(policy.min_at(pool, clock - JUST_NOW)).min(pool.max);
     if is_by_number(site) {
         let count: u64 = workers.values().sum();
         let min: u64 = site.setup.pools.iter().map(|pool| u64::from(pool.min.min(pool.max))).sum();
         let wrong = || Err(format!("there are {count} workers, the minimum is {min}"));
-        return if count == min { Ok(()) } else { wrong() };
+        // Nobody tells Ostler when the workers of a schedule are free, so they stay until the next request.
+        let most = min + policy.schedule.iter().map(|one| u64::from(one.min)).sum::<u64>();
+        let is_limited = !site.setup.pools.iter().all(|pool| is_possible(site, pool, world.now));
+        return if count <= most && (count >= min || is_limited) { Ok(()) } else { wrong() };
     }
     if let Some(pool) = workers.keys().find(|pool| site.pool(pool).is_none()) {
         return Err(format!("pool {pool} is no longer configured, and still has workers"));
@@ -39,7 +51,14 @@ fn at_rest(world: &World, site: &Site) -> Result<(), String> {
     for pool in &site.setup.pools {
         let count = workers.get(&pool.id).copied().unwrap_or(0);
         let min = u64::from(pool.min.min(pool.max));
-        if (count < min && is_possible(site)) || count > min {
+        let headroom = policy.kubernetes().into_iter().flat_map(|kube| &kube.headroom);
+        let group = |pool: &Pool| pool.node.as_ref().and_then(|node| node.group.clone());
+        let is_here = |one: &Pool| one.id == pool.id || group(one).is_some() && group(one) == group(pool);
+        let headroom: u32 =
+            headroom.filter(|one| site.pool(&one.pool).is_some_and(is_here)).map(|one| one.count).sum();
+        if (count < min && is_possible(site, pool, world.now))
+            || count > u64::from(scheduled(pool).max(headroom))
+        {
             return Err(format!("pool {} has {count} workers, its minimum is {min}", pool.id));
         }
     }

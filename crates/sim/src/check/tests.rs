@@ -183,7 +183,7 @@ fn a_step_is_illegal() {
 
 #[test]
 fn something_is_left_over() {
-    let judge = |world: &World| settled(world).map_err(|broken| broken.check);
+    let judge = |world: &World| settled(world, world.now).map_err(|broken| broken.check);
     let mut simulation = at(360);
     site(&mut simulation).records.clear();
     assert_eq!(judge(&simulation.world), Err("settled"));

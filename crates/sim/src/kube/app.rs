@@ -3,7 +3,7 @@
 use super::VirtualKube;
 use ostler_config::scenario::Pods;
 use ostler_model::kube::{
-    AffinityTerm, Eviction, KubeNode, LabelSelector, PODS, Pod, PodSpec, Spread, Taint, Toleration,
+    AffinityTerm, Cluster, Eviction, KubeNode, LabelSelector, PODS, Pod, PodSpec, Spread, Taint, Toleration,
 };
 use ostler_model::{NodeId, Quantity, Timestamp};
 use ostler_packing::pods::ledger::Ledger;
@@ -134,7 +134,10 @@ impl VirtualKube {
         let priority = |pod: &Pod| -cluster.specs[pod.spec as usize].priority;
         waiting
             .sort_by(|a, b| (priority(a), a.created_at, &a.name).cmp(&(priority(b), b.created_at, &b.name)));
-        for pod in waiting {
+        for &pod in &waiting {
+            if cluster.specs[pod.spec as usize].group.is_some() && !self.admits(&cluster, &mut ledger, pod) {
+                continue;
+            }
             let nodes: Vec<_> = ledger.nodes().collect();
             let open = |n: usize| cluster.nodes.get(n).is_some_and(|node| node.ready && !node.draining);
             let mut best: Option<(i64, usize)> = None;
@@ -154,6 +157,17 @@ impl VirtualKube {
                 return self.schedule(now);
             }
         }
+    }
+
+    /// Has the pod's gang started, or is there room for all of it?
+    fn admits(&self, cluster: &Cluster, ledger: &mut Ledger<'_>, pod: &Pod) -> bool {
+        let members = || self.pods.values().filter(|one| one.app == self.pods[&pod.name].app);
+        let open = ledger.nodes().zip(&cluster.nodes).filter(|(_, node)| node.ready && !node.draining);
+        let (open, mark): (Vec<_>, _) = (open.map(|(node, _)| node).collect(), ledger.mark());
+        let fits = members()
+            .all(|_| open.iter().any(|&node| ledger.fits(pod.spec, node) && ledger.place(pod.spec, node)));
+        ledger.back_to(mark);
+        fits || members().any(|one| one.node.is_some())
     }
 
     /// Does any node have the CPU for a pending pod, if pods of a lower priority make way?

@@ -18,6 +18,7 @@ use ostler_model::{
     CloudId, CloudInstance, EndCause, Failure, FailureClass, Millis, NodeId, Pool, PoolId, Resources,
     Timestamp, WorkloadState,
 };
+use ostler_packing::pods::ledger::Ledger;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -166,15 +167,33 @@ impl Cluster for VirtualKube {
         self.worked.contains(machine)
     }
 
-    fn neglected(&self, _: Timestamp, has_room: &dyn Fn(&Pool, u64) -> bool) -> Vec<String> {
-        let takes = |pool: &Pool, spec: &PodSpec| {
-            spec.requests.iter().all(|(name, amount)| amount <= pool.resources.get(name))
+    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Pool, u64) -> bool) -> Vec<String> {
+        let pools = self.pools.values().map(|(pool, _)| pool);
+        let waits = self.pods.values().any(|pod| pod.node.is_none());
+        let new: Vec<KubeNode> = pools.filter(|pool| waits && has_room(pool, 1)).map(nodes::empty).collect();
+        let Some(cluster) = new.first().and_then(|_| self.look(now).cluster) else { return Vec::new() };
+        let mut ledger = Ledger::new(&cluster, &self.policy);
+        let mut could_run = |spec: u32| {
+            new.iter().any(|node| {
+                let mark = ledger.mark();
+                let node = ledger.add_node(node);
+                let fits = ledger.fits(spec, node);
+                ledger.back_to(mark);
+                fits
+            })
         };
-        let could_run =
-            |spec: &PodSpec| self.pools.values().any(|(pool, _)| takes(pool, spec) && has_room(pool, 1));
-        let waiting = self.pods.iter().filter(|(_, pod)| pod.node.is_none());
-        let waiting = waiting.filter(|(_, pod)| could_run(&self.apps[&pod.app].spec));
-        waiting.map(|(name, _)| format!("pod {name}")).collect()
+        let waiting = cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none());
+        // A gang needs at most one new node for each of its pods.
+        let has_room_for_gang = |spec: u32| {
+            let pods = waiting.clone().filter(|pod| pod.spec == spec);
+            cluster.specs[spec as usize].group.is_none()
+                || self.pools.values().any(|(pool, _)| has_room(pool, pods.clone().count() as u64))
+        };
+        waiting
+            .clone()
+            .filter(|pod| could_run(pod.spec) && has_room_for_gang(pod.spec))
+            .map(|pod| format!("pod {}", pod.name))
+            .collect()
     }
 
     fn is_busy(&self) -> bool {
@@ -228,6 +247,7 @@ impl VirtualKube {
         app.owner = Some(if event.job { "Job" } else { "ReplicaSet" });
         app.spec.requests.0.extend(event.requests.0.0.clone());
         app.ignored = event.gated.then_some("it has a scheduling gate");
+        app.spec.group = event.gang.then(|| event.app.as_str().into());
         app::constrain(&mut app.spec, event);
     }
 }

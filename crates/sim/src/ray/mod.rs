@@ -15,9 +15,10 @@ pub use work::{Kind, Stage, Work};
 use crate::cluster::{Cluster, Killed, Progress, Request, running};
 use ostler_config::scenario::{Event, Habits, Speed};
 use ostler_engine::Setup;
+use ostler_model::demand::is_special;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Millis, Node, NodeId, Pool, PoolId,
-    Shape, Timestamp, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Labels, Millis, Node, NodeId, Pool,
+    PoolId, Resources, Shape, Timestamp, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +34,8 @@ pub struct VirtualRay {
     nodes: BTreeMap<NodeId, VirtualNode>,
     speed: Speed,
     pools: BTreeMap<PoolId, (Pool, Habits)>,
+    head_pool: Option<PoolId>,
+    reserved: BTreeSet<PoolId>,
     /// Machines that run, with the time at which their node joins (`None`: never).
     met: BTreeMap<CloudId, (PoolId, Option<Timestamp>)>,
     drained_for: BTreeMap<NodeId, EndCause>,
@@ -54,7 +57,7 @@ pub struct VirtualRay {
 const DEAD_SHOWN_FOR: Millis = Millis::secs(60);
 
 impl VirtualRay {
-    /// A cluster with a head that takes no work.
+    /// A cluster with a head, which gets the resources of its pool when the cluster is configured.
     pub(crate) fn new(speed: &Speed) -> Self {
         let mut ray = Self {
             work: Vec::new(),
@@ -62,6 +65,8 @@ impl VirtualRay {
             nodes: BTreeMap::new(),
             speed: speed.clone(),
             pools: BTreeMap::new(),
+            head_pool: None,
+            reserved: BTreeSet::new(),
             met: BTreeMap::new(),
             drained_for: BTreeMap::new(),
             joined: 0,
@@ -137,13 +142,20 @@ impl VirtualRay {
         }
     }
 
+    fn made_of(&self, pool: Option<&PoolId>) -> (Resources, Labels) {
+        let Some((pool, habits)) = pool.and_then(|pool| self.pools.get(pool)) else {
+            return Default::default();
+        };
+        let mut total = pool.resources.clone();
+        total.0.extend(habits.allocatable.0.clone());
+        (total, pool.labels.clone())
+    }
+
     fn join(&mut self, cloud: Option<CloudId>, pool: Option<PoolId>, now: Timestamp) {
         self.joined += 1;
         let id = NodeId::new(format!("node-{:04}", self.joined));
-        let made_of = pool.as_ref().and_then(|pool| self.pools.get(pool));
-        let (mut total, labels) =
-            made_of.map(|(pool, _)| (pool.resources.clone(), pool.labels.clone())).unwrap_or_default();
-        total.0.extend(made_of.map(|(_, habits)| habits.allocatable.0.clone()).unwrap_or_default());
+        let (total, labels) =
+            self.made_of(if cloud.is_some() { pool.as_ref() } else { self.head_pool.as_ref() });
         let node = VirtualNode {
             id: id.clone(),
             cloud,
@@ -158,6 +170,7 @@ impl VirtualRay {
             free: total.clone(),
             total,
             labels,
+            shared: BTreeMap::new(),
         };
         self.nodes.insert(id, node);
     }
@@ -206,6 +219,12 @@ impl Cluster for VirtualRay {
         for pool in &setup.pools {
             let habits = habits.get(&pool.id).cloned().unwrap_or_default();
             self.pools.insert(pool.id.clone(), (pool.clone(), habits));
+        }
+        self.head_pool = setup.policy.head_pool().cloned();
+        self.reserved = setup.policy.ray().map(|ray| ray.reserved.clone()).unwrap_or_default();
+        let (total, labels) = self.made_of(self.head_pool.as_ref());
+        for head in self.nodes.values_mut().filter(|node| node.is_head() && node.running == 0) {
+            (head.total, head.free, head.labels) = (total.clone(), total.clone(), labels.clone());
         }
     }
 
@@ -316,7 +335,10 @@ impl Cluster for VirtualRay {
         let waits = |(_, work): &(usize, &Work)| work.waits(now) && !matches!(work.kind, Kind::Floor { .. });
         let could_run = |work: &Work| {
             let (shape, nodes) = work.hosts();
-            pools().any(|pool| takes(pool, &shape) && has_room(pool, nodes))
+            let is_meant = |pool: &Pool| {
+                !self.reserved.contains(&pool.id) || shape.resources.0.keys().any(|name| is_special(name))
+            };
+            pools().any(|pool| takes(pool, &shape) && is_meant(pool) && has_room(pool, nodes))
         };
         let open = self.work.iter().enumerate().skip(self.started);
         let waiting = open.filter(waits).filter(|(_, work)| could_run(work));
@@ -356,7 +378,11 @@ impl Cluster for VirtualRay {
 /// Does an empty machine of the pool take the request?
 fn takes(pool: &Pool, shape: &Shape) -> bool {
     let labels = shape.selectors.is_empty() || shape.selectors.iter().any(|s| s.matches(&pool.labels));
-    labels && shape.resources.iter().all(|(name, amount)| amount <= pool.resources.get(name))
+    labels
+        && shape
+            .resources
+            .iter()
+            .all(|(name, amount)| amount <= pool.resources.get(name).max(node::unlisted(name)))
 }
 
 fn free(nodes: &mut BTreeMap<NodeId, VirtualNode>, on: &[NodeId], shape: &Shape, at: Timestamp) {

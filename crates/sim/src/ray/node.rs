@@ -1,7 +1,15 @@
 //! A node of the virtual cluster.
 
 use crate::cluster::used_share;
-use ostler_model::{CloudId, Labels, Millis, Node, NodeId, NodeStatus, PoolId, Resources, Shape, Timestamp};
+use ostler_model::demand::ACCELERATORS;
+use ostler_model::{
+    CloudId, Labels, Millis, Node, NodeId, NodeStatus, PoolId, Quantity, Resources, Shape, Timestamp,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Every node has one of each resource whose name begins with this, and lists it only while it is in use.
+const IMPLICIT: &str = "node:__internal_implicit_resource_";
 
 /// One member of the cluster.
 #[derive(Debug, Clone)]
@@ -29,6 +37,8 @@ pub struct VirtualNode {
     pub(super) total: Resources,
     pub(super) free: Resources,
     pub(super) labels: Labels,
+    /// The fractions that run on each accelerator that is shared, by resource.
+    pub(super) shared: BTreeMap<Arc<str>, Vec<Vec<Quantity>>>,
 }
 
 /// How a node is.
@@ -55,6 +65,11 @@ pub enum Life {
     },
 }
 
+/// How much is free of a resource that a node does not list.
+pub(super) fn unlisted(name: &str) -> Quantity {
+    if name.starts_with(IMPLICIT) { Quantity::ONE } else { Quantity::ZERO }
+}
+
 impl VirtualNode {
     pub(super) fn is_head(&self) -> bool {
         self.cloud.is_none()
@@ -70,21 +85,51 @@ impl VirtualNode {
             return false;
         }
         let labels = shape.selectors.is_empty() || shape.selectors.iter().any(|s| s.matches(&self.labels));
-        labels && shape.resources.iter().all(|(name, amount)| amount <= self.free.get(name))
+        labels && shape.resources.iter().all(|(name, amount)| self.has_room(name, amount))
+    }
+
+    /// As in Ray, a fraction of an accelerator must fit on one, and a whole one is not shared.
+    fn has_room(&self, name: &str, amount: Quantity) -> bool {
+        let Some(shared) = self.shared.get(name) else {
+            return amount <= self.free.0.get(name).copied().unwrap_or_else(|| unlisted(name));
+        };
+        let room = |parts: &Vec<Quantity>| Quantity::ONE - parts.iter().copied().sum();
+        let whole = self.free.get(name) - shared.iter().map(room).sum();
+        amount <= whole || shared.iter().any(|parts| amount <= room(parts))
     }
 
     pub(super) fn take(&mut self, shape: &Shape) {
         for (name, amount) in shape.resources.iter() {
-            let free = self.free.0.entry(name.clone()).or_default();
+            if name.starts_with(IMPLICIT) {
+                self.total.0.insert(name.clone(), Quantity::ONE);
+            }
+            let free = self.free.0.entry(name.clone()).or_insert_with(|| unlisted(name));
             *free = free.saturating_sub(amount);
+            if ACCELERATORS.contains(&&**name) && Quantity::ZERO < amount && amount < Quantity::ONE {
+                // Ray takes the fullest accelerator that has room.
+                let shared = self.shared.entry(name.clone()).or_default();
+                let used = |parts: &Vec<Quantity>| parts.iter().copied().sum::<Quantity>();
+                let with_room = shared.iter_mut().filter(|parts| used(parts) + amount <= Quantity::ONE);
+                match with_room.max_by_key(|parts| used(parts)) {
+                    Some(parts) => parts.push(amount),
+                    None => shared.push(vec![amount]),
+                }
+            }
         }
-        self.free.drop_zeros(); // as Ray does
+        self.free.0.retain(|name, free| !free.is_zero() || name.starts_with(IMPLICIT)); // as Ray does
         self.running += 1;
         self.measure();
     }
 
     pub(super) fn give_back(&mut self, shape: &Shape, now: Timestamp) {
         self.free.add(&shape.resources);
+        for (name, shared) in &mut self.shared {
+            let amount = shape.resources.get(name);
+            if let Some(parts) = shared.iter_mut().find(|parts| parts.contains(&amount)) {
+                parts.iter().position(|part| *part == amount).map(|n| parts.remove(n));
+            }
+            shared.retain(|parts| !parts.is_empty());
+        }
         self.measure();
         self.running = self.running.saturating_sub(1);
         if self.running == 0 {

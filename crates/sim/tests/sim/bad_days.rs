@@ -1,6 +1,6 @@
 //! Days on which many things break at once. `cargo xtask bad-days --seeds N` plays more of them.
 
-use ostler_sim::bad_days::{play, scenario};
+use ostler_sim::bad_days::{plain_scenario, play, scenario};
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,12 +31,14 @@ fn a_thousand_seeds() {
     check(&(0..1000).map(|seed| (format!("seed {seed}"), scenario(seed))).collect::<Vec<_>>());
 }
 
-/// Seeds beyond these that have failed, whole.
+/// Seeds beyond these that have failed, whole. Those marked with `+` did so with their optional features.
 #[test]
 fn seeds_that_once_failed() {
-    let seeds = include_str!("../failed-seeds.txt").split_whitespace();
-    let day = |seed: &str| (format!("seed {seed}"), scenario(seed.parse().expect("a number")));
-    check(&seeds.map(day).collect::<Vec<_>>());
+    let day = |seed: &str| {
+        let write = if seed.starts_with('+') { scenario } else { plain_scenario };
+        (format!("seed {seed}"), write(seed.parse().expect("a number")))
+    };
+    check(&include_str!("../failed-seeds.txt").split_whitespace().map(day).collect::<Vec<_>>());
 }
 
 /// The shortest history of every fault that was found, each with what went wrong.

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-fn scenarios() -> Vec<PathBuf> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/reports");
+fn scenarios(folder: &str) -> Vec<PathBuf> {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios").join(folder);
     let entries = std::fs::read_dir(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
     let paths = entries.map(|entry| entry.expect("an entry").path());
     let mut paths: Vec<PathBuf> =
@@ -18,7 +18,12 @@ fn scenarios() -> Vec<PathBuf> {
 /// What is not as the file says.
 fn play(path: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(path).expect("it can be read");
-    if !text.lines().take_while(|line| line.starts_with('#')).any(|line| line.contains("https://github.com/"))
+    let is_report = path.parent().is_some_and(|folder| folder.ends_with("reports"));
+    if is_report
+        && !text
+            .lines()
+            .take_while(|line| line.starts_with('#'))
+            .any(|line| line.contains("https://github.com/"))
     {
         return vec!["it does not link to its report".to_owned()];
     }
@@ -33,8 +38,17 @@ fn play(path: &Path) -> Vec<String> {
 
 #[test]
 fn reported_problems_do_not_happen() {
-    let (paths, next, failed) = (scenarios(), AtomicUsize::new(0), Mutex::new(Vec::new()));
-    assert!(paths.len() > 50, "only {} scenarios", paths.len());
+    check("reports", 50);
+}
+
+#[test]
+fn work_gets_the_machines_that_it_needs_and_no_others() {
+    check("scaling", 20);
+}
+
+fn check(folder: &str, fewest: usize) {
+    let (paths, next, failed) = (scenarios(folder), AtomicUsize::new(0), Mutex::new(Vec::new()));
+    assert!(paths.len() > fewest, "only {} scenarios", paths.len());
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for _ in 0..cores {

@@ -50,8 +50,8 @@ timeline:
         expect![[r#"
             simulated  10 min
             requests   40 served, 0 waiting
-            wait       median 31.2 s, p95 35.8 s, max 35.8 s
-            machines   32 launched, 4895 machine-seconds, cost 0.3326
+            wait       median 31.2 s, p95 38.4 s, max 38.4 s
+            machines   32 launched, 4891 machine-seconds, cost 0.3300
             failures   0 by Ostler, 1 by others
         "#]],
     );

@@ -1,8 +1,9 @@
 //! Plays `scenarios/settings`, and changes their snapshots for what scenarios cannot say.
 
+use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, Taint, TaintEffect, Window};
 use ostler_model::{Millis, Node, NodeStatus, Price, WorkloadState};
-use ostler_planner::{Plan, Reason, Snapshot, Vocabulary, plan};
+use ostler_planner::{Plan, Reason, Snapshot, Step, Vocabulary, plan};
 use ostler_sim::{Simulation, load_scenario};
 use std::path::Path;
 use std::sync::Arc;
@@ -114,12 +115,15 @@ fn what_waits_or_stays_names_the_setting() {
 }
 
 #[test]
-fn a_lower_limit_holds_queued_launches_and_removes_nothing() {
+fn a_lower_limit_withdraws_queued_launches_and_removes_nothing() {
     let mut snapshot = first(&read("ray-spending-per-month.yaml"), "machine_appeared");
     assert!(gives(&plan(&snapshot), "launch_turn"));
     snapshot.policy.limits.as_mut().expect("limits").per_hour = Some(Price(1));
-    assert!(plan(&snapshot).steps.iter().all(|step| step.reason == Reason::MachineAppeared));
-    explains(&snapshot, "waiting: it would exceed `limits.per_hour`");
+    let withdraws = |step: &Step| matches!(step.event, Some(Event::Withdrawn { .. }));
+    let steps = plan(&snapshot).steps;
+    assert!(steps.iter().any(withdraws));
+    assert!(steps.iter().all(|step| step.reason == Reason::MachineAppeared || withdraws(step)));
+    explains(&snapshot, "would exceed `limits.per_hour`");
 }
 
 #[test]

@@ -127,6 +127,7 @@ pub(super) fn pod_spec(
         priority: spec.priority.or_else(|| priority(spec.priority_class_name.as_deref())).unwrap_or(0),
         never_preempts: spec.preemption_policy.as_deref() == Some("Never"),
         scheduler: spec.scheduler_name.as_deref().unwrap_or(DEFAULT_SCHEDULER).into(),
+        group: spec.scheduling_group.and_then(|group| group.pod_group_name).map(Arc::from),
         tolerations: tolerations(spec.tolerations, &mut odd),
         node_selector: super::labels(spec.node_selector),
         ..PodSpec::default()
@@ -153,9 +154,6 @@ fn priority(class: Option<&str>) -> Option<i32> {
 
 /// What only others can judge.
 fn unjudged(spec: &core::PodSpec) -> Option<String> {
-    if spec.scheduling_group.is_some() {
-        return Some("it is placed together with its group (schedulingGroup)".to_owned());
-    }
     let volumes = spec.volumes.iter().flatten();
     let single = volumes.filter_map(|volume| {
         let kinds = [
@@ -230,7 +228,8 @@ fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Evic
         not_before: keep.and_then(duration).map(|span| started + span),
         window: annotation(meta, DISRUPTION_WINDOW)
             .map(|text| Arc::new(Window::parse(text).unwrap_or_default())),
-        on_completion: told == Some("on-completion"),
+        // Evicting one pod of a group would usually restart all of them.
+        on_completion: told == Some("on-completion") || spec.scheduling_group.is_some() && safe.is_none(),
         grace: grace.map_or(GRACE, Millis::secs),
     }
 }

@@ -1,13 +1,13 @@
 //! Machines of kinds that are alike are spread over them evenly, those that exist counted.
 
 use super::fill::Scene;
-use super::open::Bounds;
 use super::{Batch, Packed};
+use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// Moves machines between kinds that may stand for each other.
-pub(super) fn out(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed) {
+pub(super) fn out(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) {
     if scene.kinds.iter().all(|kind| kind.alike.len() < 2) {
         return;
     }
@@ -20,20 +20,20 @@ pub(super) fn out(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed) {
         here[batch.kind] += batch.count;
     }
     mixed.sort_by(|a, b| (&a.holds, a.kind).cmp(&(&b.holds, b.kind)));
-    mixed.iter().for_each(|batch| bounds.give_back(batch.kind, batch.count));
+    mixed.iter().for_each(|batch| supply.give_back(batch.kind, batch.count));
     for batch in mixed {
         let mut count = batch.count;
         while count > 0 {
             let alike = scene.kinds[batch.kind].alike.iter().copied();
-            let room = alike.filter(|&k| bounds.room(k) > 0);
+            let room = alike.filter(|&k| supply.left(k) > 0 && supply.weighs_no_more(k, batch.kind));
             let mut order: Vec<usize> = room.collect();
             order.sort_by_key(|&k| (here[k], k));
             // The kind it was opened of has room at the least: it was given back.
             let kind = order.first().copied().unwrap_or(batch.kind);
             // Up to the next fuller one at once, then one at a time.
             let gap = order.get(1).map_or(count, |&next| here[next] - here[kind]);
-            let taken = gap.clamp(1, count).min(bounds.room(kind).max(1));
-            bounds.take(kind, taken);
+            let taken = gap.clamp(1, count).min(supply.left(kind).max(1));
+            supply.take(kind, taken);
             here[kind] += taken;
             count -= taken;
             *batches.entry((kind, batch.holds.clone())).or_default() += taken;

@@ -2,11 +2,11 @@
 
 use super::Packed;
 use super::fill::Scene;
-use super::open::Bounds;
+use crate::supply::Supply;
 use alloc::vec::Vec;
 
 /// Exchanges machines for cheaper ones that hold the same.
-pub(super) fn each(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed) {
+pub(super) fn each(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) {
     let mut order: Vec<usize> = (0..scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
     order.sort_by_key(|&k| (scene.kinds[k].price, k));
     let mut at = 0;
@@ -24,15 +24,15 @@ pub(super) fn each(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed) 
         };
         let dear = scene.kinds[batch.kind].price;
         let cheaper = order.iter().copied().take_while(|&k| scene.kinds[k].price < dear);
-        let found = cheaper.filter(|&k| bounds.room(k) > 0).find(|&k| holds(k));
+        let found = cheaper.filter(|&k| supply.left(k) > 0).find(|&k| holds(k));
         let Some(kind) = found else {
             at += 1;
             continue;
         };
-        let count = batch.count.min(bounds.room(kind));
+        let count = batch.count.min(supply.left(kind));
         let mut moved = batch.clone();
-        bounds.give_back(moved.kind, count);
-        bounds.take(kind, count);
+        supply.give_back(moved.kind, count);
+        supply.take(kind, count);
         moved.kind = kind;
         if count == batch.count {
             packed.batches[at] = moved;

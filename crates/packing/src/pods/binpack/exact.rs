@@ -2,8 +2,8 @@
 //! lowest price.
 
 use super::fill::Scene;
-use super::open::Bounds;
 use super::{Batch, Packed};
+use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -33,7 +33,7 @@ struct Search<'s, 'a> {
 }
 
 /// The best packing of what is left, and whether every way was tried; nothing if that is more than a handful.
-pub(super) fn best(scene: &Scene<'_>, bounds: &Bounds, packed: &Packed) -> Option<(Packed, Bounds, bool)> {
+pub(super) fn best(scene: &Scene<'_>, supply: &Supply, packed: &Packed) -> Option<(Packed, Supply, bool)> {
     let served = |g: &usize| scene.kinds.iter().any(|kind| kind.open && kind.takers.binary_search(g).is_ok());
     let groups: Vec<usize> = (0..packed.left.len()).filter(served).collect();
     let count: u64 = groups.iter().map(|&g| packed.left[g]).sum();
@@ -45,23 +45,23 @@ pub(super) fn best(scene: &Scene<'_>, bounds: &Bounds, packed: &Packed) -> Optio
     let mut kinds: Vec<usize> = (0..scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
     kinds.sort_by_key(|&k| (scene.kinds[k].price, k));
     let mut search = Search { scene, requests, kinds, open: Vec::new(), steps: STEPS, best: None };
-    search.place(0, &mut bounds.clone(), 0, 0, 0);
+    search.place(0, &mut supply.clone(), 0, 0, 0);
     let (_, _, machines) = search.best?;
-    let (mut packed, mut bounds) = (packed.clone(), bounds.clone());
+    let (mut packed, mut supply) = (packed.clone(), supply.clone());
     for machine in machines {
         let mut holds: BTreeMap<usize, u64> = BTreeMap::new();
         machine.holds.iter().for_each(|&g| *holds.entry(g).or_default() += 1);
         holds.iter().for_each(|(&g, &count)| packed.left[g] -= count);
-        bounds.take(machine.kind, 1);
+        supply.take(machine.kind, 1);
         packed.batches.push(Batch { kind: machine.kind, count: 1, holds: holds.into_iter().collect() });
     }
-    Some((packed, bounds, search.steps > 0))
+    Some((packed, supply, search.steps > 0))
 }
 
 impl Search<'_, '_> {
     /// Places the requests from `at` on. `from`: the first machine that may take the next one, if it is equal
     /// to the one before.
-    fn place(&mut self, at: usize, bounds: &mut Bounds, left: usize, price: u128, from: usize) {
+    fn place(&mut self, at: usize, supply: &mut Supply, left: usize, price: u128, from: usize) {
         let better = |best: &Option<(usize, u128, Vec<Machine>)>| {
             best.as_ref().is_none_or(|(least, costs, _)| (left, price) < (*least, *costs))
         };
@@ -78,26 +78,26 @@ impl Search<'_, '_> {
             let takes = self.scene.kinds[self.open[n].kind].takers.binary_search(&g).is_ok();
             if takes && self.fits(g, &self.open[n].free) {
                 self.put(g, n, -1);
-                self.place(at + 1, bounds, left, price, if again { n } else { 0 });
+                self.place(at + 1, supply, left, price, if again { n } else { 0 });
                 self.put(g, n, 1);
             }
         }
         for k in 0..self.kinds.len() {
             let kind = self.kinds[k];
             let sort = &self.scene.kinds[kind];
-            if bounds.room(kind) == 0 || sort.takers.binary_search(&g).is_err() {
+            if supply.left(kind) == 0 || sort.takers.binary_search(&g).is_err() {
                 continue;
             }
             let costs = u128::from(sort.price);
             self.open.push(Machine { kind, free: sort.fills.clone(), holds: Vec::new() });
             let n = self.open.len() - 1;
-            bounds.take(kind, 1);
+            supply.take(kind, 1);
             self.put(g, n, -1);
-            self.place(at + 1, bounds, left, price + costs, if again { n } else { 0 });
-            bounds.give_back(kind, 1);
+            self.place(at + 1, supply, left, price + costs, if again { n } else { 0 });
+            supply.give_back(kind, 1);
             self.open.pop();
         }
-        self.place(at + 1, bounds, left + 1, price, if again { self.open.len() } else { 0 });
+        self.place(at + 1, supply, left + 1, price, if again { self.open.len() } else { 0 });
     }
 
     fn fits(&self, g: usize, free: &[i64]) -> bool {

@@ -1,8 +1,9 @@
 //! Several ways of opening machines, and the worst of what came out done again; the cheapest is kept.
 
 use super::fill::{Rule, Scene, Scratch};
-use super::open::{self, Bounds, Way};
+use super::open::{self, Way};
 use super::{Batch, Choice, Packed, downsize, exact};
+use crate::supply::Supply;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
@@ -20,14 +21,14 @@ const MANY: Way = Way { rules: &[Rule::Least], coarse: 40, large: false };
 const PARTS: [u64; 6] = [50, 30, 20, 10, 5, 2];
 
 /// Adds machines to `packed` for what it has left.
-pub(super) fn best(scene: &Scene<'_>, bounds: &mut Bounds, packed: Packed) -> Packed {
-    let mut found: Option<(Packed, Bounds, &Way)> = None;
+pub(super) fn best(scene: &Scene<'_>, supply: &mut Supply, packed: Packed) -> Packed {
+    let mut found: Option<(Packed, Supply, &Way)> = None;
     for way in &WAYS {
-        let (mut next, mut room) = (packed.clone(), bounds.clone());
+        let (mut next, mut room) = (packed.clone(), supply.clone());
         open::all(scene, &mut room, &mut next, way);
         if !matches!(scene.ask.choice, Choice::Cost | Choice::Priority) {
             // The other expanders say how each machine is chosen: the first way is the answer.
-            *bounds = room;
+            *supply = room;
             return next;
         }
         downsize::each(scene, &mut room, &mut next);
@@ -37,17 +38,17 @@ pub(super) fn best(scene: &Scene<'_>, bounds: &mut Bounds, packed: Packed) -> Pa
     }
     if found.as_ref().is_some_and(|(best, ..)| best.unplaced() > packed_away(scene, &packed)) {
         // Not all can have a place: as many as can be, the small ones first.
-        let (mut next, mut room) = (packed.clone(), bounds.clone());
+        let (mut next, mut room) = (packed.clone(), supply.clone());
         open::all(scene, &mut room, &mut next, &MANY);
         downsize::each(scene, &mut room, &mut next);
         if found.as_ref().is_none_or(|(best, ..)| cheaper(scene, &next, best)) {
             found = Some((next, room, &MANY));
         }
     }
-    if let Some(next) = exact::best(scene, bounds, &packed)
+    if let Some(next) = exact::best(scene, supply, &packed)
         && found.as_ref().is_none_or(|(best, ..)| cheaper(scene, &next.0, best))
     {
-        *bounds = next.1;
+        *supply = next.1;
         return next.0;
     }
     let Some((mut best, mut room, way)) = found else { return packed };
@@ -59,7 +60,7 @@ pub(super) fn best(scene: &Scene<'_>, bounds: &mut Bounds, packed: Packed) -> Pa
             (best, room) = (next, free);
         }
     }
-    *bounds = room;
+    *supply = room;
     best
 }
 
@@ -85,7 +86,7 @@ fn packed_away(scene: &Scene<'_>, packed: &Packed) -> u64 {
 pub(super) fn give_up(
     scene: &Scene<'_>,
     worth: &[i64],
-    bounds: &mut Bounds,
+    supply: &mut Supply,
     packed: &mut Packed,
     percent: u64,
 ) -> Vec<Batch> {
@@ -97,7 +98,7 @@ pub(super) fn give_up(
         let gone = batch.count.min(give_up - count);
         if scene.kinds[batch.kind].open && gone > 0 {
             count += gone;
-            bounds.give_back(batch.kind, gone);
+            supply.give_back(batch.kind, gone);
             batch.holds.iter().for_each(|&(g, held)| packed.left[g] += held * gone);
             batch.count -= gone;
             given_up.push(Batch { count: gone, ..batch.clone() });
@@ -111,10 +112,10 @@ pub(super) fn give_up(
 }
 
 /// Fills the room of the machines, and opens new ones for the rest.
-pub(super) fn complete(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed, way: &Way) {
+pub(super) fn complete(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed, way: &Way) {
     top_up(scene, packed);
-    open::all(scene, bounds, packed, way);
-    downsize::each(scene, bounds, packed);
+    open::all(scene, supply, packed, way);
+    downsize::each(scene, supply, packed);
 }
 
 /// The least worth for the price first.

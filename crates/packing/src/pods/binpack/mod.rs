@@ -24,6 +24,7 @@ pub(crate) use fill::are_alike;
 pub(crate) use lp::quote;
 pub(crate) use spare::{Spare, spare};
 
+use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::Millis;
 use ostler_model::kube::Expander;
@@ -48,8 +49,6 @@ pub(crate) struct Kind {
     pub(crate) price: u64,
     /// How many there may be beside those that exist.
     pub(crate) room: u64,
-    /// The bound that it shares with others, by place in [`Ask::shares`].
-    pub(crate) share: Option<usize>,
     /// The higher, the sooner (expander `priority` alone).
     pub(crate) priority: i32,
     /// Only if no other would do.
@@ -63,10 +62,8 @@ pub(crate) struct Kind {
 pub(crate) struct Ask<'a> {
     pub(crate) groups: &'a [Group],
     pub(crate) kinds: &'a [Kind],
-    /// How many more there may be of each set of kinds.
-    pub(crate) shares: &'a [u64],
-    /// How many more there may be at all.
-    pub(crate) total: u64,
+    /// Its pools are the kinds.
+    pub(crate) supply: &'a Supply,
     pub(crate) choice: Choice,
     /// How long to search beyond the first plan.
     pub(crate) search: Millis,
@@ -102,6 +99,17 @@ pub(crate) struct Packed {
     pub(crate) left: Vec<u64>,
 }
 
+impl Ask<'_> {
+    /// The supply within the room of each kind.
+    fn room(&self) -> Supply {
+        let mut supply = self.supply.clone();
+        for (n, kind) in self.kinds.iter().enumerate() {
+            supply.cap(n, kind.room);
+        }
+        supply
+    }
+}
+
 impl From<Expander> for Choice {
     fn from(expander: Expander) -> Self {
         match expander {
@@ -124,21 +132,21 @@ pub(crate) fn pack(ask: &Ask<'_>) -> Packed {
     let mut tiers: Vec<(bool, i32)> = ask.kinds.iter().map(|kind| tier(ask, kind)).collect();
     tiers.sort_unstable();
     tiers.dedup();
-    let mut bounds = open::Bounds::of(ask);
+    let mut supply = ask.room();
     let mut steps = lp::Steps::of(ask);
     let improves = is_worth_searching(ask.choice, packed.unplaced());
     for turn in tiers {
         // What a better tier could not take goes to the next one, and only there.
         scene.only(ask, |kind| tier(ask, kind) == turn);
-        packed = local_search::best(&scene, &mut bounds, packed);
+        packed = local_search::best(&scene, &mut supply, packed);
         if improves {
-            lp::improve(&scene, &mut bounds, &mut packed, &mut steps);
+            lp::improve(&scene, &mut supply, &mut packed, &mut steps);
         }
         if packed.left.iter().all(|&left| left == 0) {
             break;
         }
     }
-    balance::out(&scene, &mut bounds, &mut packed);
+    balance::out(&scene, &mut supply, &mut packed);
     packed.batches.sort_by(|a, b| (a.kind, &a.holds).cmp(&(b.kind, &b.holds)));
     packed
 }

@@ -1,66 +1,11 @@
 //! Opens the best filled machine, again and again.
 
 use super::fill::{Load, Rule, Scene, Scratch, Sort};
-use super::{Ask, Batch, Bits, Choice, Packed};
+use super::{Batch, Choice, Packed};
+use crate::supply::Supply;
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-
-/// How many more machines there may be.
-#[derive(Debug, Clone)]
-pub(super) struct Bounds {
-    kinds: Vec<u64>,
-    share_of: Vec<Option<usize>>,
-    shares: Vec<u64>,
-    total: u64,
-}
-
-impl Bounds {
-    pub(super) fn of(ask: &Ask<'_>) -> Self {
-        Self {
-            kinds: ask.kinds.iter().map(|kind| kind.room).collect(),
-            share_of: ask.kinds.iter().map(|kind| kind.share).collect(),
-            shares: ask.shares.to_vec(),
-            total: ask.total,
-        }
-    }
-
-    /// How many more of this kind.
-    pub(super) fn room(&self, kind: usize) -> u64 {
-        let share = self.share_of[kind].map_or(u64::MAX, |share| self.shares[share]);
-        self.kinds[kind].min(share).min(self.total)
-    }
-
-    /// Could machines of a `kind` always be exchanged for `other` ones, up to `count` of these?
-    pub(super) fn can_replace(&self, kind: usize, other: usize, count: u64) -> bool {
-        self.kinds[other] >= count && [None, self.share_of[kind]].contains(&self.share_of[other])
-    }
-
-    /// Every limit: the kinds that count toward it, and how many more machines it allows.
-    pub(super) fn limits(&self) -> Vec<(Bits, u64)> {
-        let all = || 0..self.kinds.len();
-        let own = all().map(|kind| (Bits::from_iter([kind]), self.kinds[kind]));
-        let members = |share| all().filter(|&kind| self.share_of[kind] == Some(share)).collect();
-        let shared = self.shares.iter().enumerate().map(|(share, &room)| (members(share), room));
-        own.chain(shared).chain([(all().collect(), self.total)]).collect()
-    }
-
-    pub(super) fn take(&mut self, kind: usize, count: u64) {
-        self.kinds[kind] = self.kinds[kind].saturating_sub(count);
-        if let Some(share) = self.share_of[kind] {
-            self.shares[share] = self.shares[share].saturating_sub(count);
-        }
-        self.total = self.total.saturating_sub(count);
-    }
-
-    pub(super) fn give_back(&mut self, kind: usize, count: u64) {
-        self.kinds[kind] = self.kinds[kind].saturating_add(count);
-        if let Some(share) = self.share_of[kind] {
-            self.shares[share] = self.shares[share].saturating_add(count);
-        }
-        self.total = self.total.saturating_add(count);
-    }
-}
 
 /// One way of opening machines.
 pub(super) struct Way {
@@ -76,7 +21,7 @@ pub(super) struct Way {
 ///
 /// A kind is judged again only when it would be the best by what it last held: with less left to choose from
 /// it hardly holds more, and it certainly holds the same as long as all of that is left.
-pub(super) fn all(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed, way: &Way) {
+pub(super) fn all(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed, way: &Way) {
     let mut scratch = Scratch::default();
     let mut loads: Vec<Load> = scene.kinds.iter().map(|_| Load::default()).collect();
     let mut queue: BinaryHeap<(Merit, Reverse<usize>)> = BinaryHeap::new();
@@ -84,7 +29,7 @@ pub(super) fn all(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed, w
         queue.push((Merit::at_most(scene, sort, way), Reverse(k)));
     }
     while let Some((_, Reverse(k))) = queue.pop() {
-        if bounds.room(k) == 0 {
+        if supply.left(k) == 0 {
             continue;
         }
         let holds = &loads[k].holds;
@@ -105,8 +50,8 @@ pub(super) fn all(scene: &Scene<'_>, bounds: &mut Bounds, packed: &mut Packed, w
         }
         let load = &loads[k];
         let times = load.holds.iter().map(|&(g, count)| packed.left[g] / count).min().unwrap_or(1);
-        let count = times.clamp(1, bounds.room(k));
-        bounds.take(k, count);
+        let count = times.clamp(1, supply.left(k));
+        supply.take(k, count);
         load.holds.iter().for_each(|&(g, held)| packed.left[g] -= held * count);
         packed.batches.push(Batch { kind: k, count, holds: load.holds.clone() });
         queue.push((Merit::of(scene, k, load, way), Reverse(k)));

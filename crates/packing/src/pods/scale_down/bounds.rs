@@ -6,7 +6,7 @@ use super::moving::{Mover, Stuck};
 use super::order::{self, Values};
 use crate::fleet::MachineIx;
 use crate::pods::problem::Keep;
-use crate::pods::simulation::{Simulation, empty_limits};
+use crate::pods::simulation::{Simulation, empty_supply};
 use alloc::collections::BTreeMap;
 use ostler_model::EndCause;
 
@@ -63,16 +63,16 @@ pub(super) fn above<'a>(
     go: &mut Going<'a>,
 ) {
     let problem = sim.problem;
-    let mut limits = empty_limits(problem);
-    go.sizes.all.iter().enumerate().for_each(|(pool, &machines)| limits.add(Some(pool), machines));
-    if (0..problem.pools.len()).all(|pool| limits.exceeded(pool).is_none()) {
+    let mut supply = empty_supply(problem);
+    go.sizes.all.iter().enumerate().for_each(|(pool, &machines)| supply.take(pool, machines));
+    if (0..problem.pools.len()).all(|pool| supply.exceeded(pool).is_none()) {
         return;
     }
     let minimums: u64 = problem.pools.iter().map(|pool| u64::from(pool.min.min(pool.max))).sum();
     let minimums_fit = problem.max_machines.is_none_or(|max| minimums <= max);
     for machine in order::candidates(sim, values, kept, &go.removals) {
         let Some(pool) = sim.machine(machine).pool else { continue };
-        let Some(cause) = limits.exceeded(pool) else { continue };
+        let Some(cause) = supply.exceeded(pool) else { continue };
         let at_minimum = minimums_fit && go.sizes.keep(pool).is_some();
         if mover.is_target_of_moves(machine) || at_minimum {
             continue;
@@ -80,7 +80,7 @@ pub(super) fn above<'a>(
         match mover.empty(sim, machine) {
             Ok(moves) => {
                 go.sizes.take(pool);
-                limits.remove(Some(pool), 1);
+                supply.give_back(pool, 1);
                 // If it cannot go yet, the next plan picks it again.
                 go.unneeded.push(machine);
                 if let Some(keep) = go.force(sim, machine, cause, &moves) {

@@ -161,7 +161,9 @@ fn to_drain_first(
             return None;
         };
         let pool = sim.machine(machine).pool.filter(|&pool| !problem.pools[pool].unavailable)?;
-        let full = sim.limits.left(pool) == 0 && sim.limits.exceeded(pool).is_none();
+        let full = sim.supply.left(pool) == 0
+            && sim.supply.exceeded(pool).is_none()
+            && !sim.supply.is_overdrawn(pool);
         (problem.rules(machine)?.drain_first && full && leaves_at_once(sim, machine))
             .then_some((machine, pool, *cause))
     };
@@ -251,10 +253,9 @@ fn ask<T>(
     search: Millis,
     answer: impl FnOnce(&Ask<'_>) -> T,
 ) -> T {
-    let (shares, total) = (&sim.limits.left_in_groups(), sim.limits.left_in_total());
     // What the expander would not choose it would soon undo.
     let choice = Choice::from(sim.problem.policy.expander);
-    answer(&Ask { groups, kinds, shares, total, choice, search })
+    answer(&Ask { groups, kinds, supply: &sim.supply, choice, search })
 }
 
 /// What exchanges are judged by.

@@ -14,7 +14,7 @@ impl SpreadOut {
     pub(super) fn of(sim: &Simulation<'_>, machines: &[MachineIx]) -> Self {
         let may_stay = |&machine: &MachineIx| {
             let record = sim.machine(machine);
-            let surplus = record.pool.is_some_and(|pool| sim.limits.exceeded(pool).is_some());
+            let surplus = record.pool.is_some_and(|pool| sim.supply.exceeded(pool).is_some());
             sim.takes[machine] && !record.outdated && !surplus
         };
         let pods = machines.iter().copied().filter(may_stay).flat_map(|machine| sim.movable(machine));

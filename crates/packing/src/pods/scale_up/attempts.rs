@@ -133,7 +133,7 @@ impl Attempts {
     ) -> Outcome {
         sim.back_to(&self.start);
         let maximums: Vec<_> =
-            self.caps.iter().map(|(&pool, &cap)| (pool, sim.limits.cap(pool, cap))).collect();
+            self.caps.iter().map(|(&pool, &cap)| (pool, sim.supply.cap(pool, cap))).collect();
         for &pool in pools {
             sim.open(pool, self.cause);
         }
@@ -144,7 +144,7 @@ impl Attempts {
             left.extend(pending.into_iter().filter(|group| group.left() > 0));
         }
         if !maximums.is_empty() {
-            maximums.into_iter().for_each(|(pool, max)| sim.limits.uncap(pool, max));
+            maximums.into_iter().for_each(|(pool, max)| sim.supply.uncap(pool, max));
             new_nodes::open(sim, probes, &mut left, self.cause, Millis(0));
         }
         self.follow(sim, probes, &mut left);
@@ -187,8 +187,8 @@ impl Attempts {
         let minimums = sim.opened[..self.start.opened].iter().map(|one| one.pool);
         let not_up: BTreeSet<usize> = machines.filter_map(|machine| machine.pool).chain(minimums).collect();
         let run_out = |sim: &Simulation<'_>, pool: usize| {
-            let could_be_had = self.start.limits.left(pool) > 0 || not_up.contains(&pool);
-            could_be_had && sim.limits.left(pool) == 0
+            let could_be_had = self.start.supply.left(pool) > 0 || not_up.contains(&pool);
+            could_be_had && sim.supply.left(pool) == 0
         };
         outcome.left.iter().any(|group| {
             let suits = probes.suits(sim, group.spec).clone();

@@ -131,7 +131,7 @@ fn one_by_one(
         let mut order: Vec<usize> = suits
             .iter()
             .copied()
-            .filter(|&pool| forced.is_none_or(|forced| forced == pool) && sim.limits.left(pool) > 0)
+            .filter(|&pool| forced.is_none_or(|forced| forced == pool) && sim.supply.left(pool) > 0)
             .collect();
         order.sort_by_cached_key(|&pool| merits.key(sim, group, pool));
         let took = order.into_iter().any(|pool| {

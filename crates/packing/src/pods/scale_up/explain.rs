@@ -87,13 +87,8 @@ fn daemons(sim: &Simulation<'_>, node: NodeIx, resource: &str) -> String {
 
 /// Which bound keeps a machine away that would take the pod.
 fn bound(sim: &Simulation<'_>, pool: usize) -> Unfit {
-    let option = &sim.problem.pools[pool];
-    let group_full = sim.limits.group(pool).is_some_and(|group| sim.limits.left_in_groups()[group] == 0);
-    match sim.problem.max_machines {
-        _ if option.unavailable => Unfit::BackingOff,
-        _ if sim.limits.left_in_pool(pool) == 0 => Unfit::PoolAtMax { max: option.max },
-        _ if group_full => Unfit::GroupAtMax { max: option.group_max.unwrap_or(0) },
-        Some(max) if sim.limits.left_in_total() == 0 => Unfit::TotalAtMax { max },
-        _ => Unfit::Strategy,
+    if sim.problem.pools[pool].unavailable {
+        return Unfit::BackingOff;
     }
+    sim.supply.blocker(pool).unwrap_or(Unfit::Strategy)
 }

@@ -11,6 +11,7 @@ mod attempts;
 mod constrained;
 mod existing_nodes;
 mod explain;
+mod gangs;
 mod headroom;
 mod impossible;
 mod leaving;
@@ -21,8 +22,8 @@ mod preferred;
 pub(super) mod probe;
 mod requests;
 
+pub(super) use gangs::grow_whole;
 pub(super) use headroom::shapes;
-pub(super) use pending::{Waiting, waiting};
 
 use super::problem::Unplaced;
 use super::purchase::Purchase;
@@ -33,7 +34,7 @@ use alloc::vec::Vec;
 use leaving::Moved;
 use ostler_model::LaunchCause;
 use ostler_model::kube::Provisioning;
-use pending::{Levels, PendingGroup};
+use pending::{Levels, PendingGroup, Waiting, waiting};
 
 /// What growth found, beside what it placed in the simulation.
 pub(super) struct Grown {
@@ -52,7 +53,7 @@ pub(super) struct Grown {
 }
 
 /// Finds a place for everything that waits.
-pub(super) fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
+fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
     existing_nodes::nominated(sim, waiting);
     let mut levels = Levels::of(sim, waiting);
     let mut moved = Moved::default();

@@ -15,7 +15,7 @@ pub(super) fn minimums(sim: &mut Simulation<'_>) {
             continue;
         }
         let lacks = u64::from(option.min).saturating_sub(sim.size_of(pool));
-        for _ in 0..lacks.min(sim.limits.left(pool)) {
+        for _ in 0..lacks.min(sim.supply.left(pool)) {
             sim.open(pool, LaunchCause::Min);
         }
     }
@@ -60,8 +60,7 @@ fn open_for_plain(
     let ask = Ask {
         groups: &groups,
         kinds: &kinds,
-        shares: &sim.limits.left_in_groups(),
-        total: sim.limits.left_in_total(),
+        supply: &sim.supply,
         choice: Choice::from(sim.problem.policy.expander),
         search,
     };
@@ -73,8 +72,11 @@ pub(in crate::pods) fn kinds(sim: &Simulation<'_>, probes: &Probes) -> Vec<Kind>
     let kind = |(n, option): (usize, &crate::pods::problem::PoolOption)| Kind {
         has: probes.free[n].clone(),
         price: option.price.0,
-        room: if option.unavailable { 0 } else { sim.limits.left_in_pool(n) },
-        share: sim.limits.group(n),
+        room: if option.unavailable || sim.supply.reached(n).is_some() {
+            0
+        } else {
+            sim.supply.left_in_pool(n)
+        },
         priority: option.priority,
         recently_failed: option.recently_failed,
         here: sim.size_of(n),

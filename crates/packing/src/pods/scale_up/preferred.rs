@@ -16,8 +16,8 @@ pub(super) fn open(
     cause: LaunchCause,
 ) {
     // All machines count from the start, so that none takes the place of a later one.
-    let mut limits = sim.limits.clone();
-    batches.iter().for_each(|batch| limits.add(Some(batch.kind), batch.count));
+    let mut supply = sim.supply.clone();
+    batches.iter().for_each(|batch| supply.take(batch.kind, batch.count));
     let choosy = pending.iter().any(|group| sim.ledger.has_preferences(group.spec));
     for batch in batches {
         let others = if choosy { alternatives(batch, kinds, merged) } else { Vec::new() };
@@ -26,10 +26,10 @@ pub(super) fn open(
             if !others.is_empty() {
                 let pods = next_pods(batch, merged, pending);
                 let dislike = |&pool: &usize| sim.ledger.dislike(&pods, &sim.problem.pools[pool].template);
-                limits.remove(Some(pool), 1);
-                let open = others.iter().copied().filter(|&other| limits.left(other) > 0);
+                supply.give_back(pool, 1);
+                let open = others.iter().copied().filter(|&other| supply.left(other) > 0);
                 pool = core::iter::once(pool).chain(open).min_by_key(dislike).unwrap_or(pool);
-                limits.add(Some(pool), 1);
+                supply.take(pool, 1);
             }
             let node = sim.open(pool, cause);
             for &(group, count) in &batch.holds {

@@ -2,8 +2,8 @@
 
 use crate::decision::Unfit;
 use crate::fleet::Stage;
-use crate::limits::{Limits, PoolLimit};
 use crate::ray::problem::{Machine, PoolOption, Problem};
+use crate::supply::{PoolLimit, Supply};
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_model::{NodeKind, PoolId, Shape};
@@ -17,19 +17,19 @@ pub(super) fn pools(problem: &Problem, launched: &[u64], shape: &Shape) -> Vec<(
 }
 
 /// The limits, with the workers counted that there will be, and the head.
-fn limits(problem: &Problem, launched: &[u64]) -> Limits {
+fn limits(problem: &Problem, launched: &[u64]) -> Supply {
     let maximum = |option: &PoolOption| PoolLimit { max: option.pool.max.into(), ..PoolLimit::default() };
-    let mut limits = Limits::new(problem.pools.iter().map(maximum), problem.max_machines);
-    limits.add(None, 1);
+    let mut limits = Supply::new(problem.pools.iter().map(maximum), problem.max_machines);
+    limits.take(None, 1);
     let counts = |m: &&Machine| m.stage <= Stage::DrainRequested && m.kind == NodeKind::Worker;
     for machine in problem.machines.iter().filter(counts) {
-        limits.add(problem.pools.iter().position(|option| option.pool.id == machine.pool), 1);
+        limits.take(problem.pools.iter().position(|option| option.pool.id == machine.pool), 1);
     }
-    launched.iter().enumerate().for_each(|(pool, &machines)| limits.add(Some(pool), machines));
+    launched.iter().enumerate().for_each(|(pool, &machines)| limits.take(Some(pool), machines));
     limits
 }
 
-fn pool(problem: &Problem, limits: &Limits, n: usize, shape: &Shape) -> Unfit {
+fn pool(problem: &Problem, limits: &Supply, n: usize, shape: &Shape) -> Unfit {
     let option = &problem.pools[n];
     let pool = &option.pool;
     for (resource, asked) in shape.resources.iter() {

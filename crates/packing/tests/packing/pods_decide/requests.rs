@@ -2,6 +2,9 @@
 
 use super::check;
 use expect_test::expect;
+use ostler_model::Total;
+use ostler_packing::pods::decide;
+use ostler_packing::supply::Allowance;
 
 #[test]
 fn k14_a_request_gets_all_of_its_nodes_or_none() {
@@ -15,6 +18,22 @@ fn k14_a_request_gets_all_of_its_nodes_or_none() {
             request: launching
         "#]],
     );
+}
+
+/// Each pool has room for the request on its own, but the limit is for both.
+#[test]
+fn a_request_above_a_spending_limit_gets_no_node() {
+    let world = super::world::World::of(
+        "pool a cpu=4 mem=16 max=2
+         pool b cpu=4 mem=16 max=2
+         request scale_up count=4 cpu=3",
+    );
+    let launched = |left: i128| {
+        let mut problem = world.problem();
+        problem.allowances = vec![Allowance { limit: Total::PerHour, left, each: [1, 1].into() }];
+        decide(&problem).launches.iter().map(|launch| launch.count).sum::<u64>()
+    };
+    assert_eq!((launched(3), launched(4)), (0, 4));
 }
 
 #[test]

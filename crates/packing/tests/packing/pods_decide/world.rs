@@ -49,6 +49,7 @@ impl World {
             pools: self.pools.clone(),
             machines: self.machines.clone(),
             max_machines: self.max_machines,
+            allowances: Vec::new(),
             quiet_until: self.quiet_until,
             disruptions: Vec::new(),
             work: self.work.unwrap_or(WORK),

@@ -1,41 +1,19 @@
 //! Carries out what a policy decided: launches and removals, the same way for every kind of workload.
 
-use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
 use crate::memory::LastLaunch;
 use crate::reason::Reason;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, InstanceId, LaunchCause, Timestamp};
+use ostler_model::{EndCause, InstanceId, Timestamp};
 use ostler_packing::decision::Launch;
 use ostler_packing::quote::Quote;
 
-/// Do the `limits` allow all of these together? Each is a pool and a number of machines.
-pub(crate) fn within_limits(draft: &Draft<'_>, mut launches: impl Iterator<Item = (usize, u64)>) -> bool {
-    let mut allowance = Allowance::of(draft);
-    launches.all(|(pool, count)| {
-        draft.snapshot.pools.get(pool).is_none_or(|pool| allowance.take(pool, count) == count)
-    })
-}
-
-/// If the `limits` allow only a part of these launches, queues that part, minimums first, and returns `true`. The policy
-/// must then be asked again, because smaller machines may still fit. Each time, one more pool has no room left.
-pub(crate) fn launch_part(draft: &mut Draft<'_>, launches: &[Launch]) -> bool {
-    if draft.memory.overrides.paused || within_limits(draft, launches.iter().map(|one| (one.pool, one.count)))
-    {
-        return false;
-    }
-    let mut launches: Vec<&Launch> = launches.iter().collect();
-    launches.sort_by_key(|one| one.cause != LaunchCause::Min);
-    launches.into_iter().map(|one| launch(draft, one).len()).sum::<usize>() > 0
-}
-
-/// Queues launches within the `limits`, and returns their records. In every question the pools of the configuration come
-/// first.
+/// Queues launches, and returns their records. In every question the pools of the configuration come first.
 pub(crate) fn launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<InstanceId> {
     let Some(pool) = draft.snapshot.pools.get(launch.pool) else { return Vec::new() };
     let (mut queued, cause) = (Vec::new(), launch.cause);
-    for _ in 0..Allowance::of(draft).take(pool, launch.count) {
+    for _ in 0..launch.count {
         let (serial, id) = draft.memory.next_id();
         queued.push(id.clone());
         let instance = Instance::queued(id, serial, pool.id.clone(), cause, draft.snapshot.now);

@@ -24,9 +24,6 @@ pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {
         let report = TargetReport::new(&target_status, &answer);
         (answer, question, serials, report)
     };
-    if carry_out::launch_part(draft, &answer.launches) {
-        return scale(draft, seen_at);
-    }
     if draft.memory.target.is_none() {
         // A scheduler that was told how many workers there are does not ask for them. Those that end by themselves are
         // replaced.

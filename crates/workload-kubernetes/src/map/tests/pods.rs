@@ -380,7 +380,7 @@ spec:
   topologySpreadConstraints: [{topologyKey: z, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchExpressions: [{key: a, operator: Like}]}}]
 "#,
         &expect![[r#"
-            spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: it is placed together with its group (schedulingGroup)}
+            spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler}
             spec 1 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its device claim gpu needs ResourceClaimTemplate gpu, which does not exist}
             spec 2 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its volume d refers to a disk directly (gcePersistentDisk)}
             spec 3 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the selector operator Like of label a is not known}

@@ -10,7 +10,6 @@ mod simplex;
 pub(super) use rounding::improve;
 
 use super::fill::{HIGHEST_PRICE, Scene, gcd};
-use super::open::Bounds;
 use super::{Ask, Batch, Packed, exact};
 use crate::quote::{Caveat, Quote};
 use alloc::vec::Vec;
@@ -67,13 +66,13 @@ pub(crate) fn quote(ask: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
     if matches!(quote.caveat, Some(Caveat::MissingPrice | Caveat::AbsurdPrice)) {
         return (quote, Vec::new());
     }
-    let (bounds, steps) = (Bounds::of(ask), &mut Steps::of(ask));
+    let (supply, steps) = (ask.room(), &mut Steps::of(ask));
     let all = Packed { batches: Vec::new(), left: ask.groups.iter().map(|group| group.count).collect() };
-    let mut lp = Relaxation::of(&scene, &bounds, &plan.batches, 0.0, steps);
+    let mut lp = Relaxation::of(&scene, &supply, &plan.batches, 0.0, steps);
     let rates = scene.usable().map(|k| ask.kinds[k].price as f64 / scene.kinds[k].price as f64);
     let unit = lp.unit * rates.reduce(f64::min).unwrap_or(1.0);
     if quote.caveat.is_none() {
-        lp.restrict(&all.left, &bounds, &plan.batches);
+        lp.restrict(&all.left, &supply, &plan.batches);
         let finished = lp.solve(cost.0 as f64 / unit * GAP / 2.0, u64::MAX, steps);
         quote.caveat = (!finished).then_some(Caveat::OutOfTime);
     }
@@ -81,7 +80,7 @@ pub(crate) fn quote(ask: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
     let coin = scene.usable().map(|kind| ask.kinds[kind].price).fold(0, gcd).max(1);
     quote.bound = Price(coin).times(((lp.bound() * unit * (1.0 - 1e-9)) as u64).div_ceil(coin));
     if quote.bound < cost
-        && let Some((best, _, true)) = exact::best(&scene, &bounds, &all)
+        && let Some((best, _, true)) = exact::best(&scene, &supply, &all)
     {
         (quote.bound, quote.caveat) = (Price(best.price(ask.kinds) as u64), None);
     }

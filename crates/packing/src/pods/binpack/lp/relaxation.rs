@@ -4,8 +4,8 @@ use super::Steps;
 use super::knapsack::Knapsack;
 use super::simplex::{Column, Simplex};
 use crate::pods::binpack::fill::Scene;
-use crate::pods::binpack::open::Bounds;
 use crate::pods::binpack::{Batch, Bits, dual_prices};
+use crate::supply::Supply;
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -38,16 +38,16 @@ impl<'a> Relaxation<'a> {
     /// For what the `plan` holds. `bounds` do not count its machines.
     pub(super) fn of(
         scene: &'a Scene<'a>,
-        bounds: &Bounds,
+        supply: &Supply,
         plan: &[Batch],
         fee: f64,
         steps: &mut Steps,
     ) -> Self {
         let mut demand = vec![0; scene.worth.len()];
         plan.iter().for_each(|batch| batch.holds.iter().for_each(|&(g, n)| demand[g] += n * batch.count));
-        let kinds = undominated(scene, bounds, plan);
+        let kinds = undominated(scene, supply, plan);
         let unit = kinds.iter().map(|&k| scene.kinds[k].price).max().unwrap_or(1) as f64;
-        let (master, proof, limits) = (Simplex::new(&[]), vec![0.0; demand.len()], bounds.limits());
+        let (master, proof, limits) = (Simplex::new(&[]), vec![0.0; demand.len()], supply.maximums());
         let mut this = Self { scene, kinds, unit, fee, demand, limits, binding: Vec::new(), master, proof };
         let guess = scene.worth.iter().map(|&worth| worth as f64 / f64::from(1 << dual_prices::FINE) / unit);
         this.price_all(guess.collect(), 0, steps);
@@ -55,8 +55,8 @@ impl<'a> Relaxation<'a> {
     }
 
     /// Starts again for the demand that is `left`, with the known patterns and those of a `plan`.
-    pub(super) fn restrict(&mut self, left: &[u64], bounds: &Bounds, plan: &[Batch]) {
-        (self.demand, self.limits) = (left.to_vec(), bounds.limits());
+    pub(super) fn restrict(&mut self, left: &[u64], supply: &Supply, plan: &[Batch]) {
+        (self.demand, self.limits) = (left.to_vec(), supply.maximums());
         self.rebuild(plan);
     }
 
@@ -200,7 +200,7 @@ pub(super) fn clip(holds: &[(usize, u64)], left: &[u64]) -> Vec<(usize, u64)> {
 }
 
 /// Leaves out each kind whose loads fit on one that costs no more and cannot run out.
-fn undominated(scene: &Scene<'_>, bounds: &Bounds, plan: &[Batch]) -> Vec<usize> {
+fn undominated(scene: &Scene<'_>, supply: &Supply, plan: &[Batch]) -> Vec<usize> {
     let mut all: Vec<usize> = scene.usable().collect();
     all.sort_by_key(|&k| scene.kinds[k].price);
     let each = plan.iter().map(|batch| scene.kinds[batch.kind].price.saturating_mul(batch.count));
@@ -208,7 +208,7 @@ fn undominated(scene: &Scene<'_>, bounds: &Bounds, plan: &[Batch]) -> Vec<usize>
     for k in all {
         let dominates = |&other: &usize| {
             let (one, better) = (&scene.kinds[k], &scene.kinds[other]);
-            bounds.can_replace(k, other, price / better.price)
+            supply.can_replace(k, other, price / better.price)
                 && one.fills.iter().zip(&better.fills).all(|(one, better)| one <= better)
                 && one.takers.iter().all(|&g| scene.ask.groups[g].kinds.has(other))
         };

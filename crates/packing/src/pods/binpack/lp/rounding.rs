@@ -3,8 +3,8 @@
 use super::relaxation::{Relaxation, clip};
 use super::{GAP, Steps, obstacle};
 use crate::pods::binpack::fill::Scene;
-use crate::pods::binpack::open::Bounds;
 use crate::pods::binpack::{Batch, Packed, local_search};
+use crate::supply::Supply;
 use alloc::vec::Vec;
 
 /// The percentage of the plan that is given up in each round.
@@ -15,7 +15,7 @@ const FEE: f64 = 0.002;
 /// Replaces the machines of this tier with cheaper ones, if it finds any.
 pub(in crate::pods::binpack) fn improve(
     scene: &Scene<'_>,
-    bounds: &mut Bounds,
+    supply: &mut Supply,
     best: &mut Packed,
     steps: &mut Steps,
 ) {
@@ -36,7 +36,7 @@ pub(in crate::pods::binpack) fn improve(
             return;
         }
         // What has no place stays out of the linear program, which would have no solution.
-        let (mut plan, mut room, unplaced) = (best.clone(), bounds.clone(), best.left.clone());
+        let (mut plan, mut room, unplaced) = (best.clone(), supply.clone(), best.left.clone());
         plan.left.fill(0);
         let mut rest = local_search::give_up(scene, &worth, &mut room, &mut plan, part);
         let mut lp = Relaxation::of(scene, &room, &rest, fee, steps);
@@ -57,7 +57,7 @@ pub(in crate::pods::binpack) fn improve(
             steps.spend(20 * (whole.batches.len() + 10 * rest.len()) * (scene.kinds.len() + plan.left.len()));
             let places_all = whole.left.iter().zip(&unplaced).all(|(left, before)| left <= before);
             if places_all && whole.price(scene.ask.kinds) < first && price(&whole) < price(best) {
-                (*best, *bounds) = (whole, free);
+                (*best, *supply) = (whole, free);
             }
             lp.restrict(&plan.left, &room, &rest);
             lp.solve(gap, steps.left() / 8, steps);
@@ -67,7 +67,7 @@ pub(in crate::pods::binpack) fn improve(
 
 /// Moves the whole machines of the solution into the plan, or else about a quarter of its fractions, the largest
 /// first. `false` if there are none.
-fn take(lp: &Relaxation<'_>, bounds: &mut Bounds, plan: &mut Packed) -> bool {
+fn take(lp: &Relaxation<'_>, supply: &mut Supply, plan: &mut Packed) -> bool {
     let mut solution: Vec<_> = lp.master.solution().collect();
     solution.sort_by(|a, b| b.1.total_cmp(&a.1));
     let before = plan.batches.len();
@@ -76,9 +76,9 @@ fn take(lp: &Relaxation<'_>, bounds: &mut Bounds, plan: &mut Packed) -> bool {
         let holds = if plan.batches.len() == before { clip(holds, &plan.left) } else { holds.clone() };
         let wanted = holds.iter().map(|&(g, held)| plan.left[g] / held).min().unwrap_or(0);
         let rounded = ((count + 1e-4) as u64).max(u64::from(plan.batches.len() < enough));
-        let count = rounded.min(wanted).min(bounds.room(*kind));
+        let count = rounded.min(wanted).min(supply.left(*kind));
         if count > 0 {
-            bounds.take(*kind, count);
+            supply.take(*kind, count);
             holds.iter().for_each(|&(g, held)| plan.left[g] -= held * count);
             plan.batches.push(Batch { kind: *kind, count, holds });
         }

@@ -5,7 +5,7 @@ use super::rules;
 use crate::draft::Draft;
 use crate::memory::Replacing;
 use crate::reason::Reason;
-use crate::steps::scale::carry_out::{launch, remove, within_limits};
+use crate::steps::scale::carry_out::{launch, remove};
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, StateName};
 use ostler_model::{LaunchCause, NodeId, Timestamp};
@@ -13,7 +13,7 @@ use ostler_packing::decision::Launch;
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::pods::problem::Decision;
 
-/// Nodes that are wanted again first, then what is new, then what goes.
+/// Cancels drains, then launches, then removes.
 pub(super) fn carry_out(
     draft: &mut Draft<'_>,
     question: &Question<'_>,
@@ -43,9 +43,6 @@ pub(super) fn carry_out(
         }
     }
     for replacement in &decision.replacements {
-        if !within_limits(draft, replacement.new.iter().copied()) {
-            continue;
-        }
         let node = |machine: &MachineIx| {
             let node = question.problem.machines[*machine].node?;
             Some(question.problem.cluster.nodes.get(node)?.id.clone())

@@ -18,13 +18,12 @@ mod words;
 pub(crate) use drains::{follow_drains, remember_failed_drain};
 pub(crate) use promise::Promises;
 
-use super::carry_out::launch_part;
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::steps::overrides::hold_if_paused;
 use alloc::vec::Vec;
-use ostler_lifecycle::{Event, StateName};
+use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{EndCause, Timestamp};
 use ostler_packing::fleet::Stage;
@@ -32,7 +31,6 @@ use ostler_packing::pods::{self, problem::Decision};
 
 /// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
-    withdraw_resting(draft);
     pools::learn(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);
     if let Some(unready) = policy.too_many_unready(cluster) {
@@ -49,9 +47,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
             continue;
         }
         let decision = pods::decide(&question.problem);
-        let again = not_taken::notice(draft, cluster, &question, &decision)
-            || !policy.shadow && launch_part(draft, &decision.launches);
-        if !again {
+        if !not_taken::notice(draft, cluster, &question, &decision) {
             not_taken::warn(draft, cluster);
             decided(draft, policy, &question, &decision, seen_at);
             return super::carry_out::quote(draft, decision.quote);
@@ -82,18 +78,7 @@ fn decided(
     answer::carry_out(draft, question, decision, seen_at);
 }
 
-/// Launches that wait in the queue of a pool that rests would only hide the demand from other pools.
-fn withdraw_resting(draft: &mut Draft<'_>) {
-    for serial in draft.serials(|i| i.state().name() == StateName::Queued) {
-        let pool = draft.instances[&serial].pool().clone();
-        if draft.unavailable(&pool).is_some() {
-            let cause = EndCause::PoolRefused;
-            draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
-        }
-    }
-}
-
-/// So would launches in a pool that has filled up since, for example with adopted machines. Returns whether there were any.
+/// Withdraws launches in a pool that has filled up since, for example with adopted machines. Returns whether there were any.
 fn withdraw_surplus(draft: &mut Draft<'_>, question: &problem::Question<'_>) -> bool {
     let problem = &question.problem;
     let mut room: Vec<i64> = draft.snapshot.pools.iter().map(|pool| pool.max.into()).collect();

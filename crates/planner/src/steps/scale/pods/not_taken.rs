@@ -13,10 +13,10 @@ use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    Cluster, Field, KubeNode, KubePolicy, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm,
+    Cluster, Field, KubeNode, KubePolicy, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, Pod,
     PodSpec,
 };
-use ostler_model::{NodeId, Pool, PoolId};
+use ostler_model::{NodeId, Pool, PoolId, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Decision, Place};
 
@@ -101,7 +101,7 @@ fn is_like(pool: &Pool, before: &Pool) -> bool {
 }
 
 fn running(cluster: &Cluster, pools: &BTreeMap<NodeId, PoolId>, spec: &PodSpec, by: &str) -> u32 {
-    let is_it = |pod: &&ostler_model::kube::Pod| {
+    let is_it = |pod: &&Pod| {
         cluster.specs.get(pod.spec as usize) == Some(spec)
             && pod.node.as_ref().is_some_and(|node| &*place(pools, node) == by)
     };
@@ -118,11 +118,13 @@ pub(super) fn notice(
 ) -> bool {
     let (problem, now) = (&question.problem, draft.snapshot.now);
     let (mut pools, mut found) = (None, Vec::new());
+    let complete_since = complete_since(cluster, question, decision);
     for &(pod, at) in &decision.placed {
         let (Some(pod), Place::Machine(machine)) = (cluster.pods.get(pod), at) else { continue };
         let machine = &problem.machines[machine];
         let Some(node) = machine.node.and_then(|node| cluster.nodes.get(node)) else { continue };
-        let possible_since = node.ready_since.max(pod.created_at);
+        let with_group = group(cluster, pod).and_then(|group| complete_since.get(&group)).copied();
+        let possible_since = node.ready_since.max(pod.created_at).max(with_group.unwrap_or_default());
         let waits = machine.stage == Stage::Up
             && node.ready
             && pod.nominated.is_none()
@@ -145,12 +147,32 @@ pub(super) fn notice(
     any
 }
 
+fn group<'c>(cluster: &'c Cluster, pod: &Pod) -> Option<(&'c str, &'c str)> {
+    let spec = cluster.specs.get(pod.spec as usize)?;
+    Some((&spec.namespace, spec.group.as_ref()?))
+}
+
+/// Since when all pods of each PodGroup have had a ready node. The scheduler places none of them before that.
+fn complete_since<'c>(
+    cluster: &'c Cluster,
+    question: &Question<'_>,
+    decision: &Decision,
+) -> BTreeMap<(&'c str, &'c str), Timestamp> {
+    let mut all = BTreeMap::new();
+    for (pod, at) in decision.placed.iter().map(|&(pod, at)| (&cluster.pods[pod], at)) {
+        let Some(group) = group(cluster, pod) else { continue };
+        let machine = if let Place::Machine(n) = at { Some(&question.problem.machines[n]) } else { None };
+        let node = machine.filter(|one| one.stage == Stage::Up).and_then(|one| cluster.nodes.get(one.node?));
+        let since: &mut Timestamp = all.entry(group).or_default();
+        *since = node.map_or(question.problem.now, |node| node.ready_since).max(pod.created_at).max(*since);
+    }
+    all
+}
+
 /// Warns as long as such pods are pending.
 pub(super) fn warn(draft: &mut Draft<'_>, cluster: &Cluster) {
     for one in draft.memory.kube.not_taken.clone() {
-        let is_it = |pod: &&ostler_model::kube::Pod| {
-            pod.waits() && cluster.specs.get(pod.spec as usize) == Some(&one.spec)
-        };
+        let is_it = |pod: &&Pod| pod.waits() && cluster.specs.get(pod.spec as usize) == Some(&one.spec);
         let Some(pod) = cluster.pods.iter().filter(is_it).min_by(|a, b| a.name.cmp(&b.name)) else {
             continue;
         };

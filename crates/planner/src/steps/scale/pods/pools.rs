@@ -62,17 +62,12 @@ impl Offerings {
 
 /// How long ago the provider refused the pool, if no machine of it has come since.
 fn since_refused(draft: &Draft<'_>, pool: &Pool) -> Option<Millis> {
-    let last = draft.memory.refusals(pool).map(|refusal| refusal.at).max()?;
+    let last = draft.health(pool).refusals().map(|refusal| refusal.at).max()?;
     Some(draft.snapshot.now.since(last))
 }
 
 fn option(draft: &Draft<'_>, pool: &Pool, offerings: &Offerings) -> PoolOption {
     let node = pool.node.as_deref().cloned().unwrap_or_default();
-    let memory = draft.memory.pools.get(&pool.id);
-    let recovery = draft.snapshot.policy.availability_recovery;
-    let timed_out = memory
-        .and_then(|memory| memory.timed_out_at)
-        .is_some_and(|at| draft.snapshot.now.since(at) < recovery);
     PoolOption {
         id: pool.id.clone(),
         template: template(draft, &pool.id, Some(pool)),
@@ -83,7 +78,7 @@ fn option(draft: &Draft<'_>, pool: &Pool, offerings: &Offerings) -> PoolOption {
         group: node.group,
         group_max: node.group_max,
         unavailable: draft.unavailable(&pool.id).is_some() || !draft.is_seen(&pool.id),
-        recently_failed: timed_out || offerings.is_doubtful(draft, pool),
+        recently_failed: draft.health(pool).is_last_resort() || offerings.is_doubtful(draft, pool),
         gone: false,
     }
 }

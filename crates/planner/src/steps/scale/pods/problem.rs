@@ -34,12 +34,13 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         pools,
         machines,
         max_machines: snapshot.policy.max_workers.map(u64::from),
+        allowances: draft.allowances(|_| true),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
         disruptions: draft.memory.kube.disruptions.clone(),
         work: WORK,
         turn: turn(draft),
     };
-    rules::apply(draft, &mut problem);
+    rules::apply(&mut problem);
     let bounced = bounced::nodes(draft, cluster);
     for machine in problem.machines.iter_mut().filter(|machine| !machine.outdated && machine.keep.is_none()) {
         let node = machine.node.map(|node| &cluster.nodes[node]);
@@ -151,8 +152,8 @@ fn keep(
 ) -> Option<Keep> {
     let now: Timestamp = draft.snapshot.now;
     let failed = |node: &KubeNode| {
-        let at = draft.memory.kube.drain_failed.get(&node.id)?;
-        (now.since(*at) < policy.delay_after_failure).then_some(Keep::DrainFailed)
+        (draft.memory.kube.drain_failed.elapsed(&node.id, now)? < policy.delay_after_failure)
+            .then_some(Keep::DrainFailed)
     };
     let held = |node: &KubeNode| node.held.as_ref().map(|_| Keep::Held);
     if !draft.is_seen(instance.pool()) || !draft.has_provider(instance.pool()) {
@@ -202,14 +203,13 @@ fn not_ours(n: usize, node: &KubeNode) -> Machine {
 /// with a new store.
 pub(super) fn watch_readiness(draft: &mut Draft<'_>, cluster: &Cluster) {
     let now = draft.snapshot.now;
-    let before = core::mem::take(&mut draft.memory.kube.unready_since);
-    let since = |node: &KubeNode| {
-        // It may have been ready in between.
-        let changed = Some(node.ready_since).filter(|&at| at <= now);
-        before.get(&node.id).copied().map_or(now, |seen| changed.map_or(seen, |changed| seen.max(changed)))
-    };
-    let unready = cluster.nodes.iter().filter(|node| !node.ready);
-    draft.memory.kube.unready_since = unready.map(|node| (node.id.clone(), since(node))).collect();
+    let (timers, unready) =
+        (&mut draft.memory.kube.unready_since, cluster.nodes.iter().filter(|node| !node.ready));
+    timers.observe(unready.clone().map(|node| node.id.clone()), now);
+    // It may have been ready in between.
+    for node in unready.filter(|node| node.ready_since <= now) {
+        timers.entry(node.id.clone()).and_modify(|since| *since = node.ready_since.max(*since));
+    }
 }
 
 /// Where this plan begins.
@@ -226,16 +226,10 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
         let node = question.problem.cluster.nodes.get(machine.node?)?;
         machine.pool.is_some().then(|| node.id.clone())
     };
-    let before = core::mem::take(&mut draft.memory.kube.unneeded_since);
-    let used: BTreeSet<NodeId> = decision.used.iter().filter_map(node_of).collect();
-    let was_used = core::mem::replace(&mut draft.memory.kube.used, used);
-    let is_used = &draft.memory.kube.used;
-    let since = |node: NodeId| {
-        let emptied = was_used.contains(&node) && !is_used.contains(&node);
-        let since = before.get(&node).copied().filter(|_| !emptied).unwrap_or(now);
-        (node, since)
-    };
-    draft.memory.kube.unneeded_since = decision.unneeded.iter().filter_map(node_of).map(since).collect();
+    let kube = &mut draft.memory.kube;
+    let was_used = core::mem::replace(&mut kube.used, decision.used.iter().filter_map(node_of).collect());
+    kube.unneeded_since.retain(|node, _| !was_used.contains(node) || kube.used.contains(node));
+    kube.unneeded_since.observe(decision.unneeded.iter().filter_map(node_of), now);
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
     draft.memory.kube.drain_failed.retain(|node, at| nodes.contains(node) && now.since(*at) < wait);

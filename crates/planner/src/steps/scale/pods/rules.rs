@@ -1,7 +1,6 @@
-//! What the settings of single pools, the `limits` and budgets over time add to the question.
+//! What the settings of single pools and budgets over time add to the question.
 
 use super::problem::Question;
-use crate::allowance::Allowance;
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
@@ -16,13 +15,7 @@ use ostler_packing::pods::problem::{Decision, Keep, Problem};
 /// Drains that are remembered: each node of the largest clusters once.
 const DISRUPTIONS_MAX: usize = 10_000;
 
-pub(super) fn apply(draft: &Draft<'_>, problem: &mut Problem<'_>) {
-    let allowance = Allowance::of(draft);
-    for (n, (pool, option)) in draft.snapshot.pools.iter().zip(&mut problem.pools).enumerate() {
-        option.max =
-            allowance.max(pool, || problem.machines.iter().filter(|one| one.pool == Some(n)).count());
-        option.unavailable |= allowance.is_exceeded(pool);
-    }
+pub(super) fn apply(problem: &mut Problem<'_>) {
     let machines = (0..problem.machines.len()).map(MachineIx);
     let rollouts: BTreeMap<_, _> = machines.clone().filter_map(|machine| rollout(problem, machine)).collect();
     for n in machines {

@@ -2,7 +2,6 @@
 
 use super::not_taken::is_not_taken;
 use super::problem::Question;
-use crate::allowance::Allowance;
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{Reason, Vocabulary};
@@ -36,9 +35,7 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     }
     let cluster = question.problem.cluster;
     let owners = first_pods(cluster);
-    let allowance = Allowance::of(draft);
-    for mut left in decision.unplaced.iter().cloned().map(in_our_words) {
-        allowance.explain(draft, &mut left.why);
+    for left in decision.unplaced.iter().cloned().map(in_our_words) {
         let demand = demand_words(cluster, left.spec, &owners);
         let reason = Reason::Infeasible { why: left.why.clone() };
         draft.note(Subject::Demand(demand.clone()), Severity::Warning, reason);

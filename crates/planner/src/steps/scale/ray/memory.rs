@@ -23,8 +23,7 @@ pub(super) fn idle(draft: &Draft<'_>, node: &Node) -> Millis {
     if memory.needed.contains(&node.id) {
         return Millis(0);
     }
-    let until = memory.needed_until.get(&node.id);
-    until.map_or(node.idle, |&until| draft.snapshot.now.since(until).min(node.idle))
+    memory.needed_until.elapsed(&node.id, draft.snapshot.now).map_or(node.idle, |since| since.min(node.idle))
 }
 
 /// Remembers which nodes pending demand needs.

@@ -1,7 +1,8 @@
 //! Scales Ray clusters: asks `packing::ray` or `packing::ray_exact`, and turns the answer into events.
 
 mod displaced;
-mod gangs;
+mod exact;
+mod fractions;
 mod impossible;
 mod memory;
 mod not_taken;
@@ -10,23 +11,18 @@ mod removals;
 mod slices;
 
 use super::carry_out;
-use crate::allowance::Allowance;
 use crate::draft::{Draft, Serial};
-use crate::fleet::exists;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason, Vocabulary};
 use crate::report::DemandReport;
 use crate::steps::overrides::hold_if_paused;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use impossible::Hosts;
-use ostler_model::{
-    InstanceId, LaunchCause, NodeKind, OtherAutoscaler, PoolId, RayPolicy, Scoring, Timestamp, WorkloadState,
-};
-use ostler_packing::decision::{Launch, Unfit};
-use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Fault, FaultKind, Keep, Machine, Problem, Unplaced};
-use ostler_packing::{ray, ray_exact};
+use ostler_model::{LaunchCause, OtherAutoscaler, PoolId, RayPolicy, Scoring, Timestamp, WorkloadState};
+use ostler_packing::decision::Unfit;
+use ostler_packing::ray;
+use ostler_packing::ray::problem::{Decision, Fault, FaultKind, Keep, Problem, Unplaced};
 use problem::{Question, problem};
 use removals::removals;
 
@@ -37,16 +33,15 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
         memory::learn_sizes(draft);
         not_taken::review(draft, policy, state);
         not_taken::warn(draft, policy);
+        fractions::watch(draft, state);
     }
     if state.demand.tasks.len() == SHAPES_MAX {
         draft.warn(Subject::Workload, Reason::DemandCut);
     }
-    let (question, mut decision) = loop {
-        let question = problem(draft, policy, state);
-        let decision = decide(draft, policy.scoring, &question.problem);
-        if held(policy, state).is_some() || !carry_out::launch_part(draft, &decision.launches) {
-            break (question, decision);
-        }
+    let question = problem(draft, policy, state);
+    let mut decision = match policy.scoring {
+        Scoring::Ray => ray::decide(&fractions::counted(&question.problem)),
+        Scoring::RayExact => exact::decide(&question.problem),
     };
     let own = question.demand.tasks();
     draft.displaced = decision.unplaced_tasks.iter().any(|left| left.index >= own);
@@ -60,7 +55,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     if let Some(OtherAutoscaler { name, .. }) = &state.other_autoscaler {
         draft.warn(Subject::Workload, Reason::OtherAutoscaler { name: name.clone() });
     }
-    if policy.pending_idle_timeout.is_some() {
+    if policy.pending_idle_timeout.is_some() || policy.scoring == Scoring::Ray {
         remember_unneeded(draft, &decision);
     }
     if policy.scoring == Scoring::Ray {
@@ -90,67 +85,6 @@ fn held(policy: &RayPolicy, state: &WorkloadState) -> Option<HoldReason> {
 
 /// A raylet reports at most this many shapes of demand (`RAY_max_resource_shapes_per_load_report`).
 const SHAPES_MAX: usize = 100;
-
-fn decide(draft: &Draft<'_>, scoring: Scoring, problem: &Problem) -> Decision {
-    match scoring {
-        Scoring::Ray => gangs::refused_part_first(draft, problem, place(draft, problem)),
-        Scoring::RayExact => removals::with_orphans(problem, ray_exact::adapter::decide(problem)),
-    }
-}
-
-/// Machines that are slow to end keep the room of their pool. Demand does not wait for them if another pool can serve
-/// it.
-fn place(draft: &Draft<'_>, problem: &Problem) -> Decision {
-    let decision = ray::decide(problem);
-    let waits = |launch: &&Launch| {
-        let Some(option) = problem.pools.get(launch.pool) else { return false };
-        let here = draft.instances.values().filter(|i| i.pool() == &option.pool.id && exists(i));
-        launch.cause != LaunchCause::Min && here.count() as u64 + launch.count > u64::from(option.pool.max)
-    };
-    let full: BTreeSet<usize> = decision.launches.iter().filter(waits).map(|launch| launch.pool).collect();
-    if full.is_empty() {
-        return decision;
-    }
-    let mut others = problem.clone();
-    full.iter().for_each(|&pool| others.pools[pool].backing_off = true);
-    let other = ray::decide(&others);
-    let missing = |decision: &Decision| {
-        let lists = [&decision.unplaced_tasks, &decision.unplaced_gangs, &decision.unmet_floors];
-        lists.iter().flat_map(|list| list.iter()).map(|left| left.count).sum::<u64>()
-    };
-    if missing(&other) > missing(&decision) {
-        return decision;
-    }
-    if other.launches.is_empty() { other } else { with_the_rest(draft, problem, other) }
-}
-
-/// What these launches leave may still wait for room in a full pool.
-fn with_the_rest(draft: &Draft<'_>, problem: &Problem, mut decision: Decision) -> Decision {
-    let mut then = problem.clone();
-    for launch in &decision.launches {
-        let pool = &problem.pools[launch.pool].pool.id;
-        for _ in 0..launch.count {
-            then.machines.push(Machine {
-                instance: InstanceId::new(alloc::format!("new:{}", then.machines.len())),
-                pool: pool.clone(),
-                kind: NodeKind::Worker,
-                stage: Stage::Queued,
-                outdated: false,
-                keep: false,
-                up: None,
-            });
-        }
-    }
-    let rest = place(draft, &then);
-    decision.launches.extend(rest.launches);
-    decision.launches.sort_by_key(|launch| (launch.pool, launch.cause));
-    Decision {
-        unplaced_tasks: rest.unplaced_tasks,
-        unplaced_gangs: rest.unplaced_gangs,
-        unmet_floors: rest.unmet_floors,
-        ..decision
-    }
-}
 
 /// Since when nothing has needed the machines on their way, pool by pool.
 fn remember_unneeded(draft: &mut Draft<'_>, decision: &Decision) {
@@ -213,9 +147,7 @@ fn report(draft: &mut Draft<'_>, state: &WorkloadState, question: &Question, dec
     }
     // By words, so that the order in which the workload lists its demand shows nowhere.
     unplaced.sort_by(|a, b| (a.kind, &a.demand, a.count).cmp(&(b.kind, &b.demand, b.count)));
-    let allowance = Allowance::of(draft);
-    for left in &mut unplaced {
-        allowance.explain(draft, &mut left.why);
+    for left in &unplaced {
         let reason = Reason::Infeasible { why: left.why.clone() };
         draft.note(Subject::Demand(left.demand.clone()), Severity::Warning, reason);
     }

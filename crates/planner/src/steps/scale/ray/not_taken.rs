@@ -58,7 +58,7 @@ fn pending(state: &WorkloadState, shape: &Shape) -> u64 {
     like.fold(0, |sum, task| sum.saturating_add(task.count))
 }
 
-fn fits(shape: &Shape, node: &Node) -> bool {
+pub(super) fn fits(shape: &Shape, node: &Node) -> bool {
     let suits = shape.selectors.is_empty() || shape.selectors.iter().any(|one| one.matches(&node.labels));
     suits && shape.resources.iter().all(|(name, amount)| amount <= node.available.get(name))
 }

@@ -1,17 +1,16 @@
 //! Describes a Ray cluster as a question for `packing::ray`.
 
 use super::not_taken::NotTaken;
-use super::{displaced::displaced, memory, slices::Slices};
-use crate::allowance::Allowance;
+use super::{displaced::displaced, fractions, memory, slices::Slices};
 use crate::draft::{Draft, Serial};
-use crate::fleet::is_outdated;
+use crate::fleet::{is_outdated, stays};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{
     CloudId, Demand, InstanceId, LaunchCause, Millis, Node, NodeKind, NodeStatus, Pool, PoolId, Quantity,
-    RayPolicy, Scoring, Task, Timestamp, WorkloadState,
+    RayPolicy, Scoring, Task, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::problem::{Machine, PoolOption, Problem, Up};
@@ -69,6 +68,7 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
     let not_taken = NotTaken::of(&draft.memory, policy, draft.snapshot.now);
     let (mut machines, serials) = machines(draft, policy);
     for up in machines.iter_mut().filter_map(|machine| machine.up.as_mut()) {
+        fractions::discount(draft, up);
         if not_taken.is_by(&up.node) {
             (up.total, up.available) = Default::default();
         }
@@ -83,11 +83,8 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
     for (machine, serial) in machines.iter_mut().zip(&serials) {
         machine.keep |= serial.is_some_and(|serial| marked.contains(&serial));
     }
-    let allowance = Allowance::of(draft);
-    let limited = |pool: &Pool| {
-        let there = machines.iter().filter(|one| one.pool == pool.id && one.kind == NodeKind::Worker);
+    let with_head = |pool: &Pool| {
         let mut option = option(draft, policy, pool);
-        option.pool.max = allowance.max(pool, || there.count());
         if policy.scoring == Scoring::Ray && pool.min > 0 {
             // The minimum is one of workers, and the policy counts the head too.
             let heads = machines.iter().filter(|one| one.pool == pool.id && one.kind == NodeKind::Head);
@@ -95,8 +92,18 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         }
         option
     };
+    let pools = || draft.snapshot.pools.iter().enumerate();
+    let shortage = |(n, pool): (usize, &Pool)| {
+        let here = draft.instances.values().filter(|i| *i.pool() == pool.id && stays(i.state().name()));
+        Some((n, draft.health(pool).shortage(|| here.count())?))
+    };
+    let loses = pools().filter(|(_, pool)| draft.health(pool).loses_machines().is_some());
     let problem = Problem {
-        pools: draft.snapshot.pools.iter().map(limited).collect(),
+        pools: pools().map(|(_, pool)| with_head(pool)).collect(),
+        allowances: draft.allowances(|_| true),
+        shortages: pools().filter_map(shortage).collect(),
+        last_resort: loses.map(|(n, _)| n).collect(),
+        reserved: policy.reserved.clone(),
         head_pool: policy.head_pool.clone(),
         max_machines: all.max_workers.map(|workers| u64::from(workers) + heads(policy, state)),
         machines,
@@ -137,8 +144,8 @@ fn option(draft: &Draft<'_>, policy: &RayPolicy, pool: &Pool) -> PoolOption {
     };
     PoolOption {
         pool: Pool { resources, ..pool.clone() },
-        availability: availability(draft, &pool.id),
-        recoverable: recoverable(draft, &pool.id),
+        availability: availability(draft, pool),
+        recoverable: recoverable(draft, pool),
         // Ray knows no such hold, its score alone leads the demand elsewhere.
         backing_off: policy.scoring == Scoring::Ray
             && (draft.unavailable(&pool.id).is_some() || !draft.is_seen(&pool.id)),
@@ -148,21 +155,18 @@ fn option(draft: &Draft<'_>, policy: &RayPolicy, pool: &Pool) -> PoolOption {
 
 /// 1 for a pool that never timed out; below that, the longer ago the better: newest 0, one ten-thousandth more
 /// for each older one. Only the order matters (Ray: `1 - t/t_newest` of Unix seconds).
-fn availability(draft: &Draft<'_>, pool: &PoolId) -> Quantity {
-    let timed_out = |id: &PoolId| draft.memory.pools.get(id).and_then(|memory| memory.timed_out_at);
-    let Some(at) = timed_out(pool) else { return Quantity::ONE };
-    let newer: BTreeSet<Timestamp> =
-        draft.snapshot.pools.iter().filter_map(|p| timed_out(&p.id)).filter(|&other| other > at).collect();
+fn availability(draft: &Draft<'_>, pool: &Pool) -> Quantity {
+    let Some(age) = draft.health(pool).since_timeout() else { return Quantity::ONE };
+    let others = draft.snapshot.pools.iter().filter_map(|other| draft.health(other).since_timeout());
+    let newer: BTreeSet<Millis> = others.filter(|&other| other < age).collect();
     Quantity::ten_thousandths(newer.len().min(9_999) as i128)
 }
 
 /// None for the first tenth of a minute's rest, then growing in step with time to 1 (Ray: 0 for
 /// `min(10, 10 %)` seconds, then `age / recovery`).
-fn recoverable(draft: &Draft<'_>, pool: &PoolId) -> Quantity {
+fn recoverable(draft: &Draft<'_>, pool: &Pool) -> Quantity {
     let recovery = draft.snapshot.policy.availability_recovery;
-    let timed_out_at = draft.memory.pools.get(pool).and_then(|memory| memory.timed_out_at);
-    let Some(at) = timed_out_at else { return Quantity::ONE };
-    let age = draft.snapshot.now.since(at);
+    let Some(age) = draft.health(pool).since_timeout() else { return Quantity::ONE };
     let dead_time = Millis::secs(10).min(Millis(recovery.0 / 10));
     if age < dead_time {
         return Quantity::ZERO;
@@ -221,16 +225,22 @@ fn share_use(
         let Some(serial) = owners.under(node) else { continue };
         if let Some(up) = place(&serial).and_then(|n| machines[n].up.as_mut()) {
             up.busy |= node.status == NodeStatus::Running;
+            up.unused = up.unused.min(node.idle);
             up.idle = up.idle.min(idle(draft, policy, &draft.instances[&serial], node));
         }
     }
     for slice in Slices::of(draft).iter() {
         let uses = slice.iter().filter_map(|serial| machines[place(serial)?].up.as_ref());
-        let whole =
-            uses.fold((false, Millis(u64::MAX)), |(busy, idle), up| (busy || up.busy, idle.min(up.idle)));
+        let (busy, idle, unused) = uses.fold((false, Millis(u64::MAX), Millis(u64::MAX)), |whole, up| {
+            (whole.0 || up.busy, whole.1.min(up.idle), whole.2.min(up.unused))
+        });
         for n in slice.iter().filter_map(place) {
+            let timeout =
+                draft.pool(&machines[n].pool).and_then(|pool| pool.idle_timeout).or(policy.idle_timeout);
+            // A slice goes only as a whole, so none of its machines may make room before the timeout.
+            let idle = if timeout.is_some_and(|timeout| idle > timeout) { idle } else { Millis(0) };
             if let Some(up) = &mut machines[n].up {
-                (up.busy, up.idle) = whole;
+                (up.busy, up.idle, up.unused) = (busy, idle, unused);
             }
         }
     }
@@ -294,6 +304,7 @@ fn up(node: &Node) -> Up {
         available: node.available.clone(),
         labels: node.labels.clone(),
         idle: node.idle,
+        unused: node.idle,
         busy: node.status == NodeStatus::Running,
     }
 }

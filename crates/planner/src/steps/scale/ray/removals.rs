@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Pool, PoolId, Timestamp};
 use ostler_packing::decision::Removal;
-use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::ray::problem::{Decision, Machine, Problem};
+use ostler_packing::fleet::Stage;
+use ostler_packing::ray::problem::{Decision, Machine};
 
 /// Removes machines above a limit first, then idle ones down to the minimum.
 pub(crate) fn removals(draft: &mut Draft<'_>, question: &Question, decision: &Decision, seen_at: Timestamp) {
@@ -40,18 +40,6 @@ pub(crate) fn removals(draft: &mut Draft<'_>, question: &Question, decision: &De
             }
         }
     }
-}
-
-/// Ray's own policy overlooks nodes whose type is no longer configured, so they would run for ever. They go once idle.
-pub(super) fn with_orphans(problem: &Problem, mut decision: Decision) -> Decision {
-    for (n, machine) in problem.machines.iter().enumerate() {
-        let is_idle =
-            machine.up.as_ref().zip(problem.idle_timeout).is_some_and(|(up, timeout)| up.idle > timeout);
-        if is_idle && problem.pools.iter().all(|option| option.pool.id != machine.pool) {
-            decision.removals.push(Removal { machine: MachineIx(n), cause: EndCause::Idle });
-        }
-    }
-    decision
 }
 
 /// The machine, if it may go. Ray's own policy does not know protected machines, nor that a busy node is not idle.

@@ -1,25 +1,32 @@
-//! Pools whose machines fail during startup: the command crashes, the image does not boot, or the program dies after a
-//! moment. Such a pool backs off as after a refused launch, and other pools take over its demand.
+//! Machines that end too early.
+//!
+//! Some fail during startup: the command crashes, the image does not boot, or the program dies after a
+//! moment. Their pool backs off as after a refused launch, and other pools take over its demand.
 //!
 //! A machine has failed during startup if it ended by itself before its node had been up for `launch_backoff`. So a
 //! machine is never replaced twice within that time. A node that was up only for a moment does not end the back-off, or
 //! the fastest probes would lead to the most restarts.
+//!
+//! Others work for a few minutes and are then taken away, as spot machines are when their type is in short supply.
 
+use super::health::{Losses, backoff};
+use crate::draft::Draft;
 use crate::fleet::stays;
 use crate::steps::KEEP_FOR;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Millis, Policy, PoolId, Timestamp};
 
 /// Until when the pool backs off because its machines fail during startup, if it does. The time doubles with each
 /// failure in a row, until a machine stays up. Machines that fail together count as one failure.
-pub(crate) fn rests_until<'i>(
+pub(crate) fn fails_until<'i>(
     instances: impl Iterator<Item = &'i Instance> + Clone,
     pool: &PoolId,
     policy: &Policy,
     now: Timestamp,
 ) -> Option<Timestamp> {
-    let backoff = policy.launch_backoff;
+    let first = policy.launch_backoff;
     let is_forgotten = |i: &Instance| i.state().name().is_final() && now.since(i.since()) > KEEP_FOR;
     let here = instances.filter(|i| i.pool() == pool && !is_forgotten(i));
     if !here.clone().any(ended_by_itself) {
@@ -28,21 +35,54 @@ pub(crate) fn rests_until<'i>(
     let here: Vec<&Instance> = here.collect();
     let stayed = |i: &&Instance| {
         let up = came_up(i)?;
-        (left(i).unwrap_or(now).since(up) >= backoff).then_some(up)
+        (left(i).unwrap_or(now).since(up) >= first).then_some(up)
     };
     let good = here.iter().filter_map(stayed).max();
     let early = |i: &&Instance| {
         let end = left(i).filter(|_| ended_by_itself(i))?;
-        let too_early = came_up(i).is_none_or(|up| end.since(up) < backoff);
+        let too_early = came_up(i).is_none_or(|up| end.since(up) < first);
         (too_early && good.is_none_or(|good| end > good)).then_some(end)
     };
     let mut times: Vec<Timestamp> = here.iter().filter_map(early).collect();
     times.sort_unstable();
     let pardoned = if here.iter().any(|i| could_not_be_set_up(i)) { 0 } else { accidents(policy) };
     let last = times.get(pardoned..)?.last()?;
-    let failures = 1 + times.windows(2).filter(|pair| pair[1].since(pair[0]) >= backoff).count();
-    let rest = Millis(backoff.0.saturating_mul(1 << (failures - 1).min(20))).min(policy.launch_backoff_max);
-    Some(*last + rest).filter(|until| now < *until)
+    let failures = 1 + times.windows(2).filter(|pair| pair[1].since(pair[0]) >= first).count();
+    Some(*last + backoff(first, failures as u32, policy.launch_backoff_max)).filter(|until| now < *until)
+}
+
+/// A machine that is taken away sooner than this after its launch was hardly worth starting.
+const SHORT_LIFE: Millis = Millis::secs(30 * 60);
+
+/// Counts a loss for each pool of which a young machine was taken away, unless most of its machines still run.
+pub(crate) fn count_losses(draft: &mut Draft<'_>) {
+    let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
+    let is_lost = |i: &&Instance| {
+        let taken = ended_by_itself(i) || i.state().end_cause() == Some(EndCause::Reclaimed);
+        let end = if taken { left(i) } else { draft.notices.get(i).map(|_| now) };
+        end.zip(came_up(i)).is_some_and(|(end, up)| end.since(up).max(now.since(end)) < SHORT_LIFE)
+    };
+    let mut lost: BTreeMap<&PoolId, (usize, u64)> = BTreeMap::new();
+    for instance in draft.instances.values().filter(is_lost) {
+        let (count, newest) = lost.entry(instance.pool()).or_default();
+        (*count, *newest) = (*count + 1, instance.serial());
+    }
+    for memory in draft.memory.pools.values_mut() {
+        memory.losses.take_if(|losses| now > losses.until(policy) + SHORT_LIFE + SHORT_LIFE);
+    }
+    for (pool, (count, newest)) in lost {
+        let runs = |i: &&Instance| {
+            i.pool() == pool && i.state().name() == StateName::Running && draft.notices.get(i).is_none()
+        };
+        let before = draft.memory.pools.get(pool).and_then(|memory| memory.losses.as_ref());
+        if before.is_none_or(|before| newest > before.serial)
+            && count >= draft.instances.values().filter(runs).count()
+        {
+            let in_a_row = before.map_or(1, |before| before.in_a_row.saturating_add(1));
+            let losses = Losses { at: now, in_a_row, serial: draft.memory.serial };
+            draft.memory.pools.entry(pool.clone()).or_default().losses = Some(losses);
+        }
+    }
 }
 
 /// Failures after which the pool does not back off yet. For Ray and Kubernetes the first one is taken for an accident.

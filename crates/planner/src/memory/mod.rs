@@ -1,18 +1,21 @@
 //! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
 
+mod timers;
+
+pub use timers::Timers;
+
 use crate::action::Overrides;
 use crate::ownership::IdParts;
 use crate::reason::Vocabulary;
-use crate::refusal::{Refusal, Shortage};
-use crate::target_status::FRESH;
+use crate::supply::health::{Losses, Refusal, Shortage};
+use crate::worker_stays::FRESH;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec, Taint};
 use ostler_model::{
-    ClusterMark, InstanceId, Labels, Millis, NodeId, Pool, PoolId, Resources, Shape, Spending, Target,
-    Timestamp,
+    ClusterMark, InstanceId, Labels, NodeId, Pool, PoolId, Resources, Shape, Spending, Target, Timestamp,
 };
 use ostler_packing::pods::problem::Turn;
 use ostler_packing::quote::Quote;
@@ -42,13 +45,16 @@ pub struct Memory {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub needed: BTreeSet<NodeId>,
     /// When idle nodes were last needed.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub needed_until: BTreeMap<NodeId, Timestamp>,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    pub needed_until: Timers<NodeId>,
     /// Free nodes on which pending tasks should run and do not. Ray only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub passed_over: BTreeMap<NodeId, PassedOver>,
+    /// Since when pending tasks have seemed to fit on the partly used accelerators of a node. Ray only.
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    pub fragmented_since: Timers<NodeId>,
     /// Since when the workload no longer lists the node of a record.
-    pub missing_since: BTreeMap<InstanceId, Timestamp>,
+    pub missing_since: Timers<InstanceId>,
     /// What the month has cost. Only with `limits.per_month`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spending: Option<Spending>,
@@ -56,8 +62,8 @@ pub struct Memory {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle: Option<Idle>,
     /// Since when the provider has announced the end of a record's machine.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub announced: BTreeMap<InstanceId, Timestamp>,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    pub announced: Timers<InstanceId>,
     /// What has been reported and still applies, so that it is not repeated.
     pub reported: BTreeSet<String>,
     /// What operators asked for by hand.
@@ -100,15 +106,15 @@ impl LastLaunch {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KubeMemory {
     /// Since when nothing has needed a node.
-    pub unneeded_since: BTreeMap<NodeId, Timestamp>,
+    pub unneeded_since: Timers<NodeId>,
     /// Those that were used more than the threshold at the last observation.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub used: BTreeSet<NodeId>,
     /// Since when nodes have been observed not to be ready.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub unready_since: BTreeMap<NodeId, Timestamp>,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    pub unready_since: Timers<NodeId>,
     /// When a node could not be drained.
-    pub drain_failed: BTreeMap<NodeId, Timestamp>,
+    pub drain_failed: Timers<NodeId>,
     /// Recent drains that budgets still count, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disruptions: Vec<Disruption>,
@@ -245,6 +251,9 @@ pub struct PoolMemory {
     /// The provider refused to launch more machines than there were. Until there are more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shortage: Option<Shortage>,
+    /// Its machines were taken away soon after their launch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub losses: Option<Losses>,
     /// How often in a row its machines took too long to start. Each time the limit is doubled.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub late: u32,
@@ -276,60 +285,6 @@ const fn is_zero(number: &u32) -> bool {
 }
 
 impl Memory {
-    /// Takes times after `now` for now, see [`Instance::not_after`](ostler_lifecycle::Instance::not_after).
-    pub fn not_after(&mut self, now: Timestamp) {
-        if self.target.as_ref().is_some_and(|target| target.accepted_at > now) {
-            self.expire_request();
-        }
-        let KubeMemory {
-            unneeded_since,
-            unready_since,
-            drain_failed,
-            not_taken,
-            disruptions,
-            replacing,
-            turn,
-            ..
-        } = &mut self.kube;
-        let pools = self.pools.values_mut().flat_map(|pool| {
-            let refusal = pool.refusal.as_mut().map(|refusal| &mut refusal.at);
-            let smaller = pool.smaller.as_mut().map(|smaller| &mut smaller.at);
-            let shortage = pool.shortage.as_mut().map(|shortage| &mut shortage.at);
-            let others = pool.timed_out_at.iter_mut().chain(&mut pool.pending_unneeded_since);
-            refusal.into_iter().chain(smaller).chain(shortage).chain(others)
-        });
-        let times = pools
-            .chain(self.missing_since.values_mut())
-            .chain(self.announced.values_mut())
-            .chain(self.needed_until.values_mut())
-            .chain(self.passed_over.values_mut().map(|one| &mut one.since))
-            .chain(self.target.as_mut().map(|target| &mut target.accepted_at))
-            .chain(self.refused.as_mut().map(|refused| &mut refused.at))
-            .chain(unneeded_since.values_mut())
-            .chain(unready_since.values_mut())
-            .chain(not_taken.iter_mut().map(|one| &mut one.at))
-            .chain(drain_failed.values_mut())
-            .chain(disruptions.iter_mut().map(|drain| &mut drain.at))
-            .chain(self.spending.as_mut().map(|spending| &mut spending.since))
-            .chain(self.idle.iter_mut().flat_map(|idle| idle.warned_at.iter_mut().chain([&mut idle.since])))
-            .chain(replacing.iter_mut().map(|replacing| &mut replacing.since))
-            .chain(turn.as_mut().map(|turn| &mut turn.at));
-        times.for_each(|time| *time = now.min(*time));
-    }
-
-    /// Leaves out a span in which nothing was observed: whatever must be seen for long enough was not seen in it.
-    pub fn skip(&mut self, span: Millis, now: Timestamp) {
-        self.idle = None;
-        self.expire_request();
-        let KubeMemory { unneeded_since, unready_since, replacing, .. } = &mut self.kube;
-        let watched = unneeded_since.values_mut().chain(unready_since.values_mut());
-        let watched = watched.chain(self.passed_over.values_mut().map(|one| &mut one.since));
-        let watched = watched.chain(replacing.iter_mut().map(|one| &mut one.since));
-        for since in watched.chain(self.missing_since.values_mut()).chain(self.announced.values_mut()) {
-            *since = now.min(*since + span);
-        }
-    }
-
     /// Requests may have been missed until then. The scheduler may have put workers back to use that it gave up earlier.
     pub fn missed_requests(&mut self, until: Timestamp) {
         if let Some(target) = self.target.as_mut().filter(|target| until.since(target.accepted_at) > FRESH) {

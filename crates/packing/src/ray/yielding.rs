@@ -1,0 +1,136 @@
+//! Idle machines give way: to work that waits at a limit, and to cheaper machines for a standing `request_resources`.
+//! Both ask what the plan would be without them.
+
+use super::bounds::is_free_to_go;
+use super::choose::{self, Candidates};
+use super::idle::{is_unused, timeout};
+use super::plan::{Need, Plan};
+use super::victims::{self, is_busy};
+use super::world::World;
+use crate::decision::Removal;
+use crate::fleet::{MachineIx, Stage};
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use ostler_model::{EndCause, LaunchCause, Millis};
+
+/// How many prices are tried in one plan, the highest first. Each costs a plan of its own.
+const PRICES: usize = 3;
+
+/// The fewest idle machines that must go before their timeout, so that waiting work gets its machines.
+pub(super) fn to_waiting(world: &mut World<'_>, candidates: Candidates, plan: &Plan) -> Vec<Removal> {
+    let has_shared_limit = world.problem.max_machines.is_some() || !world.problem.allowances.is_empty();
+    if plan.unplaced() == 0 || !has_shared_limit {
+        return Vec::new();
+    }
+    let idle = spare(world, plan, |n| {
+        plan.needed[n] == Need::Nobody
+            && world.problem.machines[n].up.as_ref().is_some_and(|up| !up.busy && up.idle > Millis(0))
+            && timeout(world, n).is_some_and(|timeout| timeout < Millis::NEVER)
+    });
+    let helps = |other: &Plan| other.unplaced() < plan.unplaced() && other.places_all_of(plan);
+    // Machines above a maximum go in any case. Otherwise they would take the room of the idle ones.
+    let (forced, before) = (plan.standing.removals.clone(), world.released.len());
+    world.released.extend_from_slice(&forced);
+    let other = without(world, candidates, &idle).filter(helps);
+    world.released.truncate(before);
+    let Some(other) = other else { return Vec::new() };
+    let mut supply = other.ledger.supply;
+    let is_in_the_way = |&n: &usize| match world.pool_of[n] {
+        Some(pool) => {
+            // The machine exists, so it needs no new room of a pool that is closed.
+            supply.uncap(pool, super::bounds::limit(world, pool));
+            supply.take_up_to(pool, 1) == 0
+        }
+        None => true,
+    };
+    let idle: Vec<Removal> = idle.into_iter().rev().filter(is_in_the_way).map(removal).collect();
+    if idle.is_empty() { idle } else { [forced, idle].concat() }
+}
+
+/// Moves a standing request from machines that are kept only for it to cheaper ones. The old ones stay until the new
+/// ones are up, because the request is a promise of capacity.
+pub(super) fn to_cheaper(world: &mut World<'_>, candidates: Candidates, plan: Plan) -> Plan {
+    if !plan.needed.contains(&Need::Floor) {
+        return plan;
+    }
+    // Without prices, only accelerators are known to be expensive.
+    let cost = |world: &World<'_>, n: usize| {
+        let known = |&pool: &usize| world.has_prices || world.has_idle_accelerators(pool, 0);
+        world.pool_of[n].filter(known).map_or(0, |pool| world.cost(pool))
+    };
+    let unused = spare(world, &plan, |n| plan.needed[n] != Need::Demand && is_unused(world, n));
+    let held = unused.iter().filter(|&&n| plan.needed[n] == Need::Floor);
+    let prices: BTreeSet<u64> = held.map(|&n| cost(world, n)).collect();
+    let cheapest = (0..world.fresh.len()).map(|pool| world.cost(pool)).min().unwrap_or(0);
+    for price in prices.into_iter().rev().filter(|&price| price > cheapest).take(PRICES) {
+        let old: Vec<usize> = unused.iter().copied().filter(|&n| cost(world, n) >= price).collect();
+        let other = without(world, candidates, &old).map(|other| beside(world, &plan, other, &old));
+        let Some(mut other) = other.filter(|other| is_better(world, other, &plan)) else { continue };
+        let is_coming =
+            |n: usize| other.needed[n] == Need::Floor && world.problem.machines[n].stage.is_coming();
+        if other.launches.keys().any(|(_, cause)| *cause == LaunchCause::Floor)
+            || (0..other.needed.len()).any(is_coming)
+        {
+            old.iter().for_each(|&n| other.needed[n] = other.needed[n].max(plan.needed[n]));
+        }
+        return other;
+    }
+    plan
+}
+
+/// The `other` plan with the `old` machines there after all. They take the place of new ones of their pools.
+fn beside(world: &World<'_>, plan: &Plan, mut other: Plan, old: &[usize]) -> Plan {
+    let (held, rest): (Vec<usize>, Vec<usize>) = old.iter().partition(|&&n| plan.needed[n] == Need::Floor);
+    for n in held.into_iter().chain(rest) {
+        let new = world.pool_of[n].and_then(|pool| other.launches.get_mut(&(pool, LaunchCause::Floor)));
+        if let Some(count) = new.filter(|count| **count > 0) {
+            (*count, other.needed[n]) = (*count - 1, Need::Floor);
+        }
+    }
+    other.launches.retain(|_, count| *count > 0);
+    other.standing = plan.standing.clone();
+    other.add_up(world);
+    other
+}
+
+fn is_better(world: &World<'_>, other: &Plan, plan: &Plan) -> bool {
+    let cost = |plan: &Plan| {
+        let kept = (0..plan.needed.len()).filter(|&n| plan.needed[n] != Need::Nobody && !is_busy(world, n));
+        let kept = kept.filter(|&n| is_free_to_go(world, n)).filter_map(|n| Some((world.pool_of[n]?, 1)));
+        let all = plan.launches.iter().map(|(&(pool, _), &count)| (pool, count)).chain(kept);
+        all.map(|(pool, count)| u128::from(world.cost(pool)) * u128::from(count)).sum::<u128>()
+    };
+    other.places_all_of(plan)
+        && cost(other) < cost(plan)
+        && other.deferred() <= plan.deferred()
+        && plan.standing.whole_supply().allows(other.by_pool(world.fresh.len()).into_iter().enumerate())
+}
+
+/// Nodes for which `wanted` holds and which their pools can spare, the first to go in front.
+fn spare(world: &World<'_>, plan: &Plan, wanted: impl Fn(usize) -> bool) -> Vec<usize> {
+    let is_up = |&n: &usize| plan.standing.stays[n] && world.problem.machines[n].stage == Stage::Up;
+    let up: Vec<usize> = world.canonical.iter().copied().filter(is_up).collect();
+    let mut above: Vec<i64> = world.problem.pools.iter().map(|option| -i64::from(option.pool.min)).collect();
+    up.iter().filter_map(|&n| world.pool_of[n]).for_each(|pool| above[pool] += 1);
+    let mut spare = victims::ranked(world, &up.into_iter().filter(|&n| wanted(n)).collect::<Vec<_>>());
+    spare.retain(|&n| {
+        world.pool_of[n].is_none_or(|pool| {
+            above[pool] -= 1;
+            above[pool] >= 0
+        })
+    });
+    spare
+}
+
+/// The best plan if these machines were leaving; `None` if there are none.
+fn without(world: &mut World<'_>, candidates: Candidates, machines: &[usize]) -> Option<Plan> {
+    let before = world.released.len();
+    world.released.extend(machines.iter().copied().map(removal));
+    let plan = (!machines.is_empty()).then(|| choose::best(world, candidates));
+    world.released.truncate(before);
+    plan
+}
+
+const fn removal(machine: usize) -> Removal {
+    Removal { machine: MachineIx(machine), cause: EndCause::Idle }
+}

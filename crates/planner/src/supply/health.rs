@@ -1,0 +1,177 @@
+//! Whether a pool gives machines. It is closed for a while after a refusal, or if its machines fail during startup, and
+//! one launch then probes it. It is a last resort if its machines start late or keep being taken away. Every wait
+//! doubles with each failure in a row.
+
+use super::failures::fails_until;
+use crate::draft::Draft;
+use crate::memory::{Memory, PoolMemory};
+use ostler_lifecycle::Instance;
+use ostler_model::{Failure, Millis, Policy, Pool, ProviderId, Timestamp};
+use ostler_packing::ray::problem::Shortage as ForGroups;
+use serde::{Deserialize, Serialize};
+
+/// The longest wait for trouble that does not pass soon, and that costs money each time it is tried.
+const LONG_WAIT: Millis = Millis::secs(2 * 3600);
+
+/// The wait after so many failures in a row: `first`, doubled for each further one, up to `most`.
+pub(crate) fn backoff(first: Millis, failures: u32, most: Millis) -> Millis {
+    Millis(first.0.saturating_mul(1 << failures.saturating_sub(1).min(20))).min(most)
+}
+
+/// A provider may name a later time, but its clock may be wrong.
+const LONGEST: Millis = Millis::secs(24 * 3600);
+
+/// A provider's refusal to launch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusal {
+    /// When.
+    pub at: Timestamp,
+    /// How many in a row.
+    pub in_a_row: u32,
+    /// What it said, and what else that concerns.
+    pub failure: Failure,
+    /// Who refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<ProviderId>,
+}
+
+impl Refusal {
+    /// When the pool may be asked again: as the provider says, or after a wait that doubles with each refusal in a row.
+    pub fn until(&self, policy: &Policy) -> Timestamp {
+        match self.failure.scope.as_ref().and_then(|scope| scope.until) {
+            Some(until) => until.min(self.at + LONGEST).max(self.at + policy.launch_backoff),
+            None => self.at + backoff(policy.launch_backoff, self.in_a_row, policy.launch_backoff_max),
+        }
+    }
+
+    /// Does it concern this pool too, although another one was asked for?
+    pub(crate) fn covers(&self, pool: &Pool) -> bool {
+        let scope = self.failure.scope.as_ref().filter(|_| self.provider.as_ref() == Some(&pool.provider));
+        scope.is_some_and(|scope| scope.covers(pool))
+    }
+}
+
+/// The most machines that a pool could be had of. Placement groups that need more are not begun anew for a while.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shortage {
+    /// Machines that it had when it was refused more.
+    pub had: u32,
+    /// When that was the last time.
+    pub at: Timestamp,
+    /// How many attempts in a row ended so.
+    pub attempts: u32,
+}
+
+impl Shortage {
+    /// For so many attempts, a quarter of an hour by default, a placement group keeps the nodes that it has.
+    const HELD: u32 = 5;
+
+    /// After another refusal. Those that come together are one attempt.
+    pub(crate) fn after(before: Option<&Self>, had: u32, policy: &Policy, now: Timestamp) -> Self {
+        let attempts = match before {
+            Some(before) if now.since(before.at) < policy.launch_backoff => before.attempts,
+            Some(before) if had <= before.had => before.attempts + 1,
+            _ => 1,
+        };
+        Self { had, at: now, attempts }
+    }
+}
+
+/// Machines of a pool were taken away soon after their launch, and so were those that replaced them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Losses {
+    /// When the last loss was noticed.
+    pub at: Timestamp,
+    /// How often in a row this happened.
+    pub in_a_row: u32,
+    /// The serial number of the newest record at that time. Only the loss of a newer machine counts again.
+    pub serial: u64,
+}
+
+impl Losses {
+    /// So many losses in a row are bad luck.
+    const TOLERATED: u32 = 2;
+
+    /// Until when other pools come first.
+    pub(super) fn until(&self, policy: &Policy) -> Timestamp {
+        match self.in_a_row.saturating_sub(Self::TOLERATED) {
+            0 => self.at,
+            failures => self.at + backoff(policy.availability_recovery, failures, LONG_WAIT),
+        }
+    }
+}
+
+/// A pool that is not asked for machines.
+pub(crate) struct Unavailable<'m> {
+    pub(crate) until: Timestamp,
+    /// What the provider said; `None`: it launches machines, but they fail during startup.
+    pub(crate) refusal: Option<&'m Failure>,
+}
+
+/// What is known about the failures of one pool at one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct PoolHealth<'m> {
+    pub(crate) memory: &'m Memory,
+    pub(crate) pool: &'m Pool,
+    pub(crate) policy: &'m Policy,
+    pub(crate) now: Timestamp,
+}
+
+impl Draft<'_> {
+    pub(crate) const fn health<'m>(&'m self, pool: &'m Pool) -> PoolHealth<'m> {
+        PoolHealth { memory: &self.memory, pool, policy: &self.snapshot.policy, now: self.snapshot.now }
+    }
+}
+
+impl<'m> PoolHealth<'m> {
+    fn own(self) -> Option<&'m PoolMemory> {
+        self.memory.pools.get(&self.pool.id)
+    }
+
+    /// Is the pool not to be asked for machines just now?
+    pub(crate) fn closed<'i>(
+        self,
+        instances: impl Iterator<Item = &'i Instance> + Clone,
+    ) -> Option<Unavailable<'m>> {
+        let crashes = fails_until(instances, &self.pool.id, self.policy, self.now);
+        let crashes = crashes.map(|until| Unavailable { until, refusal: None });
+        let refused = self
+            .refusals()
+            .map(|one| Unavailable { until: one.until(self.policy), refusal: Some(&one.failure) });
+        refused.filter(|one| self.now < one.until).chain(crashes).max_by_key(|one| one.until)
+    }
+
+    /// What was refused to the pool, and to others if that concerns it, until a machine came.
+    pub(crate) fn refusals(self) -> impl Iterator<Item = &'m Refusal> {
+        let all = self.memory.pools.iter().filter_map(|(id, memory)| Some((id, memory.refusal.as_ref()?)));
+        all.filter(move |(id, one)| **id == self.pool.id || one.covers(self.pool)).map(|(_, one)| one)
+    }
+
+    /// How long ago a machine last took too long to start, if no node has come up since.
+    pub(crate) fn since_timeout(self) -> Option<Millis> {
+        Some(self.now.since(self.own()?.timed_out_at?))
+    }
+
+    /// Until when other pools come first because its machines keep being taken away.
+    pub(crate) fn loses_machines(self) -> Option<Timestamp> {
+        Some(self.own()?.losses.as_ref()?.until(self.policy)).filter(|&until| self.now < until)
+    }
+
+    /// Is the pool used only if no other will do?
+    pub(crate) fn is_last_resort(self) -> bool {
+        self.since_timeout().is_some_and(|since| since < self.policy.availability_recovery)
+            || self.loses_machines().is_some()
+    }
+
+    /// What placement groups may expect of the pool, given how many of its machines stay.
+    pub(crate) fn shortage(self, staying: impl FnOnce() -> usize) -> Option<ForGroups> {
+        let Shortage { had, at, attempts } = *self.own()?.shortage.as_ref()?;
+        if staying() < had as usize {
+            let until = at + backoff(self.policy.launch_backoff, attempts + 1, LONG_WAIT);
+            return (self.now < until).then_some(ForGroups::Only(had.into()));
+        }
+        let retry = self.refusals().map(|one| one.until(self.policy)).max().filter(|&retry| self.now < retry);
+        let is_soon = |retry| attempts <= Shortage::HELD && retry <= at + self.policy.launch_backoff_max;
+        retry.map_or(Some(ForGroups::Probe), |retry| is_soon(retry).then_some(ForGroups::Hold))
+    }
+}

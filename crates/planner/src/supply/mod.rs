@@ -1,0 +1,96 @@
+//! What may be launched, for all three workloads and for the launch step. [`health`] says which pools give machines.
+
+mod failures;
+pub(crate) mod health;
+
+pub(crate) use failures::count_losses;
+
+use crate::draft::Draft;
+use crate::memory::Memory;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use ostler_lifecycle::Instance;
+use ostler_model::{Policy, Pool, PoolId, Timestamp, Total};
+use ostler_packing::supply::{Allowance, PoolLimit, Supply};
+
+/// What these records leave of each of the `limits`. A new kind of limit is added here and in [`share`].
+pub(crate) fn allowances<'i>(
+    policy: &Policy,
+    pools: &[Pool],
+    memory: &Memory,
+    now: Timestamp,
+    instances: impl Iterator<Item = &'i Instance>,
+) -> Vec<Allowance> {
+    let Some(limits) = &policy.limits else { return Vec::new() };
+    let resources = limits.resources.0.iter();
+    let resources = resources.map(|(name, most)| (Total::Resource(name.clone()), most.as_ten_thousandths()));
+    let prices =
+        [(Total::PerHour, limits.per_hour), (Total::PerMonth, limits.monthly_rate(memory.spending, now))];
+    let prices = prices.into_iter().filter_map(|(limit, most)| Some((limit, most?.0.into())));
+    let machines = by_pool(pools, memory, instances);
+    let allowance = |(limit, most): (Total, i128)| Allowance {
+        left: machines.iter().fold(most, |left, &(pool, count)| {
+            left.saturating_sub(share(&limit, pool).saturating_mul(count.into()))
+        }),
+        each: pools.iter().map(|pool| share(&limit, pool)).collect(),
+        limit,
+    };
+    resources.chain(prices).map(allowance).collect()
+}
+
+/// What one machine of the pool takes of a limit.
+fn share(limit: &Total, pool: &Pool) -> i128 {
+    match limit {
+        Total::Resource(name) => pool.resources.get(name).as_ten_thousandths().max(0),
+        Total::PerHour | Total::PerMonth => pool.price.0.into(),
+    }
+}
+
+/// The maximum of a pool that has `there` machines, for those who understand only numbers of machines: a Polars scheduler
+/// and Ray's own policy. Limits never take it below the machines that exist.
+pub(crate) fn max_within(allowances: &[Allowance], n: usize, pool: &Pool, there: impl Fn() -> usize) -> u32 {
+    let most = allowances.iter().map(|one| one.room(n)).min().map(|room| room.saturating_add(there() as u64));
+    most.map_or(pool.max, |most| most.min(pool.max.into()) as u32)
+}
+
+impl<'a> Draft<'a> {
+    /// What the `limits` allow beside the records that count.
+    pub(crate) fn allowances(&self, counts: impl Fn(&Instance) -> bool) -> Vec<Allowance> {
+        let (snapshot, instances) = (self.snapshot, self.instances.values().filter(|i| counts(i)));
+        allowances(&snapshot.policy, &snapshot.pools, &self.memory, snapshot.now, instances)
+    }
+
+    /// What may be launched beside the records that count. Its pools are those of the configuration.
+    pub(crate) fn supply(&self, counts: impl Fn(&Instance) -> bool) -> Supply {
+        let limits = self.snapshot.pools.iter().map(|pool| PoolLimit {
+            max: pool.max.into(),
+            group: pool.node.as_ref().and_then(|node| node.group.as_deref()),
+            group_max: pool.node.as_ref().and_then(|node| node.group_max),
+        });
+        let mut supply = Supply::new(limits, self.snapshot.policy.max_workers.map(u64::from));
+        let places = self.pool_places();
+        for instance in self.instances.values().filter(|i| !i.state().name().is_final() && counts(i)) {
+            supply.take(places.get(instance.pool()).copied(), 1);
+        }
+        supply.within(&self.allowances(counts))
+    }
+
+    /// The place of each pool in the configuration. Of two pools with one name the first counts.
+    pub(crate) fn pool_places(&self) -> BTreeMap<&'a PoolId, usize> {
+        self.snapshot.pools.iter().enumerate().rev().map(|(n, pool)| (&pool.id, n)).collect()
+    }
+}
+
+/// How many of the records of each pool are not final. Pools that left the configuration count if they are remembered.
+pub(crate) fn by_pool<'p, 'i>(
+    pools: &'p [Pool],
+    memory: &'p Memory,
+    instances: impl Iterator<Item = &'i Instance>,
+) -> Vec<(&'p Pool, u64)> {
+    let mut counts: BTreeMap<&PoolId, u64> = BTreeMap::new();
+    for instance in instances.filter(|i| !i.state().name().is_final()) {
+        *counts.entry(instance.pool()).or_default() += 1;
+    }
+    let known = pools.iter().chain(memory.kube.pools.values());
+    known.filter_map(|pool| Some((pool, counts.remove(&pool.id)?))).collect()
+}

@@ -1,0 +1,41 @@
+//! The limits that pools share, worked out independently of the planner.
+
+use crate::world::Site;
+use ostler_model::{Pool, Timestamp};
+
+/// The limit of its group, or the one of the `limits`, that a pool helps to exceed if each pool has `count` machines.
+pub(super) fn exceeded(
+    site: &Site,
+    pool: &Pool,
+    now: Timestamp,
+    count: impl Fn(&Pool) -> u64,
+) -> Option<String> {
+    let exceeds = |most: i128, each: &dyn Fn(&Pool) -> i128| {
+        each(pool) > 0
+            && site.setup.pools.iter().map(|one| each(one) * i128::from(count(one))).sum::<i128>() > most
+    };
+    let group = |pool: &Pool| pool.node.as_ref().and_then(|node| node.group.clone());
+    let group_max = pool.node.as_ref().and_then(|node| node.group_max).filter(|_| group(pool).is_some());
+    if let Some(max) = group_max.filter(|&max| exceeds(max.into(), &|one| (group(one) == group(pool)).into()))
+    {
+        return Some(format!("the maximum of {max} of its group"));
+    }
+    let limits = site.setup.policy.limits.as_ref()?;
+    for (name, most) in limits.resources.iter() {
+        if exceeds(most.as_ten_thousandths(), &|one| one.resources.get(name).as_ten_thousandths()) {
+            return Some(format!("the limit of {most} {name}"));
+        }
+    }
+    let mut rates = limits.per_hour.into_iter().chain(limits.monthly_rate(site.memory.spending, now));
+    let rate = rates.find(|most| exceeds(most.0.into(), &|one| one.price.0.into()))?;
+    Some(format!("the limit of {rate} per hour"))
+}
+
+/// Do these limits allow `more` machines of the pool beside those that exist?
+pub(super) fn allow(site: &Site, pool: &Pool, more: u64, now: Timestamp) -> bool {
+    let count = |one: &Pool| {
+        let here = site.machines.iter().filter(|machine| machine.pool == one.id).count() as u64;
+        here + if one.id == pool.id { more } else { 0 }
+    };
+    exceeded(site, pool, now, count).is_none()
+}

@@ -1,0 +1,17 @@
+# Limits hold for placement groups as a whole with `ray-exact` too.
+end: 15min
+speed: {poll: 5s}
+providers:
+  cloud: {boots: 30s, stops: 10s}
+workloads:
+  main:
+    kind: ray
+    policy: {scoring: ray-exact}
+    limits: {per_hour: 2}
+    pools:
+      a: {provider: cloud, resources: {CPU: 2}, price: 1, max: 2}
+      b: {provider: cloud, resources: {CPU: 2}, price: 1, max: 2}
+timeline:
+  - {at: 0s, event: placement_group, strategy: STRICT_SPREAD, count: 4, shape: {CPU: 1}, lasts: 1min}
+expect:
+  launched: 0

@@ -1,0 +1,18 @@
+# A placement group that `limits.resources` does not allow gets no machine, and tasks still get theirs.
+end: 15min
+speed: {poll: 5s}
+providers:
+  cloud: {boots: 30s, stops: 10s}
+workloads:
+  main:
+    kind: ray
+    limits: {resources: {CPU: 6}}
+    pools:
+      a: {provider: cloud, resources: {CPU: 2}, price: 1, max: 5}
+      b: {provider: cloud, resources: {CPU: 2}, price: 1, max: 5}
+timeline:
+  - {at: 0s, event: placement_group, strategy: STRICT_SPREAD, count: 4, shape: {CPU: 1}, lasts: 1min}
+  - {at: 1min, event: tasks, count: 1, shape: {CPU: 2}, lasts: 1min}
+expect:
+  launched: 1
+  waiting: 1

@@ -1,0 +1,17 @@
+# A placement group that the limit allows only on the cheaper machines gets those.
+end: 5min
+speed: {poll: 5s}
+providers:
+  cloud: {boots: 30s, stops: 10s}
+workloads:
+  main:
+    kind: ray
+    limits: {per_hour: 2}
+    pools:
+      a: {provider: cloud, resources: {CPU: 1}, price: 2, max: 5}
+      b: {provider: cloud, resources: {CPU: 2}, price: 0.5, max: 5}
+timeline:
+  - {at: 0s, event: placement_group, strategy: STRICT_SPREAD, count: 4, shape: {CPU: 1}, lasts: 1min}
+expect:
+  machines: {a: 0, b: 4}
+  waiting: 0
