@@ -4,6 +4,7 @@ use crate::error::WireError;
 use crate::record::{FORMAT, from_text};
 use ostler_planner::{Plan, Snapshot};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 /// One pass. `ostler plan` makes the same plan of it again, byte for byte.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +51,18 @@ impl Recording {
 
     /// The plan alone as text, as `ostler plan --format json` prints it.
     pub fn plan_text(plan: &Plan) -> String {
-        pretty(plan)
+        if plan.memory.as_ref().is_none_or(|memory| memory.kube.pools.is_empty()) {
+            return pretty(plan);
+        }
+        // The first release printed the price of a Kubernetes pool in the pool's `node`.
+        let mut fields = serde_json::to_value(plan).expect("our words have text keys only");
+        for pool in fields["memory"]["kube"]["pools"].as_object_mut().into_iter().flat_map(Map::values_mut) {
+            let price = pool.get("price").cloned().unwrap_or(0.into());
+            if let Some(node) = pool.get_mut("node").and_then(Value::as_object_mut) {
+                node.insert("price".to_owned(), price);
+            }
+        }
+        pretty(&fields)
     }
 }
 

@@ -1,10 +1,9 @@
 //! What a release has offered to programs stays. `data/released` holds it, and may only grow.
 
 use crate::world::World;
-use ostler_planner::{Plan, REASONS};
-use ostler_wire::Status;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use ostler_planner::REASONS;
+use ostler_wire::{Recording, Status};
+use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -35,25 +34,29 @@ fn every_released_name_is_still_offered() {
 
 #[test]
 fn status_keeps_every_released_field() {
-    keeps_every_field::<Status>("status");
+    keeps_every_field("status", |released| {
+        let status = Status::deserialize(released).expect("a status");
+        serde_json::to_value(status).expect("it is JSON")
+    });
 }
 
 #[test]
 fn plans_keep_every_released_field() {
-    keeps_every_field::<Plan>("plan");
+    keeps_every_field("plan", |released| {
+        let recording = Recording::from_text(&recording_with(released)).expect("a recording");
+        json(Recording::plan_text(&recording.plan.expect("a plan")).as_bytes()).remove(0)
+    });
 }
 
 /// Reads the documents that releases have printed, and prints them again as today's commands would.
-fn keeps_every_field<T: Serialize + DeserializeOwned>(kind: &str) {
+fn keeps_every_field(kind: &str, print_again: impl Fn(&Value) -> Value) {
     let folder = files(&project("crates/cli/tests/data/released"));
     let named =
         |file: &&PathBuf| file.file_name().is_some_and(|name| name.to_string_lossy().starts_with(kind));
     let (mut lost, mut documents) = (Names::new(), 0);
     for file in folder.iter().filter(named) {
         for released in json(read(file).as_bytes()) {
-            let today =
-                T::deserialize(&released).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-            compare(&released, &serde_json::to_value(today).expect("it is JSON"), kind, &mut lost);
+            compare(&released, &print_again(&released), kind, &mut lost);
             documents += 1;
         }
     }
@@ -101,14 +104,11 @@ fn commands(names: &mut Names) {
 /// The fields of `--format json`, except for `status` and `plan`.
 fn outputs(names: &mut Names) {
     let world = World::serving(None);
-    let samples = project("crates/wire/tests/format_1");
     let write = |name: &str, text: &str| fs::write(world.path().join(name), text).expect("a file");
-    fs::copy(samples.join("store.sqlite"), world.path().join("store.db")).expect("a copy");
+    fs::copy(project("crates/wire/tests/format_1/store.sqlite"), world.path().join("store.db"))
+        .expect("a copy");
     // With the plan of another cluster, the recording differs from what any planner makes of it.
-    let [mut mixed, other] =
-        ["ray", "polars"].map(|kind| json(read(&samples.join(format!("{kind}.json"))).as_bytes()));
-    mixed[0]["plan"] = other[0]["plan"].clone();
-    write("recording.json", &mixed[0].to_string());
+    write("recording.json", &recording_with(&sample("polars")["plan"]));
     write("scenario.yaml", crate::sim::SPOT);
     write("invalid.yaml", "workloads: 7");
     write(
@@ -196,6 +196,17 @@ fn literals(names: &mut Names) {
             names.extend(found.map(|name| format!("{kind}{name}")));
         }
     }
+}
+
+/// A recording of the first release.
+fn sample(workload: &str) -> Value {
+    json(read(&project(&format!("crates/wire/tests/format_1/{workload}.json"))).as_bytes()).remove(0)
+}
+
+fn recording_with(plan: &Value) -> String {
+    let mut recording = sample("ray");
+    recording["plan"] = plan.clone();
+    recording.to_string()
 }
 
 fn project(path: &str) -> PathBuf {
