@@ -14,9 +14,10 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 
 # The first process of a PID namespace adopts the orphans, so it stays a shell that collects them. Podlet names
-# network namespaces after process ids, which repeat from one PID namespace to the next.
+# network namespaces after process ids, which repeat from one PID namespace to the next. Slurm resolves no
+# names on a host whose only address is 127.0.0.1.
 SANDBOX = """
-ip link set lo up || exit
+ip link set lo up && ip address add 127.0.0.2/8 dev lo || exit
 if [ "$EUID" = 0 ]; then
     mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns || exit
     "$@"
