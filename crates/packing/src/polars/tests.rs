@@ -1,9 +1,7 @@
-extern crate std;
-
 use super::*;
 use crate::fleet::Stage;
-use std::string::String;
-use std::{format, vec};
+use alloc::string::String;
+use alloc::{format, vec};
 
 /// `pools` as `min..max` with marks (`!` closed, `?` doubtful, `~` blind); workers as pool number and stage
 /// (`a`sked, `s`tarting, `r`eady) with marks (`k` kept, `d` listed, `u` unseen).
