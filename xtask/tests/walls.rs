@@ -81,7 +81,10 @@ const PURE: &[&str] = &[
     "ostler-engine",
 ];
 /// What the pure rings may use of others: none of these does IO.
-const PURE_MAY_USE: &[&str] = &["serde", "libm"];
+const PURE_MAY_USE: &[&str] = &["serde"];
+
+/// No source names these dependencies: the code that is generated for gRPC does.
+const GENERATED_CODE_USES: &[&str] = &["prost", "tonic-prost"];
 
 /// A file longer than this is split: the only limit on sizes, the rest is a habit.
 const LINES_MAX: usize = 600;
@@ -91,6 +94,8 @@ struct Package {
     root: PathBuf,
     /// Dependencies of the built crate, without those of its tests.
     uses: BTreeSet<String>,
+    /// Dependencies of its tests, examples and build script.
+    also_uses: BTreeSet<String>,
 }
 
 fn workspace() -> PathBuf {
@@ -111,15 +116,15 @@ fn packages() -> Vec<Package> {
             .parent()
             .expect("a manifest lies somewhere")
             .to_owned(),
-        uses: package["dependencies"]
-            .as_array()
-            .expect("it lists dependencies")
-            .iter()
-            .filter(|dependency| dependency["kind"].is_null())
-            .map(|dependency| text(&dependency["name"]))
-            .collect(),
+        uses: dependencies(package, Value::is_null),
+        also_uses: dependencies(package, Value::is_string),
     })
     .collect()
+}
+
+fn dependencies(package: &Value, has_kind: fn(&Value) -> bool) -> BTreeSet<String> {
+    let all = package["dependencies"].as_array().expect("it lists dependencies").iter();
+    all.filter(|one| has_kind(&one["kind"])).map(|one| text(&one["name"])).collect()
 }
 
 fn text(value: &Value) -> String {
@@ -193,6 +198,44 @@ fn providers_and_workloads_never_meet() {
             assert!(!of("ostler-provider"), "{} knows a provider", package.name);
         }
     }
+}
+
+#[test]
+fn every_dependency_is_used() {
+    let read = |file: &PathBuf| std::fs::read_to_string(file).expect("a source can be read");
+    let (mut found, mut used) = (Vec::new(), BTreeSet::new());
+    for package in packages() {
+        let built = package.root.join("src");
+        for (names, folder) in [(&package.uses, &built), (&package.also_uses, &package.root)] {
+            let source: String = sources(folder).iter().map(read).collect();
+            for name in names {
+                let generated =
+                    GENERATED_CODE_USES.contains(&name.as_str()) && package.root.join("build.rs").exists();
+                if !generated && *name != package.name && !names_crate(&source, name) {
+                    found.push(format!("{} does not use {name} in {}", package.name, folder.display()));
+                }
+                used.insert(name.clone());
+            }
+        }
+    }
+    let manifest = read(&workspace().join("Cargo.toml"));
+    let declared = manifest.lines().skip_while(|line| *line != "[workspace.dependencies]").skip(1);
+    for line in declared.take_while(|line| !line.starts_with('[')) {
+        if let Some((name, _)) = line.split_once(" = ").filter(|(name, _)| !used.contains(*name)) {
+            found.push(format!("no crate uses {name} of the workspace's dependencies"));
+        }
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+/// Does a path in this source start with the crate?
+fn names_crate(source: &str, name: &str) -> bool {
+    let name = name.replace('-', "_");
+    source.match_indices(&name).any(|(at, _)| {
+        let (before, after) = (&source[..at], &source[at + name.len()..]);
+        let starts_here = !before.ends_with(|c: char| c.is_alphanumeric() || c == '_');
+        starts_here && (after.starts_with("::") || after.starts_with(" as "))
+    })
 }
 
 #[test]
