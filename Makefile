@@ -70,6 +70,9 @@ test-%: ## Run one part: rust, ray, kubernetes, kuberay, providers, polars, brow
 lint-env: ## The linters and type checkers for other languages than Rust, outside of the clone
 	tools/lint/make-env.sh
 
+image-packages: ## The Debian packages that the container image takes files from, outside of the clone
+	cd tools/dist && python3 -c 'import image; image.debian_files()'
+
 slurm: ## Slurm and munge, from the system's packages
 	tools/slurm/install.sh
 
@@ -168,5 +171,5 @@ docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs
 
 .PHONY: help demo demo-polars demo-kubernetes dist picture test check lint docs fuzz-ray oracle-kube \
-	lint-env slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
+	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
 	bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle

@@ -42,7 +42,7 @@ def setup(name: str, *command: str, lock: str = "") -> Job:
 
 
 def make(target: str) -> Job:
-    uses_apt = target in ("ssh-env", "browser-env", "lint-env", "slurm")
+    uses_apt = target in ("ssh-env", "browser-env", "lint-env", "slurm", "image-packages")
     return setup(target, "make", target, lock="apt" if uses_apt else "")
 
 
@@ -137,7 +137,7 @@ async def kubernetes(suite: Suite) -> None:
 
 
 async def kuberay(suite: Suite) -> None:
-    built = await suite.systems("controllers", "ray-env")
+    built = await suite.systems("controllers", "ray-env", "image-packages")
     await suite.run(tests_of("kuberay", built["kuberay"], RAY + CONTROL_PLANE))
 
 
@@ -162,7 +162,7 @@ async def polars(suite: Suite) -> None:
 
 async def benchmarks(suite: Suite) -> None:
     """`bench-aws` and `bench-queries` are tests at a larger size, so `providers` and `ray` cover them."""
-    await suite.systems("ray-env", "browser-env", "controllers")
+    await suite.systems("ray-env", "browser-env", "controllers", "image-packages")
     cores = {
         "kuberay": RAY + CONTROL_PLANE,
         "kubernetes-load": LIGHT,
@@ -221,6 +221,7 @@ async def dist(suite: Suite) -> None:
     if suite.parts != ["dist"]:
         # It is needed last, so it does not compete with the builds that the other parts wait for.
         await suite.standalone()
+    await suite.need(make("image-packages"))
     await suite.need(replace(package, environment={"CARGO_TARGET_DIR": str(target)}))
     await suite.run(Job("dist", "the wheel, the tarball and the image", ["tools/dist/test.sh", target / "dist"]))
 
