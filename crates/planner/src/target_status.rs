@@ -161,7 +161,8 @@ impl TargetStatus<'_> {
         let there = self.instances.iter().filter(|i| *i.pool() == pool.id && !i.state().name().is_final());
         let min = self.policy.min_at(pool, self.now);
         // Other pools may stand in for this minimum, so the limits that they use up must not lower it.
-        let max = max_within(allowances, n, pool, || there.clone().count()).max(min.min(pool.max));
+        let max = max_within(allowances, n, pool, || there.clone().count() + self.above_maximums())
+            .max(min.min(pool.max));
         polars::Pool {
             min,
             max: if quota { max.min(self.existing(pool)) } else { max },
@@ -173,6 +174,13 @@ impl TargetStatus<'_> {
                 .polars()
                 .is_some_and(|polars| polars.blind_pools.contains(&pool.id)),
         }
+    }
+
+    /// Workers above the maximum of their pool stay while they may be busy. The maximums of the other pools must leave
+    /// room for them in the total, or launches that the limits allow would be withdrawn as surplus.
+    fn above_maximums(&self) -> usize {
+        let above = |pool: &Pool| self.existing(pool).saturating_sub(pool.max) as usize;
+        self.pools.iter().map(above).sum()
     }
 
     fn leaving(&self, pool: &Pool) -> u32 {
