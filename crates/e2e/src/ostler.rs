@@ -2,10 +2,10 @@
 
 use crate::binary::ostler_binary;
 use crate::picture::Picture;
+use ostler_testkit::ports::free_port;
 use ostler_testkit::ray::{PATIENCE, wait_for};
 use serde_json::Value;
 use std::fs::{self, File, OpenOptions};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -192,9 +192,4 @@ fn finish(mut command: Command, dir: &Path) -> Finished {
     };
     let read = |end| fs::read_to_string(name(end)).expect("its output is text");
     Finished { code: status.code(), out: read("out"), talk: read("talk") }
-}
-
-fn free_port() -> u16 {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
-    listener.local_addr().expect("a bound port").port()
 }

@@ -4,7 +4,8 @@
 
 use async_trait::async_trait;
 use ostler_model::{FailureClass, InstanceId, Node, NodeId, NodeStatus, PoolId, Timestamp, WorkloadState};
-use ostler_testkit::ray::{Cluster, Driver, Options, PATIENCE, free_port, wait_for};
+use ostler_testkit::ports::free_port;
+use ostler_testkit::ray::{Cluster, Driver, Options, PATIENCE, wait_for};
 use ostler_workload::conformance::{self, Subject};
 use ostler_workload::{
     DrainAnswer, DrainCause, DrainRequest, Event, FailedLaunch, PendingInstance, PendingLaunch, Published,

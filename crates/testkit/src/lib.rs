@@ -6,6 +6,7 @@ pub mod gcs;
 pub mod kube;
 #[cfg(feature = "polars")]
 pub mod polars;
+pub mod ports;
 #[cfg(feature = "ray")]
 pub mod ray;
 pub mod ray_case;

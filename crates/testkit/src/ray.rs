@@ -3,11 +3,11 @@
 //! Every process of a cluster carries a mark in its environment, its children too. Whoever carries the mark is
 //! killed when the cluster is dropped, by process id: never anything else, and nothing is left over.
 
+use crate::ports::free_port;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs::{self, File};
 use std::io;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -397,12 +397,6 @@ impl Driver {
         let _ = self.child.kill(); // it may have ended by itself
         let _ = self.child.wait();
     }
-}
-
-/// A port that nobody listens on.
-pub fn free_port() -> u16 {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
-    listener.local_addr().expect("a bound port").port()
 }
 
 /// Kills the processes whose `OSTLER_TEST_…` variables are chosen, until none is left: a process may be starting another.

@@ -1,7 +1,7 @@
 //! Controllers in front of a control plane: KubeRay, Karpenter and Cluster API.
 
 use super::Lab;
-use super::lab::free_ports;
+use crate::ports::free_port;
 use k8s_openapi::ByteString;
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ impl Controller {
 
     /// Karpenter with its simulated cloud.
     pub async fn karpenter(lab: &Lab) -> Self {
-        let [metrics, health] = free_ports();
+        let (metrics, health) = (free_port(), free_port());
         let variables = vec![
             ("DISABLE_LEADER_ELECTION", "true".to_owned()),
             ("METRICS_PORT", metrics.to_string()),
@@ -39,7 +39,7 @@ impl Controller {
 
     /// Cluster API without an infrastructure provider. Its webhooks answer a moment later.
     pub async fn cluster_api(lab: &Lab) -> Self {
-        let [port] = free_ports();
+        let port = free_port();
         let keys = lab.directory().join("keys");
         let arguments = [
             format!("--webhook-port={port}"),

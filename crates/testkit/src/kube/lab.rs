@@ -3,6 +3,7 @@
 use super::flags::{self, Ports};
 use super::pki::Pki;
 use super::{Component, Request, audit, program};
+use crate::ports::free_port;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::api::{Api, PostParams};
@@ -10,7 +11,6 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -54,7 +54,7 @@ impl Lab {
         let dir = own_directory();
         let pki = Pki::make(&dir.join("keys"));
         audit::write_policy(&dir);
-        let [etcd, peer, api, scheduler, controllers] = free_ports();
+        let [etcd, peer, api, scheduler, controllers] = std::array::from_fn(|_| free_port());
         let ports = Ports { etcd, peer, api, scheduler, controllers };
         let admin = pki.kubeconfig_of("admin", api);
         let servers = Mutex::default();
@@ -279,13 +279,6 @@ pub async fn wait_until(what: &str, patience: Duration, look: impl AsyncFn() -> 
 fn last_lines(log: &str) -> String {
     let lines: Vec<_> = log.lines().collect();
     lines[lines.len().saturating_sub(20)..].join("\n")
-}
-
-pub(super) fn free_ports<const N: usize>() -> [u16; N] {
-    // All at once, so that they differ.
-    let sockets: [TcpListener; N] =
-        std::array::from_fn(|_| TcpListener::bind(("127.0.0.1", 0)).expect("a free port"));
-    sockets.map(|socket| socket.local_addr().expect("a bound port").port())
 }
 
 /// A new directory, named after this process. A process that was killed could not remove its own: that is done
