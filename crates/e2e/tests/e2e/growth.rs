@@ -117,17 +117,18 @@ gate()",
     }
 }
 
-/// Ray reports 1.6 free GPUs of 4 here, although none of them has room for the fifth actor.
+/// Ray reports 1.6 free GPUs of 4 here, although none of them has room for the fifth actor. Whether the actor then
+/// moves to the new node is up to Ray's scheduler, which makes the same mistake.
 #[test]
-fn a_fraction_of_a_gpu_fits_on_one_gpu() {
+fn a_fraction_of_a_gpu_that_fits_on_no_gpu_gets_a_node() {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(NEWEST));
     let yaml =
         pools(&cluster, "max_workers: 4", &["gpu: {resources: {GPU: 4}, max_workers: 4, node_config: {}}"]);
     let world = World::start(&cluster, &yaml);
-    let driver = cluster.start_driver(
+    let mut driver = cluster.start_driver(
         "
-import ray
+import ray, time
 ray.init(logging_level='ERROR')
 @ray.remote(num_cpus=0, num_gpus=0.6)
 class Actor:
@@ -135,9 +136,9 @@ class Actor:
 actors = [Actor.remote() for _ in range(4)]
 print('four on', len(set(ray.get([actor.node.remote() for actor in actors]))))
 actors.append(Actor.remote())
-print('five on', len(set(ray.get([actor.node.remote() for actor in actors]))))",
+time.sleep(3600)",
     );
-    let output = world.finish(driver);
-    assert!(output.contains("four on 1") && output.contains("five on 2"), "{output}");
+    driver.wait_until_said("four on 1");
     world.settle("gpu 2 running");
+    driver.kill();
 }
