@@ -88,12 +88,19 @@ fn upgrade(value: &mut Value) {
 
 /// The price of a Kubernetes pool was written into the pool's `node`.
 fn move_price(pool: &mut Map<String, Value>) {
-    let price = pool.get_mut("node").and_then(|node| node.as_object_mut()?.remove("price"));
+    // In a map of pools, `node` may be the name of a pool.
+    let node =
+        pool.get_mut("node").and_then(Value::as_object_mut).filter(|node| !node.contains_key("provider"));
+    let price = node.and_then(|node| node.remove("price"));
     pool.extend(price.map(|price| ("price".to_owned(), price)));
 }
 
 /// The kind of a workload was one of the values of its policy's `scoring`.
 fn name_kind(policy: &mut Map<String, Value>) {
+    // A label may be called `scoring` too, but its neighbours are text.
+    if !policy.get("timeouts").is_some_and(Value::is_object) {
+        return;
+    }
     let kind = match policy.get("scoring").and_then(Value::as_str) {
         Some("target") => "polars",
         Some("kubernetes") => "kubernetes",
@@ -138,6 +145,14 @@ mod tests {
             read["pools"],
             serde_json::json!([{"price":7,"node":{"taints":[]}},{"node":null},{"node":{}}])
         );
+    }
+
+    #[test]
+    fn users_names_are_not_taken_for_old_fields() {
+        let pools = serde_json::json!({"node": {"provider": "p", "price": 7, "labels": {"scoring": "high"}}});
+        let text = serde_json::json!({"format": 1, "pools": pools}).to_string();
+        let read: Value = from_text("the pools", &text).expect("it is of this format");
+        assert_eq!(read["pools"], pools);
     }
 
     #[test]
