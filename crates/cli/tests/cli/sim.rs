@@ -48,15 +48,15 @@ fn a_timeline() {
               0:00:31    2 × spot cancelled: its node type is backing off after a failure
               0:00:31    3 × on-demand: new node for pending tasks and actors
               0:01:03    1 × on-demand: node joined the cluster
-              0:01:04    1 × on-demand: node joined the cluster
               0:01:05    1 × on-demand: node joined the cluster
+              0:01:07    1 × on-demand: node joined the cluster
               0:04:03    1 × on-demand removed: idle for longer than the idle timeout
-              0:04:04    1 × on-demand removed: idle for longer than the idle timeout
               0:04:05    1 × on-demand removed: idle for longer than the idle timeout
+              0:04:07    1 × on-demand removed: idle for longer than the idle timeout
 
             simulated  10 min
             requests   10 served, 0 waiting
-            wait       median 33.4 s, p95 34.6 s, max 34.6 s
+            wait       median 34.4 s, p95 36.4 s, max 36.4 s
             machines   3 launched, 669 machine-seconds, cost 0.0372
             failures   0 by Ostler, 0 by others
             in use     44 %
@@ -97,13 +97,13 @@ fn a_directory() {
             passed  s/good.yaml
             FAILED  s/more/wrong.yaml
                     machines in pool spot: 0, expected 3
-                    longest wait: 34.6 s, expected at most 1 s
+                    longest wait: 36.4 s, expected at most 1 s
             1 passed, 2 failed
             --- exit 1
         "#]],
     );
     world.check("sim s/good.yaml --format json", expect![[r#"
-        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"wait_p50":33400,"wait_p95":34600,"wait_max":34600,"machines":3,"machine_seconds":669,"cost":37187,"utilization":44,"failures_by_us":0,"failures_by_world":0}}
+        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"wait_p50":34400,"wait_p95":36400,"wait_max":36400,"machines":3,"machine_seconds":669,"cost":37210,"utilization":44,"failures_by_us":0,"failures_by_world":0}}
         --- exit 0
     "#]]);
     world.check("sim missing.yaml", expect![[r#"
@@ -136,8 +136,8 @@ workloads:
     world.check(&format!("sim spot.yaml --compare {variants} --chart c.svg"), expect![[r#"
         spot.yaml
           SETTINGS                                   COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-          ray-exact                                  0.0048  486.4 s        487.6 s      0         3         0        60 %
-          policy.idle_timeout=5min+pools.spot.max=0  0.0772  33.4 s         34.4 s       0         3         3        21 %
+          ray-exact                                  0.0047  487.4 s        489.4 s      0         3         0        60 %
+          policy.idle_timeout=5min+pools.spot.max=0  0.0772  33.4 s         35.4 s       0         3         3        21 %
           other.yaml                                 0.1158  32.2 s         32.2 s       0         1         1        16 %
 
         --- exit 0
@@ -184,15 +184,15 @@ fn what_does_not_apply() {
     world.check(
         "sim spot.yaml --compare least-waste",
         expect![[r#"
-        spot.yaml
-          SETTINGS     COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-          baseline     0.0372  33.4 s         34.6 s       0         3         3        44 %
-          least-waste  0.0372  33.4 s         34.6 s       0         3         3        44 %
+            spot.yaml
+              SETTINGS     COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
+              baseline     0.0372  34.4 s         36.4 s       0         3         3        44 %
+              least-waste  0.0372  34.4 s         36.4 s       0         3         3        44 %
 
-        --- stderr
-        warning: `least-waste` has no effect: spot.yaml has no workload of kind `kubernetes`
-        --- exit 0
-    "#]],
+            --- stderr
+            warning: `least-waste` has no effect: spot.yaml has no workload of kind `kubernetes`
+            --- exit 0
+        "#]],
     );
 }
 
@@ -224,13 +224,13 @@ workloads:
     world.check(
         "replay recorded --with other.yaml",
         expect![[r#"
-        recorded
-          SETTINGS     COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-          as recorded  0.0458  34.4 s         35.6 s       0         3         3        54 %
-          other.yaml   0.0858  34.4 s         35.4 s       0         3         3        29 %
+            recorded
+              SETTINGS     COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
+              as recorded  0.0458  35.4 s         37.4 s       0         3         3        54 %
+              other.yaml   0.0858  34.4 s         36.4 s       0         3         3        28 %
 
-        --- exit 0
-    "#]],
+            --- exit 0
+        "#]],
     );
     world.check("sim --from recorded", expect![[r#"
         # What recordings show, written by `ostler sim --from`.
@@ -245,9 +245,9 @@ workloads:
               pool-1: {max: 8, price: 0.05, priority: 1, provider: provider-1, resources: {CPU: 4}, template: {boot: 2s}}
               pool-2: {max: 8, price: 0.2, provider: provider-1, resources: {CPU: 4}, template: {boot: 30s}}
         timeline:
-          - {at: 30s, event: refuse, pool: pool-1, error: out_of_capacity, lasts: 287s}
-          - {at: 31s, event: tasks, count: 2, shape: {CPU: 1}, lasts: 178s}
-          - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 179s}
+          - {at: 30s, event: refuse, pool: pool-1, error: out_of_capacity, lasts: 289s}
+          - {at: 31s, event: tasks, count: 2, shape: {CPU: 1}, lasts: 176s}
+          - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 178s}
           - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 3min}
         --- exit 0
     "#]]);

@@ -380,18 +380,18 @@ spec:
   topologySpreadConstraints: [{topologyKey: z, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchExpressions: [{key: a, operator: Like}]}}]
 "#,
         &expect![[r#"
-            spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler}
-            spec 1 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its device claim gpu needs ResourceClaimTemplate gpu, which does not exist}
-            spec 2 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its volume d refers to a disk directly (gcePersistentDisk)}
-            spec 3 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the selector operator Like of label a is not known}
-            spec 4 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the toleration operator Sometimes is not known}
+            spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its device claim gpu needs ResourceClaimTemplate gpu, which does not exist}
+            spec 1 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: its volume d refers to a disk directly (gcePersistentDisk)}
+            spec 2 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the selector operator Like of label a is not known}
+            spec 3 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, unjudged: the toleration operator Sometimes is not known}
+            spec 4 {group: g, namespace: default, requests: {pods: 1}, scheduler: default-scheduler}
             spec 5 {namespace: default, node_affinity: [{requirements: [{field: {label: a}, operator: unknown, values: [b]}]}], requests: {pods: 1}, scheduler: default-scheduler, unjudged: the node affinity operator Near is not known}
-            pod {eviction: {grace: 30000}, name: a-device, spec: 1}
-            pod {eviction: {grace: 30000}, name: b-group}
+            pod {eviction: {grace: 30000}, name: a-device}
+            pod {eviction: {grace: 30000, on_completion: yes}, name: b-group, spec: 4}
             pod {eviction: {grace: 30000}, name: c-operator, spec: 5}
-            pod {eviction: {grace: 30000}, name: d-toleration, spec: 4}
-            pod {eviction: {grace: 30000}, name: e-disk, spec: 2}
-            pod {eviction: {grace: 30000}, name: f-selector, spec: 3}
+            pod {eviction: {grace: 30000}, name: d-toleration, spec: 3}
+            pod {eviction: {grace: 30000}, name: e-disk, spec: 1}
+            pod {eviction: {grace: 30000}, name: f-selector, spec: 2}
         "#]],
     );
 }
