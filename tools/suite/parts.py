@@ -1,6 +1,7 @@
 """The parts of `make test`: what each needs, and what it runs."""
 
 import asyncio
+import math
 import os
 import sys
 from collections.abc import Callable, Coroutine, Iterable
@@ -19,6 +20,7 @@ RAY = 0.6
 CONTROL_PLANE = 0.3
 LIGHT = 0.2
 BUSY = 1.0
+ALONE = math.inf
 
 # The programs of `crates/e2e/tests` that each part runs.
 SYSTEM_TESTS = {
@@ -31,6 +33,8 @@ SYSTEM_TESTS = {
 CONTROL_PLANES = 3
 # The tests of these crates only compute, in virtual time.
 WITHOUT_DEADLINES = {"packing", "planner", "sim", "xtask"}
+# These programs measure how soon Ostler answers.
+TIMED = {("daemon", "polars")}
 
 
 class Blocked(Exception):
@@ -181,7 +185,7 @@ async def benchmarks(suite: Suite) -> None:
 async def rust(suite: Suite) -> None:
     def job(program: Program) -> Job:
         crate = program.crate.name
-        cores = 0 if crate in WITHOUT_DEADLINES else RAY
+        cores = 0 if crate in WITHOUT_DEADLINES else ALONE if (crate, program.name) in TIMED else RAY
         return tests_of("rust", program, cores, name=f"{crate} ({program.name})")
 
     jobs = [job(program) for program in await suite.standalone() if program.tests()]
