@@ -135,6 +135,8 @@ workloads:
     kind: polars
     rest: {{listen: '{rest}'}}
     grpc: {{listen: '{grpc}'}}
+    # The slower the host, the more launches fail while the provider hangs, and the longer the pool would back off.
+    launch_backoff_max: 5s
     pools: {{worker: {{provider: here, max: 1000}}}}
 providers: {{here: {{type: process, command: 'true'}}}}
 "
