@@ -54,8 +54,12 @@ class Check:
         return "".join(
             done.stdout[one.start() : end]
             for one, end in zip(found, ends, strict=True)
-            if Path(os.path.normpath(self.directory / one[1])) not in EXEMPT
+            if self._file(Path(one[1])) not in EXEMPT
         )
+
+    def _file(self, reported: Path) -> Path:
+        # Go repeats findings from its cache, with the path of the clone in which it first saw them.
+        return self.directory / reported.name if reported.suffix == ".go" else reported
 
 
 def language(file: Path) -> str | None:
