@@ -58,7 +58,7 @@ class Suite:
     """The selected parts, and the downloads and builds that they share."""
 
     def __init__(self, runner: Runner, parts: Iterable[str]) -> None:
-        self.runner = runner
+        self.run = runner.run
         self.parts = list(parts)
         self._setups: dict[str, asyncio.Task[Result]] = {}
 
@@ -72,9 +72,6 @@ class Suite:
         if failed:
             raise Blocked(", ".join(failed))
         return results
-
-    async def run(self, job: Job) -> Result:
-        return await self.runner.run(job)
 
     async def run_all(self, jobs: Iterable[Job]) -> None:
         await asyncio.gather(*map(self.run, jobs))
@@ -230,7 +227,7 @@ async def dist(suite: Suite) -> None:
     await suite.run(Job("dist", "the wheel, the tarball and the image", ["tools/dist/test.sh", target / "dist"]))
 
 
-# The parts start in this order, the longest first.
+# The builds start in this order, so the parts with other systems come first.
 PARTS: dict[str, Callable[[Suite], Coroutine[None, None, None]]] = {
     part.__name__: part
     for part in (kubernetes, ray, kuberay, benchmarks, providers, browser, polars, rust, lint, tools, dist)
