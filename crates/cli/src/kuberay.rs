@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Set for the process that does the work.
 const CHILD: &str = "OSTLER_KUBERAY_CHILD";
@@ -56,6 +57,7 @@ pub(crate) fn run(args: KubeRayArgs) -> Result<Exit, Trouble> {
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(trouble)?;
     runtime()?.block_on(async {
         let stopped = signalled()?;
+        let _hangups = ignore_hangups()?;
         let prepared = tokio::select! {
             prepared = prepare(args) => prepared?,
             () = stopped => return Ok(Exit::Done),
@@ -64,10 +66,16 @@ pub(crate) fn run(args: KubeRayArgs) -> Result<Exit, Trouble> {
     })
 }
 
+/// The RayCluster is read again all the time, so SIGHUP has nothing to reload.
+fn ignore_hangups() -> Result<tokio::signal::unix::Signal, Trouble> {
+    signal(SignalKind::hangup()).map_err(trouble)
+}
+
 /// Kubernetes does not restart the containers of a head pod, so Ostler runs in a child process, and is started again if it ends
 /// unexpectedly.
 async fn supervise() -> Result<Exit, Trouble> {
     let stopped = signalled()?;
+    let _hangups = ignore_hangups()?;
     let mut stopped = std::pin::pin!(stopped);
     let program = std::env::current_exe().map_err(trouble)?;
     loop {

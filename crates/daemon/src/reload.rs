@@ -7,6 +7,7 @@ use ostler_model::{Pool, PoolId, ProviderId, WorkloadId};
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 /// Files are looked at this often. Editors and configuration tools replace files in many ways; a look at what is
@@ -28,15 +29,23 @@ pub trait Loader: Send + Sync + Debug {
 /// New configurations, or all mistakes in them.
 pub type Reloads = mpsc::Receiver<Result<Configuration, String>>;
 
-/// Reads the configuration again whenever its files change. Needs a Tokio runtime.
+/// Reads the configuration again whenever its files change, and on SIGHUP. Needs a Tokio runtime.
 pub fn watch(loader: std::sync::Arc<dyn Loader>) -> Reloads {
     let (sender, reloads) = mpsc::channel(1);
+    let hangups = signal(SignalKind::hangup());
+    let mut hangups = hangups.inspect_err(|error| tracing::warn!("SIGHUP cannot reload: {error}")).ok();
     tokio::spawn(async move {
         let mut seen = stamps(loader.files());
         while !sender.is_closed() {
-            tokio::time::sleep(LOOK_EVERY).await;
+            let is_asked = tokio::select! {
+                () = tokio::time::sleep(LOOK_EVERY) => false,
+                Some(()) = async { hangups.as_mut()?.recv().await } => true,
+            };
+            if is_asked {
+                tracing::info!("SIGHUP: reading the configuration again");
+            }
             let found = stamps(loader.files());
-            if found != seen {
+            if is_asked || found != seen {
                 seen = found;
                 let _ = sender.send(loader.load()).await; // if nobody listens any more, the loop ends
             }
