@@ -16,6 +16,8 @@ const STATUS_BYTES_MAX: u64 = 512 * 1024 * 1024;
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 /// For the whole call.
 const DEADLINE: Duration = Duration::from_secs(10);
+/// Ostler gives an action 20 s to reach the store, and its answer says whether it did.
+const ACTION_DEADLINE: Duration = Duration::from_secs(30);
 
 /// Asks a running Ostler again and again.
 #[derive(Debug)]
@@ -72,7 +74,7 @@ impl Api {
             request = request.header("authorization", format!("Bearer {}", token.expose()));
         }
         let body = serde_json::json!({"workload": workload, "action": action}).to_string();
-        let answer = request.send(&body);
+        let answer = request.config().timeout_global(Some(ACTION_DEADLINE)).build().send(&body);
         let mut answer =
             answer.map_err(|error| Trouble::NoAnswer { url: url.clone(), reason: error.to_string() })?;
         if answer.status().is_success() {
@@ -81,7 +83,13 @@ impl Api {
         let text = answer.body_mut().read_to_string().unwrap_or_default();
         let problem: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
         let reason = problem["detail"].as_str().map_or_else(|| answer.status().to_string(), str::to_owned);
-        Err(Trouble::ActionRefused { reason })
+        // Only an Ostler that has an admin token asks for it.
+        let hint = if reason.contains("needs the token") {
+            " Pass it with --token-file, or -f OSTLER.YAML"
+        } else {
+            ""
+        };
+        Err(Trouble::ActionRefused { reason: reason + hint })
     }
 }
 

@@ -1,29 +1,34 @@
 //! What can be called, and the arguments that several commands share.
 
+use crate::act::{CapArgs, DrainArgs, NodeArgs, PoolArgs, WorkloadArgs};
 use crate::adopt::AdoptArgs;
 use crate::check::CheckArgs;
 use crate::configuration::ConfigurationArgs;
 use crate::demo::DemoArgs;
 use crate::down::DownArgs;
 use crate::explain::ExplainArgs;
-use crate::init::InitArgs;
 use crate::journal::JournalArgs;
 use crate::kuberay::KubeRayArgs;
+use crate::manual::{CompletionsArgs, ManArgs};
 use crate::plan::PlanArgs;
 use crate::replay::ReplayArgs;
 use crate::sim::SimArgs;
 use crate::snapshot::SnapshotArgs;
+use crate::starter::InitOrStarterArgs;
 use crate::status::StatusArgs;
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use crate::{examples, terminal};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use ostler_model::Scoring;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::ops::Deref;
+use std::path::{Path, PathBuf};
 
 /// An autoscaler for Ray, Kubernetes and Polars: launches nodes when work needs them, and removes them afterwards
 #[derive(Debug, Parser)]
-#[command(name = "ostler", version, max_term_width = 100)]
+#[command(name = "ostler", version, max_term_width = 100, styles = terminal::HELP)]
 #[command(
-    after_help = "Exit codes: 0 success, 1 negative result (errors found, plans differ, nothing found), \
+    after_help = "New here? Try `ostler demo`, then `ostler init`. `ostler COMMAND --help` shows examples.\n\n\
+                  Exit codes: 0 success, 1 negative result (errors found, plans differ, nothing found), \
                         2 wrong usage, 3 failure."
 )]
 pub(crate) struct Cli {
@@ -31,48 +36,101 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
+/// In the order of `--help`: set up, observe, act, experiment.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Write a first configuration, or convert that of your autoscaler
+    Init(InitOrStarterArgs),
+    /// Check a configuration file
+    Check(CheckArgs),
     /// Run the autoscaler
     Run(RunArgs),
-    /// Scale a RayCluster of KubeRay, in place of Ray's own autoscaler
-    #[command(name = "kuberay-autoscaler")]
-    KubeRay(KubeRayArgs),
-    /// Drain and terminate every machine that Ostler launched
-    Down(DownArgs),
-    /// Manage machines that Ostler leaves alone because they may belong to another cluster
-    Adopt(AdoptArgs),
-    /// Show the nodes and pending demand of a running Ostler
+    /// Show the problems, nodes and pending demand of a running Ostler
     Status(StatusArgs),
     /// Explain why a node, pod or request is waiting, kept, removed or refused
     Explain(ExplainArgs),
+    /// Show past decisions and their reasons
+    Journal(JournalArgs),
+    /// Stop launching and removing nodes
+    Pause(WorkloadArgs),
+    /// Launch and remove nodes again
+    Resume(WorkloadArgs),
+    /// Move the work off nodes, and terminate them
+    Drain(DrainArgs),
+    /// Keep nodes from being scaled down
+    Protect(NodeArgs),
+    /// Let protected nodes be scaled down again
+    Unprotect(NodeArgs),
+    /// Lower the maximum of a pool, without editing the configuration
+    Cap(CapArgs),
+    /// Restore the configured maximum of a pool
+    Uncap(PoolArgs),
+    /// Manage machines that Ostler leaves alone because they may belong to another cluster
+    Adopt(AdoptArgs),
+    /// Drain and terminate every machine that Ostler launched
+    Down(DownArgs),
+    /// Play scenarios in a simulated cluster, and compare what settings would cost
+    Sim(SimArgs),
     /// Record the state of a Ray cluster for `ostler plan`, without changing anything
     Snapshot(SnapshotArgs),
     /// Show what Ostler would do for a recorded state, without changing anything
     Plan(PlanArgs),
     /// Plan recorded states again and show which plans differ
     Replay(ReplayArgs),
-    /// Play scenarios in a simulated cluster, and compare what settings would cost
-    Sim(SimArgs),
-    /// Show past decisions and their reasons
-    Journal(JournalArgs),
-    /// Write a configuration for the autoscaler that is already installed
-    Init(InitArgs),
-    /// Check a configuration file
-    Check(CheckArgs),
     /// Play with a simulated cluster in the browser
     Demo(DemoArgs),
+    /// Scale a RayCluster of KubeRay, in place of Ray's own autoscaler
+    #[command(name = "kuberay-autoscaler")]
+    KubeRay(KubeRayArgs),
+    /// Print a completion script for a shell
+    Completions(CompletionsArgs),
+    /// Print or install the man pages
+    Man(ManArgs),
+    /// Print the version
+    Version,
+}
+
+/// The whole command line, with its examples.
+pub(crate) fn command() -> clap::Command {
+    Cli::command().mut_subcommands(examples::added)
+}
+
+pub(crate) fn parse() -> Result<Cli, clap::Error> {
+    Cli::from_arg_matches(&command().try_get_matches()?)
+}
+
+/// The file that a command reads, as `FILE` or as `-f FILE`.
+#[derive(Debug, Args)]
+#[group(id = "input", required = true, multiple = false)]
+pub(crate) struct FileArg {
+    #[arg(value_name = "FILE")]
+    path: Option<PathBuf>,
+    /// The same as FILE
+    #[arg(short, long, value_name = "FILE")]
+    file: Option<PathBuf>,
+}
+
+impl Deref for FileArg {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        self.path.as_deref().or(self.file.as_deref()).expect("the arguments require one of the two")
+    }
 }
 
 /// How a running Ostler is reached.
 #[derive(Debug, Args)]
 pub(crate) struct ApiArgs {
     /// Address of the API
-    #[arg(long, value_name = "URL", env = "OSTLER_API", default_value = "http://127.0.0.1:8270")]
+    #[arg(long, value_name = "URL", env = "OSTLER_API", default_value = ApiArgs::DEFAULT_URL)]
     pub(crate) api: String,
     /// File with the API token
     #[arg(long, value_name = "PATH", env = "OSTLER_TOKEN_FILE")]
     pub(crate) token_file: Option<PathBuf>,
+}
+
+impl ApiArgs {
+    pub(crate) const DEFAULT_URL: &str = "http://127.0.0.1:8270";
 }
 
 /// Where the store is.
@@ -88,8 +146,12 @@ pub(crate) struct StoreArgs {
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct FormatArgs {
     /// Output format
-    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    #[arg(short = 'o', long, alias = "output", value_name = "FORMAT")]
+    #[arg(default_value = "text", default_value_if("json", "true", "json"))]
     pub(crate) format: Format,
+    /// The same as --format json
+    #[arg(id = "json", long = "json", conflicts_with = "format")]
+    _json: bool,
 }
 
 /// Arguments of `ostler run`.

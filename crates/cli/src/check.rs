@@ -1,6 +1,6 @@
 //! `ostler check`: all errors of a configuration at once, and on request whether everything that it names can be used.
 
-use crate::args::{Format, FormatArgs};
+use crate::args::{FileArg, Format, FormatArgs};
 use crate::exit::{Exit, Trouble};
 use crate::files;
 use crate::out::Out;
@@ -15,9 +15,10 @@ use std::path::{Path, PathBuf};
 
 /// Arguments of `ostler check`.
 #[derive(Debug, Args)]
+#[command(mut_arg("path", |arg| arg.help("The configuration; `-` reads stdin")))]
 pub(crate) struct CheckArgs {
-    /// The configuration
-    file: PathBuf,
+    #[command(flatten)]
+    file: FileArg,
     /// The file is a Ray cluster file
     #[arg(long)]
     ray: bool,

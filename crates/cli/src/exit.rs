@@ -1,10 +1,14 @@
 //! How a command ends: the exit codes, and the errors with their codes.
 
+use crate::out::Out;
+use crate::{progress, terminal};
+use clap::error::ErrorKind;
 use ostler_store::StoreError;
 use ostler_wire::WireError;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How a command ended. The numbers are part of the interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +36,12 @@ pub(crate) enum Trouble {
     Configuration(String),
     #[error("{0}")]
     Daemon(String),
+    #[error("{0} [OSTLER-U000]")]
+    Usage(String),
+    #[error("Ostler manages no {kind} `{name}`. `ostler status -v` lists all names [OSTLER-U010]")]
+    NotFound { kind: &'static str, name: String },
+    #[error("cannot write {}: {error} [OSTLER-U009]", path.display())]
+    Unwritable { path: PathBuf, error: io::Error },
     #[error("cannot read {}: {reason}. Check the path and its permissions [OSTLER-U001]", path.display())]
     Unreadable { path: PathBuf, reason: String },
     #[error(
@@ -83,30 +93,50 @@ pub(crate) enum Trouble {
     Output(#[from] io::Error),
 }
 
-/// Tells what is wrong. A reader that went away is no trouble: `ostler journal | head` has all that it wants.
-pub(crate) fn failed(trouble: &Trouble) -> Exit {
-    if matches!(trouble, Trouble::Output(error) if error.kind() == io::ErrorKind::BrokenPipe) {
-        return Exit::Done;
-    }
+/// Set once an error has been printed, so that the command cannot end with 0.
+static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+
+/// Prints an error. A command may go on afterwards, as with one of many files.
+pub(crate) fn report(trouble: &Trouble) {
+    HAS_FAILED.store(true, Ordering::Relaxed);
     match trouble {
         // Each of its mistakes says itself whether it is an error.
         Trouble::Configuration(mistakes) => say(mistakes),
         trouble => say(&format!("error: {trouble}")),
     }
-    Exit::Trouble
+}
+
+/// How a command with this result ends.
+pub(crate) fn of(result: Result<Exit, Trouble>) -> Exit {
+    match result.inspect_err(report) {
+        Ok(Exit::Done) if HAS_FAILED.load(Ordering::Relaxed) => Exit::Trouble,
+        Ok(exit) => exit,
+        Err(Trouble::NotFound { .. }) => Exit::No,
+        Err(Trouble::Usage(_)) => Exit::Usage,
+        Err(_) => Exit::Trouble,
+    }
 }
 
 /// Help and version go to stdout and are no errors; everything else is one, with a code like all others.
-pub(crate) fn usage(refusal: &clap::Error) -> Exit {
+pub(crate) fn usage(refusal: &clap::Error, out: &mut Out) -> Result<Exit, Trouble> {
+    let text = refusal.render();
+    let text = |colour| if colour { text.ansi().to_string() } else { text.to_string() };
     if !refusal.use_stderr() {
-        let _ = refusal.print();
-        return Exit::Done;
+        out.verbatim(&text(terminal::has_colour(&io::stdout())))?;
+        return Ok(Exit::Done);
     }
-    say(&format!("{} [OSTLER-U000]", refusal.render().to_string().trim_end()));
-    Exit::Usage
+    // Help in place of an error may end with an example, which must stay fit to be copied.
+    let is_help = refusal.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
+    let gap = if is_help { "\n\n" } else { " " };
+    let text = text(terminal::has_colour(&io::stderr()));
+    let _ = writeln!(io::stderr(), "{}{gap}[OSTLER-U000]", text.trim_end());
+    Ok(Exit::Usage)
 }
 
-/// A line for people, on stderr. If stderr is closed there is nobody to tell.
+/// Lines for people, on stderr. If stderr is closed there is nobody to tell.
 pub(crate) fn say(text: &str) {
-    let _ = writeln!(io::stderr(), "{text}");
+    let colour = terminal::has_colour(&io::stderr());
+    let text = text.replace("\r\n", "\n").replace('\t', " ");
+    let lines: Vec<String> = text.split('\n').map(|line| terminal::printable(line, colour)).collect();
+    let _ = progress::above(|| writeln!(io::stderr(), "{}", lines.join("\n")));
 }

@@ -32,7 +32,7 @@ pub(crate) struct JournalArgs {
     #[arg(long, value_name = "N", default_value = "100", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_QUERY_LIMIT)))]
     limit: u32,
     /// Keep printing new entries
-    #[arg(long)]
+    #[arg(short, long)]
     follow: bool,
     #[command(flatten)]
     format: FormatArgs,
@@ -57,7 +57,7 @@ pub(crate) fn journal(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble
             show(&journal_line(record), args.format.format, out)?;
         }
         out.flush()?;
-        if !args.follow {
+        if !args.follow || out.is_closed() {
             return Ok(Exit::Done);
         }
         sleep(LOOK_INTERVAL);

@@ -2,6 +2,7 @@
 //!
 //! One file for each command; [`args`] says what can be called, [`exit`] what the exit codes mean.
 
+mod act;
 mod adopt;
 mod api;
 mod args;
@@ -10,6 +11,7 @@ mod configuration;
 mod demo;
 mod difference;
 mod down;
+mod examples;
 mod exit;
 mod explain;
 mod files;
@@ -17,20 +19,25 @@ mod init;
 mod journal;
 mod kuberay;
 mod leadership;
+mod manual;
 mod out;
 mod plan;
+mod progress;
 mod replay;
 mod run;
 mod sim;
 mod snapshot;
+mod starter;
 mod status;
 mod store;
 mod table;
+mod terminal;
 
-use args::{Cli, Command};
-use clap::Parser;
+use args::Command;
 use exit::{Exit, Trouble};
+use ostler_planner::Action;
 use out::Out;
+use progress::during;
 use std::process::ExitCode;
 
 /// Planning allocates a lot, and is a quarter faster than with the system's allocator.
@@ -38,36 +45,42 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
-        Err(refusal) => return exit::usage(&refusal).into(),
-    };
     let mut out = Out::stdout();
-    match call(cli.command, &mut out) {
-        Ok(exit) => exit.into(),
-        Err(trouble) => exit::failed(&trouble).into(),
-    }
+    let result = match args::parse() {
+        Ok(cli) => call(cli.command, &mut out),
+        Err(refusal) => exit::usage(&refusal, &mut out),
+    };
+    let flushed = out.flush().map_err(Trouble::from);
+    exit::of(result.and_then(|exit| flushed.map(|()| exit))).into()
 }
 
 fn call(command: Command, out: &mut Out) -> Result<Exit, Trouble> {
-    let exit = match command {
+    match command {
+        Command::Init(args) => during("Reading the cluster", || starter::init(args, out)),
+        Command::Check(args) => during("Waiting for providers and workloads", || check::check(&args, out)),
         Command::Run(args) => run::run(args),
-        Command::Init(args) => init::init(args, out),
-        Command::KubeRay(args) => kuberay::run(args),
-        Command::Down(args) => down::down(&args, out),
-        Command::Adopt(args) => adopt::adopt(&args, out),
         Command::Status(args) => status::status(&args, out),
         Command::Explain(args) => explain::explain(&args, out),
-        Command::Snapshot(args) => snapshot::snapshot(args, out),
-        Command::Plan(args) => plan::plan(&args, out),
-        Command::Replay(args) => replay::replay(&args, out),
-        Command::Sim(args) => sim::sim(&args, out),
         Command::Journal(args) => journal::journal(&args, out),
-        Command::Check(args) => check::check(&args, out),
+        Command::Pause(args) => act::on_workloads(&args, &Action::Pause, out),
+        Command::Resume(args) => act::on_workloads(&args, &Action::Resume, out),
+        Command::Drain(args) => act::drain(&args, out),
+        Command::Protect(args) => act::on_nodes(&args, Action::Protect, out),
+        Command::Unprotect(args) => act::on_nodes(&args, Action::Unprotect, out),
+        Command::Cap(args) => act::cap(&args, out),
+        Command::Uncap(args) => act::uncap(&args, out),
+        Command::Adopt(args) => adopt::adopt(&args, out),
+        Command::Down(args) => down::down(&args, out),
+        Command::Sim(args) => during("Simulating", || sim::sim(&args, out)),
+        Command::Snapshot(args) => during("Reading the cluster", || snapshot::snapshot(args, out)),
+        Command::Plan(args) => during("Planning", || plan::plan(&args, out)),
+        Command::Replay(args) => during("Replaying", || replay::replay(&args, out)),
         Command::Demo(args) => demo::demo(&args, out),
-    }?;
-    out.flush()?;
-    Ok(exit)
+        Command::KubeRay(args) => kuberay::run(args),
+        Command::Completions(args) => manual::completions(&args, out),
+        Command::Man(args) => manual::man(&args, out),
+        Command::Version => manual::version(out),
+    }
 }
 
 #[cfg(test)]

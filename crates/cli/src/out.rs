@@ -1,6 +1,8 @@
 //! Where results go: stdout, buffered, in plain text unless it is a terminal.
 
-use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
+use crate::{progress, terminal};
+use clap::builder::styling::Style;
+use std::io::{self, BufWriter, Write};
 
 /// Standard output of a command.
 #[derive(Debug)]
@@ -8,21 +10,52 @@ pub(crate) struct Out {
     inner: BufWriter<Stdout>,
     /// May it be redrawn?
     pub(crate) terminal: bool,
-    /// May headings be bold?
-    bold: bool,
+    colour: bool,
+}
+
+/// Discards everything once the reader has gone, as `head` does early. The command then still ends with the exit code
+/// of its result.
+#[derive(Debug, Default)]
+struct Stdout {
+    is_closed: bool,
+}
+
+impl Stdout {
+    fn unless_closed(&mut self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        if self.is_closed {
+            return Ok(());
+        }
+        let result = progress::above(write);
+        self.is_closed = result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe);
+        if self.is_closed { Ok(()) } else { result }
+    }
+}
+
+impl Write for Stdout {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.unless_closed(|| io::stdout().write_all(bytes)).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.unless_closed(|| io::stdout().flush())
+    }
 }
 
 impl Out {
     pub(crate) fn stdout() -> Self {
-        let stdout = io::stdout();
-        let terminal = stdout.is_terminal();
-        let bold = terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-        Self { terminal, bold, inner: BufWriter::new(stdout) }
+        let (terminal, colour) =
+            (terminal::is_interactive(&io::stdout()), terminal::has_colour(&io::stdout()));
+        Self { terminal, colour, inner: BufWriter::new(Stdout::default()) }
     }
 
-    /// Writes a line. Control characters, which a foreign text may hold to play tricks on a terminal, are replaced.
+    /// Whether the reader has gone. Commands that print for ever end then.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.inner.get_ref().is_closed
+    }
+
+    /// Writes a line, which may hold foreign text.
     pub(crate) fn line(&mut self, text: &str) -> io::Result<()> {
-        writeln!(self.inner, "{}", text.replace(|c: char| c.is_control(), "\u{FFFD}"))
+        writeln!(self.inner, "{}", terminal::printable(text, self.colour))
     }
 
     /// Writes lines.
@@ -32,17 +65,17 @@ impl Out {
 
     /// Writes a line that stands out.
     pub(crate) fn heading(&mut self, text: &str) -> io::Result<()> {
-        if !self.bold {
-            return self.line(text);
-        }
-        self.inner.write_all(b"\x1b[1m")?;
-        self.line(text)?;
-        self.inner.write_all(b"\x1b[0m")
+        self.styled(terminal::HEADING, text)
     }
 
-    /// Begins a new picture: over the old one on a terminal, below it elsewhere.
+    pub(crate) fn styled(&mut self, style: Style, text: &str) -> io::Result<()> {
+        let style = if self.colour { style } else { Style::new() };
+        writeln!(self.inner, "{style}{}{style:#}", terminal::printable(text, false))
+    }
+
+    /// Begins a new picture: over the old one on a terminal, below it elsewhere. The scrollback stays as it is.
     pub(crate) fn redraw(&mut self) -> io::Result<()> {
-        self.inner.write_all(if self.terminal { b"\x1b[H\x1b[2J\x1b[3J" } else { b"" })
+        self.inner.write_all(if self.terminal { b"\x1b[H\x1b[J" } else { b"" })
     }
 
     /// Writes a text that is known to be ours, as it is.

@@ -1,6 +1,6 @@
 //! `ostler plan`: plans a recorded snapshot and changes nothing.
 
-use crate::args::{Format, FormatArgs, PolicyName};
+use crate::args::{FileArg, Format, FormatArgs, PolicyName};
 use crate::difference::{Difference, difference, sections};
 use crate::exit::{Exit, Trouble};
 use crate::files;
@@ -13,13 +13,13 @@ use ostler_planner::{Plan, Reason, Snapshot, Vocabulary};
 use ostler_wire::Recording;
 use serde::Serialize;
 use std::io;
-use std::path::PathBuf;
 
 /// Arguments of `ostler plan`.
 #[derive(Debug, Args)]
+#[command(mut_arg("path", |arg| arg.help("A recording from `ostler run --record` or `ostler snapshot`; `-` reads stdin")))]
 pub(crate) struct PlanArgs {
-    /// A recording from `ostler run --record` or `ostler snapshot`; `-` reads stdin
-    snapshot: PathBuf,
+    #[command(flatten)]
+    snapshot: FileArg,
     /// Use this scoring policy instead of the recorded one
     #[arg(long, value_name = "POLICY")]
     policy: Option<PolicyName>,
@@ -53,7 +53,7 @@ pub(crate) fn plan(args: &PlanArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let before = match (args.policy, recording.plan) {
         (Some(_), _) => self::planned(&recording.snapshot, None),
         (None, Some(recorded)) => recorded,
-        (None, None) => return Err(Trouble::NothingToCompare { path: args.snapshot.clone() }),
+        (None, None) => return Err(Trouble::NothingToCompare { path: args.snapshot.to_path_buf() }),
     };
     let words = Vocabulary::of(&recording.snapshot.policy);
     let same = Recording::plan_text(&before) == Recording::plan_text(&planned);

@@ -1,7 +1,6 @@
 //! The page about the command line, made from the commands themselves.
 
-use crate::args::Cli;
-use clap::{Command, CommandFactory};
+use clap::Command;
 use std::fmt::Write;
 
 /// `UPDATE_DOCS=1` writes it.
@@ -49,12 +48,15 @@ fn the_list_of_errors_is_whole() {
 }
 
 fn page() -> String {
-    let mut root = Cli::command();
+    let mut root = crate::args::command();
     root.build();
     let mut page = String::from(
         "# Command line\n\nGenerated from the code. Results go to stdout, messages to stderr. Every error ends with \
          its code.\n\n| exit code | meaning |\n|---|---|\n| 0 | success |\n| 1 | negative result: errors found, \
-         plans differ, nothing found |\n| 2 | wrong usage |\n| 3 | failure |\n",
+         plans differ, nothing found |\n| 2 | wrong usage |\n| 3 | failure |\n\n\
+         The exit code is that of the result even if the reader of a pipe stops early. On a terminal, output has colour \
+         and long work shows its progress. `NO_COLOR=1` turns colour off, and `CLICOLOR_FORCE=1` turns it on for pipes.\n\n\
+         In JSON, times and durations are milliseconds, and costs and prices are millionths: 269831 is 0.269831.\n",
     );
     for command in root.get_subcommands_mut().filter(|command| command.get_name() != "help") {
         let name = command.get_name().to_owned();

@@ -1,12 +1,12 @@
 //! `ostler replay`: plans recordings again.
 
-use crate::args::{Format, FormatArgs, PolicyName};
+use crate::args::{FileArg, Format, FormatArgs, PolicyName};
 use crate::difference::{Difference, difference};
-use crate::exit::{Exit, Trouble, say};
-use crate::files;
+use crate::exit::{Exit, Trouble, report};
 use crate::out::Out;
 use crate::plan::{differences_text, planned};
 use crate::sim::compare;
+use crate::{files, progress};
 use clap::Args;
 use ostler_planner::{Plan, Reason, Vocabulary};
 use ostler_wire::Recording;
@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 
 /// Arguments of `ostler replay`.
 #[derive(Debug, Args)]
+#[command(mut_arg("path", |arg| arg.help("A recording, or a directory of recordings")))]
 pub(crate) struct ReplayArgs {
-    /// A recording, or a directory of recordings
-    #[arg(value_name = "DIR|FILE")]
-    path: PathBuf,
+    #[command(flatten)]
+    path: FileArg,
     /// Use this scoring policy instead of the recorded one
     #[arg(long, value_name = "POLICY")]
     policy: Option<PolicyName>,
@@ -56,11 +56,13 @@ pub(crate) fn replay(args: &ReplayArgs, out: &mut Out) -> Result<Exit, Trouble> 
     }
     let (mut count, mut differ, mut broken, mut unreadable) = (0, 0, 0, 0);
     let (mut launches, mut removals) = ([0; 2], [0; 2]);
-    for path in files::recordings(&args.path)? {
-        let replayed = match files::recording(&path) {
-            Ok(recording) => again(&path, &recording, args.policy),
+    let paths = files::recordings(&args.path)?;
+    for (n, path) in paths.iter().enumerate() {
+        progress::set(&format!("Replaying {} of {}", n + 1, paths.len()));
+        let replayed = match files::recording(path) {
+            Ok(recording) => again(path, &recording, args.policy),
             Err(trouble) => {
-                say(&format!("error: {trouble}"));
+                report(&trouble);
                 unreadable += 1;
                 continue;
             }

@@ -185,13 +185,15 @@ pub(crate) fn start_log(format: Format, filter: &str) {
     use tracing_subscriber::{EnvFilter, fmt};
     let filter = EnvFilter::try_from_env("OSTLER_LOG").unwrap_or_else(|_| EnvFilter::new(filter));
     let builder = fmt().with_env_filter(filter).with_writer(std::io::stderr).with_target(false);
+    // Ostler outlives its terminal, and reporting a failed write to the same stderr would panic.
+    let builder = builder.log_internal_errors(false);
     match format {
         Format::Text => {
             let fields = fmt::format::debug_fn(|out, field, value| {
                 let name = if field.name() == "message" { String::new() } else { format!("{field}=") };
                 write!(out, "{name}{}", escaped(&format!("{value:?}")))
             });
-            let ansi = std::io::IsTerminal::is_terminal(&std::io::stderr());
+            let ansi = crate::terminal::has_colour(&std::io::stderr());
             builder.with_ansi(ansi).fmt_fields(fields.delimited(" ")).init();
         }
         Format::Json => builder.json().flatten_event(true).init(),
@@ -200,7 +202,8 @@ pub(crate) fn start_log(format: Format, filter: &str) {
 
 /// Control characters as Rust writes them: `\n`, `\u{1b}`.
 fn escaped(text: &str) -> String {
-    let each = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
+    let each =
+        |c: char| if crate::terminal::is_unsafe(c) { c.escape_default().to_string() } else { c.to_string() };
     text.chars().map(each).collect()
 }
 

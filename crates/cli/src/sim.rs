@@ -5,14 +5,14 @@ pub(crate) mod compare;
 mod variant;
 
 use crate::args::{Format, FormatArgs};
-use crate::exit::{Exit, Trouble, say};
-use crate::files;
+use crate::exit::{Exit, Trouble, report};
 use crate::out::Out;
+use crate::{files, progress};
 use clap::Args;
 use ostler_model::Millis;
 use ostler_planner::Snapshot;
 use ostler_sim::recorded::{self, Names};
-use ostler_sim::{Line, START, Score, Simulation, load_scenario};
+use ostler_sim::{Broken, Line, START, Score, Simulation, load_scenario};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -25,8 +25,11 @@ const LINES_MAX: usize = 500;
 #[derive(Debug, Args)]
 pub(crate) struct SimArgs {
     /// Scenario files, or directories with scenario files
-    #[arg(value_name = "FILE|DIR", required_unless_present = "from")]
+    #[arg(value_name = "FILE|DIR", required_unless_present_any = ["from", "file"])]
     paths: Vec<PathBuf>,
+    /// The same as FILE|DIR
+    #[arg(short, long, value_name = "FILE|DIR")]
+    file: Vec<PathBuf>,
     /// Compare different settings, separated by commas: scoring policies (`ray-exact,ray`), expanders
     /// (`cost,least-waste`), settings of the workload (`policy.idle_timeout=1min`, `pools.spot.max=0`), several of them at once
     /// (`A=1+B=2`), or the workloads of another file (`ostler.yaml`)
@@ -36,7 +39,7 @@ pub(crate) struct SimArgs {
     #[arg(long, value_name = "FILE.svg", requires = "compare")]
     chart: Option<PathBuf>,
     /// Turn recordings of `ostler run --record` into a scenario without names and secrets, for bug reports
-    #[arg(long, value_name = "RECORDINGS", conflicts_with_all = ["paths", "compare"])]
+    #[arg(long, value_name = "RECORDINGS", conflicts_with_all = ["paths", "file", "compare"])]
     from: Option<PathBuf>,
     #[command(flatten)]
     format: FormatArgs,
@@ -61,7 +64,7 @@ pub(crate) fn sim(args: &SimArgs, out: &mut Out) -> Result<Exit, Trouble> {
         out.verbatim(&recorded::scenario(&snapshots(recordings)?, &mut Names::hidden()))?;
         return Ok(Exit::Done);
     }
-    let files = files::scenarios(&args.paths)?;
+    let files = files::scenarios(&[args.paths.as_slice(), &args.file].concat())?;
     if let Some(variants) = &args.compare {
         return compare::files(&files, variants, args.chart.as_deref(), args.format.format, out);
     }
@@ -87,7 +90,7 @@ pub(crate) fn snapshots(path: &Path) -> Result<Vec<Snapshot>, Trouble> {
     for file in files::recordings(path)? {
         match files::recording(&file) {
             Ok(recording) => snapshots.push(recording.snapshot),
-            Err(trouble) => say(&format!("error: {trouble}")),
+            Err(trouble) => report(&trouble),
         }
     }
     if snapshots.is_empty() { Err(Trouble::NoRecordings { path: path.to_owned() }) } else { Ok(snapshots) }
@@ -103,14 +106,23 @@ fn play(path: &Path) -> Result<Played, Trouble> {
             return Ok(Played { file, passed: false, problems, score: None, story: Vec::new() });
         }
     };
+    let end = scenario.end;
     let mut simulation = Simulation::new(scenario);
     simulation.trace.story = Some(Vec::new());
     simulation.world.measure_use = true;
-    let broken = simulation.run().err().map(|broken| format!("Ostler broke a promise {broken}"));
+    let broken = run(&mut simulation, end).err().map(|broken| format!("Ostler broke a promise {broken}"));
     let problems: Vec<String> = broken.into_iter().chain(simulation.unmet()).collect();
     let score = Some(Score::of(&simulation.world));
     let story = simulation.trace.story.take().unwrap_or_default();
     Ok(Played { file, passed: problems.is_empty(), problems, score, story })
+}
+
+/// Runs to the end, and shows how far it has come.
+fn run(simulation: &mut Simulation, end: Millis) -> Result<(), Broken> {
+    (1..=100).try_for_each(|percent| {
+        progress::set(&format!("Simulating, {} %", percent - 1));
+        simulation.run_until(START + Millis(end.0 * percent / 100))
+    })
 }
 
 /// The only scenario with its timeline, one of several in one line.

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 pub(crate) struct SnapshotArgs {
     /// Ray cluster file, with any provider
-    #[arg(long, value_name = "CLUSTER.YAML")]
+    #[arg(short = 'f', long, alias = "file", value_name = "CLUSTER.YAML")]
     ray: PathBuf,
     /// Address of the Ray cluster [default: $RAY_ADDRESS, else 127.0.0.1:6379]
     #[arg(long, value_name = "HOST:PORT")]

@@ -5,21 +5,29 @@ use crate::args::{ApiArgs, Format, FormatArgs};
 use crate::exit::{Exit, Trouble};
 use crate::out::Out;
 use crate::table::table;
+use crate::terminal::BAD;
 use clap::Args;
-use ostler_console::{DemandView, MachineView, NodeView, PoolView, View, Why, WorkloadView, view};
+use ostler_console::{
+    DemandView, MachineView, NodeView, PoolView, ProviderView, View, Why, WorkloadView, view,
+};
+use ostler_lifecycle::StateName;
 use std::io;
 use std::thread::sleep;
 use std::time::Duration;
 
 /// Between two pictures with `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// Rows of each list without `--verbose`, so that a cluster of any size fits a screen.
+const ROWS_MAX: usize = 10;
+/// The code of the one hold that is a setting, and no problem.
+const SHADOW: &str = "shadow";
 
 /// Arguments of `ostler status`.
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
     #[command(flatten)]
     api: ApiArgs,
-    /// Also show each node's address, machine type, idle time, usage and activity
+    /// List everything, and add each node's address, machine type, idle time, usage and activity
     #[arg(short, long)]
     verbose: bool,
     /// Refresh every second until interrupted
@@ -43,16 +51,20 @@ pub(crate) fn status(args: &StatusArgs, out: &mut Out) -> Result<Exit, Trouble> 
         show(&api, args, out)?;
         return Ok(Exit::Done);
     }
-    loop {
-        out.redraw()?;
-        match show(&api, args, out) {
+    while !out.is_closed() {
+        if args.format.format == Format::Text {
+            out.redraw()?;
+        }
+        let shown = show(&api, args, out);
+        out.flush()?;
+        match shown {
             // Ostler may be restarting: keep watching.
             Err(trouble @ Trouble::NoAnswer { .. }) => crate::exit::say(&format!("error: {trouble}")),
             shown => shown?,
         }
-        out.flush()?;
         sleep(WATCH_INTERVAL);
     }
+    Ok(Exit::Done)
 }
 
 fn show(api: &Api, args: &StatusArgs, out: &mut Out) -> Result<(), Trouble> {
@@ -66,74 +78,129 @@ fn show(api: &Api, args: &StatusArgs, out: &mut Out) -> Result<(), Trouble> {
 }
 
 fn text(view: &View, verbose: bool, out: &mut Out) -> io::Result<()> {
+    let limit = if verbose { usize::MAX } else { ROWS_MAX };
     out.line(&format!("Ostler {}, running for {}", view.ostler, view.up))?;
-    out.lines(view.notices.iter().cloned())?;
+    let problems = problems(view);
+    if !problems.is_empty() {
+        out.line("")?;
+        out.styled(BAD, "Problems")?;
+        out.lines(problems.iter().take(limit).flat_map(|problem| problem.lines()).map(indented))?;
+        out.lines(left_off(problems.len(), limit))?;
+    }
     for workload in &view.workloads {
         out.line("")?;
-        workload_text(workload, verbose, out)?;
+        workload_text(workload, verbose, limit, out)?;
     }
-    out.line("")?;
-    let provider = |one: &ostler_console::ProviderView| {
-        vec![one.name.clone(), one.machines.to_string(), one.listed.clone(), or_dash(one.failure.as_ref())]
-    };
+    let provider = |one: &ProviderView| vec![one.name.clone(), one.machines.to_string(), one.listed.clone()];
     let rows: Vec<_> = view.providers.iter().map(provider).collect();
-    out.lines(table(0, &["PROVIDER", "MACHINES", "LISTED", "PROBLEM"], &rows))
+    if !rows.is_empty() {
+        out.line("")?;
+    }
+    out.lines(table(0, &["PROVIDER", "MACHINES", "LISTED"], &rows))
 }
 
-fn workload_text(workload: &WorkloadView, verbose: bool, out: &mut Out) -> io::Result<()> {
+/// What needs attention, beginning with what affects most.
+fn problems(view: &View) -> Vec<String> {
+    let coded = |why: &Why| format!("{} [{}]", why.text, why.code);
+    let mut all = view.notices.clone();
+    for WorkloadView { name, hold, failure, .. } in &view.workloads {
+        match (hold.as_ref().filter(|hold| hold.code != SHADOW), failure) {
+            (Some(hold), _) => all.push(format!("{name}: nothing is launched or removed: {}", coded(hold))),
+            (None, Some(failure)) => all.push(format!("{name}: cannot be observed: {failure}")),
+            (None, None) => {}
+        }
+    }
+    for ProviderView { name, failure, .. } in &view.providers {
+        all.extend(failure.iter().map(|failure| format!("provider {name}: cannot list machines: {failure}")));
+    }
+    for WorkloadView { name, pool_term, pools, demand, warnings, faults, .. } in &view.workloads {
+        let unplaced: u64 = demand.iter().filter(|one| one.kind != "pod").map(|one| one.unplaced).sum();
+        let requests = if unplaced == 1 { "request" } else { "requests" };
+        let unplaced =
+            (unplaced > 0).then(|| format!("no {pool_term} can take {unplaced} pending {requests} now"));
+        let pools = pools
+            .iter()
+            .filter_map(|one| Some(format!("{pool_term} {}: {}", one.name, one.trouble.as_ref()?)));
+        let own =
+            unplaced.into_iter().chain(pools).chain(warnings.iter().map(coded)).chain(faults.iter().cloned());
+        all.extend(own.map(|text| format!("{name}: {text}")));
+    }
+    all
+}
+
+fn workload_text(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut Out) -> io::Result<()> {
     let WorkloadView { name, kind, seen, planned, .. } = workload;
     out.heading(&format!("Workload {name} ({kind}), observed {seen}, planned {planned}"))?;
     if verbose && !workload.session.is_empty() {
         out.line(&format!("  Session {}", workload.session))?;
     }
-    match (&workload.hold, &workload.failure) {
-        (Some(hold), _) => {
-            out.line(&format!("  Nothing is launched or removed: {} [{}]", hold.text, hold.code))?;
-        }
-        (None, Some(failure)) => out.line(&format!("  Cannot be observed: {failure}"))?,
-        (None, None) => {}
+    if let Some(hold) = workload.hold.as_ref().filter(|hold| hold.code == SHADOW) {
+        out.line(&format!("  Nothing is launched or removed: {} [{}]", hold.text, hold.code))?;
     }
-    out.lines(workload.would.iter().map(|what| format!("  {what}")))?;
-    out.lines(workload.target.iter().map(|target| format!("  {target}")))?;
-    out.lines(workload.last_launch.iter().map(|launch| format!("  {launch}")))?;
-    let warning = |why: &Why| format!("  Warning: {} [{}]", why.text, why.code);
-    out.lines(workload.warnings.iter().map(warning))?;
-    out.lines(workload.faults.iter().map(|fault| format!("  Warning: {fault}")))?;
+    out.lines(workload.would.iter().take(limit).map(indented))?;
+    out.lines(left_off(workload.would.len(), limit))?;
+    out.lines(workload.target.iter().chain(&workload.last_launch).map(indented))?;
     let (pool, nodes) =
         (workload.pool_term.to_uppercase(), format!("{}S", workload.node_term.to_uppercase()));
-    part(out, &[&pool, "MIN", "MAX", &nodes, "PROBLEM"], workload.pools.iter().map(pool_row))?;
+    let pools = workload.pools.iter().map(|one| (one.states.is_empty(), pool_row(one)));
+    part(out, &[&pool, "MIN", "MAX", &nodes], pools, limit)?;
     let heads: &[&str] = if verbose {
         &["ID", &pool, "STATE", "FOR", "LAUNCHED FOR", "MACHINE", "NODE", "REASON"]
     } else {
         &["ID", &pool, "STATE", "FOR", "NODE", "REASON"]
     };
-    part(out, heads, workload.machines.iter().map(|one| machine(one, verbose)))?;
+    part(out, heads, workload.machines.iter().map(|one| (rank(one), machine(one, verbose))), limit)?;
     if verbose {
         let heads = ["NODE", &pool, "STATUS", "IDLE", "ADDRESS", "MACHINE TYPE", "USED", "ACTIVITY"];
-        part(out, &heads, workload.nodes.iter().map(node))?;
+        part(out, &heads, workload.nodes.iter().map(|one| ((), node(one))), limit)?;
     }
-    part(out, &["DEMAND", "COUNT", "STATE"], workload.demand.iter().map(demand))
+    let demand = workload.demand.iter().map(|one| (one.unplaced == 0, demand(one)));
+    part(out, &["DEMAND", "COUNT", "STATE"], demand, limit)
 }
 
-/// A table with an empty line before it.
-fn part(out: &mut Out, heads: &[&str], rows: impl Iterator<Item = Vec<String>>) -> io::Result<()> {
-    let rows: Vec<_> = rows.collect();
-    if !rows.is_empty() {
+/// A table with an empty line before it. Of more than `limit` rows, it shows those with the lowest rank.
+fn part<Rank: Ord + Copy>(
+    out: &mut Out,
+    heads: &[&str],
+    rows: impl Iterator<Item = (Rank, Vec<String>)>,
+    limit: usize,
+) -> io::Result<()> {
+    let mut rows: Vec<_> = rows.collect();
+    let count = rows.len();
+    if count > limit {
+        rows.sort_by_key(|(rank, _)| *rank);
+    }
+    if count > 0 {
         out.line("")?;
     }
-    out.lines(table(2, heads, &rows))
+    let shown: Vec<_> = rows.into_iter().take(limit).map(|(_, row)| row).collect();
+    out.lines(table(2, heads, &shown))?;
+    out.lines(left_off(count, limit))
+}
+
+/// Machines that failed come first, then those that come or go.
+fn rank(machine: &MachineView) -> u8 {
+    use StateName as S;
+    match machine.state {
+        S::AllocationFailed | S::AllocationTimedOut | S::InstallFailed | S::TerminationFailed => 0,
+        S::Running => 2,
+        _ => 1,
+    }
+}
+
+fn left_off(count: usize, limit: usize) -> Option<String> {
+    (count > limit).then(|| format!("  … and {} more; `ostler status -v` lists all", count - limit))
+}
+
+fn indented(line: impl AsRef<str>) -> String {
+    format!("  {}", line.as_ref()).trim_end().to_owned()
 }
 
 fn pool_row(pool: &PoolView) -> Vec<String> {
     let states: Vec<String> = pool.states.iter().map(|(state, count)| format!("{count} {state}")).collect();
     let states = if states.is_empty() { "none".to_owned() } else { states.join(", ") };
-    vec![
-        pool.name.clone(),
-        pool.min.to_string(),
-        pool.max.to_string(),
-        states,
-        or_dash(pool.trouble.as_ref()),
-    ]
+    let max = if pool.capped { format!("{} (capped)", pool.max) } else { pool.max.to_string() };
+    vec![pool.name.clone(), pool.min.to_string(), max, states]
 }
 
 fn machine(one: &MachineView, verbose: bool) -> Vec<String> {
@@ -170,7 +237,7 @@ fn demand(one: &DemandView) -> Vec<String> {
 
 /// Ids of Ray's nodes have 56 characters, of which twelve tell them apart well enough to ask on with. Names that
 /// people chose stay whole.
-fn short(id: &str) -> String {
+pub(crate) fn short(id: &str) -> String {
     id.char_indices().nth(12).filter(|_| id.len() > 40).map_or(id, |(end, _)| &id[..end]).to_owned()
 }
 

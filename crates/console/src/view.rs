@@ -5,8 +5,8 @@ use crate::words::{Why, ago, span};
 use ostler_lifecycle::StateName;
 use ostler_model::{Demand, LaunchCause, Node, NodeStatus, Scale, Timestamp};
 use ostler_planner::{
-    DemandReport, HoldReason, InstanceReport, Note, PodsReport, PoolReport, Reason, Subject, TargetReport,
-    Vocabulary,
+    DemandReport, HoldReason, InstanceReport, Note, PodsReport, PoolReport, Reason, Report, Subject,
+    TargetReport, Vocabulary,
 };
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use serde::Serialize;
@@ -82,6 +82,8 @@ pub struct PoolView {
     pub min: u32,
     /// Workers at most.
     pub max: u32,
+    /// Whether an operator has lowered `max`.
+    pub capped: bool,
     /// Machines by state, in the order of a life.
     pub states: Vec<(StateName, u32)>,
     /// What stands in its way.
@@ -199,7 +201,10 @@ fn workload_view(workload: &WorkloadStatus, now: Timestamp) -> WorkloadView {
         warnings: report.iter().flat_map(|r| &r.warnings).map(|note| warning(note, words, now)).collect(),
         target: report.and_then(|report| Some(target_text(report.target.as_ref()?, now))),
         last_launch: report.and_then(|report| Some(report.last_launch?.text(words))),
-        pools: report.iter().flat_map(|r| &r.pools).map(|pool| pool_view(pool, words, now)).collect(),
+        pools: report
+            .iter()
+            .flat_map(|r| r.pools.iter().map(|pool| pool_view(pool, r, words, now)))
+            .collect(),
         machines: report.iter().flat_map(|r| &r.instances).map(|one| machine_view(one, words, now)).collect(),
         nodes: workload.nodes.iter().map(|line| node_view(line, words)).collect(),
         demand: demand_views(workload),
@@ -237,10 +242,11 @@ fn warning(note: &Note, words: Vocabulary, now: Timestamp) -> Why {
     Why { code, text: about + &text }
 }
 
-fn pool_view(pool: &PoolReport, words: Vocabulary, now: Timestamp) -> PoolView {
+fn pool_view(pool: &PoolReport, report: &Report, words: Vocabulary, now: Timestamp) -> PoolView {
     let states = pool.states.iter().map(|(&state, &count)| (state, count)).collect();
     let trouble = pool_trouble(pool, words, now);
-    PoolView { name: pool.pool.to_string(), min: pool.min, max: pool.max, states, trouble }
+    let capped = report.overrides.caps.contains_key(&pool.pool);
+    PoolView { name: pool.pool.to_string(), min: pool.min, max: pool.max, capped, states, trouble }
 }
 
 /// What stands in the way of a pool.
@@ -332,9 +338,14 @@ fn provider_view(provider: &ProviderStatus, now: Timestamp) -> ProviderView {
     ProviderView {
         name: provider.provider.to_string(),
         machines: provider.machines,
-        listed: ago(now, provider.listed_at),
+        listed: ago(now, last_listed(provider)),
         failure: provider.failure.as_ref().map(ToString::to_string),
     }
+}
+
+/// When its machines were last known, which a failed listing does not change.
+pub(crate) fn last_listed(provider: &ProviderStatus) -> Option<Timestamp> {
+    if provider.failure.is_some() { provider.succeeded_at } else { provider.listed_at }
 }
 
 /// What a workload asks for, with what the newest plan says of it. A plan may be older than the demand; what it

@@ -1,8 +1,9 @@
 //! What a plan did and why, line by line: for the journal, and for everybody who watches.
 
 use crate::read_model::JournalLine;
+use ostler_lifecycle::Event;
 use ostler_model::{InstanceId, Timestamp, WorkloadId};
-use ostler_planner::{Note, Plan, Step, Subject, Vocabulary};
+use ostler_planner::{Note, Plan, Reason, Step, Subject, Vocabulary};
 use std::collections::BTreeMap;
 
 /// How a plan is told.
@@ -31,7 +32,13 @@ impl Wording {
     /// What a step says.
     pub fn step(&self, step: &Step, plan: &Plan) -> String {
         let failure = self.failures.get(&step.instance).map_or_else(String::new, |text| format!(" ({text})"));
-        format!("{}: {}{failure}", step.pool, step.reason.text(self.terms, plan.report.at))
+        // Every step of a removal has the same reason.
+        let stage = match (&step.reason, &step.event) {
+            (Reason::Removed { .. }, Some(Event::TerminationRequested { .. })) => "; terminating its machine",
+            (Reason::Removed { .. }, Some(Event::MachineGone { .. })) => "; its machine is gone",
+            _ => "",
+        };
+        format!("{}: {}{stage}{failure}", step.pool, step.reason.text(self.terms, plan.report.at))
     }
 
     /// Each step and each note as one line. Users choose names, and a line break in one must not begin another entry.

@@ -88,7 +88,7 @@ async fn the_view_says_it_in_words() {
     ];
     let lines: Vec<String> = parts.iter().map(|part| part.to_string()).collect();
     expect![[r#"
-        {"max":2,"min":0,"name":"gpu","states":[],"trouble":"backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)"}
+        {"capped":false,"max":2,"min":0,"name":"gpu","states":[],"trouble":"backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)"}
         {"cloud":null,"instance":"i-0000002a-7","launched_for":"demand","node":null,"pool":"cpu","since":"1 s","state":"queued","why":{"code":"held_concurrent","text":"waiting: at the limit of concurrent launches (1)"}}
         {"count":3,"index":1,"kind":"task","state":"waiting for capacity","unplaced":3,"what":"{CPU: 1, GPU: 1}","why":["gpu: backing off after a failure","head: only for the head node","cpu: no GPU"]}
         {"code":"held_unobserved","text":"cannot observe the Ray cluster: 10.0.9.1:6379 does not answer (transient)"}

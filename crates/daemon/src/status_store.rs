@@ -103,10 +103,13 @@ impl StatusStore {
                 if let Ok(machines) = &look.result {
                     state.unclaimed(provider, machines, |id| self.connections.workload(id).is_some());
                 }
-                let known = state.providers.get(provider).map_or(0, |known| known.machines);
+                let before = state.providers.get(provider);
+                let known = before.map_or(0, |before| before.machines);
+                let succeeded_at = before.and_then(|before| before.succeeded_at);
                 let status = ProviderStatus {
                     provider: provider.clone(),
                     listed_at: Some(look.at),
+                    succeeded_at: if look.result.is_ok() { Some(look.at) } else { succeeded_at },
                     failure: look.result.as_ref().err().cloned(),
                     machines: look.result.as_ref().map_or(known, Vec::len),
                 };
@@ -242,10 +245,9 @@ impl StatusStore {
 
 impl State {
     fn notices(&self) -> Vec<String> {
-        let refused = self
-            .refused_configuration
-            .iter()
-            .map(|why| format!("The new configuration cannot be used, the previous one stays in use: {why}"));
+        let refused = self.refused_configuration.iter().map(|why| {
+            format!("The new configuration cannot be used, the previous one stays in use:\n{why}")
+        });
         let store = self
             .store_failure
             .iter()

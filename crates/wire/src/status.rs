@@ -103,6 +103,9 @@ pub struct ProviderStatus {
     pub provider: ProviderId,
     /// When the newest listing began.
     pub listed_at: Option<Timestamp>,
+    /// When the newest listing began that did not fail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub succeeded_at: Option<Timestamp>,
     /// Why the newest listing failed.
     pub failure: Option<Failure>,
     /// Machines of ours that it lists.

@@ -1,7 +1,9 @@
 //! A comparison as a picture: a column of bars for each measure.
 
 use super::compare::{Comparison, Row};
+use crate::exit::Trouble;
 use std::fmt::Write as _;
+use std::path::Path;
 
 const NAMES: usize = 200;
 const COLUMN: usize = 190;
@@ -15,7 +17,7 @@ const MEASURES: [Measure; 4] = [
     ("Cost", |row| row.score.cost.0 as f64, |row| row.score.rounded_cost()),
     ("Wait (95 %)", |row| row.score.wait_p95.0 as f64, |row| row.score.wait_p95.to_string()),
     (
-        "Machines launched and removed",
+        "Launched + removed",
         |row| (row.score.machines + row.removed) as f64,
         |row| format!("{} + {}", row.score.machines, row.removed),
     ),
@@ -25,7 +27,12 @@ const MEASURES: [Measure; 4] = [
 const STYLE: &str = "text{font:13px system-ui,sans-serif;fill:#1c1e21}.title{font-weight:600}.bar{fill:#2f6fb2}\
      .back{fill:#fff}@media(prefers-color-scheme:dark){text{fill:#e8eaed}.bar{fill:#79b0ea}.back{fill:#16181c}}";
 
-pub(super) fn svg(comparisons: &[Comparison]) -> String {
+pub(super) fn write(path: &Path, comparisons: &[Comparison]) -> Result<(), Trouble> {
+    std::fs::write(path, svg(comparisons))
+        .map_err(|error| Trouble::Unwritable { path: path.to_owned(), error })
+}
+
+fn svg(comparisons: &[Comparison]) -> String {
     let lines: usize = comparisons.iter().map(|comparison| comparison.rows.len() + 3).sum();
     let (width, height) = (NAMES + MEASURES.len() * (COLUMN + 20), lines * LINE);
     let mut svg = format!(

@@ -158,7 +158,7 @@ fn show(
         out.line("")?;
     }
     if let Some(path) = chart {
-        std::fs::write(path, chart::svg(comparisons))?;
+        chart::write(path, comparisons)?;
     }
     Ok(Exit::Done)
 }

@@ -11,20 +11,25 @@ fn status_in_short() {
     World::serving(None).check("status", expect![[r#"
         Ostler 0.1.0, running for 2 h 5 min
 
-        Workload batch (ray), observed 2 s ago, planned 1 s ago
-          Nothing is launched or removed: cannot observe the Ray cluster: 10.0.9.1:6379 does not answer (transient) [held_unobserved]
+        Problems
+          batch: nothing is launched or removed: cannot observe the Ray cluster: 10.0.9.1:6379 does not answer (transient) [held_unobserved]
+          provider spot: cannot list machines: the credentials have expired (denied)
+          demo: no node type can take 3 pending requests now
+          demo: node type gpu: backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)
+          demo: node 09090909 belongs to a node type that is not configured
 
-          NODE TYPE  MIN  MAX  NODES  PROBLEM
-          cpu        0    3    none   -
+        Workload batch (ray), observed 2 s ago, planned 1 s ago
+
+          NODE TYPE  MIN  MAX  NODES
+          cpu        0    3    none
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
           Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible
-          Warning: node 09090909 belongs to a node type that is not configured
 
-          NODE TYPE  MIN  MAX  NODES                                         PROBLEM
-          head       0    0    1 running                                     -
-          cpu        1    5    1 queued, 1 requested, 2 running, 1 draining  -
-          gpu        0    2    none                                          backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)
+          NODE TYPE  MIN  MAX  NODES
+          head       0    0    1 running
+          cpu        1    5    1 queued, 1 requested, 2 running, 1 draining
+          gpu        0    2    none
 
           ID            NODE TYPE  STATE      FOR        NODE          REASON
           i-0000002a-1  head       running    2 h 3 min  010101010101  head node
@@ -40,9 +45,9 @@ fn status_in_short() {
           STRICT_SPREAD placement group pg-7: 2 × {CPU: 2}  1      has capacity
           request_resources: 1 × {CPU: 4}                   1      has capacity
 
-        PROVIDER  MACHINES  LISTED         PROBLEM
-        local     4         0.2 s ago      -
-        spot      0         1 min 1 s ago  the credentials have expired (denied)
+        PROVIDER  MACHINES  LISTED
+        local     4         0.2 s ago
+        spot      0         2 min ago
         --- exit 0
     "#]]);
 }
@@ -52,21 +57,26 @@ fn status_with_the_nodes() {
     World::serving(None).check("status -v", expect![[r#"
         Ostler 0.1.0, running for 2 h 5 min
 
-        Workload batch (ray), observed 2 s ago, planned 1 s ago
-          Nothing is launched or removed: cannot observe the Ray cluster: 10.0.9.1:6379 does not answer (transient) [held_unobserved]
+        Problems
+          batch: nothing is launched or removed: cannot observe the Ray cluster: 10.0.9.1:6379 does not answer (transient) [held_unobserved]
+          provider spot: cannot list machines: the credentials have expired (denied)
+          demo: no node type can take 3 pending requests now
+          demo: node type gpu: backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)
+          demo: node 09090909 belongs to a node type that is not configured
 
-          NODE TYPE  MIN  MAX  NODES  PROBLEM
-          cpu        0    3    none   -
+        Workload batch (ray), observed 2 s ago, planned 1 s ago
+
+          NODE TYPE  MIN  MAX  NODES
+          cpu        0    3    none
 
         Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
           Session session_2026-09-21_10-13-20_1
           Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible
-          Warning: node 09090909 belongs to a node type that is not configured
 
-          NODE TYPE  MIN  MAX  NODES                                         PROBLEM
-          head       0    0    1 running                                     -
-          cpu        1    5    1 queued, 1 requested, 2 running, 1 draining  -
-          gpu        0    2    none                                          backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)
+          NODE TYPE  MIN  MAX  NODES
+          head       0    0    1 running
+          cpu        1    5    1 queued, 1 requested, 2 running, 1 draining
+          gpu        0    2    none
 
           ID            NODE TYPE  STATE      FOR        LAUNCHED FOR  MACHINE  NODE                                                      REASON
           i-0000002a-1  head       running    2 h 3 min  -             m-1      01010101010101010101010101010101010101010101010101010101  head node
@@ -89,9 +99,9 @@ fn status_with_the_nodes() {
           STRICT_SPREAD placement group pg-7: 2 × {CPU: 2}  1      has capacity
           request_resources: 1 × {CPU: 4}                   1      has capacity
 
-        PROVIDER  MACHINES  LISTED         PROBLEM
-        local     4         0.2 s ago      -
-        spot      0         1 min 1 s ago  the credentials have expired (denied)
+        PROVIDER  MACHINES  LISTED
+        local     4         0.2 s ago
+        spot      0         2 min ago
         --- exit 0
     "#]]);
 }
@@ -400,7 +410,7 @@ fn explain_pools_workloads_and_providers() {
               Reason: cannot list machines: the credentials have expired (denied) [held_provider_failure]
                 The message names the cause.
 
-              last listed  1 min 1 s ago
+              last listed  2 min ago
               machines     0
             --- exit 0
         "#]],

@@ -111,25 +111,37 @@ fn help_and_version_are_results() {
         Usage: ostler <COMMAND>
 
         Commands:
+          init                Write a first configuration, or convert that of your autoscaler
+          check               Check a configuration file
           run                 Run the autoscaler
-          kuberay-autoscaler  Scale a RayCluster of KubeRay, in place of Ray's own autoscaler
-          down                Drain and terminate every machine that Ostler launched
-          adopt               Manage machines that Ostler leaves alone because they may belong to another cluster
-          status              Show the nodes and pending demand of a running Ostler
+          status              Show the problems, nodes and pending demand of a running Ostler
           explain             Explain why a node, pod or request is waiting, kept, removed or refused
+          journal             Show past decisions and their reasons
+          pause               Stop launching and removing nodes
+          resume              Launch and remove nodes again
+          drain               Move the work off nodes, and terminate them
+          protect             Keep nodes from being scaled down
+          unprotect           Let protected nodes be scaled down again
+          cap                 Lower the maximum of a pool, without editing the configuration
+          uncap               Restore the configured maximum of a pool
+          adopt               Manage machines that Ostler leaves alone because they may belong to another cluster
+          down                Drain and terminate every machine that Ostler launched
+          sim                 Play scenarios in a simulated cluster, and compare what settings would cost
           snapshot            Record the state of a Ray cluster for `ostler plan`, without changing anything
           plan                Show what Ostler would do for a recorded state, without changing anything
           replay              Plan recorded states again and show which plans differ
-          sim                 Play scenarios in a simulated cluster, and compare what settings would cost
-          journal             Show past decisions and their reasons
-          init                Write a configuration for the autoscaler that is already installed
-          check               Check a configuration file
           demo                Play with a simulated cluster in the browser
+          kuberay-autoscaler  Scale a RayCluster of KubeRay, in place of Ray's own autoscaler
+          completions         Print a completion script for a shell
+          man                 Print or install the man pages
+          version             Print the version
           help                Print this message or the help of the given subcommand(s)
 
         Options:
           -h, --help     Print help
           -V, --version  Print version
+
+        New here? Try `ostler demo`, then `ostler init`. `ostler COMMAND --help` shows examples.
 
         Exit codes: 0 success, 1 negative result (errors found, plans differ, nothing found), 2 wrong usage, 3 failure.
         --- exit 0

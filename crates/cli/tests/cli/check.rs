@@ -156,15 +156,15 @@ fn everything_can_be_used() {
     world.check(
         "check file.yaml --launch",
         expect![[r#"
-        --- stderr
-        error: the following required arguments were not provided:
-          --live
+            --- stderr
+            error: the following required arguments were not provided:
+              --live
 
-        Usage: ostler check --live --launch <FILE>
+            Usage: ostler check --live --launch <FILE|--file <FILE>>
 
-        For more information, try '--help'. [OSTLER-U000]
-        --- exit 2
-    "#]],
+            For more information, try '--help'. [OSTLER-U000]
+            --- exit 2
+        "#]],
     );
 }
 

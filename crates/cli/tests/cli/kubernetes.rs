@@ -37,9 +37,9 @@ fn status() {
 
             Workload demo (kubernetes), observed 0.2 s ago, planned 0.2 s ago
 
-              NODE POOL  MIN  MAX  NODES        PROBLEM
-              large      0    6    1 allocated  -
-              small      0    6    1 running    -
+              NODE POOL  MIN  MAX  NODES
+              large      0    6    1 allocated
+              small      0    6    1 running
 
               ID            NODE POOL  STATE      FOR  NODE                    REASON
               i-c96dbfe0-2  small      running    2 s  small-24a3cda73ba3a586  75% utilized
@@ -50,8 +50,8 @@ fn status() {
               default/gated-0  1      ignored; scheduling gates: example.com/quota
               default/spare-0  1      ignored; its priority -20 is below `expendable_below: -10`
 
-            PROVIDER  MACHINES  LISTED   PROBLEM
-            sim       2         1 s ago  -
+            PROVIDER  MACHINES  LISTED
+            sim       2         1 s ago
             --- exit 0
         "#]],
     );

@@ -1,5 +1,6 @@
 //! Scripts of the command line: the real binary with arguments → stdout, stderr and exit code, as golden text.
 
+mod acting;
 mod asking;
 mod calling;
 mod check;
@@ -14,6 +15,8 @@ mod recordings;
 mod released;
 mod sim;
 mod site;
+mod starting;
+mod terminal;
 mod world;
 
 #[path = "../../../console/tests/fixture/mod.rs"]

@@ -34,12 +34,16 @@ fn status() {
     world().check("status", expect![[r#"
         Ostler 0.1.0, running for 2 h 5 min
 
+        Problems
+          analytics: pool spot: its workers fail during startup; backing off for 9 s
+          analytics: pool steady: backing off for 4 s: 4 of 4 instances are in use (quota)
+
         Workload analytics (polars), observed 0.4 s ago, planned 0.3 s ago
           The scheduler requested 12 workers 2 s ago: target 10 (minimum 1, maximum 10), 2 ready, 6 cannot be launched now
 
-          POOL    MIN  MAX  WORKERS                                          PROBLEM
-          spot    0    6    1 running                                        its workers fail during startup; backing off for 9 s
-          steady  1    4    1 queued, 1 allocated, 1 running, 1 terminating  backing off for 4 s: 4 of 4 instances are in use (quota)
+          POOL    MIN  MAX  WORKERS
+          spot    0    6    1 running
+          steady  1    4    1 queued, 1 allocated, 1 running, 1 terminating
 
           ID            POOL    STATE        FOR     NODE          REASON
           i-0000002a-1  spot    running      1 h     i-0000002a-1  the scheduler asked to keep it
@@ -51,8 +55,8 @@ fn status() {
         Workload group (polars), observed 0.4 s ago, planned 0.3 s ago
           The scheduler requested 2 workers 1 min ago: target 2 (minimum 0, maximum 8), 2 ready
 
-          POOL   MIN  MAX  WORKERS    PROBLEM
-          fleet  0    8    2 running  -
+          POOL   MIN  MAX  WORKERS
+          fleet  0    8    2 running
 
           ID             POOL   STATE    FOR     NODE           REASON
           i-0000002a-21  fleet  running  15 min  i-0000002a-21  the scheduler asked to keep it
@@ -61,20 +65,20 @@ fn status() {
         Workload new (polars), observed 0.4 s ago, planned 0.3 s ago
           The scheduler has not requested any workers yet: target 0 (minimum 0, maximum 8), 0 ready
 
-          POOL    MIN  MAX  WORKERS  PROBLEM
-          worker  0    8    none     -
+          POOL    MIN  MAX  WORKERS
+          worker  0    8    none
 
         Workload quiet (polars), observed 0.4 s ago, planned 0.3 s ago
           The scheduler requested 1 worker 15 min ago: target 1 (minimum 0, maximum 8), 1 ready
 
-          POOL    MIN  MAX  WORKERS    PROBLEM
-          worker  0    8    1 running  -
+          POOL    MIN  MAX  WORKERS
+          worker  0    8    1 running
 
           ID             POOL    STATE    FOR     NODE           REASON
           i-0000002a-11  worker  running  15 min  i-0000002a-11  counts toward the target
 
-        PROVIDER  MACHINES  LISTED     PROBLEM
-        cloud     7         0.2 s ago  -
+        PROVIDER  MACHINES  LISTED
+        cloud     7         0.2 s ago
         --- exit 0
     "#]]);
 }

@@ -101,7 +101,7 @@ api: {{listen: '{api}', admin_token_file: admin}}
         fs::write(self.path("ostler.yaml"), text.replace(from, to)).expect("it is written");
     }
 
-    fn command(&self, args: &str) -> Command {
+    pub(crate) fn command(&self, args: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ostler"));
         command.args(args.split(' ')).current_dir(self.dir.path()).stdin(Stdio::null());
         command.env("OSTLER_API", format!("http://{}", self.api));
@@ -136,9 +136,13 @@ api: {{listen: '{api}', admin_token_file: admin}}
         self.until("the first plan", || self.report().is_object());
     }
 
-    pub(crate) fn stop(&mut self) {
+    pub(crate) fn signal(&self, signal: rustix::process::Signal) {
         let pid = rustix::process::Pid::from_child(self.child.as_ref().expect("it runs"));
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it is our child");
+        rustix::process::kill_process(pid, signal).expect("it is our child");
+    }
+
+    pub(crate) fn stop(&mut self) {
+        self.signal(rustix::process::Signal::TERM);
         assert_eq!(self.finish(), 0, "{}", self.log());
     }
 

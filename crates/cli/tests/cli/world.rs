@@ -30,15 +30,17 @@ impl World {
     }
 
     pub(crate) fn serving_this(model: Arc<dyn ReadModel>, token: Option<&str>) -> Self {
+        Self::serving_with(
+            model,
+            Tokens { read: token.and_then(Token::new).map(Followed::fixed), admin: None },
+        )
+    }
+
+    pub(crate) fn serving_with(model: Arc<dyn ReadModel>, tokens: Tokens) -> Self {
         let runtime = Runtime::new().expect("a runtime");
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).expect("a free port");
         let address = listener.local_addr().expect("an address");
-        runtime.spawn(serve(
-            listener,
-            model,
-            Tokens { read: token.and_then(Token::new).map(Followed::fixed), admin: None },
-            std::future::pending(),
-        ));
+        runtime.spawn(serve(listener, model, tokens, std::future::pending()));
         Self { served: Some((runtime, address)), ..Self::new() }
     }
 

@@ -2,7 +2,7 @@
 
 use super::find::Found;
 use super::{Because, Explanation, Fact};
-use crate::view::{DemandView, MachineView, NodeView, PoolView, WorkloadView, view};
+use crate::view::{DemandView, MachineView, NodeView, PoolView, WorkloadView, last_listed, view};
 use crate::words::{Why, ago, span};
 use ostler_model::{InstanceId, Scale, Target, Timestamp};
 use ostler_planner::{InstanceReport, PoolReport, Reason, Vocabulary};
@@ -278,7 +278,7 @@ pub(super) fn state(machine: &MachineView) -> String {
 
 fn about_provider(provider: &ProviderStatus, status: &Status) -> Explanation {
     let mut facts = Facts::default();
-    facts.add("last listed", &ago(status.at, provider.listed_at));
+    facts.add("last listed", &ago(status.at, last_listed(provider)));
     facts.add("machines", &provider.machines.to_string());
     let failure = provider.failure.clone();
     let held =

@@ -1,0 +1,130 @@
+//! The examples at the end of each command's `--help`.
+
+use crate::terminal::HELP;
+
+/// By command. A test checks that every command has some, and that each of them parses.
+const EXAMPLES: &[(&str, &str)] = &[
+    (
+        "init",
+        "# Start from nothing
+         ostler init kubernetes -f ostler.yaml
+         # Convert what your autoscaler uses today
+         ostler init --from-karpenter > ostler.yaml
+         ostler init --from-cluster-api > ostler.yaml",
+    ),
+    (
+        "check",
+        "ostler check -f ostler.yaml
+         # Also try the credentials and addresses in it
+         ostler check -f ostler.yaml --live
+         ostler check --ray cluster.yaml",
+    ),
+    (
+        "run",
+        "ostler run -f ostler.yaml
+         ostler run --ray cluster.yaml
+         # Only report, next to another autoscaler
+         ostler run -f ostler.yaml --shadow",
+    ),
+    (
+        "status",
+        "ostler status
+         # List every node
+         ostler status -v
+         ostler status --json | jq .providers",
+    ),
+    (
+        "explain",
+        "# Why is this pod pending?
+         ostler explain pod:default/web-0
+         # Why does this pool not grow?
+         ostler explain pool:gpu",
+    ),
+    (
+        "journal",
+        "ostler journal --since 2h --subject pool:gpu
+         ostler journal -f",
+    ),
+    (
+        "pause",
+        "ostler pause -f ostler.yaml
+         ostler pause train --api http://10.0.0.5:8270 --token-file admin-token",
+    ),
+    ("resume", "ostler resume --all -f ostler.yaml"),
+    (
+        "drain",
+        "# Return once both nodes are gone
+         ostler drain node-7 10.0.3.21 --wait -f ostler.yaml",
+    ),
+    ("protect", "ostler protect node-7 -f ostler.yaml"),
+    ("unprotect", "ostler unprotect node-7 -f ostler.yaml"),
+    ("cap", "ostler cap gpu 2 -f ostler.yaml"),
+    ("uncap", "ostler uncap gpu -f ostler.yaml"),
+    ("adopt", "ostler adopt -f ostler.yaml i-0a1b2c3d"),
+    (
+        "down",
+        "ostler down -f ostler.yaml
+         # In a script, without waiting for running work
+         ostler down -f ostler.yaml --yes --now",
+    ),
+    (
+        "sim",
+        "ostler sim scenarios/
+         # What would a shorter idle timeout save?
+         ostler sim -f day.yaml --compare policy.idle_timeout=1min,policy.idle_timeout=10min",
+    ),
+    ("snapshot", "ostler snapshot --ray cluster.yaml > now.json"),
+    (
+        "plan",
+        "ostler plan -f now.json
+         ostler plan -f now.json --policy ray-exact --diff",
+    ),
+    (
+        "replay",
+        "ostler replay recordings/
+         # What would other settings have cost?
+         ostler replay recordings/ --with new.yaml",
+    ),
+    ("demo", "ostler demo --port 8080 --no-browser"),
+    ("kuberay-autoscaler", "ostler kuberay-autoscaler --cluster-name train --cluster-namespace default"),
+    (
+        "completions",
+        "ostler completions bash > ~/.local/share/bash-completion/completions/ostler
+         ostler completions zsh > ~/.zfunc/_ostler
+         ostler completions fish > ~/.config/fish/completions/ostler.fish",
+    ),
+    (
+        "man",
+        "ostler man status | man -l -
+         ostler man --dir ~/.local/share/man/man1",
+    ),
+    ("version", "ostler version"),
+];
+
+/// Adds its examples to a command.
+pub(crate) fn added(command: clap::Command) -> clap::Command {
+    let Some((_, examples)) = EXAMPLES.iter().find(|(name, _)| *name == command.get_name()) else {
+        return command;
+    };
+    let lines: String = examples.lines().map(|line| format!("\n  {}", line.trim_start())).collect();
+    let header = HELP.get_header();
+    command.after_help(format!("{header}Examples:{header:#}{lines}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::EXAMPLES;
+    use crate::args::command;
+
+    #[test]
+    fn every_command_has_examples_that_parse() {
+        for one in command().get_subcommands() {
+            assert!(one.get_after_help().is_some(), "add an example of `{one}` to examples.rs");
+        }
+        let lines = EXAMPLES.iter().flat_map(|(_, examples)| examples.lines()).map(str::trim);
+        for line in lines.filter(|line| !line.starts_with('#')) {
+            let words = line.split(' ').take_while(|word| !["|", ">"].contains(word));
+            command().try_get_matches_from(words).unwrap_or_else(|error| panic!("{line}: {error}"));
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! What all commands share: flags, colour, pipes, and text that fits a screen.
+
+use crate::fixture::STATUS;
+use crate::world::World;
+use expect_test::expect;
+use ostler_console::{Counters, ReadModel};
+use ostler_lifecycle::StateName;
+use ostler_wire::Status;
+use std::sync::Arc;
+
+#[derive(Debug)]
+struct Fixed(Status);
+
+impl ReadModel for Fixed {
+    fn status(&self) -> Status {
+        self.0.clone()
+    }
+
+    fn counters(&self) -> Counters {
+        Counters::default()
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+fn with_files() -> World {
+    let world = World::serving(None);
+    let recording = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/tests/format_1/ray.json");
+    std::fs::create_dir(world.path().join("recordings")).unwrap();
+    std::fs::copy(recording, world.path().join("recordings/1.json")).unwrap();
+    std::fs::write(world.path().join("day.yaml"), crate::sim::SPOT).unwrap();
+    std::fs::write(world.path().join("bad.yaml"), "workloads: 7").unwrap();
+    world
+}
+
+#[test]
+fn usual_spellings_mean_the_same() {
+    let world = with_files();
+    let run = |args: &str| world.shown(&world.command(args).output().unwrap());
+    for (usual, ours) in [
+        ("status --json", "status --format json"),
+        ("status -o json", "status --format json"),
+        ("explain gpu --output json", "explain gpu --format json"),
+        ("check -f bad.yaml --json", "check bad.yaml --format json"),
+        ("sim -f day.yaml", "sim day.yaml"),
+        ("plan -f recordings/1.json", "plan recordings/1.json"),
+        ("replay --file recordings", "replay recordings"),
+        ("journal -f --store none.db", "journal --follow --store none.db"),
+    ] {
+        assert!(!run(usual).contains("OSTLER-U000"), "{}", run(usual));
+        assert_eq!(run(usual), run(ours), "{usual}");
+    }
+}
+
+#[test]
+fn a_closed_pipe_does_not_change_the_exit_code() {
+    let world = with_files();
+    for (args, code) in
+        [("check bad.yaml", 1), ("sim day.yaml bad.yaml", 1), ("sim day.yaml", 0), ("--help", 0)]
+    {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let status = world.command(args).stdout(writer.try_clone().unwrap()).stderr(writer).status().unwrap();
+        assert_eq!(status.code(), Some(code), "{args}");
+    }
+}
+
+#[test]
+fn an_error_never_ends_with_0() {
+    let world = with_files();
+    for args in ["--help", "status", "completions bash"] {
+        let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
+        assert_eq!(world.command(args).stdout(full).output().unwrap().status.code(), Some(3), "{args}");
+    }
+    std::fs::write(world.path().join("recordings/2.json"), "{").unwrap();
+    let output = world.command("sim --from recordings").output().unwrap();
+    assert!(output.status.code() == Some(3) && !output.stdout.is_empty(), "{}", world.shown(&output));
+    let said =
+        world.shown(&world.command("sim day.yaml --compare ray --chart missing/c.svg").output().unwrap());
+    assert!(said.contains("cannot write missing/c.svg") && said.ends_with("exit 3\n"), "{said}");
+}
+
+#[test]
+fn no_color_wins() {
+    let world = with_files();
+    for args in ["status", "check bad.yaml", "check missing.yaml", "sim bad.yaml", "--help", "stats"] {
+        let has_colour = |variables: &[&str]| {
+            let output = world.command(args).envs(variables.iter().map(|name| (name, "1"))).output().unwrap();
+            world.shown(&output).contains('\x1b')
+        };
+        let found =
+            [has_colour(&[]), has_colour(&["CLICOLOR_FORCE"]), has_colour(&["CLICOLOR_FORCE", "NO_COLOR"])];
+        assert_eq!(found, [false, true, false], "{args}");
+    }
+}
+
+#[test]
+fn a_large_cluster_with_foreign_text_fits_a_screen() {
+    let text = STATUS.replace("\"gpu\"", "\"計算用\"").replace("the credentials", "\u{202E}the credentials");
+    let mut status: Status = serde_json::from_str(&text).unwrap();
+    status.workloads.remove(0);
+    let instances = &mut status.workloads[0].report.as_mut().unwrap().instances;
+    let running = instances[1].clone();
+    instances.splice(
+        0..0,
+        (0..2000).map(|n| ostler_planner::InstanceReport {
+            instance: format!("i-{n}").as_str().into(),
+            ..running.clone()
+        }),
+    );
+    instances.last_mut().unwrap().state = StateName::TerminationFailed;
+    let world = World::serving_this(Arc::new(Fixed(status)), None);
+    world.check("status", expect![[r#"
+        Ostler 0.1.0, running for 2 h 5 min
+
+        Problems
+          provider spot: cannot list machines: �the credentials have expired (denied)
+          demo: no node type can take 3 pending requests now
+          demo: node type 計算用: backing off for 25 s: no p3.2xlarge left in zone a (out_of_capacity)
+          demo: node 09090909 belongs to a node type that is not configured
+
+        Workload demo (ray), observed 0.4 s ago, planned 0.3 s ago
+          Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible
+
+          NODE TYPE  MIN  MAX  NODES
+          head       0    0    1 running
+          cpu        1    5    1 queued, 1 requested, 2 running, 1 draining
+          計算用     0    2    none
+
+          ID            NODE TYPE  STATE               FOR   NODE          REASON
+          i-0000002a-7  cpu        termination_failed  1 s   -             waiting: at the limit of concurrent launches (1)
+          i-0000002a-5  cpu        draining            8 s   050505050505  idle for longer than the idle timeout
+          i-0000002a-6  cpu        requested           21 s  -             starting
+          i-0           cpu        running             1 h   020202020202  in use
+          i-1           cpu        running             1 h   020202020202  in use
+          i-2           cpu        running             1 h   020202020202  in use
+          i-3           cpu        running             1 h   020202020202  in use
+          i-4           cpu        running             1 h   020202020202  in use
+          i-5           cpu        running             1 h   020202020202  in use
+          i-6           cpu        running             1 h   020202020202  in use
+          … and 1996 more; `ostler status -v` lists all
+
+          DEMAND                                            COUNT  STATE
+          {CPU: 1}                                          12     has capacity
+          {CPU: 1, GPU: 1}                                  3      waiting for capacity; 計算用: backing off after a failure; head: only for the head node; cpu: no GPU
+          STRICT_SPREAD placement group pg-7: 2 × {CPU: 2}  1      has capacity
+          request_resources: 1 × {CPU: 4}                   1      has capacity
+
+        PROVIDER  MACHINES  LISTED
+        local     4         0.2 s ago
+        spot      0         2 min ago
+        --- exit 0
+    "#]]);
+    assert!(world.shown(&world.command("status -v").output().unwrap()).contains("i-1999"));
+}
