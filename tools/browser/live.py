@@ -93,7 +93,7 @@ def act(page, verb, **fields):
 def only_the_admin_acts(console):
     page = console.page
     page.click("[data-action=pause]")
-    for token in ("wrong", READER):
+    for token in ("wrong", "合言葉", READER):
         assert submit(page, token=token) == 403
         expect(page.locator("dialog .failure")).to_contain_text("admin_token_file")
         expect(page.locator("dialog [type=submit]")).to_be_enabled()
@@ -113,7 +113,10 @@ def protect_cap_and_pause(console):
     expect(page.locator("#why pre")).to_contain_text("hello from the worker")
     accessible(console)
     page.press(".pool h3 button", "Enter")
-    act(page, "cap", max="2")
+    page.click("[data-action=cap]")
+    expect(page.locator("dialog")).to_contain_text("stay until the scheduler asks for fewer")
+    assert submit(page, max="2") == 204
+    expect(page.locator("dialog")).to_have_count(0)
     page.keyboard.press("Escape")
     act(page, "pause")
     expect(console.log("action")).to_have_count(3)
@@ -127,6 +130,13 @@ def all_of_it_still_applies(console, cluster):
     page.fill("#search", "operator")
     expect(console.log("action")).to_have_count(3)
     cluster.scale_to(3)
+    console.expect(waits=1)
+    page.reload()  # it does not ask for the token again
+    page.click("#language")
+    page.fill("#search", "管理者が")
+    expect(page.locator("#journal li")).to_have_count(3)
+    expect(page.locator("#problems")).to_contain_text("一時停止中")
+    page.click("#language")
     act(page, "resume", token=ADMIN)
     console.expect(ready=2, coming=0)
     page.press(".pool h3 button", "Enter")

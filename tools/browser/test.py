@@ -7,6 +7,7 @@ usage: test.py OSTLER
 
 import sys
 import time
+from pathlib import Path
 
 import live
 from page import Demo, accessible, chromium, served
@@ -15,7 +16,7 @@ from playwright.sync_api import expect
 # What the page says at the decisive moments.
 WORDS = {
     "en": {"empty": "empty", "ready_in": "ready in 3 ticks", "for_pods": "new node for pending pods", "joined": "node joined the cluster",
-           "moved": "its pods fit on other nodes", "too_large": "does not fit any node pool", "impossible": "fits no machine",
+           "moved": "its pods fit on other nodes", "too_large": "does not fit any node pool", "impossible": "fits no node",
            "no_place": "fits on no other node", "advice": "Request less"},
     "ja": {"empty": "空", "ready_in": "あと 3 周期で起動", "for_pods": "Pending の Pod のためにノードを追加", "joined": "クラスタに参加",
            "moved": "載っている Pod も他へ移せる", "too_large": "増やさない", "impossible": "どのノードにも収まらない",
@@ -55,7 +56,9 @@ def look_back(demo):
     expect(demo.page.locator("#time input")).to_have_attribute("max", "5")
     demo.page.fill("#time input", "2")
     demo.expect(ready=1, coming=1, waits=1)
-    demo.page.press("#time .past button", "Enter")
+    expect(demo.page.locator("#then")).to_contain_text("t=2")
+    expect(demo.page.locator("#link")).to_be_hidden()
+    demo.page.press("#then button", "Enter")
     demo.expect(ready=2, coming=0, waits=0)
 
 
@@ -73,6 +76,7 @@ def too_large(demo, words):
     expect(demo.log("infeasible").first).to_contain_text(words["too_large"])
     demo.page.locator('#waiting button[title*="huge"]').click()
     expect(demo.page.locator("#why .advice")).to_contain_text(words["advice"])
+    demo.page.click('[data-key="step"]', trial=True)  # the panel does not cover it
     accessible(demo)
     demo.page.keyboard.press("Escape")
     demo.press("remove", 2)
@@ -127,6 +131,18 @@ def sold_out(demo, _):
     expect(demo.log("launch_refused")).to_have_count(count)
 
 
+def earlier_version(demo, _):
+    """A picture that 784708c stored is still drawn, with its sentences in English."""
+    demo.enter("tutorial")
+    demo.press("step", 2)
+    expect(demo.page.locator("#time input")).to_have_attribute("max", "2")
+    demo.page.route("**/api/v1/history/*", lambda route: route.fulfill(path=Path(__file__).with_name("picture-784708c.json")))
+    demo.page.fill("#time input", "0")
+    expect(demo.page.locator("#waiting")).to_contain_text("not enough cpu")
+    expect(demo.page.locator("#problems")).to_contain_text("Last planned launch")
+    expect(demo.machine("node-2")).to_contain_text("pod ")
+
+
 def slide(demo, value):
     with demo.shown():
         demo.page.evaluate("""value => { const dial = document.getElementById("dial"); dial.value = value;
@@ -141,7 +157,7 @@ def main(ostler):
     with served([ostler, "demo", "--no-browser"]) as address, chromium() as browser:
         for language, words in WORDS.items():
             demo = Demo(browser, address, language)
-            for play in (tutorial, too_large, layers, placeholders, fragmentation, sold_out):
+            for play in (tutorial, too_large, layers, placeholders, fragmentation, sold_out, earlier_version):
                 began = time.monotonic()
                 if play is tutorial:
                     demo.enter("tutorial")
@@ -152,6 +168,8 @@ def main(ostler):
             demo.page.close()
         for theme, size in (("dark", (1280, 900)), ("light", (375, 700)), ("dark", (375, 700))):
             demo = Demo(browser, address, "en", theme, size)
+            demo.enter("tutorial")
+            expect(demo.machine("node-1")).to_be_in_viewport()
             accessible(demo)
             assert not demo.errors, demo.errors
             print(f"{theme} theme, {size[0]} px wide: ok", flush=True)

@@ -56,7 +56,7 @@ impl Chronicle {
     /// Keeps the present step of a demo. It is drawn under the lock, so steps arrive in order.
     pub(crate) fn keep_step(&self, model: &dyn ReadModel) -> Result<(), StoreError> {
         let mut chapter = self.chapter();
-        model.stage().map_or(Ok(()), |_| Self::add(&mut chapter, &picture(model, None)))
+        model.stage().map_or(Ok(()), |_| Self::add(&mut chapter, &picture(model, None, false)))
     }
 
     /// Keeps a moment, unless it is known.

@@ -9,6 +9,8 @@ mod admin;
 mod chronicle;
 pub mod explain;
 mod guard;
+mod japanese;
+mod language;
 mod metrics;
 mod page;
 mod picture;

@@ -69,6 +69,9 @@ pub struct JournalLine {
     pub code: String,
     /// In words.
     pub message: String,
+    /// The same in Japanese, for the page. It does not begin with the pool, as the message of a step does.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub ja: String,
 }
 
 /// Counted since the start. Only ever grows.

@@ -3,6 +3,7 @@
 use crate::chronicle::{self, Chronicle};
 use crate::explain::explained;
 use crate::guard::guard;
+use crate::language::Language;
 use crate::page;
 use crate::read_model::ReadModel;
 use crate::stream::{self, PAGE, Pictures};
@@ -53,7 +54,8 @@ pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::
         |token| Access { token, networks: Vec::new(), secured: Secured::Plain, host_names: Some(Vec::new()) };
     let (access, admin) = (with(tokens.read), tokens.admin.map(|token| with(Some(token))));
     let chronicle = Chronicle::open(model.store().map(|store| store.with_extension("history")).as_deref());
-    let shared = Arc::new(Shared { model, access, admin, pictures: Pictures::default(), chronicle, stopped });
+    let pictures = Pictures::new(admin.is_some());
+    let shared = Arc::new(Shared { model, access, admin, pictures, chronicle, stopped });
     let keeper = shared.clone();
     tokio::spawn(async move {
         tokio::select! {
@@ -139,7 +141,10 @@ struct Search {
 /// Past decisions, newest first: of the store if there is one, otherwise the latest.
 async fn journal(State(shared): Model, Query(search): Query<Search>) -> Result<Response, Problem> {
     let found = tokio::task::spawn_blocking(move || match shared.model.store() {
-        Some(store) => search::stored(&store, &search.text, search.before),
+        Some(store) => {
+            let picture = shared.pictures.newest(&*shared.model);
+            search::stored(&store, &search.text, search.before, |workload| picture.vocabulary(workload))
+        }
         None => Ok(search::recent(shared.model.recent(), &search.text)),
     });
     let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
@@ -154,13 +159,16 @@ fn failed(error: StoreError) -> Problem {
 struct What {
     what: String,
     workload: Option<String>,
+    #[serde(default)]
+    lang: Language,
 }
 
 async fn explain(
     State(shared): Model,
-    Query(What { what, workload }): Query<What>,
+    Query(What { what, workload, lang }): Query<What>,
 ) -> Result<Response, Problem> {
-    let found = tokio::task::spawn_blocking(move || explained(&*shared.model, &what, workload.as_deref()));
+    let found =
+        tokio::task::spawn_blocking(move || explained(&*shared.model, &what, workload.as_deref(), lang));
     Ok(Json(found.await.map_err(|error| problem::internal(error.to_string()))?).into_response())
 }
 

@@ -28,6 +28,10 @@ pub struct Scene {
     pub step: u64,
     /// The length of one.
     pub step_ms: Millis,
+    /// How long a node takes to boot.
+    pub boot_ms: Millis,
+    /// Below this utilization, in percent, a node may be removed.
+    pub threshold: u8,
     /// Pods that can be added.
     pub pods: Vec<PodKind>,
     /// Something that can be set.

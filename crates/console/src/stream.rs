@@ -48,8 +48,11 @@ impl Change<'_> {
 }
 
 /// The newest picture, drawn once for all who watch.
-#[derive(Debug, Default)]
-pub(crate) struct Pictures(Mutex<Option<Drawn>>);
+#[derive(Debug)]
+pub(crate) struct Pictures {
+    drawn: Mutex<Option<Drawn>>,
+    takes_actions: bool,
+}
 
 #[derive(Debug)]
 struct Drawn {
@@ -59,13 +62,18 @@ struct Drawn {
 }
 
 impl Pictures {
+    pub(crate) fn new(takes_actions: bool) -> Self {
+        Self { drawn: Mutex::default(), takes_actions }
+    }
+
     pub(crate) fn newest(&self, model: &dyn ReadModel) -> Arc<Picture> {
-        let mut drawn = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut drawn = self.drawn.lock().unwrap_or_else(PoisonError::into_inner);
         let (version, begin) = (model.version(), Instant::now());
         if let Some(drawn) = drawn.as_ref().filter(|one| one.version == version || begin < one.rests_until) {
             return drawn.picture.clone();
         }
-        let picture = Arc::new(picture(model, drawn.as_ref().map(|before| &*before.picture)));
+        let picture =
+            Arc::new(picture(model, drawn.as_ref().map(|before| &*before.picture), self.takes_actions));
         let rests_until = Instant::now() + begin.elapsed() * REST;
         *drawn = Some(Drawn { version, rests_until, picture: picture.clone() });
         picture

@@ -1,16 +1,18 @@
 //! A status in words: what the page shows and the command line prints. Pure.
 
+use crate::language::{Language, tr};
 use crate::read_model::JournalLine;
 use crate::words::{Why, ago, span};
 use ostler_lifecycle::StateName;
 use ostler_model::{Demand, LaunchCause, Node, NodeStatus, Scale, Timestamp};
 use ostler_planner::{
-    DemandReport, HoldReason, InstanceReport, Note, PodsReport, PoolReport, Reason, Report, Subject,
-    TargetReport, Vocabulary,
+    DemandReport, InstanceReport, Note, PodsReport, PoolReport, Reason, Subject, TargetReport, Vocabulary,
 };
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use serde::Serialize;
 use std::collections::BTreeMap;
+
+const HAS_CAPACITY: [&str; 2] = ["has capacity", "置き場所がある"];
 
 /// Everything.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -177,159 +179,171 @@ pub fn view(status: &Status) -> View {
         at: status.at,
         up: span(status.at.since(status.started_at)),
         notices: status.notices.clone(),
-        workloads: status.workloads.iter().map(|workload| workload_view(workload, status.at)).collect(),
+        workloads: status
+            .workloads
+            .iter()
+            .map(|workload| workload_view(workload, status.at, Language::English))
+            .collect(),
         providers: status.providers.iter().map(|provider| provider_view(provider, status.at)).collect(),
         events: Vec::new(),
     }
 }
 
-fn workload_view(workload: &WorkloadStatus, now: Timestamp) -> WorkloadView {
+pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language: Language) -> WorkloadView {
     let words = Vocabulary::of_kind(&workload.kind);
     let report = workload.report.as_ref();
     let hold = report.and_then(|report| report.hold.clone()).map(|why| Reason::WorkloadHeld { why });
-    let fault = |fault| Reason::BadRecord { fault }.text(words, now);
+    let fault = |fault| language.reason(&Reason::BadRecord { fault }, words, now);
+    let warning =
+        |note: &Note| Why { code: note.reason.code().to_owned(), text: warning(note, words, now, language) };
+    let pool = |pool: &PoolReport| PoolView {
+        name: pool.pool.to_string(),
+        min: pool.min,
+        max: pool.max,
+        capped: report
+            .and_then(|report| report.overrides.caps.get(&pool.pool))
+            .is_some_and(|cap| *cap <= pool.max),
+        states: pool.states.iter().map(|(&state, &count)| (state, count)).collect(),
+        trouble: pool_trouble(pool, words, now, language),
+    };
+    let machine = |one| machine_view(one, words, now, language);
     WorkloadView {
         name: workload.workload.to_string(),
         kind: workload.kind.clone(),
         pool_term: words.pool(),
         node_term: words.node(),
         session: workload.session.clone(),
-        seen: ago(now, workload.observed_at),
-        planned: ago(now, report.map(|report| report.at)),
-        failure: workload.failure.as_ref().map(ToString::to_string),
-        hold: hold.map(|hold| Why::new(&hold, words, now)),
-        warnings: report.iter().flat_map(|r| &r.warnings).map(|note| warning(note, words, now)).collect(),
-        target: report.and_then(|report| Some(target_text(report.target.as_ref()?, now))),
+        seen: language.ago(now, workload.observed_at),
+        planned: language.ago(now, report.map(|report| report.at)),
+        failure: workload.failure.as_ref().map(|failure| language.failure(failure)),
+        hold: hold.map(|hold| language.why(&hold, words, now)),
+        warnings: report.iter().flat_map(|r| &r.warnings).map(warning).collect(),
+        target: report.and_then(|report| Some(target_text(report.target.as_ref()?, now, language))),
         last_launch: report.and_then(|report| Some(report.last_launch?.text(words))),
-        pools: report
-            .iter()
-            .flat_map(|r| r.pools.iter().map(|pool| pool_view(pool, r, words, now)))
-            .collect(),
-        machines: report.iter().flat_map(|r| &r.instances).map(|one| machine_view(one, words, now)).collect(),
-        nodes: workload.nodes.iter().map(|line| node_view(line, words)).collect(),
-        demand: demand_views(workload),
+        pools: report.iter().flat_map(|r| &r.pools).map(pool).collect(),
+        machines: report.iter().flat_map(|r| &r.instances).map(machine).collect(),
+        nodes: workload.nodes.iter().map(|line| node_view(line, words, language)).collect(),
+        demand: demand_in(workload, language),
         faults: report.iter().flat_map(|r| r.faults.iter().cloned()).map(fault).collect(),
         would: report.iter().flat_map(|r| r.would.iter().cloned()).collect(),
     }
 }
 
 /// What the scheduler requested last, and how far it is.
-pub(crate) fn target_text(of: &TargetReport, now: Timestamp) -> String {
-    let Scale { desired, available, min, max } = of.scale;
+pub(crate) fn target_text(of: &TargetReport, now: Timestamp, language: Language) -> String {
+    let TargetReport { scale: Scale { desired, available, min, max }, short, held, .. } = of;
     let requested = match &of.target {
         Some(target) => {
-            let workers = Vocabulary::Polars.nodes(target.request.amount.into());
-            format!("The scheduler requested {workers} {}", ago(now, Some(target.accepted_at)))
+            let workers = language.nodes(target.request.amount.into(), Vocabulary::Polars);
+            let ago = language.ago(now, Some(target.accepted_at));
+            tr!(language, "The scheduler requested {workers} {ago}", "スケジューラは {ago}に {workers}を要求")
         }
-        None => "The scheduler has not requested any workers yet".to_owned(),
+        None => tr!(
+            language,
+            "The scheduler has not requested any workers yet",
+            "スケジューラからの要求はまだない"
+        ),
     };
-    let more = [("cannot be launched now", of.short), ("surplus", of.held)];
-    let more = more.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!(", {count} {what}"));
-    format!(
-        "{requested}: target {desired} (minimum {min}, maximum {max}), {available} ready{}",
-        more.collect::<String>()
-    )
+    let mut text = tr!(
+        language,
+        "{requested}: target {desired} (minimum {min}, maximum {max}), {available} ready",
+        "{requested}: 目標 {desired} 台(最小 {min}、最大 {max})、準備完了 {available} 台"
+    );
+    text.extend(
+        (*short > 0)
+            .then(|| tr!(language, ", {short} cannot be launched now", "、{short} 台は今は起動できない")),
+    );
+    text.extend((*held > 0).then(|| tr!(language, ", {held} surplus", "、余剰 {held} 台")));
+    text
 }
 
-fn warning(note: &Note, words: Vocabulary, now: Timestamp) -> Why {
-    let Why { code, text } = Why::new(&note.reason, words, now);
+/// A note, after the name of what it is about.
+pub(crate) fn warning(note: &Note, words: Vocabulary, now: Timestamp, language: Language) -> String {
     let about = match &note.subject {
-        Subject::Pool(pool) => format!("{} {pool}: ", words.pool()),
-        Subject::Node(node) => format!("{} {node}: ", words.node()),
+        Subject::Pool(pool) => format!("{} {pool}: ", language.pool(words)),
+        Subject::Node(node) => format!("{} {node}: ", language.node(words)),
         Subject::Demand(demand) => format!("{demand}: "),
         _ => String::new(),
     };
-    Why { code, text: about + &text }
-}
-
-fn pool_view(pool: &PoolReport, report: &Report, words: Vocabulary, now: Timestamp) -> PoolView {
-    let states = pool.states.iter().map(|(&state, &count)| (state, count)).collect();
-    let trouble = pool_trouble(pool, words, now);
-    let capped = report.overrides.caps.contains_key(&pool.pool);
-    PoolView { name: pool.pool.to_string(), min: pool.min, max: pool.max, capped, states, trouble }
+    about + &language.reason(&note.reason, words, now)
 }
 
 /// What stands in the way of a pool.
-pub(crate) fn pool_trouble(pool: &PoolReport, words: Vocabulary, now: Timestamp) -> Option<String> {
-    match (pool.backing_off_until, pool.last_refusal.as_ref()) {
+pub(crate) fn pool_trouble(
+    pool: &PoolReport,
+    words: Vocabulary,
+    now: Timestamp,
+    language: Language,
+) -> Option<String> {
+    match (pool.backing_off_until, pool.last_refusal.as_ref().map(|refusal| language.failure(refusal))) {
         (Some(until), Some(refusal)) => {
-            Some(format!("backing off for {}: {refusal}", span(until.since(now))))
+            let left = language.span(until.since(now));
+            Some(tr!(language, "backing off for {left}: {refusal}", "あと {left}は避ける: {refusal}"))
         }
         // The provider launches, but the nodes fail.
-        (Some(until), None) => Some(Reason::PoolRests { until }.text(words, now)),
-        (None, Some(refusal)) => Some(format!("last launch failed: {refusal}")),
+        (Some(until), None) => Some(language.reason(&Reason::PoolRests { until }, words, now)),
+        (None, Some(refusal)) => {
+            Some(tr!(language, "last launch failed: {refusal}", "直近の起動に失敗: {refusal}"))
+        }
         (None, None) => {
             let failed =
                 pool.reasons.iter().find(|reason| matches!(reason, Reason::TerminationRefused { .. }));
-            failed.map(|reason| reason.text(words, now))
+            failed.map(|reason| language.reason(reason, words, now))
         }
     }
 }
 
-/// What somebody should look at, the most serious first.
-pub(crate) fn problems(workload: &WorkloadStatus, now: Timestamp) -> Vec<Why> {
-    let words = Vocabulary::of_kind(&workload.kind);
-    let report = workload.report.as_ref();
-    let hold = report.and_then(|report| report.hold.clone()).map(|why| Reason::WorkloadHeld { why });
-    let failure = workload.failure.clone().filter(|_| hold.is_none());
-    let unseen = |failure| Reason::WorkloadHeld { why: HoldReason::Unobserved { failure: Some(failure) } };
-    let faults = report.into_iter().flat_map(|report| report.faults.iter().cloned());
-    let faults = faults.map(|fault| Reason::BadRecord { fault });
-    let reasons = hold.into_iter().chain(failure.map(unseen)).chain(faults);
-    let warnings = report.into_iter().flat_map(|report| &report.warnings);
-    let warnings = warnings.map(|note| warning(note, words, now));
-    reasons.map(|reason| Why::new(&reason, words, now)).chain(warnings).collect()
-}
-
-fn machine_view(one: &InstanceReport, words: Vocabulary, now: Timestamp) -> MachineView {
+fn machine_view(one: &InstanceReport, words: Vocabulary, now: Timestamp, language: Language) -> MachineView {
     let kept = one.kept.map(|why| Reason::Kept { why });
     MachineView {
         instance: one.instance.to_string(),
         pool: one.pool.to_string(),
         state: one.state,
-        since: span(now.since(one.since)),
+        since: language.span(now.since(one.since)),
         launched_for: one.launched_for,
         cloud: one.cloud.as_ref().map(ToString::to_string),
         node: one.node.as_ref().map(ToString::to_string),
-        why: one.reason.as_ref().or(kept.as_ref()).map(|why| Why::new(why, words, now)),
+        why: one.reason.as_ref().or(kept.as_ref()).map(|why| language.why(why, words, now)),
     }
 }
 
-fn node_view(line: &NodeStatusLine, words: Vocabulary) -> NodeView {
+fn node_view(line: &NodeStatusLine, words: Vocabulary, language: Language) -> NodeView {
     let node = &line.node;
     NodeView {
         node: node.id.to_string(),
         cloud: node.cloud.as_ref().map(ToString::to_string),
         pool: node.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
         head: node.head,
-        status: status_word(node.status),
-        idle: (node.status == NodeStatus::Idle).then(|| span(node.idle)),
+        status: status_word(node.status, language),
+        idle: (node.status == NodeStatus::Idle).then(|| language.span(node.idle)),
         address: node.address.clone(),
         instance_type: node.instance_type.clone(),
-        used: used(node, words),
+        used: used(node, words, language),
         activity: node.activity.clone(),
         details: line.details.clone(),
     }
 }
 
-fn status_word(status: NodeStatus) -> String {
-    match status {
-        NodeStatus::Running => "running".to_owned(),
-        NodeStatus::Idle => "idle".to_owned(),
-        NodeStatus::NotReady => "not ready".to_owned(),
-        NodeStatus::Draining => "draining".to_owned(),
-        NodeStatus::Drained => "drained".to_owned(),
-        NodeStatus::Dead => "dead".to_owned(),
-        NodeStatus::Unknown(number) => format!("unknown ({number})"),
-    }
+fn status_word(status: NodeStatus, language: Language) -> String {
+    let word = match status {
+        NodeStatus::Running => ["running", "稼働中"],
+        NodeStatus::Idle => ["idle", "アイドル"],
+        NodeStatus::NotReady => ["not ready", "NotReady"],
+        NodeStatus::Draining => ["draining", "退避中"],
+        NodeStatus::Drained => ["drained", "退避済み"],
+        NodeStatus::Dead => ["dead", "停止"],
+        NodeStatus::Unknown(number) => return tr!(language, "unknown ({number})", "不明({number})"),
+    };
+    language.pick(word).to_owned()
 }
 
 /// Ray marks each node with resources that only it has (`node:10.0.0.1`); they say nothing to a person.
-fn used(node: &Node, words: Vocabulary) -> Vec<String> {
+fn used(node: &Node, words: Vocabulary, language: Language) -> Vec<String> {
     let plain = node.total.iter().filter(|(name, _)| !name.starts_with("node:"));
     let each = plain.map(|(name, total)| {
         let used = total.saturating_sub(node.available.get(name));
-        format!("{name} {} of {}", words.amount(name, used), words.amount(name, total))
+        let (used, total) = (words.amount(name, used), words.amount(name, total));
+        tr!(language, "{name} {used} of {total}", "{name} {used} / {total}")
     });
     each.collect()
 }
@@ -351,52 +365,71 @@ pub(crate) fn last_listed(provider: &ProviderStatus) -> Option<Timestamp> {
 /// What a workload asks for, with what the newest plan says of it. A plan may be older than the demand; what it
 /// says of demand that is no longer the same stands at the end, by itself.
 pub fn demand_views(workload: &WorkloadStatus) -> Vec<DemandView> {
+    demand_in(workload, Language::English)
+}
+
+pub(crate) fn demand_in(workload: &WorkloadStatus, language: Language) -> Vec<DemandView> {
     let words = Vocabulary::of_kind(&workload.kind);
     let unplaced = workload.report.iter().flat_map(|report| &report.unplaced);
     let mut said: BTreeMap<(&str, usize), &DemandReport> =
         unplaced.map(|one| ((kind(one.kind), one.index), one)).collect();
-    let state = if workload.report.is_some() { "has capacity" } else { "not planned yet" };
+    let state = language.pick(if workload.report.is_some() {
+        HAS_CAPACITY
+    } else {
+        ["not planned yet", "まだ判定していない"]
+    });
     let mut views = asked(&workload.demand, words, state);
     for view in &mut views {
         let key = (view.kind, view.index);
         if let Some(one) = said.get(&key).filter(|one| one.demand == view.what) {
-            *view = unplaced_view(one, view.count, words);
+            *view = unplaced_view(one, view.count, words, language);
             said.remove(&key);
         }
     }
-    views.extend(said.into_values().map(|one| unplaced_view(one, one.count, words)));
-    views.extend(workload.report.iter().filter_map(|report| report.pods.as_ref()).flat_map(pods));
+    views.extend(said.into_values().map(|one| unplaced_view(one, one.count, words, language)));
+    views.extend(
+        workload
+            .report
+            .iter()
+            .filter_map(|report| report.pods.as_ref())
+            .flat_map(|report| pods(report, language)),
+    );
     views
 }
 
-fn unplaced_view(one: &DemandReport, count: u64, words: Vocabulary) -> DemandView {
-    let verdict = words.verdict(&one.why);
+fn unplaced_view(one: &DemandReport, count: u64, words: Vocabulary, language: Language) -> DemandView {
+    let (unplaced, verdict) = (one.count, language.verdict(&one.why, words));
     DemandView {
         kind: kind(one.kind),
         index: one.index,
         count,
-        unplaced: one.count,
+        unplaced,
         what: one.demand.clone(),
-        state: if one.count < count { format!("{} of {count} {verdict}", one.count) } else { verdict },
-        why: words.unfits(&one.why),
+        state: if unplaced < count {
+            tr!(language, "{unplaced} of {count} {verdict}", "{count} 件中 {unplaced} 件は{verdict}")
+        } else {
+            verdict
+        },
+        why: language.unfits(&one.why, words),
     }
 }
 
 /// Pending pods that fit, and those for which Ostler adds no node.
-fn pods(report: &PodsReport) -> Vec<DemandView> {
-    let view = |index, count, unplaced, what: &str, state: &str, why| DemandView {
+fn pods(report: &PodsReport, language: Language) -> Vec<DemandView> {
+    let view = |index, count, unplaced, what: &str, state, why| DemandView {
         kind: "pod",
         index,
         count,
         unplaced,
         what: what.to_owned(),
-        state: state.to_owned(),
+        state: language.pick(state).to_owned(),
         why,
     };
     let placed =
-        (report.placed > 0).then(|| view(0, report.placed, 0, "pending pods", "has capacity", Vec::new()));
+        (report.placed > 0).then(|| view(0, report.placed, 0, "pending pods", HAS_CAPACITY, Vec::new()));
     let ignored = report.ignored.iter().enumerate();
-    let ignored = ignored.map(|(index, (pod, why))| view(index, 1, 1, pod, "ignored", vec![why.clone()]));
+    let ignored =
+        ignored.map(|(index, (pod, why))| view(index, 1, 1, pod, ["ignored", "対象外"], vec![why.clone()]));
     placed.into_iter().chain(ignored).collect()
 }
 

@@ -1,5 +1,6 @@
 //! What a plan did and why, line by line: for the journal, and for everybody who watches.
 
+use crate::language::{Coded, Language, Text};
 use crate::read_model::JournalLine;
 use ostler_lifecycle::Event;
 use ostler_model::{InstanceId, Timestamp, WorkloadId};
@@ -26,19 +27,19 @@ pub struct Line {
     pub code: &'static str,
     /// In words.
     pub message: String,
+    /// The same in Japanese.
+    pub ja: String,
 }
 
 impl Wording {
     /// What a step says.
     pub fn step(&self, step: &Step, plan: &Plan) -> String {
+        format!("{}: {}", step.pool, self.step_in(step, plan, Language::English))
+    }
+
+    fn step_in(&self, step: &Step, plan: &Plan, language: Language) -> String {
         let failure = self.failures.get(&step.instance).map_or_else(String::new, |text| format!(" ({text})"));
-        // Every step of a removal has the same reason.
-        let stage = match (&step.reason, &step.event) {
-            (Reason::Removed { .. }, Some(Event::TerminationRequested { .. })) => "; terminating its machine",
-            (Reason::Removed { .. }, Some(Event::MachineGone { .. })) => "; its machine is gone",
-            _ => "",
-        };
-        format!("{}: {}{stage}{failure}", step.pool, step.reason.text(self.terms, plan.report.at))
+        sentence(&step.reason, step.event.as_ref(), self.terms, plan.report.at, language) + &failure
     }
 
     /// Each step and each note as one line. Users choose names, and a line break in one must not begin another entry.
@@ -49,6 +50,7 @@ impl Wording {
             id: step.instance.to_string(),
             code: step.reason.code(),
             message: self.step(step, plan),
+            ja: self.step_in(step, plan, Language::Japanese),
         };
         let note = move |note: &Note| Line::note(note, self.terms, at);
         let one_line = |text: String| text.replace(char::is_control, " ");
@@ -57,11 +59,32 @@ impl Wording {
     }
 }
 
+/// A reason in words. Every step of a removal has the same one, so the later steps add how far it has come.
+pub(crate) fn sentence(
+    reason: &Reason,
+    event: Option<&Event>,
+    terms: Vocabulary,
+    at: Timestamp,
+    language: Language,
+) -> String {
+    let stage = match (reason, event) {
+        (Reason::Removed { .. }, Some(Event::TerminationRequested { .. })) => {
+            ["; terminating its machine", "。マシンの削除を依頼"]
+        }
+        (Reason::Removed { .. }, Some(Event::MachineGone { .. })) => {
+            ["; its machine is gone", "。マシンの削除が完了"]
+        }
+        _ => ["", ""],
+    };
+    language.reason(reason, terms, at) + language.pick(stage)
+}
+
 impl Line {
     /// What a note says.
     pub fn note(note: &Note, terms: Vocabulary, at: Timestamp) -> Self {
         let (kind, id) = subject(&note.subject);
-        Self { kind, id, code: note.reason.code(), message: note.reason.text(terms, at) }
+        let Coded { code, text: Text { text, ja } } = Coded::new(&note.reason, terms, at);
+        Self { kind, id, code, message: text, ja }
     }
 
     /// The line as the API shows it before it is stored.
@@ -73,6 +96,7 @@ impl Line {
             subject: format!("{}:{}", self.kind, self.id),
             code: self.code.to_owned(),
             message: self.message,
+            ja: self.ja,
         }
     }
 }

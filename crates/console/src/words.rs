@@ -1,7 +1,7 @@
 //! Times, spans and reasons in words.
 
 use ostler_model::{Millis, Timestamp};
-use ostler_planner::{REASONS, Reason, ReasonDoc, Vocabulary};
+use ostler_planner::{REASONS, ReasonDoc};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -12,13 +12,6 @@ pub struct Why {
     pub code: String,
     /// In words.
     pub text: String,
-}
-
-impl Why {
-    /// In the terms of the workload's users.
-    pub fn new(reason: &Reason, words: Vocabulary, now: Timestamp) -> Self {
-        Self { code: reason.code().to_owned(), text: reason.text(words, now) }
-    }
 }
 
 /// What a code means and what to do about it.

@@ -14,7 +14,7 @@ pub(crate) fn journal(plan: &Plan, wording: &Wording) -> Vec<JournalEntry> {
     let at = now();
     let data = plan.steps.iter().map(json).chain(plan.notes.iter().map(json));
     let entry = |(line, data): (Line, String)| {
-        let Line { kind, id, code, message } = line;
+        let Line { kind, id, code, message, .. } = line;
         let subject = ostler_store::Subject { kind: kind.to_owned(), id };
         JournalEntry { at, subject, code: code.to_owned(), message, data }
     };

@@ -5,8 +5,8 @@ use crate::trials::{APP, Trials};
 use crate::worlds::{Kind, Script, WORLDS, World};
 use ostler_console::{Counters, Dial, JournalLine, LaunchCount, PodKind, Scene, Wording};
 use ostler_lifecycle::StateName;
-use ostler_model::{Millis, Node, PoolId, Timestamp, WorkloadId};
-use ostler_planner::Vocabulary;
+use ostler_model::{Millis, Node, PoolId, Quantity, Timestamp, WorkloadId};
+use ostler_planner::{Report, Vocabulary};
 use ostler_sim::cluster::{AnyCluster, Cluster};
 use ostler_sim::kube::{App, VirtualKube};
 use ostler_sim::{Simulation, Site, load_scenario};
@@ -197,6 +197,7 @@ impl Play {
             subject: "workload:".to_owned(),
             code: code.to_owned(),
             message,
+            ja: String::new(),
         };
         if self.log.front().is_none_or(|last| last.message != line.message) {
             self.log.push_front(line);
@@ -256,6 +257,8 @@ impl Play {
             version,
             step: self.steps,
             step_ms: STEP,
+            boot_ms: self.site().habits.values().map(|habits| habits.boot).max().unwrap_or_default(),
+            threshold: self.world.threshold,
             pods: self.world.pods.iter().map(kind).collect(),
             dial: self.world.dial.map(|(name, _, max)| Dial { name: name.to_owned(), value: self.dial, max }),
             figures: self.figures(),
@@ -300,6 +303,8 @@ impl Play {
     pub(crate) fn status(&mut self) -> Status {
         let (now, workload) = (self.simulation.world.now, self.workload().clone());
         let report = self.simulation.plans.get(&workload).map(|plan| plan.report.clone());
+        // A step holds several plans, so the last one alone would not match the nodes that boot.
+        let report = report.map(|report| Report { last_launch: None, ..report });
         let seen = self.kube_mut().observe(now).unwrap_or_default();
         let line = |node: &Node| NodeStatusLine { node: node.clone(), details: None, cordoned: false };
         let mut status = WorkloadStatus {
@@ -317,6 +322,7 @@ impl Play {
         };
         if let Some(cluster) = seen.cluster {
             status.take_over(&cluster);
+            subtract_requests(&mut status);
         }
         Status {
             format: Status::FORMAT,
@@ -326,6 +332,24 @@ impl Play {
             notices: Vec::new(),
             workloads: vec![status],
             providers: Vec::new(),
+        }
+    }
+}
+
+/// The simulator does not say what is left on a node, because the planner counts the pods itself.
+fn subtract_requests(status: &mut WorkloadStatus) {
+    for NodeStatusLine { node, .. } in &mut status.nodes {
+        node.available = node.total.clone();
+        for pod in status.pods.iter().filter(|pod| pod.node.as_ref() == Some(&node.id)) {
+            let Some(spec) = status.pod_specs.get(pod.spec as usize) else { continue };
+            for (name, left) in node.available.0.iter_mut() {
+                let taken = if &**name == "pods" {
+                    Quantity::ten_thousandths(10_000)
+                } else {
+                    spec.requests.get(name)
+                };
+                *left = left.saturating_sub(taken);
+            }
         }
     }
 }

@@ -6,6 +6,8 @@ pub(crate) struct World {
     pub(crate) name: &'static str,
     /// A scenario file: the pools, and how they are scaled.
     pub(crate) settings: &'static str,
+    /// The `utilization_threshold` of the settings.
+    pub(crate) threshold: u8,
     /// Pods that are there at the beginning.
     pub(crate) start: &'static [Kind],
     /// Pods that people can add.
@@ -48,6 +50,7 @@ pub(crate) const WORLDS: &[World] = &[
     World {
         name: "tutorial",
         settings: include_str!("../worlds/tutorial.yaml"),
+        threshold: 40,
         start: &[],
         pods: &[SMALL, LARGE, HUGE],
         script: Script::Nothing,
@@ -56,6 +59,7 @@ pub(crate) const WORLDS: &[World] = &[
     World {
         name: "layers",
         settings: include_str!("../worlds/layers.yaml"),
+        threshold: 60,
         start: &[],
         pods: &[],
         script: Script::Load,
@@ -64,6 +68,7 @@ pub(crate) const WORLDS: &[World] = &[
     World {
         name: "placeholders",
         settings: include_str!("../worlds/placeholders.yaml"),
+        threshold: 60,
         start: &[],
         pods: &[],
         script: Script::Bursts,
@@ -72,6 +77,7 @@ pub(crate) const WORLDS: &[World] = &[
     World {
         name: "fragmentation",
         settings: include_str!("../worlds/fragmentation.yaml"),
+        threshold: 60,
         start: &[AWKWARD, AWKWARD, AWKWARD],
         pods: &[SMALL, AWKWARD],
         script: Script::Nothing,
@@ -80,9 +86,24 @@ pub(crate) const WORLDS: &[World] = &[
     World {
         name: "sold-out",
         settings: include_str!("../worlds/sold-out.yaml"),
+        threshold: 40,
         start: &[SMALL],
         pods: &[SMALL, LARGE],
         script: Script::Stock,
         dial: Some(("stock", 1, 4)),
     },
 ];
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_threshold_that_is_shown_is_the_one_in_force() {
+        for world in super::WORLDS {
+            assert!(
+                world.settings.contains(&format!("utilization_threshold: {}", world.threshold)),
+                "{}",
+                world.name
+            );
+        }
+    }
+}

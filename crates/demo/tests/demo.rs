@@ -18,6 +18,14 @@ fn every_world_goes_on_without_a_fault() {
 }
 
 #[test]
+fn a_node_shows_what_its_pods_use() {
+    let demo = Demo::default();
+    (0..5).for_each(|_| demo.act(Act::Add { pod: "small".to_owned() }).expect("it is added"));
+    let view = ostler_console::view(&demo.status());
+    assert_eq!(view.workloads[0].nodes[0].used, ["cpu 2 of 2", "memory 2Gi of 2Gi", "pods 4 of 110"]);
+}
+
+#[test]
 fn what_cannot_be_done_says_why() {
     let demo = Demo::default();
     let refused = [

@@ -5,6 +5,7 @@ mod asking;
 mod calling;
 mod check;
 mod hostile;
+mod japanese;
 mod journal;
 mod kuberay;
 mod kubernetes;

@@ -1,81 +1,135 @@
 //! What would change an answer, where that depends on more than the code of its reason.
 
 use super::Because;
+use crate::language::Language;
 use ostler_packing::decision::Unfit;
 use ostler_packing::ray::problem::Keep;
 use ostler_planner::{DemandReport, InstanceReport, NodeStays, Reason};
 
+/// In English and in Japanese.
+type Advice = [&'static str; 2];
+
 impl Because {
     /// With what would let this node go.
-    pub(super) fn of_node(self, record: Option<&InstanceReport>) -> Self {
+    pub(super) fn of_node(self, record: Option<&InstanceReport>, language: Language) -> Self {
         let advice = record.and_then(|record| match &record.reason {
             Some(Reason::NodeKept { why }) => kubernetes_node(why),
             Some(_) => None,
             None => node(record.kept?),
         });
-        Self { advice: advice.unwrap_or(self.advice), ..self }
+        Self { advice: advice.map_or(self.advice, |advice| language.pick(advice)), ..self }
     }
 
     /// With the smallest change that would let this demand run.
-    pub(super) fn of_demand(self, demand: Option<&DemandReport>) -> Self {
+    pub(super) fn of_demand(self, demand: Option<&DemandReport>, language: Language) -> Self {
         let unfits = demand.into_iter().flat_map(|demand| &demand.why);
         let smallest = unfits.filter_map(|(_, unfit)| pool(unfit)).min();
-        Self { advice: smallest.map_or(self.advice, |(_, advice)| advice), ..self }
+        Self { advice: smallest.map_or(self.advice, |(_, advice)| language.pick(advice)), ..self }
     }
 }
 
-const MINIMUM: &str = "It can go if you lower the minimum of its pool.";
+const MINIMUM: Advice =
+    ["It can go if you lower the minimum of its pool.", "プールの最小台数を下げれば削除できる。"];
 
-const fn node(why: Keep) -> Option<&'static str> {
+const fn node(why: Keep) -> Option<Advice> {
     Some(match why {
-        Keep::Busy => "It can go once its tasks and actors have ended and the idle timeout has passed.",
-        Keep::NeededByFloor => "It can go if you ask for less with `request_resources`.",
+        Keep::Busy => [
+            "It can go once its tasks and actors have ended and the idle timeout has passed.",
+            "タスクとアクターが終わり、アイドルタイムアウトが過ぎれば削除できる。",
+        ],
+        Keep::NeededByFloor => [
+            "It can go if you ask for less with `request_resources`.",
+            "`request_resources` の要求を減らせば削除できる。",
+        ],
         Keep::Min => MINIMUM,
-        Keep::NotIdleLongEnough => "It goes sooner with a shorter idle timeout.",
-        Keep::NoTimeout => "It can go if you set an idle timeout.",
-        Keep::Kept | Keep::Counted => {
-            "It can go once the scheduler requests fewer workers and does not keep this one."
+        Keep::NotIdleLongEnough => [
+            "It goes sooner with a shorter idle timeout.",
+            "アイドルタイムアウトを短くすれば早く削除される。",
+        ],
+        Keep::NoTimeout => {
+            ["It can go if you set an idle timeout.", "アイドルタイムアウトを設定すれば削除できる。"]
         }
+        Keep::Kept | Keep::Counted => [
+            "It can go once the scheduler requests fewer workers and does not keep this one.",
+            "スケジューラが台数を減らし、このワーカーを手放せば削除できる。",
+        ],
         _ => return None,
     })
 }
 
-const fn kubernetes_node(why: &NodeStays) -> Option<&'static str> {
+const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
     Some(match why {
         NodeStays::Min => MINIMUM,
-        NodeStays::Headroom => "It can go if you configure less headroom.",
-        NodeStays::Used { .. } => {
-            "It can go once its utilization is below the threshold and its pods fit on other nodes."
+        NodeStays::Headroom => {
+            ["It can go if you configure less headroom.", "余裕の設定を減らせば削除できる。"]
         }
-        NodeStays::NoPlace { .. } | NodeStays::Due { .. } => {
-            "It can go once that pod ends or another node has room for it."
+        NodeStays::Used { .. } => [
+            "It can go once its utilization is below the threshold and its pods fit on other nodes.",
+            "使用率がしきい値を下回り、Pod を他へ移せれば削除できる。",
+        ],
+        NodeStays::NoPlace { .. } | NodeStays::Due { .. } => [
+            "It can go once that pod ends or another node has room for it.",
+            "その Pod が終わるか、他のノードに空きができれば削除できる。",
+        ],
+        NodeStays::Blocked { .. } => [
+            "It can go once that pod ends or may be evicted.",
+            "その Pod が終わるか、退避できるようになれば削除できる。",
+        ],
+        NodeStays::PendingPod { .. } => [
+            "It can go once that pod is scheduled or deleted.",
+            "その Pod が配置されるか消されれば削除できる。",
+        ],
+        NodeStays::NotLongEnough => [
+            "It goes sooner with a shorter `scale_down.unneeded`.",
+            "`scale_down.unneeded` を短くすれば早く削除される。",
+        ],
+        NodeStays::DrainBudget => {
+            ["It goes sooner with a larger disruption budget.", "バジェットを増やせば早く削除される。"]
         }
-        NodeStays::Blocked { .. } => "It can go once that pod ends or may be evicted.",
-        NodeStays::PendingPod { .. } => "It can go once that pod is scheduled or deleted.",
-        NodeStays::NotLongEnough => "It goes sooner with a shorter `scale_down.unneeded`.",
-        NodeStays::DrainBudget => "It goes sooner with a larger disruption budget.",
-        NodeStays::Held => "It can go if you remove the annotation.",
-        NodeStays::Off => "It can go if you enable scale-down.",
+        NodeStays::Held => ["It can go if you remove the annotation.", "アノテーションを外せば削除できる。"],
+        NodeStays::Off => ["It can go if you enable scale-down.", "縮小を有効にすれば削除できる。"],
         _ => return None,
     })
 }
 
 /// How large the change is, and the change.
-const fn pool(unfit: &Unfit) -> Option<(u8, &'static str)> {
+const fn pool(unfit: &Unfit) -> Option<(u8, Advice)> {
     Some(match unfit {
-        Unfit::BackingOff => {
-            (0, "Ostler tries again after the backoff. Another pool that fits would take over at once.")
-        }
-        Unfit::PoolAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::GroupAtMax { .. } => {
-            (1, "It can run if you raise that maximum, or once other work ends.")
-        }
-        Unfit::Taint { .. } => (2, "Let it tolerate the taint, or add a pool without it."),
-        Unfit::Labels | Unfit::NodeSelector { .. } => {
-            (3, "Change its selector, or add a pool with those labels.")
-        }
-        Unfit::TooLarge { .. } | Unfit::TakenByDaemons { .. } => {
-            (4, "Request less, or add a pool with machines that are large enough.")
-        }
+        Unfit::BackingOff => (
+            0,
+            [
+                "Ostler tries again after the backoff. Another pool that fits would take over at once.",
+                "しばらく後に再試行する。条件に合う別のプールがあれば、すぐにそちらを使う。",
+            ],
+        ),
+        Unfit::PoolAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::GroupAtMax { .. } => (
+            1,
+            [
+                "It can run if you raise that maximum, or once other work ends.",
+                "上限を上げるか、他の仕事が終われば動かせる。",
+            ],
+        ),
+        Unfit::Taint { .. } => (
+            2,
+            [
+                "Let it tolerate the taint, or add a pool without it.",
+                "taint を許容するか、taint のないプールを追加する。",
+            ],
+        ),
+        Unfit::Labels | Unfit::NodeSelector { .. } => (
+            3,
+            [
+                "Change its selector, or add a pool with those labels.",
+                "セレクタを変えるか、そのラベルを持つプールを追加する。",
+            ],
+        ),
+        Unfit::TooLarge { .. } | Unfit::TakenByDaemons { .. } => (
+            4,
+            [
+                "Request less, or add a pool with machines that are large enough.",
+                "要求を減らすか、十分に大きいマシンのプールを追加する。",
+            ],
+        ),
         _ => return None,
     })
 }

@@ -2,8 +2,9 @@
 
 use super::find::Found;
 use super::{Because, Explanation, Fact};
-use crate::view::{DemandView, MachineView, NodeView, PoolView, WorkloadView, last_listed, view};
-use crate::words::{Why, ago, span};
+use crate::language::{Language, tr};
+use crate::view::{DemandView, MachineView, NodeView, PoolView, WorkloadView, last_listed, workload_view};
+use crate::words::Why;
 use ostler_model::{InstanceId, Scale, Target, Timestamp};
 use ostler_planner::{InstanceReport, PoolReport, Reason, Vocabulary};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
@@ -14,86 +15,103 @@ const LISTED_MAX: usize = 20;
 
 /// Explains one thing.
 pub fn explanation(found: &Found<'_>, status: &Status) -> Explanation {
-    let of = |workload: &WorkloadStatus| {
-        let all = view(status).workloads;
-        all.into_iter()
-            .find(|view| view.name == workload.workload.as_str())
-            .expect("a view has each workload")
-    };
+    explanation_in(found, status, Language::English)
+}
+
+pub(super) fn explanation_in(found: &Found<'_>, status: &Status, language: Language) -> Explanation {
+    let of = |workload: &WorkloadStatus| workload_view(workload, status.at, language);
+    let facts = Facts { language, all: Vec::new() };
     match found {
-        Found::Workload(workload) => about_workload(workload, &of(workload)),
-        Found::Pool(workload, pool) => about_pool(pool, workload, &of(workload)),
-        Found::Machine(workload, instance, node) => about_machine(*instance, *node, workload, &of(workload)),
-        Found::Demand(workload, demand) => about_demand(demand, workload, &of(workload)),
-        Found::Pod(workload, pod) => super::pod::about_pod(pod, workload, &of(workload), status.at),
-        Found::Provider(provider) => about_provider(provider, status),
+        Found::Workload(workload) => about_workload(workload, &of(workload), facts),
+        Found::Pool(workload, pool) => about_pool(pool, workload, &of(workload), facts),
+        Found::Machine(workload, instance, node) => {
+            about_machine(*instance, *node, workload, &of(workload), facts)
+        }
+        Found::Demand(workload, demand) => {
+            let view = of(workload);
+            let is_same = |one: &&DemandView| {
+                (one.kind, one.index, &one.what) == (demand.kind, demand.index, &demand.what)
+            };
+            about_demand(view.demand.iter().find(is_same).unwrap_or(demand), workload, &view, facts)
+        }
+        Found::Pod(workload, pod) => super::pod::about_pod(pod, workload, &of(workload), status.at, facts),
+        Found::Provider(provider) => about_provider(provider, status, facts),
     }
 }
 
-fn about_workload(status: &WorkloadStatus, workload: &WorkloadView) -> Explanation {
+fn about_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts: Facts) -> Explanation {
+    let language = facts.language;
     let summary = match (&workload.hold, &workload.failure) {
-        (Some(_), _) => "nothing is launched or removed".to_owned(),
-        (None, Some(failure)) => format!("cannot be observed: {failure}"),
-        (None, None) => "observed and planned as usual".to_owned(),
+        (Some(_), _) => tr!(language, "nothing is launched or removed", "追加も削除もしていない"),
+        (None, Some(failure)) => {
+            tr!(language, "cannot be observed: {failure}", "状態を取得できない: {failure}")
+        }
+        (None, None) => tr!(language, "observed and planned as usual", "通常どおり動いている"),
     };
-    let mut facts = Facts::default();
-    facts.add("kind", &workload.kind);
-    facts.add("session", &workload.session);
-    facts.add("observed", &workload.seen);
-    facts.add("planned", &workload.planned);
-    facts.add("nodes", &workload.nodes.len().to_string());
-    facts.add("machines", &workload.machines.len().to_string());
+    facts.add(["kind", "種類"], &workload.kind);
+    facts.add(["session", "セッション"], &workload.session);
+    facts.add(["observed", "状態の取得"], &workload.seen);
+    facts.add(["planned", "計画"], &workload.planned);
+    facts.add(["nodes", "ノード"], &workload.nodes.len().to_string());
+    facts.add(["machines", "マシン"], &workload.machines.len().to_string());
     target_facts(status, &mut facts);
-    workload.faults.iter().for_each(|fault| facts.add("warning", fault));
+    workload.faults.iter().for_each(|fault| facts.add(["warning", "警告"], fault));
+    let reasons = workload.hold.iter().chain(&workload.warnings);
     Explanation {
         kind: "workload",
         term: "workload",
         name: workload.name.clone(),
         workload: None,
         summary,
-        reasons: held(workload)
-            .into_iter()
-            .chain(workload.warnings.iter().cloned().map(Because::from))
-            .collect(),
-        facts: facts.0,
+        reasons: reasons.map(|why| Because::new(why.clone(), language)).collect(),
+        facts: facts.all,
         journal: Vec::new(),
         log: None,
         details: None,
     }
 }
 
-fn about_pool(pool: &PoolReport, status: &WorkloadStatus, workload: &WorkloadView) -> Explanation {
-    let words = Vocabulary::of_kind(&workload.kind);
+fn about_pool(
+    pool: &PoolReport,
+    status: &WorkloadStatus,
+    workload: &WorkloadView,
+    mut facts: Facts,
+) -> Explanation {
+    let (words, language) = (Vocabulary::of_kind(&workload.kind), facts.language);
     let name = pool.pool.to_string();
     let shown = pool_view(workload, &name);
-    let mut facts = Facts::default();
     if !pool.resources.0.is_empty() {
-        facts.add(&format!("each {}", words.node()), &words.resources(&pool.resources));
+        let node = words.node();
+        facts.named(&tr!(language, "each {node}", "1 台あたり"), &words.resources(&pool.resources));
     }
-    facts.add("minimum", &pool.min.to_string());
-    facts.add("maximum", &pool.max.to_string());
-    let cap = status.report.as_ref().and_then(|report| report.overrides.caps.get(&pool.pool));
-    facts.add("cap", &cap.map_or_else(String::new, |cap| format!("{cap}, set by an operator")));
+    facts.add(["minimum", "最小"], &pool.min.to_string());
+    facts.add(["maximum", "最大"], &pool.max.to_string());
+    if let Some(cap) = status.report.as_ref().and_then(|report| report.overrides.caps.get(&pool.pool)) {
+        facts.add(["cap", "制限"], &tr!(language, "{cap}, set by an operator", "{cap} 台(管理者が設定)"));
+    }
     target_facts(status, &mut facts);
     let ours = workload.machines.iter().filter(|machine| machine.pool == name);
-    facts.list(ours.map(|machine| (machine.instance.clone(), state(machine))));
+    facts.list(ours.map(|machine| (machine.instance.clone(), state(machine, language))));
     let unplaced = status.report.iter().flat_map(|report| &report.unplaced);
     facts.list(unplaced.flat_map(|demand| {
         let ours = demand.why.iter().filter(|(of, _)| *of == pool.pool);
-        ours.map(|(_, why)| {
-            ("cannot run".to_owned(), format!("{} × {}: {}", demand.count, demand.demand, words.unfit(why)))
+        ours.map(move |(_, why)| {
+            let text = format!("{} × {}: {}", demand.count, demand.demand, language.unfit(why, words));
+            (tr!(language, "cannot run", "動かせない"), text)
         })
     }));
     let at = status.report.as_ref().map(|report| report.at).unwrap_or_default();
-    let own = pool.reasons.iter().map(|reason| Why::new(reason, words, at).into());
+    let own = pool.reasons.iter().map(|reason| Because::new(language.why(reason, words, at), language));
     Explanation {
         kind: "pool",
         term: words.pool(),
-        summary: shown.and_then(|shown| shown.trouble.clone()).unwrap_or_else(|| states(shown, words)),
+        summary: shown
+            .and_then(|shown| shown.trouble.clone())
+            .unwrap_or_else(|| states(shown, words, language)),
         name,
         workload: Some(workload.name.clone()),
-        reasons: held(workload).into_iter().chain(own).collect(),
-        facts: facts.0,
+        reasons: held(workload, language).into_iter().chain(own).collect(),
+        facts: facts.all,
         journal: Vec::new(),
         log: None,
         details: None,
@@ -102,67 +120,101 @@ fn about_pool(pool: &PoolReport, status: &WorkloadStatus, workload: &WorkloadVie
 
 /// What the scheduler requested last, and what became of it.
 fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
+    const LAST_REQUEST: [&str; 2] = ["last request", "直近の要求"];
     let Some((report, asked)) =
         status.report.as_ref().and_then(|report| Some((report, report.target.as_ref()?)))
     else {
         return;
     };
-    let workers = |count: u32| Vocabulary::Polars.nodes(count.into());
+    let language = facts.language;
+    let workers = |count: u32| language.nodes(count.into(), Vocabulary::Polars);
     let Scale { desired, available, min, max } = asked.scale;
     match &asked.target {
-        None => facts.add("last request", "none yet, so existing workers stay"),
+        None => facts.add(
+            LAST_REQUEST,
+            language.pick(["none yet, so existing workers stay", "まだないので、今あるワーカーは残す"]),
+        ),
         Some(Target { request, seq, accepted_at, .. }) => {
-            let since = ago(report.at, Some(*accepted_at));
-            facts.add("last request", &format!("{}, {since} (request {seq})", workers(request.amount)));
+            let (amount, since) = (workers(request.amount), language.ago(report.at, Some(*accepted_at)));
+            facts.add(
+                LAST_REQUEST,
+                &tr!(language, "{amount}, {since} (request {seq})", "{amount}、{since}({seq} 件目)"),
+            );
             if request.amount.clamp(min, max) != request.amount {
-                facts.add("limited to", &workers(request.amount.clamp(min, max)));
+                facts.add(["limited to", "制限後"], &workers(request.amount.clamp(min, max)));
             }
-            facts.add("to keep", &names(&request.keep));
-            facts.add("to delete", &names(&request.delete));
+            facts.add(["to keep", "残す対象"], &names(&request.keep, language));
+            facts.add(["to delete", "削除の対象"], &names(&request.delete, language));
             if request.keep.len() as u64 > u64::from(request.amount) {
-                facts.add(
-                    "note",
+                let note = [
                     "the scheduler wants to keep more workers than it requested, so all of them stay",
-                );
+                    "残す対象が要求された台数より多いので、すべて残す",
+                ];
+                facts.add(["note", "補足"], language.pick(note));
             }
         }
     }
     if let Some(refused) = &asked.refused {
+        let pool = &refused.pool;
         let why = match &refused.unknown {
-            Some(name) => format!("no worker is called {name}"),
-            None => {
-                format!("the provider of pool {} cannot choose which workers it terminates", refused.pool)
-            }
+            Some(name) => tr!(language, "no worker is called {name}", "{name} という名前のワーカーはない"),
+            None => tr!(
+                language,
+                "the provider of pool {pool} cannot choose which workers it terminates",
+                "プール {pool} のプロバイダは削除するワーカーを選べない"
+            ),
         };
-        let text = format!(
-            "{}, {}: {} must be kept, and {why}",
-            workers(refused.amount),
-            ago(report.at, Some(refused.at)),
-            workers(refused.kept as u32),
+        let (amount, kept) = (workers(refused.amount), workers(refused.kept as u32));
+        let since = language.ago(report.at, Some(refused.at));
+        let text = tr!(
+            language,
+            "{amount}, {since}: {kept} must be kept, and {why}",
+            "{amount}、{since}: {kept}を残す必要があるが、{why}"
         );
-        facts.add("refused request", &text);
+        facts.add(["refused request", "拒否した要求"], &text);
     }
-    facts.add("target", &format!("{}, {available} ready", workers(desired)));
-    facts.add("limits", &format!("minimum {min}, maximum {max}"));
+    let [desired, short, held] = [desired, asked.short, asked.held].map(workers);
+    facts.add(
+        ["target", "目標"],
+        &tr!(language, "{desired}, {available} ready", "{desired}(準備完了 {available} 台)"),
+    );
+    facts.add(
+        ["limits", "範囲"],
+        &tr!(language, "minimum {min}, maximum {max}", "最小 {min} 台、最大 {max} 台"),
+    );
     if asked.short > 0 {
-        facts.add("missing", &format!("{} cannot be launched at the moment", workers(asked.short)));
+        facts.add(
+            ["missing", "不足"],
+            &tr!(language, "{short} cannot be launched at the moment", "{short}を今は起動できない"),
+        );
     }
     if asked.held > 0 {
-        facts.add("surplus", &format!("{} protected or out of reach", workers(asked.held)));
+        facts.add(
+            ["surplus", "余剰"],
+            &tr!(language, "{held} protected or out of reach", "{held}は保護されているか、接続できない"),
+        );
     }
 }
 
-fn names(names: &BTreeSet<InstanceId>) -> String {
+fn names(names: &BTreeSet<InstanceId>, language: Language) -> String {
     let mut shown: Vec<&str> = names.iter().take(LISTED_MAX).map(InstanceId::as_str).collect();
-    let more = format!("and {} more", names.len() - shown.len());
-    shown.extend((names.len() > shown.len()).then_some(more.as_str()));
+    let left_off = names.len() - shown.len();
+    let more = tr!(language, "and {left_off} more", "ほか {left_off} 件");
+    shown.extend((left_off > 0).then_some(more.as_str()));
     shown.join(", ")
 }
 
-fn states(pool: Option<&PoolView>, words: Vocabulary) -> String {
+fn states(pool: Option<&PoolView>, words: Vocabulary, language: Language) -> String {
     let states = pool.map(|pool| &pool.states).into_iter().flatten();
-    let each: Vec<String> = states.map(|(state, count)| format!("{count} {state}")).collect();
-    if each.is_empty() { format!("no {}s", words.node()) } else { each.join(", ") }
+    let states = states.map(|(state, count)| (language.state(*state), count));
+    let each: Vec<String> =
+        states.map(|(state, count)| tr!(language, "{count} {state}", "{state} {count} 台")).collect();
+    let node = language.node(words);
+    if each.is_empty() {
+        tr!(language, "no {node}s", "{node}はない")
+    } else {
+        each.join(language.pick([", ", "、"]))
+    }
 }
 
 fn about_machine(
@@ -170,23 +222,33 @@ fn about_machine(
     node: Option<&NodeStatusLine>,
     status: &WorkloadStatus,
     workload: &WorkloadView,
+    mut facts: Facts,
 ) -> Explanation {
-    let mut facts = Facts::default();
-    let mut reasons = held(workload);
+    let language = facts.language;
+    let mut reasons = held(workload, language);
     let machine = instance
         .and_then(|one| workload.machines.iter().find(|machine| machine.instance == one.instance.as_str()));
     let summary = match machine {
-        Some(machine) => format!("{} for {}", machine.state, machine.since),
-        None => "not managed by Ostler, which never removes it".to_owned(),
+        Some(machine) => state_for(machine, language),
+        None => tr!(
+            language,
+            "not managed by Ostler, which never removes it",
+            "Ostler の管理外なので、削除されることはない"
+        ),
     };
     if let Some(machine) = machine {
-        reasons.extend(machine.why.clone().map(|why| Because::from(why).of_node(instance)));
-        facts.add(workload.pool_term, &machine.pool);
+        reasons
+            .extend(machine.why.clone().map(|why| Because::new(why, language).of_node(instance, language)));
         let words = Vocabulary::of_kind(&workload.kind);
-        facts.add("launched", machine.launched_for.map_or("", |cause| words.launch_cause(cause)));
+        facts.named(language.pool(words), &machine.pool);
+        let cause = machine.launched_for.map(|cause| language.launch_cause(cause, words));
+        facts.add(["launched", "起動した理由"], &cause.unwrap_or_default());
         let goes_at = instance.and_then(|one| one.goes_at);
-        facts.add("goes", &goes_at.map_or_else(String::new, |at| in_time(at, status)));
-        facts.add("machine", machine.cloud.as_deref().unwrap_or_default());
+        facts.add(
+            ["goes", "削除の予定"],
+            &goes_at.map_or_else(String::new, |at| in_time(at, status, language)),
+        );
+        facts.add(["machine", "マシン"], machine.cloud.as_deref().unwrap_or_default());
     }
     let shown = node.and_then(|line| workload.nodes.iter().find(|view| view.node == line.node.id.as_str()));
     if let Some(node) = shown {
@@ -194,7 +256,7 @@ fn about_machine(
     }
     // A node that has not joined may have failed: its log says more.
     let details = instance.and_then(|one| status.details.get(&one.instance));
-    facts.add("details", details.map_or("", String::as_str));
+    facts.add(["details", "詳細"], details.map_or("", String::as_str));
     let name = instance.map(|one| one.instance.to_string()).or_else(|| shown.map(|node| node.node.clone()));
     Explanation {
         kind: if instance.is_some() { "instance" } else { "node" },
@@ -203,7 +265,7 @@ fn about_machine(
         workload: Some(workload.name.clone()),
         summary,
         reasons,
-        facts: facts.0,
+        facts: facts.all,
         journal: Vec::new(),
         log: None,
         details: details.cloned(),
@@ -211,37 +273,40 @@ fn about_machine(
 }
 
 /// When an idle node goes, unless something needs it.
-fn in_time(at: Timestamp, status: &WorkloadStatus) -> String {
-    let now = status.report.as_ref().map_or(at, |report| report.at);
-    format!("in {}, if nothing needs it until then", span(at.since(now)))
+fn in_time(at: Timestamp, status: &WorkloadStatus, language: Language) -> String {
+    let left = language.span(at.since(status.report.as_ref().map_or(at, |report| report.at)));
+    tr!(language, "in {left}, if nothing needs it until then", "あと {left}(それまでに必要にならなければ)")
 }
 
 fn node_facts(node: &NodeView, facts: &mut Facts) {
-    facts.add("node", &node.node);
-    facts.add(
-        "node status",
-        &if node.head { format!("{} (head node)", node.status) } else { node.status.clone() },
-    );
-    facts.add("idle for", node.idle.as_deref().unwrap_or_default());
-    facts.add("address", &node.address);
-    facts.add("machine type", &node.instance_type);
-    facts.add("used", &node.used.join(", "));
-    node.activity.iter().for_each(|activity| facts.add("activity", activity));
-    facts.add("details", node.details.as_deref().unwrap_or_default());
+    let head = if node.head { facts.language.pick([" (head node)", "(ヘッドノード)"]) } else { "" };
+    facts.add(["node", "ノード"], &node.node);
+    facts.add(["node status", "ノードの状態"], &format!("{}{head}", node.status));
+    facts.add(["idle for", "アイドル時間"], node.idle.as_deref().unwrap_or_default());
+    facts.add(["address", "アドレス"], &node.address);
+    facts.add(["machine type", "マシンタイプ"], &node.instance_type);
+    facts.add(["used", "使用量"], &node.used.join(", "));
+    node.activity.iter().for_each(|activity| facts.add(["activity", "動作状況"], activity));
+    facts.add(["details", "詳細"], node.details.as_deref().unwrap_or_default());
 }
 
-fn about_demand(demand: &DemandView, status: &WorkloadStatus, workload: &WorkloadView) -> Explanation {
-    let mut facts = Facts::default();
-    facts.add("count", &demand.count.to_string());
-    let mut reasons = held(workload);
+fn about_demand(
+    demand: &DemandView,
+    status: &WorkloadStatus,
+    workload: &WorkloadView,
+    mut facts: Facts,
+) -> Explanation {
+    let language = facts.language;
+    facts.add(["count", "件数"], &demand.count.to_string());
+    let mut reasons = held(workload, language);
     if demand.unplaced > 0 {
         let code = if demand.kind == "pod" { "pod_ignored" } else { "infeasible" };
-        let because = Because::from(Why { code: code.to_owned(), text: demand.why.join("; ") });
+        let why = Why { code: code.to_owned(), text: demand.why.join(language.pick(["; ", "。"])) };
         let mut unplaced = status.report.iter().flat_map(|report| &report.unplaced);
-        reasons.push(because.of_demand(unplaced.find(|one| one.demand == demand.what)));
-        for pool in workload.pools.iter().filter(|pool| pool.trouble.is_some()) {
-            facts.add(&pool.name, pool.trouble.as_deref().unwrap_or_default());
-        }
+        reasons.push(
+            Because::new(why, language).of_demand(unplaced.find(|one| one.demand == demand.what), language),
+        );
+        facts.list(workload.pools.iter().filter_map(|pool| Some((pool.name.clone(), pool.trouble.clone()?))));
     } else {
         capacity(workload, &mut facts);
     }
@@ -252,7 +317,7 @@ fn about_demand(demand: &DemandView, status: &WorkloadStatus, workload: &Workloa
         workload: Some(workload.name.clone()),
         summary: demand.state.clone(),
         reasons,
-        facts: facts.0,
+        facts: facts.all,
         journal: Vec::new(),
         log: None,
         details: None,
@@ -262,47 +327,58 @@ fn about_demand(demand: &DemandView, status: &WorkloadStatus, workload: &Workloa
 /// Where pending demand will run: nodes that are kept for it, and nodes that are starting.
 fn capacity(workload: &WorkloadView, facts: &mut Facts) {
     use ostler_lifecycle::StateName as S;
+    let language = facts.language;
     let starting =
         |one: &&MachineView| matches!(one.state, S::Queued | S::Requested | S::Allocated | S::Installing);
-    let coming = workload.machines.iter().filter(starting);
-    facts.list(
-        coming.map(|one| ("starting".to_owned(), format!("{} ({}), {}", one.instance, one.pool, state(one)))),
-    );
+    facts.list(workload.machines.iter().filter(starting).map(|one| {
+        (
+            tr!(language, "starting", "起動中"),
+            format!("{} ({}), {}", one.instance, one.pool, state(one, language)),
+        )
+    }));
+}
+
+/// `running for 3 min`.
+pub(super) fn state_for(machine: &MachineView, language: Language) -> String {
+    let (state, since) = (language.state(machine.state), &machine.since);
+    tr!(language, "{state} for {since}", "{state}({since}前から)")
 }
 
 /// `running for 3 min: in use`.
-pub(super) fn state(machine: &MachineView) -> String {
+pub(super) fn state(machine: &MachineView, language: Language) -> String {
     let why = machine.why.as_ref().map_or_else(String::new, |why| format!(": {}", why.text));
-    format!("{} for {}{why}", machine.state, machine.since)
+    state_for(machine, language) + &why
 }
 
-fn about_provider(provider: &ProviderStatus, status: &Status) -> Explanation {
-    let mut facts = Facts::default();
-    facts.add("last listed", &ago(status.at, last_listed(provider)));
-    facts.add("machines", &provider.machines.to_string());
+fn about_provider(provider: &ProviderStatus, status: &Status, mut facts: Facts) -> Explanation {
+    let language = facts.language;
+    facts.add(["last listed", "一覧の取得"], &language.ago(status.at, last_listed(provider)));
+    facts.add(["machines", "マシン"], &provider.machines.to_string());
     let failure = provider.failure.clone();
     let held =
         failure.map(|failure| Reason::ProviderHeld { provider: provider.provider.to_string(), failure });
-    let held = held.map(|reason| Why::new(&reason, Vocabulary::Ray, status.at));
+    let held = held.map(|reason| Because::new(language.why(&reason, Vocabulary::Ray, status.at), language));
     Explanation {
         kind: "provider",
         term: "provider",
         name: provider.provider.to_string(),
         workload: None,
-        summary: held
-            .as_ref()
-            .map_or("lists its machines", |_| "nothing is launched or removed there")
-            .to_owned(),
-        reasons: held.into_iter().map(Because::from).collect(),
-        facts: facts.0,
+        summary: match held {
+            Some(_) => {
+                tr!(language, "nothing is launched or removed there", "ここでは追加も削除もしていない")
+            }
+            None => tr!(language, "lists its machines", "マシンの一覧を取得できている"),
+        },
+        reasons: held.into_iter().collect(),
+        facts: facts.all,
         journal: Vec::new(),
         log: None,
         details: None,
     }
 }
 
-pub(super) fn held(workload: &WorkloadView) -> Vec<Because> {
-    workload.hold.clone().map(Because::from).into_iter().collect()
+pub(super) fn held(workload: &WorkloadView, language: Language) -> Vec<Because> {
+    workload.hold.clone().map(|why| Because::new(why, language)).into_iter().collect()
 }
 
 fn pool_view<'w>(workload: &'w WorkloadView, name: &str) -> Option<&'w PoolView> {
@@ -310,23 +386,31 @@ fn pool_view<'w>(workload: &'w WorkloadView, name: &str) -> Option<&'w PoolView>
 }
 
 /// Facts in order, without those that have nothing to say.
-#[derive(Debug, Default)]
-pub(super) struct Facts(pub(super) Vec<Fact>);
+#[derive(Debug)]
+pub(super) struct Facts {
+    pub(super) language: Language,
+    pub(super) all: Vec<Fact>,
+}
 
 impl Facts {
-    pub(super) fn add(&mut self, name: &str, value: &str) {
+    /// `label` is in English and in Japanese.
+    pub(super) fn add(&mut self, label: [&'static str; 2], value: &str) {
+        self.named(self.language.pick(label), value);
+    }
+
+    fn named(&mut self, name: &str, value: &str) {
         if !value.is_empty() {
-            self.0.push(Fact { name: name.to_owned(), value: value.to_owned() });
+            self.all.push(Fact { name: name.to_owned(), value: value.to_owned() });
         }
     }
 
     pub(super) fn list(&mut self, mut facts: impl Iterator<Item = (String, String)>) {
         for (name, value) in facts.by_ref().take(LISTED_MAX) {
-            self.add(&name, &value);
+            self.named(&name, &value);
         }
         match facts.count() {
             0 => {}
-            more => self.add("and", &format!("{more} more")),
+            more => self.add(["and", "ほか"], &tr!(self.language, "{more} more", "{more} 件")),
         }
     }
 }

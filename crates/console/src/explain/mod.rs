@@ -8,6 +8,8 @@ mod pod;
 pub use facts::explanation;
 pub use find::{Found, Wanted, find, nearest};
 
+use crate::japanese;
+use crate::language::Language;
 use crate::read_model::{JournalLine, ReadModel};
 use crate::words::{Why, meaning};
 use serde::Serialize;
@@ -95,15 +97,26 @@ pub struct Fact {
     pub value: String,
 }
 
+impl Because {
+    fn new(why: Why, language: Language) -> Self {
+        let (meaning, advice) = meaning(&why.code).map_or(("", ""), |doc| (doc.meaning, doc.advice));
+        Self { meaning, advice: language.pick([advice, japanese::advice(&why.code).unwrap_or(advice)]), why }
+    }
+}
+
 impl From<Why> for Because {
     fn from(why: Why) -> Self {
-        let doc = meaning(&why.code);
-        Self { meaning: doc.map_or("", |doc| doc.meaning), advice: doc.map_or("", |doc| doc.advice), why }
+        Self::new(why, Language::English)
     }
 }
 
 /// Everything that the words may mean, with what happened to it lately.
-pub(crate) fn explained(model: &dyn ReadModel, what: &str, workload: Option<&str>) -> Vec<Explanation> {
+pub(crate) fn explained(
+    model: &dyn ReadModel,
+    what: &str,
+    workload: Option<&str>,
+    language: Language,
+) -> Vec<Explanation> {
     let (status, recent) = (model.status(), model.recent());
     let found = find(&status, &Wanted::new(what, workload));
     let lately = |one: &Found<'_>| -> Vec<JournalLine> {
@@ -116,5 +129,6 @@ pub(crate) fn explained(model: &dyn ReadModel, what: &str, workload: Option<&str
         recent.iter().filter(of).take(JOURNAL_LINES).cloned().collect()
     };
     let each = found.iter().take(SHOWN_MAX);
-    each.map(|one| Explanation { journal: lately(one), ..explanation(one, &status) }).collect()
+    each.map(|one| Explanation { journal: lately(one), ..facts::explanation_in(one, &status, language) })
+        .collect()
 }

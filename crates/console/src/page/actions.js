@@ -2,26 +2,26 @@
 
 import { ask } from "./connection.js";
 import { el, renew, write } from "./dom.js";
-import { say, t } from "./words.js";
+import { clock, failure, t } from "./words.js";
 
 /** Kept in memory, once Ostler has accepted it. */
 let token = "";
 
 /** Each workload of a live cluster, with its button to pause or resume. */
-export function drawWorkloads(place, head, why) {
+export function drawWorkloads(place, head, isPast, why) {
   const workloads = head.scene ? [] : head.workloads.map(({ name, kind, paused }) => ({ name, kind, paused }));
-  renew(place, [workloads, t.language], () => workloads.map(({ name, kind, paused }) => {
+  renew(place, [workloads, isPast, head.takes_actions, t.language], () => workloads.map(({ name, kind, paused }) => {
     const verb = paused ? "resume" : "pause";
     return el("p", null,
       el("button", { type: "button", className: "link", "data-key": `why ${name}`, onclick: () => why(`workload:${name}`, name, name) }, name),
       el("span", { className: "none" }, kind),
-      button(verb, name, () => confirm(verb, name, () => act(name, verb))));
+      !isPast && (head.takes_actions ? button(verb, name, () => confirm(verb, name, () => act(name, verb))) : el("small", { className: "none" }, t.noActions)));
   }));
 }
 
 /** What can be done with a pool or a machine at the moment. */
 export function offered({ head, machines }, { subject, workload }) {
-  if (head.scene) return [];
+  if (!head.takes_actions || clock.still) return [];
   const pool = head.pools.find((one) => one.workload === workload && `pool:${one.name}` === subject);
   if (pool) return pool.cap === null ? ["cap"] : ["cap", "uncap"];
   const machine = subject.startsWith("instance:") && machines.get(`${workload}/${subject}`);
@@ -31,12 +31,14 @@ export function offered({ head, machines }, { subject, workload }) {
   return head.workloads.some(({ name, kind }) => name === workload && kind === "polars") ? ["protect", "log"] : ["protect", "drain", "log"];
 }
 
-export function buttons(verbs, { subject, workload, name }, showLog) {
+export function buttons(verbs, { subject, workload, name, state: { head } }, showLog) {
+  const isPolars = head.workloads.some((one) => one.name === workload && one.kind === "polars");
+  const pool = head.pools.find((one) => one.workload === workload && `pool:${one.name}` === subject);
   const id = subject.slice(subject.indexOf(":") + 1);
   const log = async () => showLog(await admin(`log?${new URLSearchParams({ workload, instance: id })}`));
   const press = (verb) => {
     if (verb === "log") return token ? log().catch(() => confirm(verb, name, log)) : confirm(verb, name, log);
-    return confirm(verb, name, (fields) => act(workload, { [verb]: verb === "cap" ? { pool: id, max: fields.max.valueAsNumber } : id }));
+    return confirm(verb, name, (fields) => act(workload, { [verb]: verb === "cap" ? { pool: id, max: fields.max.valueAsNumber } : id }), { isPolars, pool });
   };
   return verbs.length > 0 && el("div", { className: "actions" }, verbs.map((verb) => button(verb, verb.replace(/^un/, ""), () => press(verb))));
 }
@@ -51,23 +53,24 @@ const admin = (path, body) => ask(`api/v1/admin/${path}`, body, token).catch((er
 });
 
 /** Stays open until `send` has worked or the operator cancels. */
-function confirm(verb, name, send) {
-  const [title, consequence] = t.actions[verb];
+function confirm(verb, name, send, { isPolars, pool } = {}) {
+  const [title, usual, forPolars] = t.actions[verb];
+  const consequence = (isPolars && forPolars) || usual;
   const secret = el("input", { name: "token", type: "password", autocomplete: "off", required: true, value: token });
   const secretLabel = el("label", { hidden: token !== "" }, t.adminToken, secret);
   const submit = el("button", { type: "submit", className: "primary" }, title);
-  const failure = el("p", { className: "failure", role: "alert" });
+  const problem = el("p", { className: "failure", role: "alert" });
   const onsubmit = async (event) => {
     event.preventDefault();
     [token, submit.disabled] = [secret.value.trim(), true];
-    await send(event.target.elements).then(() => dialog.close(), (error) => write(failure, say(error.message)));
+    await send(event.target.elements).then(() => dialog.close(), (error) => write(problem, failure(error)));
     [secretLabel.hidden, submit.disabled] = [token !== "", false];
   };
   const dialog = el("dialog", { "aria-labelledby": "confirm-title", onclose: () => dialog.remove() }, el("form", { onsubmit },
     el("h2", { id: "confirm-title" }, `${title}: ${name}`),
     el("p", null, consequence),
-    verb === "cap" && el("label", null, t.maximum, el("input", { name: "max", type: "number", min: 0, required: true })),
-    secretLabel, failure,
+    verb === "cap" && el("label", null, t.maximum, el("input", { name: "max", type: "number", min: pool?.min, max: pool?.cap === null ? pool.max : null, required: true })),
+    secretLabel, problem,
     el("div", { className: "actions" }, el("button", { type: "button", onclick: () => dialog.close() }, t.cancel), submit)));
   document.body.append(dialog);
   dialog.showModal();

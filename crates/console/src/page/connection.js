@@ -1,12 +1,14 @@
-// Talks to Ostler: a stream of changes, and single requests. The token is kept in memory only.
+// Talks to Ostler: a stream of changes, and single requests. The token is kept until the tab is closed.
 
 const PAUSE_MS = 1000;
-let token = "";
+let token = sessionStorage.getItem("token") || "";
 
-export const setToken = (text) => { token = text.trim(); };
+export const setToken = (text) => sessionStorage.setItem("token", (token = text.trim()));
 export const hasToken = () => token !== "";
 
-const fields = (bearer = token) => (bearer ? { Authorization: `Bearer ${bearer}` } : {});
+/** A header takes one character for each byte. */
+const bytes = (text) => String.fromCharCode(...new TextEncoder().encode(text));
+const fields = (bearer = token) => (bearer ? { Authorization: `Bearer ${bytes(bearer)}` } : {});
 
 /** A request that answers JSON, or the reason why not as an error. */
 export async function ask(path, body, bearer) {
@@ -15,7 +17,7 @@ export async function ask(path, body, bearer) {
   const answer = await fetch(path, options);
   if (answer.status === 204) return null;
   const json = await answer.json();
-  if (!answer.ok) throw Object.assign(new Error(json.detail || `status ${answer.status}`), { status: answer.status });
+  if (!answer.ok) throw Object.assign(new Error(json.detail || `status ${answer.status}`), { status: answer.status, code: json.code });
   return json;
 }
 

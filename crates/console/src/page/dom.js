@@ -2,6 +2,9 @@
 
 export const byId = (id) => document.getElementById(id);
 
+/** Direction marks in foreign text would reverse Ostler's own words after it. */
+const safe = (child) => (typeof child === "string" ? child.replace(/[\u202A-\u202E\u2066-\u2069]/g, "\uFFFD") : child);
+
 /** An element with properties or attributes, and children; empty ones are left out. */
 export function el(tag, properties, ...children) {
   const made = document.createElement(tag);
@@ -11,13 +14,13 @@ export function el(tag, properties, ...children) {
     else if (name in made) made[name] = value;
     else made.setAttribute(name, value);
   }
-  made.append(...children.flat(2).filter((child) => child instanceof Node || (typeof child === "string" && child !== "")));
+  made.append(...children.flat(2).filter((child) => child instanceof Node || (typeof child === "string" && child !== "")).map(safe));
   return made;
 }
 
 /** Changes a text only if it is another one: some are read out when they change. */
 export function write(element, text) {
-  if (element.textContent !== text) element.textContent = text;
+  if (element.textContent !== safe(text)) element.textContent = safe(text);
 }
 
 /** Fills a place anew, but only if what it shows has changed, so that focus and a screen reader's place stay. */

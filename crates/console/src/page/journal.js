@@ -7,6 +7,7 @@ import { clock, machineName, moment, podName, say, t } from "./words.js";
 const SHOWN_MAX = 100;
 /** Entries that Ostler finds at one time. */
 const FOUND_MAX = 200;
+const TYPING_MS = 200;
 /** Steps on the way that matter only to whoever looks closely. */
 const DETAILS = new Set(["launch_turn", "machine_appeared", "machine_renamed", "install_begins", "node_draining", "node_drained",
   "machine_left_over", "drain_left_over", "node_replaced"]);
@@ -66,8 +67,14 @@ async function find(place, before) {
   place.redraw();
 }
 
+/** A search may read the whole journal, so it waits for a pause in typing. */
+function soon(place) {
+  clearTimeout(place.timer);
+  place.timer = setTimeout(() => find(place), TYPING_MS);
+}
+
 function begin(place) {
-  const search = el("input", { type: "search", id: "search", oninput: () => (clock.tick ? place.redraw() : find(place)) });
+  const search = el("input", { type: "search", id: "search", oninput: () => (clock.tick ? place.redraw() : soon(place)) });
   const kind = el("select", { id: "kind", onchange: () => place.redraw() });
   const details = el("input", { type: "checkbox", id: "details", onchange: () => place.redraw() });
   const [title, searchLabel, detailsLabel] = [el("h2"), el("label", { htmlFor: "search" }), el("label", { htmlFor: "details" })];
@@ -84,16 +91,17 @@ function begin(place) {
 }
 
 /** What it is about, and what happened. */
-export function about({ subject, message, workload }) {
+export function about({ subject, message: text, ja, workload }) {
+  const message = { text, ja };
   if (/^workload:?$/.test(subject)) return [workload, message];
   const [kind, id] = [subject.slice(0, subject.indexOf(":")), subject.slice(subject.indexOf(":") + 1)];
   // The message of a step begins with the pool of the machine.
-  if (kind === "instance") return [machineName(subject), message.replace(/^\S+: /, "")];
+  if (kind === "instance") return [machineName(subject), { text: text.replace(/^\S+: /, ""), ja }];
   const pod = kind === "demand" && /^pods? (?:like )?(\S+) /.exec(id);
   return [pod ? podName(pod[1]) : kind === "node" ? machineName(subject) : id, message];
 }
 
-const text = (line) => [...about(line), say(about(line)[1]), line.message, line.code, line.workload].join(" ");
+const text = (line) => [about(line)[0], say(about(line)[1]), line.message, line.code, line.workload].join(" ");
 
 function entry(line) {
   const [name, message] = about(line);

@@ -23,7 +23,8 @@ export function drawMachines(place, { head, machines }, ask) {
     hasParts && machines.size > 8 && el("div", { role: "group", "aria-label": t.view, className: "choice" },
       ["bars", "map"].map((name) => el("button", { type: "button", "data-key": name, "aria-pressed": `${name === view}`, onclick: choose(name) }, t[name]))),
   ]);
-  renew(key, [view, isDark(), t.language], () => view === "map" && legend());
+  const kinds = ["polars", "ray", "kubernetes"].map((kind) => head.workloads.some((one) => one.kind === kind));
+  renew(key, [view, kinds, isDark(), t.language], () => view === "map" && legend(kinds[1] || kinds[2], kinds[0]));
   const groups = byPool(head, machines);
   list(pools, [...groups.keys()], () => el("section", { className: "pool" }), (section, key) => {
     const { pool, members } = groups.get(key);
@@ -33,9 +34,9 @@ export function drawMachines(place, { head, machines }, ask) {
     renew(header, [pool, t.language], () => poolTitle(pool, ask));
     none.textContent = members.length ? "" : t.noMachines;
     [bars.hidden, map.hidden] = [view !== "bars", view !== "map" || !members.length];
-    if (view === "map") return drawMap(map, members, machines.size, ask);
     // Polars does not say how busy a worker is.
     const hasLoad = !head.workloads.some(({ name, kind }) => name === pool.workload && kind === "polars");
+    if (view === "map") return drawMap(map, members, machines.size, hasLoad, ask);
     const cards = new Map(members.sort(([a], [b]) => a.localeCompare(b, "en", { numeric: true })));
     list(bars, [...cards.keys()], () => el("li", { className: "machine" }), (card, id) => drawMachine(card, cards.get(id), hasLoad, ask));
   });
@@ -67,7 +68,7 @@ const tints = new Map();
 /** A colour for everything that belongs together: `small-1` and `small-2`. */
 export function tint(name) {
   const kind = podName(name).replace(/-?\d+$/, "");
-  if (!tints.has(kind)) tints.set(kind, tints.size % 6);
+  if (!tints.has(kind)) tints.set(kind, tints.size % 4);
   return `tint${tints.get(kind)}`;
 }
 
@@ -87,6 +88,7 @@ function drawMachine(card, machine, hasLoad, ask) {
       el("button", { type: "button", className: "link", "data-key": "name", onclick: () => ask(machine.id, machine.workload, name) },
         el("span", { "aria-hidden": "true", className: "symbol" }, SYMBOLS[machine.phase]), name),
       machine.phase !== "ready" && el("span", { className: "phase" }, left ? left.text : t.phase[machine.phase]),
+      machine.busy && el("span", { className: "busy" }, t.busy),
       isUp && hasLoad && el("span", { className: "load" }, t.used(percent))),
     (hasLoad || left) && bar(machine, left, ask),
     reason(machine),
@@ -97,7 +99,7 @@ function drawMachine(card, machine, hasLoad, ask) {
 /** Why it stays, and until when. */
 function reason({ why, goes_at: goesAt }) {
   if (!why || OBVIOUS.test(why.text)) return null;
-  return el("p", { className: "reason" }, say(why.text), goesAt && ` · ${t.goesIn(span(goesAt - now()))}`);
+  return el("p", { className: "reason" }, say(why), goesAt && ` · ${t.goesIn(span(goesAt - now()))}`);
 }
 
 /** When a booting machine will be there, as far as that is known. */

@@ -17,8 +17,8 @@ export const isDark = () => {
 
 export const colours = () => (isDark() ? DARK : LIGHT);
 
-export function drawMap(place, members, total, ask) {
-  place.map ??= begin(place, ask);
+export function drawMap(place, members, total, hasLoad, ask) {
+  place.map ??= begin(place, hasLoad, ask);
   const map = place.map;
   const width = room(place);
   const isSame = map.width === width && map.colours === colours() && map.language === t.language
@@ -26,7 +26,7 @@ export function drawMap(place, members, total, ask) {
   if (!isSame) layOut(map, members, total, width);
   const context = map.canvas.getContext("2d");
   members.forEach(([, machine], n) => {
-    const look = `${machine.phase}${Math.min(5, Math.floor(machine.load / 180))}`;
+    const look = `${machine.phase}${shade(machine)}`;
     map.members[n] = machine;
     if (map.drawn[n] === look) return;
     map.drawn[n] = look;
@@ -34,7 +34,7 @@ export function drawMap(place, members, total, ask) {
   });
 }
 
-function begin(place, ask) {
+function begin(place, hasLoad, ask) {
   const canvas = el("canvas", { tabIndex: 0, role: "application" });
   const about = el("p", { className: "pointed", role: "status" });
   const map = { canvas, about, keys: [], members: [], drawn: [], at: 0 };
@@ -42,7 +42,7 @@ function begin(place, ask) {
     const machine = map.members[n];
     if (!machine) return;
     map.at = n;
-    const text = `${machineName(machine.id)} · ${t.phase[machine.phase]} · ${t.used(Math.round(machine.load / 10))}`;
+    const text = [machineName(machine.id), t.phase[machine.phase], hasLoad ? t.used(Math.round(machine.load / 10)) : machine.busy && t.busy].filter(Boolean).join(" · ");
     write(about, text);
   };
   const under = (event) => Math.floor(event.offsetY / map.size) * map.columns + Math.min(map.columns - 1, Math.floor(event.offsetX / map.size));
@@ -78,7 +78,7 @@ function layOut(map, members, total, width) {
 }
 
 /** What colours and strokes mean. */
-export function legend() {
+export function legend(hasLoad, hasBusy) {
   const palette = colours();
   const sample = (machine) => {
     const canvas = el("canvas", { width: 28, height: 28 });
@@ -87,14 +87,19 @@ export function legend() {
   };
   const phases = ["queued", "booting", "draining", "not_ready", "cordoned"];
   return el("p", { className: "legend" },
-    el("span", null, "0%", palette.use.map((_, n) => sample({ phase: "ready", load: n * 180 })), "100%"),
+    hasLoad && el("span", null, "0%", palette.use.map((_, n) => sample({ phase: "ready", load: n * 180 })), "100%"),
+    hasBusy && [false, true].map((busy) => el("span", null, sample({ phase: "ready", load: 0, busy }), busy ? t.busy : t.phase.ready)),
     phases.map((phase) => el("span", null, sample({ phase, load: 0 }), t.phase[phase])));
 }
 
-function cell(context, { size, columns, colours }, n, { phase, load }) {
+/** Polars says only which workers are in use. */
+const shade = ({ load, busy }) => (busy ? 5 : Math.min(5, Math.floor(load / 180)));
+
+function cell(context, { size, columns, colours }, n, machine) {
+  const { phase } = machine;
   const [x, y, side] = [(n % columns) * size, Math.floor(n / columns) * size, size - GAP];
   const fill = { queued: colours.paper, booting: colours.coming, draining: colours.leaving, ending: colours.leaving, not_ready: colours.trouble, failed: colours.trouble };
-  context.fillStyle = fill[phase] || colours.use[Math.min(5, Math.floor(load / 180))];
+  context.fillStyle = fill[phase] || colours.use[shade(machine)];
   context.fillRect(x, y, side, side);
   // Whoever cannot tell the colours apart sees strokes.
   const strokes = { queued: "o", booting: "/", draining: "\\", ending: "\\", not_ready: "x", failed: "x", cordoned: "-" }[phase];

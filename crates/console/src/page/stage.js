@@ -2,12 +2,12 @@
 
 import { ask } from "./connection.js";
 import { byId, el, renew, write } from "./dom.js";
-import { price, span, t } from "./words.js";
+import { clock, failure, moment, price, span, t } from "./words.js";
 
 const TICK_MS = 900;
 let running = null;
 
-const act = (what) => ask("api/v1/demo", what).catch((error) => { byId("said").textContent = error.message; });
+const act = (what) => ask("api/v1/demo", what).catch((error) => { byId("said").textContent = failure(error); });
 
 function run(redraw) {
   running = running ? clearInterval(running) : setInterval(() => document.hidden || act({ do: "step" }), TICK_MS);
@@ -26,16 +26,18 @@ export function drawStage(place, scene, redraw) {
   renew(top, [scene.world, scene.pods, Boolean(running), t.language], () => [
     el("nav", { "aria-label": t.worlds }, scene.worlds.map((name) =>
       el("button", { type: "button", "data-key": `world ${name}`, "aria-pressed": `${name === scene.world}`, onclick: enter(name) }, t.world[name][0]))),
-    el("p", { className: "intro" }, t.world[scene.world][1]),
+    el("p", { className: "intro" }, t.world[scene.world][1], " ", el("span", { className: "none" }, t.rules(span(scene.boot_ms), scene.threshold))),
     el("div", { className: "controls" },
       scene.pods.map((pod) => button(`add ${pod.name}`, `+ ${t.add[pod.name]}`, () => act({ do: "add", pod: pod.name }), pod.requests)),
       scene.pods.length > 0 && button("remove", `− ${t.remove}`, () => act({ do: "remove" })),
       el("span", { className: "time" },
+        el("span", { id: "tick" }),
         button("step", t.step, () => act({ do: "step" })),
         button("run", running ? t.pause : t.run, () => run(redraw)),
         button("again", t.again, again))),
     el("p", { id: "said", role: "status" }),
   ]);
+  write(byId("tick"), moment(clock.at));
   drawDial(middle, dial);
   renew(bottom, [rest.figures, rest.trials, t.language], () => [figures(scene.figures), trials(scene.trials)]);
 }

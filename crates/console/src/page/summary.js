@@ -15,11 +15,11 @@ export function drawSummary(place, { counts }) {
 }
 
 export function drawProblems(place, head) {
-  const notes = head.workloads.flatMap((workload) => workload.notes);
-  const failures = head.providers.filter((one) => one.failure).map((one) => ({ text: `${one.name}: ${one.failure}` }));
+  const notes = head.workloads.flatMap((workload) => workload.notes).map(say).filter(Boolean);
+  // Pictures that earlier versions stored have the failures of providers only beside their names.
+  const failures = "takes_actions" in head ? [] : head.providers.filter((one) => one.failure).map((one) => ({ text: `${one.name}: ${one.failure}` }));
   renew(place, [head.problems, failures, notes, t.language], () => [
-    ...[...head.problems, ...failures].map((one) =>
-      el("p", { className: "problem" }, one.workload ? `${one.workload}: ` : "", say(one.text))),
-    ...notes.map((text) => el("p", { className: "note" }, say(text))),
+    ...[...head.problems, ...failures].map((one) => el("p", { className: "problem" }, one.workload ? `${one.workload}: ` : "", say(one))),
+    ...notes.map((text) => el("p", { className: "note" }, text)),
   ]);
 }

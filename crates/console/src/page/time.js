@@ -22,6 +22,12 @@ const state = { points: [], version: 0, of: null, span: "hour", past: null, aske
 /** The moment that people look back at, if they do. */
 export const past = () => state.past;
 
+/** Says at the top of the window that the picture is not the present one. */
+export function drawThen(place, redraw) {
+  renew(place, [state.past?.at, t.language], () => state.past && el("p", null, el("b", null, t.asItWas(moment(state.past.at))),
+    el("button", { type: "button", onclick: () => { state.past = null; redraw(); } }, t.back)));
+}
+
 export function drawTime(place, now, redraw) {
   load(now, redraw);
   place.hidden = state.points.length < 2;

@@ -15,15 +15,16 @@ export function drawWaiting(place, { waiting, counts }, ask) {
 const age = (ms) => (ms < 1000 ? t.just : t.since(span(ms)));
 
 function row(group, age, ask) {
-  const { what, count, verdict, names = [], why = [], share = 0, workload } = group;
+  const { what, count, verdict, names = [], why = [], share = 0, workload, placeholder = false } = group;
   // One machine is as wide as the row, unless what waits is larger than a machine.
   const scale = Math.max(1000, share);
-  const blocks = names.length > 0 && el("ul", { className: "blocks", style: { "--machine": `${100000 / scale}%` } },
-    names.map((name) => el("li", { style: { "--share": `${(100 * share) / scale}%` } }, pod(name, false, workload, ask))),
+  const blocks = names.length > 0 && el("ul", { className: share > 1000 ? "blocks larger" : "blocks", style: { "--machine": `${100000 / scale}%` } },
+    names.map((name) => el("li", { style: { "--share": `${(100 * share) / scale}%` } }, pod(name, placeholder, workload, ask))),
     count > names.length && el("li", { className: "more" }, t.moreParts(count - names.length)));
-  const subject = names.length ? `pod:${names[0]}` : `demand:${what}`;
-  const title = el("button", { type: "button", className: "link", "data-key": `${workload} ${what} ${verdict}`, onclick: () => ask(subject, workload, what) },
-    count > 1 ? `${count} × ` : "", what);
+  const isWorkers = verdict === "missing";
+  const subject = isWorkers ? `workload:${workload}` : names.length ? `pod:${names[0]}` : `demand:${what}`;
+  const title = el("button", { type: "button", className: "link", "data-key": `${workload} ${what} ${verdict}`, onclick: () => ask(subject, workload, isWorkers ? workload : what) },
+    isWorkers ? t.workers(count) : [count > 1 ? `${count} × ` : "", what]);
   return el("li", { className: `group ${verdict}`, "data-verdict": verdict },
     el("p", { className: "what" }, title, el("span", null, age)),
     blocks,

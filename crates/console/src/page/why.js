@@ -4,7 +4,7 @@ import { buttons, offered } from "./actions.js";
 import { ask } from "./connection.js";
 import { el, renew } from "./dom.js";
 import { about } from "./journal.js";
-import { moment, say, t } from "./words.js";
+import { failure, moment, say, t } from "./words.js";
 
 const REST_MS = 1000;
 let open = null;
@@ -32,10 +32,10 @@ export async function refresh(place) {
   asked.isStale = true;
   if (asked.isAsking) return;
   asked.isAsking = true;
-  const query = new URLSearchParams({ what: asked.subject, workload: asked.workload });
   while (open === asked && asked.isStale) {
     asked.isStale = false;
-    asked.answer = await ask(`api/v1/explain?${query}`).catch((error) => ({ error: error.message }));
+    const query = new URLSearchParams({ what: asked.subject, workload: asked.workload, lang: t.locale });
+    asked.answer = await ask(`api/v1/explain?${query}`).catch((error) => ({ error: failure(error) }));
     draw(place);
     await new Promise((over) => setTimeout(over, REST_MS));
   }

@@ -1,7 +1,7 @@
 //! Machines, and what runs on them.
 
+use crate::language::Coded;
 use crate::read_model::Counters;
-use crate::words::Why;
 use ostler_lifecycle::StateName;
 use ostler_model::{CloudId, Millis, Node, NodeId, NodeStatus, Quantity, Resources, Timestamp};
 use ostler_planner::{InstanceReport, Reason, Vocabulary};
@@ -40,9 +40,12 @@ pub(crate) struct Machine {
     more: usize,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     protected: bool,
+    /// The Polars scheduler asked to keep it, which is all that is known of its use.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    busy: bool,
     /// Why it waits, stays or goes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    why: Option<Why>,
+    why: Option<Coded>,
     /// When it goes if nothing needs it until then.
     #[serde(skip_serializing_if = "Option::is_none")]
     goes_at: Option<Timestamp>,
@@ -108,6 +111,7 @@ impl<'s> Machines<'s> {
         let phase = phase(record.state, line);
         let kept = record.kept.map(|why| Reason::Kept { why });
         let why = record.reason.as_ref().or(kept.as_ref());
+        let target = of.report.as_ref().and_then(|report| report.target.as_ref()?.target.as_ref());
         let machine = Machine {
             id: format!("instance:{}", record.instance),
             name: line.map_or_else(|| record.instance.to_string(), |line| name(&line.node, of)),
@@ -123,7 +127,8 @@ impl<'s> Machines<'s> {
                 .report
                 .as_ref()
                 .is_some_and(|report| report.overrides.protected.contains(&record.instance)),
-            why: why.map(|why| Why::new(why, Vocabulary::of_kind(&of.kind), self.status.at)),
+            busy: target.is_some_and(|target| target.request.keep.contains(&record.instance)),
+            why: why.map(|why| Coded::new(why, Vocabulary::of_kind(&of.kind), self.status.at)),
             goes_at: record.goes_at.filter(|_| self.is_detailed).map(full_second),
         };
         self.filled(machine, line, of, nodes)
@@ -149,6 +154,7 @@ impl<'s> Machines<'s> {
             parts: Vec::new(),
             more: 0,
             protected: false,
+            busy: false,
             why: None,
             goes_at: None,
         };

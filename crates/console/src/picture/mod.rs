@@ -1,18 +1,19 @@
 //! What the page draws: each machine with what runs on it, and what waits. Every list is bounded.
 
 mod machines;
+mod notes;
 mod waiting;
 
+use crate::language::{Coded, Text};
 use crate::read_model::{Counters, JournalLine, ReadModel};
 use crate::stage::Scene;
-use crate::view::{pool_trouble, problems, target_text};
-use crate::words::Why;
+use crate::view::pool_trouble;
 use machines::Machines;
 pub(crate) use machines::{Machine, Phase};
 use ostler_lifecycle::StateName;
 use ostler_model::{Millis, Timestamp};
 use ostler_planner::{PoolReport, Vocabulary};
-use ostler_wire::{ProviderStatus, Status, WorkloadStatus};
+use ostler_wire::{ProviderStatus, WorkloadStatus};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,6 +38,8 @@ pub(crate) struct Picture {
 pub(crate) struct Head {
     ostler: String,
     started_at: Timestamp,
+    /// Whether there is an admin token.
+    takes_actions: bool,
     counts: Counts,
     problems: Vec<Problem>,
     workloads: Vec<Workload>,
@@ -74,7 +77,7 @@ struct Numbers<'p> {
 struct Problem {
     workload: String,
     #[serde(flatten)]
-    why: Why,
+    why: Coded,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -86,7 +89,7 @@ struct Workload {
     node_term: &'static str,
     pool_term: &'static str,
     /// What it was asked for, what its last launch costs, and what would be done if anything might be.
-    notes: Vec<String>,
+    notes: Vec<Text>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -101,7 +104,7 @@ struct Pool {
     each: String,
     /// What each costs in an hour, in millionths.
     price: u64,
-    trouble: Option<String>,
+    trouble: Option<Text>,
     /// The maximum that an operator set.
     cap: Option<u32>,
     /// Launches that its provider refused since Ostler started.
@@ -120,6 +123,13 @@ impl Picture {
         self.head.scene.as_ref().is_some_and(|scene| scene.step == 0)
     }
 
+    /// The terms of the workload with this name.
+    pub(crate) fn vocabulary(&self, workload: &str) -> Vocabulary {
+        Vocabulary::of_kind(
+            self.head.workloads.iter().find(|one| one.name == workload).map_or("", |one| &one.kind),
+        )
+    }
+
     /// Nothing is scaled here: another Ostler leads.
     pub(crate) fn is_empty(&self) -> bool {
         self.head.workloads.is_empty()
@@ -127,8 +137,9 @@ impl Picture {
 
     /// What charts show of it, as JSON.
     pub(crate) fn numbers(&self) -> String {
-        let ages =
-            self.head.waiting.iter().filter_map(|group| Some((self.at.since(group.since?), group.count)));
+        // Placeholders are meant to wait in place of real pods.
+        let real = self.head.waiting.iter().filter(|group| !group.placeholder);
+        let ages = real.filter_map(|group| Some((self.at.since(group.since?), group.count)));
         let mut ages: Vec<(Millis, u64)> = ages.collect();
         ages.sort_unstable();
         let all: u64 = ages.iter().map(|(_, count)| count).sum();
@@ -147,7 +158,7 @@ impl Picture {
 }
 
 /// Draws the present moment.
-pub(crate) fn picture(model: &dyn ReadModel, before: Option<&Picture>) -> Picture {
+pub(crate) fn picture(model: &dyn ReadModel, before: Option<&Picture>, takes_actions: bool) -> Picture {
     // The scene first, so that nothing in the picture is older than its version.
     let scene = model.stage().map(|stage| stage.scene());
     let (status, counters) = (model.status(), model.counters());
@@ -158,8 +169,9 @@ pub(crate) fn picture(model: &dyn ReadModel, before: Option<&Picture>) -> Pictur
         status.workloads.iter().flat_map(|workload| pools(workload, &counters, status.at)).collect();
     let counts = counts(&machines, &pools, &waiting);
     let head = Head {
+        takes_actions,
         counts,
-        problems: troubles(&status),
+        problems: notes::problems(&status).take(LISTED_MAX).collect(),
         workloads: status.workloads.iter().map(|one| workload(one, status.at)).collect(),
         pools: pools.into_iter().take(LISTED_MAX).collect(),
         waiting: waiting.into_iter().take(LISTED_MAX).collect(),
@@ -186,16 +198,13 @@ fn counts(machines: &BTreeMap<String, Machine>, pools: &[Pool], waiting: &[Waiti
 fn workload(status: &WorkloadStatus, now: Timestamp) -> Workload {
     let words = Vocabulary::of_kind(&status.kind);
     let report = status.report.as_ref();
-    let target = report.and_then(|report| report.target.as_ref()).map(|target| target_text(target, now));
-    let launch = report.and_then(|report| Some(report.last_launch?.text(words)));
-    let would = report.into_iter().flat_map(|report| report.would.iter().cloned());
     Workload {
         name: status.workload.to_string(),
         kind: status.kind.clone(),
         paused: report.is_some_and(|report| report.overrides.paused),
         node_term: words.node(),
         pool_term: words.pool(),
-        notes: target.into_iter().chain(launch).chain(would).take(LISTED_MAX).collect(),
+        notes: report.into_iter().flat_map(|report| notes::of(report, words, now)).take(LISTED_MAX).collect(),
     }
 }
 
@@ -216,7 +225,8 @@ fn pools(workload: &WorkloadStatus, counters: &Counters, now: Timestamp) -> Vec<
         machines: pool.states.iter().filter(|(state, _)| **state != StateName::Queued).map(|(_, n)| n).sum(),
         each: each(pool),
         price: pool.price.0,
-        trouble: pool_trouble(pool, words, now),
+        trouble: Some(Text::new(|language| pool_trouble(pool, words, now, language).unwrap_or_default()))
+            .filter(|trouble| !trouble.text.is_empty()),
         cap: workload.report.as_ref().and_then(|report| report.overrides.caps.get(&pool.pool)).copied(),
         refused: launches(pool).map_or(0, |launches| launches.refused),
     };
@@ -229,18 +239,4 @@ fn provider(provider: &ProviderStatus) -> Provider {
         machines: provider.machines,
         failure: provider.failure.as_ref().map(ToString::to_string),
     }
-}
-
-/// What somebody should look at.
-fn troubles(status: &Status) -> Vec<Problem> {
-    let notice = |text: &String| Problem {
-        workload: String::new(),
-        why: Why { code: "notice".to_owned(), text: text.clone() },
-    };
-    let of = |workload: &WorkloadStatus| {
-        let name = workload.workload.to_string();
-        problems(workload, status.at).into_iter().map(move |why| Problem { workload: name.clone(), why })
-    };
-    let all = status.notices.iter().map(notice).chain(status.workloads.iter().flat_map(of));
-    all.take(LISTED_MAX).collect()
 }

@@ -1,7 +1,9 @@
 //! Demand that waits, in groups.
 
 use super::machines::{limiting, share};
+use crate::language::{Language, Text};
 use crate::view::demand_views;
+use ostler_lifecycle::StateName;
 use ostler_model::{Resources, Timestamp};
 use ostler_planner::{DemandReport, Vocabulary};
 use ostler_wire::{PodStatusLine, WorkloadStatus};
@@ -31,7 +33,10 @@ pub(crate) struct Waiting {
     names: Vec<String>,
     /// Why no pool can take them, pool by pool.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    why: Vec<String>,
+    why: Vec<Text>,
+    /// They only keep room for other pods.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) placeholder: bool,
 }
 
 /// What becomes of them.
@@ -42,6 +47,8 @@ enum Verdict {
     Impossible,
     /// No pool can take them at the moment.
     NoRoom,
+    /// Polars workers that were requested, and for which no machine is on its way.
+    Missing,
     /// They wait for something else than a machine.
     Ignored,
     /// A new node is for them.
@@ -53,7 +60,39 @@ enum Verdict {
 }
 
 pub(super) fn groups(workload: &WorkloadStatus) -> Vec<Waiting> {
-    if workload.kind == "kubernetes" { pods(workload) } else { requests(workload) }
+    match Vocabulary::of_kind(&workload.kind) {
+        Vocabulary::Kubernetes => pods(workload),
+        Vocabulary::Ray => requests(workload),
+        Vocabulary::Polars => workers(workload).into_iter().collect(),
+    }
+}
+
+fn workers(workload: &WorkloadStatus) -> Option<Waiting> {
+    use StateName as S;
+    let report = workload.report.as_ref()?;
+    let states = report.instances.iter().map(|one| one.state);
+    let there = states.filter(|state| {
+        matches!(state, S::Queued | S::Requested | S::Allocated | S::Installing | S::Running)
+    });
+    let count = u64::from(report.target.as_ref()?.scale.desired).saturating_sub(there.count() as u64);
+    (count > 0).then(|| Waiting {
+        workload: workload.workload.to_string(),
+        what: "workers".to_owned(),
+        count,
+        verdict: Verdict::Missing,
+        pool: None,
+        since: None,
+        share: None,
+        names: Vec::new(),
+        why: Vec::new(),
+        placeholder: false,
+    })
+}
+
+/// Why no pool can take some demand. The languages shorten long lists differently, so each has one text.
+fn unfits(demand: &DemandReport, words: Vocabulary) -> Vec<Text> {
+    let lines = |language: Language| language.unfits(&demand.why, words).join("\n");
+    if demand.why.is_empty() { Vec::new() } else { vec![Text::new(lines)] }
 }
 
 /// Ray does not say how old its requests are, so a group counts from the first picture that had it.
@@ -67,22 +106,24 @@ pub(super) fn date(groups: &mut [Waiting], before: &[Waiting], now: Timestamp) {
 /// What Ray and others ask for.
 fn requests(workload: &WorkloadStatus) -> Vec<Waiting> {
     let unplaced = workload.report.iter().flat_map(|report| &report.unplaced);
-    let impossible: Vec<&str> = unplaced.filter(|one| one.impossible).map(|one| &*one.demand).collect();
+    let unplaced: HashMap<&str, &DemandReport> = unplaced.map(|one| (&*one.demand, one)).collect();
+    let report = |view: &crate::DemandView| unplaced.get(&*view.what).filter(|_| view.unplaced > 0);
     let group = |view: crate::DemandView| Waiting {
         workload: workload.workload.to_string(),
         verdict: match view.unplaced {
             _ if workload.report.is_none() => Verdict::New,
             0 => Verdict::Fits,
-            _ if impossible.contains(&&*view.what) => Verdict::Impossible,
+            _ if report(&view).is_some_and(|one| one.impossible) => Verdict::Impossible,
             _ => Verdict::NoRoom,
         },
+        why: report(&view).map_or_else(Vec::new, |one| unfits(one, Vocabulary::Ray)),
         what: view.what,
         count: view.count,
         pool: None,
         since: None,
         share: None,
         names: Vec::new(),
-        why: view.why,
+        placeholder: false,
     };
     // `request_resources` stays in the demand after it has been met.
     let waits = |view: &crate::DemandView| view.kind != "floor" || view.unplaced > 0;
@@ -95,7 +136,7 @@ fn requests(workload: &WorkloadStatus) -> Vec<Waiting> {
 fn pods(workload: &WorkloadStatus) -> Vec<Waiting> {
     let words = Vocabulary::Kubernetes;
     let judge = Judge::of(workload);
-    let mut groups: BTreeMap<(Verdict, String, Option<&str>), Waiting> = BTreeMap::new();
+    let mut groups: BTreeMap<(Verdict, String, Option<&str>, bool), Waiting> = BTreeMap::new();
     let mut texts: HashMap<u32, (String, Option<u16>)> = HashMap::new();
     for pod in workload.pods.iter().filter(|pod| pod.node.is_none()) {
         let (what, share) = texts.entry(pod.spec).or_insert_with(|| {
@@ -104,11 +145,12 @@ fn pods(workload: &WorkloadStatus) -> Vec<Waiting> {
             requests.0.remove("pods");
             (words.resources(&requests), judge.smallest_share(&requests))
         });
-        let (verdict, why) = judge.verdict(pod);
+        let verdict = judge.verdict(pod);
+        let placeholder = workload.pod_specs.get(pod.spec as usize).is_some_and(|spec| spec.priority < 0);
         let is_larger = share.is_some_and(|share| share > 1000);
         let verdict = if verdict == Verdict::NoRoom && is_larger { Verdict::Impossible } else { verdict };
         let pool = pod.new_node_in.as_ref().map(ostler_model::PoolId::as_str);
-        let group = groups.entry((verdict, what.clone(), pool)).or_insert_with(|| Waiting {
+        let group = groups.entry((verdict, what.clone(), pool, placeholder)).or_insert_with(|| Waiting {
             workload: workload.workload.to_string(),
             what: what.clone(),
             count: 0,
@@ -117,7 +159,8 @@ fn pods(workload: &WorkloadStatus) -> Vec<Waiting> {
             since: Some(pod.created_at),
             share: *share,
             names: Vec::new(),
-            why,
+            why: if verdict == Verdict::New { Vec::new() } else { judge.why(pod) },
+            placeholder,
         });
         group.count += 1;
         group.since = group.since.min(Some(pod.created_at));
@@ -150,18 +193,22 @@ impl<'s> Judge<'s> {
         }
     }
 
-    fn verdict(&self, pod: &PodStatusLine) -> (Verdict, Vec<String>) {
-        if self.planned_at.is_none_or(|at| at <= pod.created_at) {
-            return (Verdict::New, Vec::new());
-        }
-        if let Some(why) = self.ignored.get(pod.name.as_str()) {
-            return (Verdict::Ignored, vec![(*why).to_owned()]);
-        }
+    fn verdict(&self, pod: &PodStatusLine) -> Verdict {
         match self.unplaced.get(&(pod.spec as usize)) {
-            Some(one) if one.impossible => (Verdict::Impossible, Vocabulary::Kubernetes.unfits(&one.why)),
-            Some(one) => (Verdict::NoRoom, Vocabulary::Kubernetes.unfits(&one.why)),
-            None if pod.new_node_in.is_some() => (Verdict::NodeComing, Vec::new()),
-            None => (Verdict::Fits, Vec::new()),
+            _ if self.planned_at.is_none_or(|at| at <= pod.created_at) => Verdict::New,
+            _ if self.ignored.contains_key(pod.name.as_str()) => Verdict::Ignored,
+            Some(one) if one.impossible => Verdict::Impossible,
+            Some(_) => Verdict::NoRoom,
+            None if pod.new_node_in.is_some() => Verdict::NodeComing,
+            None => Verdict::Fits,
+        }
+    }
+
+    fn why(&self, pod: &PodStatusLine) -> Vec<Text> {
+        match (self.ignored.get(pod.name.as_str()), self.unplaced.get(&(pod.spec as usize))) {
+            (Some(why), _) => vec![Text::new(|_| (*why).to_owned())],
+            (None, Some(one)) => unfits(one, Vocabulary::Kubernetes),
+            (None, None) => Vec::new(),
         }
     }
 
