@@ -116,11 +116,6 @@ impl TargetStatus<'_> {
             Action::Cap { pool, max } if *max < self.configured(pool)?.min => {
                 return Err("the cap is below the minimum of the pool");
             }
-            Action::Cap { pool, max } if *max > self.configured(pool)?.max => {
-                return Err(
-                    "the cap is above the maximum of the pool, which only the configuration can raise",
-                );
-            }
             Action::Cap { pool, max } => drop(overrides.caps.insert(pool.clone(), *max)),
             Action::Adopt(id) if !self.machines().any(|(_, machine)| machine.id == *id) => {
                 return Err("no provider lists such a machine for this workload");

@@ -216,13 +216,15 @@ fn actions_steer_a_running_ostler() {
         format!("protect {machine}"),
         format!("drain {machine}"),
         "cap worker 2001".into(),
+        "cap worker 1".into(),
         "cap worker 2".into(),
         "pause".into(),
     ];
     expect![[r#"
         0 worker VM protected
         3 error: Ostler did not accept the action: The request cannot be carried out: Polars workers cannot be drained, because only the scheduler knows which are busy. [OSTLER-U016]
-        3 error: Ostler did not accept the action: The request cannot be carried out: the cap is above the maximum of the pool, which only the configuration can raise. [OSTLER-U016]
+        3 error: Ostler did not accept the action: The request cannot be carried out: the cap is above the pool's configured maximum of 2000. [OSTLER-U016]
+        0 pool worker capped at 1
         0 pool worker capped at 2
         0 workload analytics paused
     "#]].assert_eq(&said.map(|args| act(&args)).concat());
