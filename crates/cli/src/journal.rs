@@ -87,6 +87,9 @@ fn subject(text: &str) -> Result<Subject, String> {
 }
 
 fn since(text: &str) -> Result<Timestamp, String> {
+    if let Some(number) = text.strip_suffix('M').filter(|number| number.trim().parse::<u64>().is_ok()) {
+        return Err(format!("write `{number}min` for minutes, or `{number}months`"));
+    }
     let moment = match humantime::parse_duration(text) {
         Ok(span) => SystemTime::now().checked_sub(span).unwrap_or(UNIX_EPOCH),
         Err(_) => humantime::parse_rfc3339_weak(text)

@@ -84,7 +84,12 @@ fn text(view: &View, verbose: bool, out: &mut Out) -> io::Result<()> {
     if !problems.is_empty() {
         out.line("")?;
         out.styled(BAD, "Problems")?;
-        out.lines(problems.iter().take(limit).flat_map(|problem| problem.lines()).map(indented))?;
+        // A refused configuration has several lines for each of its errors.
+        let lines_max = limit.saturating_mul(2);
+        for problem in problems.iter().take(limit) {
+            out.lines(problem.lines().take(lines_max).map(indented))?;
+            out.lines(left_off(problem.lines().count(), lines_max))?;
+        }
         out.lines(left_off(problems.len(), limit))?;
     }
     for workload in &view.workloads {

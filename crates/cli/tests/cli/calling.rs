@@ -73,6 +73,16 @@ fn wrong_calls_have_a_code() {
         --- exit 2
     "#]]);
     world.check(
+        "journal --since 5M",
+        expect![[r#"
+        --- stderr
+        error: invalid value '5M' for '--since <WHEN>': write `5min` for minutes, or `5months`
+
+        For more information, try '--help'. [OSTLER-U000]
+        --- exit 2
+    "#]],
+    );
+    world.check(
         "journal --limit 0",
         expect![[r#"
         --- stderr
