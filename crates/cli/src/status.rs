@@ -83,7 +83,10 @@ fn text(view: &View, verbose: bool, out: &mut Out) -> io::Result<()> {
     let problems = problems(view);
     if !problems.is_empty() {
         out.line("")?;
-        out.styled(BAD, "Problems")?;
+        // A replica that stands by has no workloads, and its notice is no problem.
+        if !view.workloads.is_empty() {
+            out.styled(BAD, "Problems")?;
+        }
         // A refused configuration has several lines for each of its errors.
         let lines_max = limit.saturating_mul(2);
         for problem in problems.iter().take(limit) {
