@@ -1,10 +1,10 @@
 //! `ostler snapshot`: one look at a cluster that somebody else scales, written as a recording.
 
 use crate::configuration::read_file;
-use crate::exit::{Exit, Trouble};
+use crate::exit::{Exit, Trouble, say};
 use crate::out::Out;
 use clap::Args;
-use ostler_config::Overrides;
+use ostler_config::{Code, Overrides};
 use ostler_wire::Recording;
 use std::path::PathBuf;
 
@@ -26,6 +26,11 @@ pub(crate) fn snapshot(args: SnapshotArgs, out: &mut Out) -> Result<Exit, Troubl
     let env = |name: &str| std::env::var(name).ok();
     let loaded = ostler_config::load_ray(&text, &args.ray, &env, &overrides)
         .map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?;
+    loaded
+        .warnings
+        .iter()
+        .filter(|warning| warning.code == Code::NotPrepared)
+        .for_each(|warning| say(&warning.to_string()));
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -3,6 +3,7 @@
 use crate::diagnostic::{Code, Place, any_of, suggest};
 use crate::file::File;
 use crate::settings::{Default, Range, Section, Setting, Settings, Spec};
+use crate::slips::number_hint;
 use crate::value::Value;
 use crate::yaml::{self, Node, resolve};
 use std::fmt;
@@ -58,6 +59,11 @@ impl<'a> Cursor<'a> {
         Cursor { parent: Some(self), range: None, ..*self }
     }
 
+    /// Whether one of the sections around it has this key.
+    pub(crate) fn is_under(&self, key: &str) -> bool {
+        std::iter::successors(self.parent, |cursor| cursor.parent).any(|cursor| cursor.key == key)
+    }
+
     pub(crate) fn is_set(&self) -> bool {
         self.node.is_some()
     }
@@ -93,9 +99,24 @@ impl<'a> Cursor<'a> {
             let section = Section::of::<T>();
             let settings = || section.settings.iter().chain(common);
             let known = || settings().map(|setting| setting.spec.name).chain(tag);
-            for entry in entries.filter(|entry| known().all(|name| name != entry.key)) {
-                let message = format!("unknown setting {entry}");
-                self.file.error(Code::UnknownKey, entry.key_at, message, suggest(entry.key, known()));
+            let is_for_ray_up = self.file.is_for_ray_up.get();
+            // As in Compose files, such keys only hold anchors.
+            let is_extension = |key: &str| self.parent.is_none() && key.starts_with("x-") && !is_for_ray_up;
+            for entry in
+                entries.filter(|entry| known().all(|name| name != entry.key) && !is_extension(entry.key))
+            {
+                let (message, hint) = (format!("unknown setting {entry}"), suggest(entry.key, known()));
+                // Ray allows further keys in this section only.
+                if is_for_ray_up && self.key == "provider" {
+                    self.file.warning(
+                        Code::NoEffect,
+                        entry.key_at,
+                        format!("{entry} has no effect in Ostler"),
+                        hint,
+                    );
+                } else {
+                    self.file.error(Code::UnknownKey, entry.key_at, message, hint);
+                }
             }
         } else if self.node.is_some_and(|node| !matches!(node.value, yaml::Value::Null)) {
             return self.mismatch("a section", "write `key: value` below it, indented");
@@ -152,6 +173,53 @@ impl<'a> Cursor<'a> {
 
     pub(crate) fn warning(&self, code: Code, message: String, hint: impl Into<String>) {
         self.file.warning(code, self.node.map_or(self.key_at, |node| node.at), message, hint);
+    }
+
+    /// Reports what stands where a number or a flag belongs, with a hint if it is a text that looks like one.
+    pub(crate) fn not_a<T>(&self, what: &str) -> Option<T> {
+        let hint = match self.node.map(|node| &node.value) {
+            Some(yaml::Value::Text(text)) => number_hint(text),
+            _ => None,
+        };
+        self.mismatch(what, &hint.unwrap_or_default())
+    }
+
+    /// The value if it is a whole number. YAML reads `010` as 8, which hardly anybody means.
+    pub(crate) fn integer(&self, what: &str) -> Option<i128> {
+        let node = self.node?;
+        let n = match &node.value {
+            yaml::Value::Integer(n) => *n,
+            yaml::Value::Decimal(text) => {
+                let whole = text.parse().ok().filter(|n: &f64| n.fract() == 0.0).map(|n| n as i128);
+                return whole.or_else(|| self.not_a(what));
+            }
+            _ => return self.not_a(what),
+        };
+        if node.is_octal && n >= 8 {
+            let hint = format!("write `{n:o}`, or `{n}` if you mean the octal number");
+            if !self.file.is_for_ray_up.get() {
+                self.error(Code::BadForm, format!("{self}: `0{n:o}` is ambiguous"), hint);
+                return None;
+            }
+            self.warning(Code::Unlikely, format!("{self}: Ray reads `0{n:o}` as {n}"), hint);
+        }
+        Some(n)
+    }
+
+    /// Ray has no upper bounds, and no lower ones for minimums or within a node type. The nearest valid value has the same effect there.
+    pub(crate) fn clamped<T: PartialOrd>(&self, value: T, least: T, most: T) -> T {
+        match self.file.is_for_ray_up.get() {
+            true if value > most => most,
+            true if value < least && (self.key == "min_workers" || self.is_under("available_node_types")) => {
+                self.warning(
+                    Code::Unlikely,
+                    format!("{self} is negative, so the lowest valid value applies"),
+                    "",
+                );
+                least
+            }
+            _ => value,
+        }
     }
 
     /// Reports a value of the wrong type.

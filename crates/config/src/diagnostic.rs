@@ -42,7 +42,7 @@ codes! {
     OutOfRange "C014" "A value is too small or too large.";
     BadForm "C015" "A value is malformed, such as a duration without a unit.";
     UnknownChoice "C016" "A value is not one of the allowed words.";
-    MinAboveMax "C020" "The minimum of a pool is above its maximum.";
+    MinAboveMax "C020" "The minimum of a pool is above its maximum. With one of Ray's own providers this is a warning, and the maximum takes precedence.";
     UnknownPool "C021" "There is no pool (Ray: node type) with this name.";
     UnknownProvider "C022" "There is no provider with this name.";
     NotThereYet "C023" "This version of Ostler does not support this kind of provider or workload yet.";
@@ -57,7 +57,9 @@ codes! {
     Unencrypted "C035" "Warning: secrets are sent unencrypted.";
     NoProbe "C036" "Warning: workers of a Polars cluster count as available as soon as their machine runs, because `ready.probe` is not set.";
     NotPrepared "C038" "A Ray cluster file lacks what `ray up` adds to it. Run Ostler on the head, with the file that is there.";
-    RayMonitor "C039" "Warning: a Ray cluster file starts Ray's own autoscaler. Only one of the two may run.";
+    RayMonitor "C039" "Warning: `ray up` would not start Ostler with this Ray cluster file.";
+    RayRefuses "C040" "`ray up` refuses this Ray cluster file. This is a warning if Ostler can use the file without `ray up`.";
+    Unlikely "C041" "Warning: a value is valid, but probably does not mean what was intended, such as `memory: 16` (bytes) or `cpu` in a Ray pool.";
 }
 
 impl fmt::Display for Code {
@@ -174,7 +176,7 @@ pub(crate) fn snippet(line: &str, place: Place) -> (Place, String) {
 }
 
 /// Diagnostics end up in logs and bug reports, so whatever follows a key that sounds like a secret is blanked out.
-fn blank_secret(line: &str) -> Cow<'_, str> {
+pub(crate) fn blank_secret(line: &str) -> Cow<'_, str> {
     const WORDS: [&str; 6] = ["token", "password", "secret", "credential", "private_key", "access_key"];
     let lower = line.to_ascii_lowercase();
     let value_after = |(start, word): (usize, &str)| {

@@ -18,6 +18,7 @@ use std::fmt::Write;
 pub fn schema() -> Json {
     let mut schema = section_schema(&Section::of::<Ostler>());
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
+    schema["patternProperties"] = json!({ "^x-": {} });
     schema["title"] = json!("Configuration of Ostler");
     schema
 }
@@ -58,8 +59,11 @@ pub fn reference_page() -> String {
     let mut page = String::from(
         "# Configuration\n\nThis page is generated from the declarations in `crates/config/src`.\n\n\
          Durations need a unit: `500ms`, `30s`, `5min`, `2h` or `1d`. Relative paths start at the directory of the \
-         file, and `~/` is your home directory. Unknown settings are errors. `ostler check FILE` reports all errors at \
-         once. For editors there is a JSON schema, `docs/reference/ostler.schema.json`.\n\n# ostler.yaml\n",
+         file, and `~/` is your home directory. Variables such as `${HOME}` are not expanded.\n\n\
+         Unknown settings are errors, except for top-level keys that begin with `x-`, which can hold anchors. So are \
+         values with two readings, such as `5M`, `1,000` and `010`. `ostler check FILE` reports all errors at once. For \
+         editors there is a JSON schema, `docs/reference/ostler.schema.json`.\n\n\
+         A file may be in UTF-8 or UTF-16, and may have up to 4 MiB.\n\n# ostler.yaml\n",
     );
     write_section(&mut page, &Section::of::<Ostler>());
     write_section(&mut page, &Section::of::<ProcessTemplate>());

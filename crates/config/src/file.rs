@@ -1,5 +1,6 @@
 //! The file that is being read, what surrounds it, and the problems found in it so far.
 
+use crate::characters::Lookalike;
 use crate::configuration::Overrides;
 use crate::diagnostic::{Code, Diagnostic, Diagnostics, Place, Severity, snippet};
 use std::cell::{Cell, RefCell};
@@ -16,6 +17,8 @@ pub(crate) struct File<'a> {
     pub(crate) overrides: &'a Overrides,
     /// Where values are from that are not in the file.
     elsewhere: &'static str,
+    /// The file is for one of Ray's own providers, so whatever `ray up` accepts is valid.
+    pub(crate) is_for_ray_up: Cell<bool>,
     found: RefCell<Vec<Diagnostic>>,
     left_off: Cell<usize>,
     refused: Cell<bool>,
@@ -30,7 +33,17 @@ impl<'a> File<'a> {
     ) -> Self {
         let (found, left_off, refused) = (RefCell::default(), Cell::default(), Cell::default());
         let (lines, elsewhere) = (text.lines().collect(), "environment");
-        Self { path, lines, env, overrides, elsewhere, found, left_off, refused }
+        Self {
+            path,
+            lines,
+            env,
+            overrides,
+            elsewhere,
+            is_for_ray_up: Cell::new(false),
+            found,
+            left_off,
+            refused,
+        }
     }
 
     /// A file in which options of the command line replace some values.
@@ -51,6 +64,16 @@ impl<'a> File<'a> {
     /// The file's name without its extension.
     pub(crate) fn stem(&self) -> String {
         self.path.file_stem().map_or_else(|| "ostler".into(), |stem| stem.to_string_lossy().into_owned())
+    }
+
+    /// A line of the text. The first has the number 1.
+    pub(crate) fn line(&self, number: usize) -> &'a str {
+        self.lines.get(number.wrapping_sub(1)).copied().unwrap_or_default()
+    }
+
+    /// Whether further problems are only counted.
+    pub(crate) fn is_full(&self) -> bool {
+        self.found.borrow().len() >= MAX_SHOWN
     }
 
     /// An environment variable; an empty one counts as not set.
@@ -92,11 +115,19 @@ impl<'a> File<'a> {
             return self.outside(self.elsewhere, Code::BadVariable, message, hint);
         }
         self.refused.set(self.refused.get() || severity == Severity::Error);
-        if self.found.borrow().len() >= MAX_SHOWN {
+        if self.is_full() {
             return self.left_off.set(self.left_off.get() + 1);
         }
         let file = self.path.display().to_string();
-        let line = self.lines.get(place.line.saturating_sub(1)).copied().unwrap_or_default();
+        let line = self.line(place.line);
+        let is_marked =
+            |one: &Lookalike| one.column >= place.column && one.column - place.column < place.length;
+        let hint = match Lookalike::in_line(line).filter(is_marked) {
+            Some(one) if severity == Severity::Error && code != Code::BrokenYaml => {
+                format!("column {} has {}: {}", one.column, one.name(), one.advice())
+            }
+            _ => hint,
+        };
         let (place, snippet) = snippet(line, place);
         self.keep(Diagnostic { severity, code, file, place: Some(place), snippet, message, hint });
     }
@@ -119,6 +150,13 @@ impl<'a> File<'a> {
     /// The warnings if there is no error, everything if there is one.
     pub(crate) fn verdict(self) -> Result<Vec<Diagnostic>, Diagnostics> {
         let mut all = self.found.into_inner();
+        // What seems unlikely in a line with an error mostly follows from that error.
+        let line = |one: &Diagnostic| one.place.map(|place| (one.file.clone(), place.line));
+        let with_error: Vec<_> =
+            all.iter().filter(|one| one.severity == Severity::Error).filter_map(line).collect();
+        all.retain(|one| {
+            one.code != Code::Unlikely || line(one).is_none_or(|line| !with_error.contains(&line))
+        });
         // From top to bottom; what is outside of files comes last.
         all.sort_by_key(|one| (one.place.is_none(), one.file.clone(), one.place));
         if self.refused.get() { Err(Diagnostics { all, left_off: self.left_off.get() }) } else { Ok(all) }

@@ -7,12 +7,14 @@
 //! - Nothing here touches files or the environment; callers pass functions that do.
 
 mod aws;
+mod characters;
 mod cluster_api;
 mod configuration;
 mod cursor;
 mod custom;
 mod diagnostic;
 mod document;
+mod duration;
 mod file;
 mod hash;
 mod idle_stop;
@@ -29,11 +31,14 @@ mod quantity;
 mod ray;
 mod ray_cluster;
 mod ray_provider;
+mod ray_up;
 mod ray_variables;
+mod scalar;
 pub mod scenario;
 mod schedule;
 mod service;
 mod settings;
+mod slips;
 mod slurm;
 mod ssh;
 mod value;
@@ -42,6 +47,7 @@ mod yaml;
 pub use configuration::*;
 pub use diagnostic::{Code, Diagnostic, Diagnostics, Place, Severity};
 pub use document::{error_table, reference_page, schema};
+pub use duration::parse_duration;
 pub use kuberay::{KubeRayOptions, load_kuberay};
 pub use value::{Command, Environment, OrNever};
 

@@ -129,7 +129,7 @@ fn from_cluster_file(
     let root = yaml::parse(&text, Dialect::Ray, &inner);
     let read = root.as_deref().and_then(|root| {
         let root = Cursor::root(&inner, Some(root));
-        let settings = root.section(None)?;
+        let settings = ray_cluster::settings(&root)?;
         Some(ray_cluster::cluster(settings, &root, (id, reached), &prefix, store))
     });
     at.file.include(inner);

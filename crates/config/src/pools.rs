@@ -79,7 +79,12 @@ pub(crate) fn start_timeouts(
 pub(crate) fn check_bounds(at: &Cursor<'_>, (min_key, min): (&str, u32), (limit, max): (&str, u32)) {
     if min > max {
         let at = at.key(min_key);
-        at.error(Code::MinAboveMax, format!("{at} is {min}, but {limit} is only {max}"), "");
+        let message = format!("{at} is {min}, but {limit} is only {max}");
+        if at.file.is_for_ray_up.get() {
+            at.warning(Code::MinAboveMax, message, "the maximum takes precedence");
+        } else {
+            at.error(Code::MinAboveMax, message, "");
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
+use crate::slips::number_hint;
 use crate::yaml::Value;
 use ostler_model::Quantity;
 
@@ -34,19 +35,102 @@ pub(crate) fn quantity(at: &Cursor<'_>) -> Option<Quantity> {
     /// Beyond it Ray's own floats skip whole numbers.
     const MOST: Quantity = Quantity::units(1_000_000_000_000_000_000);
     let (text, quantity) = match &at.node?.value {
-        Value::Integer(n) => (n.to_string(), Some(Quantity::ten_thousandths(n.saturating_mul(10_000)))),
+        Value::Integer(_) => {
+            let n = at.clamped(at.integer("a quantity")?, i128::MIN, 1_000_000_000_000_000_000);
+            (n.to_string(), Some(Quantity::ten_thousandths(n.saturating_mul(10_000))))
+        }
         Value::Decimal(text) => (text.clone(), decimal(text)),
         // YAML 1.1 reads `16e9` as text.
         Value::Text(text) => (text.clone(), with_unit(text).or_else(|| exponent(text))),
         _ => return at.mismatch("a quantity", ""),
     };
     match quantity {
-        Some(quantity) if (Quantity::ZERO..=MOST).contains(&quantity) => Some(quantity),
+        Some(quantity) if (Quantity::ZERO..=MOST).contains(&quantity) => {
+            check_size(at, &text, quantity);
+            Some(quantity)
+        }
         Some(_) => at.out_of_range(0, "10^18"),
         None => {
-            let hint = "write a number with at most four decimals, `500m`, or for bytes `512Mi` or `8Gi`";
+            let usual = "write a number with at most four decimals, `500m`, or for bytes `512Mi` or `8Gi`";
+            let hint =
+                Some(&text).filter(|_| at.node.is_some_and(|node| matches!(node.value, Value::Text(_))));
+            let hint = hint
+                .and_then(|text| unit_hint(text).or_else(|| number_hint(text)))
+                .unwrap_or(usual.to_owned());
             at.error(Code::BadForm, format!("{at}: `{text}` is not a valid quantity"), hint);
             None
+        }
+    }
+}
+
+/// `16GB` and `500m` as their number and their unit.
+fn split_unit(text: &str) -> (&str, &str) {
+    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    (number.trim_end(), &text[number.len()..])
+}
+
+/// For units of bytes in another case, such as Docker's `16g`.
+fn unit_hint(text: &str) -> Option<String> {
+    let (number, unit) = split_unit(text);
+    if unit == "m" {
+        return None;
+    }
+    let prefix = unit
+        .to_ascii_uppercase()
+        .chars()
+        .next()
+        .filter(|prefix| "MGT".contains(*prefix) && unit.len() <= 3)?;
+    number.parse::<Quantity>().ok()?;
+    Some(format!("write `{number}{prefix}i` for powers of 1024, or `{number}{prefix}` for powers of 1000"))
+}
+
+/// Warns of amounts that no machine has, because a unit is missing or has the wrong case.
+fn check_size(at: &Cursor<'_>, text: &str, amount: Quantity) {
+    let name = at.key.to_ascii_lowercase();
+    let is_bytes = matches!(&*name, "memory" | "object_store_memory" | "ephemeral-storage")
+        || name.starts_with("hugepages-");
+    let is_count = name == "cpu" || name == "gpu" || name.ends_with("/gpu");
+    let (number, unit) = split_unit(text);
+    let (reading, hint) = match unit {
+        _ if amount.is_zero() => return,
+        "m" if is_bytes && amount < Quantity::units(1 << 20) => {
+            (format!("{amount} bytes"), format!("`m` means thousandths; write `{number}Mi` for mebibytes"))
+        }
+        "" if is_bytes && amount < Quantity::units(1 << 20) => {
+            let hint = match at.file.is_for_ray_up.get() {
+                true => format!("write `{}` for {number} GiB", amount.times(1 << 30)),
+                false => format!("add a unit, as in `{number}Gi` or `{number}Mi`"),
+            };
+            (format!("{amount} bytes"), hint)
+        }
+        _ if is_count && amount >= Quantity::units(1_000_000) && !unit.is_empty() => {
+            (amount.to_string(), format!("write `{number}m` for thousandths, or `{number}` for whole ones"))
+        }
+        "" if at.key == "cpu" && amount >= Quantity::units(2000) && !at.is_under("limits") => {
+            (format!("{amount} cores"), format!("write `{number}m` for thousandths of a core"))
+        }
+        _ => return,
+    };
+    at.warning(Code::Unlikely, format!("{at}: `{text}` means {reading}"), hint);
+}
+
+/// Ray takes every name that it does not know for a custom resource, which ordinary tasks never ask for.
+pub(crate) fn check_ray_names(resources: &Cursor<'_>) {
+    for at in resources.entries().into_iter().flatten() {
+        let meant = match at.key.to_ascii_lowercase().replace('-', "_").as_str() {
+            "cpu" | "cpus" | "num_cpus" | "vcpu" | "vcpus" | "cores" => "CPU",
+            "gpu" | "gpus" | "num_gpus" | "nvidia.com/gpu" | "amd.com/gpu" => "GPU",
+            "tpu" | "tpus" | "google.com/tpu" => "TPU",
+            "memory" | "mem" | "ram" => "memory",
+            "object_store_memory" => "object_store_memory",
+            "neuron_cores" | "aws.amazon.com/neuroncore" => "neuron_cores",
+            _ => continue,
+        };
+        if !resources.key(meant).is_set() {
+            let message = format!(
+                "{at} is a custom resource to Ray, so work that needs `{meant}` does not launch these machines"
+            );
+            at.file.warning(Code::Unlikely, at.key_at, message, format!("write `{meant}`"));
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::idle_stop::{self, IdleStopConfig};
 use crate::limits;
 use crate::pools::{Tags, check_pool, check_total, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
+use crate::quantity::check_ray_names;
 use crate::schedule::{self, Scheduled};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
@@ -244,6 +245,7 @@ fn reserve(pools: &Named<NodeType>, named: &Cursor<'_>, policy: &mut Policy) {
 
 fn check_resources(pool: &Cursor<'_>, settings: &NodeType, provider: Option<&ProviderConfig>) {
     let at = pool.key("resources");
+    check_ray_names(&at);
     let is_known = match provider {
         Some(ProviderConfig::Aws(config)) => {
             aws::knows_size(config, &pool.key("template"), settings.instance_type.as_deref())

@@ -9,12 +9,14 @@ use crate::file::File;
 use crate::hash::launch_hash;
 use crate::pools::{check_bounds, check_tag, check_total};
 use crate::providers::check_command;
+use crate::quantity::check_ray_names;
 use crate::ray;
 use crate::ray_provider::{RayLogin, RayProcess, RayProvider};
+use crate::ray_up;
 use crate::ray_variables::RayVariables;
 use crate::service;
 use crate::settings::{Settings, settings};
-use crate::value::{Hundredths, Minutes, Named, Seconds, check_name};
+use crate::value::{Address, Hundredths, Minutes, Named, Seconds, check_name, valid_name};
 use ostler_model::{
     Labels, Millis, Policy, Pool, PoolId, ProviderId, RayPolicy, Resources, Timeouts, WorkloadId,
     WorkloadPolicy,
@@ -37,7 +39,7 @@ settings! {
         /// The node types, by name.
         available_node_types: Named<ClusterNodeType> = ("**required**");
         /// The node type of the head.
-        head_node_type: Option<String> = ("the only node type");
+        head_node_type: Option<String> = ("Ray's default for the provider, or the only node type");
         /// Where machines come from.
         provider: RayProvider = required;
         /// Commands to run first on a new machine, outside of the container.
@@ -112,15 +114,35 @@ impl RayCluster {
     }
 }
 
+/// Reads the settings as strictly as their provider asks for.
+pub(crate) fn settings(root: &Cursor<'_>) -> Option<RayCluster> {
+    let provider = ray_up::provider_type(root);
+    root.file.is_for_ray_up.set(!ray_up::default_node_types(provider).is_empty());
+    let mut settings: RayCluster = root.section(None)?;
+    if provider == "vsphere" && !root.key("max_workers").is_set() {
+        settings.max_workers = 5;
+    }
+    Some(settings)
+}
+
 /// The short form: one cluster file is the whole configuration.
 pub(crate) fn read(root: &Cursor<'_>) -> Option<Configuration> {
-    let settings: RayCluster = root.section(None)?;
-    check_name(&root.key("cluster_name"), &settings.cluster_name);
+    let settings = settings(root)?;
+    if !root.file.is_for_ray_up.get() {
+        check_name(&root.key("cluster_name"), &settings.cluster_name);
+    }
+    // Ray allows any name, but that of a workload becomes part of paths. The provider gets the name as it is.
+    let name = valid_name(&settings.cluster_name);
     let nothing = Cursor::root(root.file, None);
-    let store = service::store(Settings::read(&nothing), root.file, &settings.cluster_name);
+    let store = service::store(Settings::read(&nothing), root.file, &name);
     let poll_interval = RayVariables::of(root.file).AUTOSCALER_UPDATE_INTERVAL_S.seconds();
-    let reached = RayConfig { poll_interval, ..ray::connection(&Settings::read(&nothing), root.file) };
-    let id = WorkloadId::from(settings.cluster_name.as_str());
+    let mut connection: ray::Ray = Settings::read(&nothing);
+    if root.file.variable("RAY_ADDRESS").is_none_or(|address| address == "auto") {
+        let port = ray_up::gcs_port(&settings).filter(|_| root.file.is_for_ray_up.get());
+        connection.address = port.map(|port| Address(format!("127.0.0.1:{port}")));
+    }
+    let reached = RayConfig { poll_interval, ..ray::connection(&connection, root.file) };
+    let id = WorkloadId::from(name.as_str());
     let (workload, provider) = cluster(settings, root, (id, reached), "", &store);
     Some(Configuration {
         workloads: vec![workload],
@@ -160,6 +182,16 @@ pub(crate) fn cluster(
         let (at, is_head) = (types.key(name), head.as_ref() == Some(name));
         let most = node_type.max_workers.unwrap_or(if is_head { 0 } else { settings.max_workers });
         check_bounds(&at, ("min_workers", node_type.min_workers), ("`max_workers`", most));
+        check_ray_names(&at.key("resources"));
+        if root.file.overrides.look_only
+            && !settings.is_prepared()
+            && !is_head
+            && node_type.resources.0.is_empty()
+        {
+            let message = format!("{at} has no `resources`, so no work fits on it");
+            let hint = "use `~/ray_bootstrap_config.yaml` on the head, where `ray up` has filled them in";
+            at.file.warning(Code::NotPrepared, at.key_at, message, hint);
+        }
         if let Some(ProviderConfig::Process(process)) = &config {
             check_command(process.command.as_ref(), &at.key("node_config"), &at, most);
         }
@@ -169,7 +201,7 @@ pub(crate) fn cluster(
             provider: maker.as_str().into(),
             resources: node_type.resources.clone(),
             labels: node_type.labels.clone(),
-            min: node_type.min_workers,
+            min: node_type.min_workers.min(most),
             max: most,
             idle_timeout: node_type.idle_timeout_s.map(|limit| limit.0),
             priority: node_type.priority,
@@ -234,21 +266,22 @@ fn check_required(settings: &RayCluster, ours: &RayProcess, root: &Cursor<'_>) {
     }
 }
 
-/// The head's node type: as it says, or the only one.
+/// The head's node type: as the file says, Ray's default for the provider, or the only one.
 fn head_type(settings: &RayCluster, root: &Cursor<'_>) -> Option<String> {
-    let names: Vec<&str> = settings.available_node_types.0.iter().map(|(name, _)| name.as_str()).collect();
-    let at = root.key("head_node_type");
-    match (&settings.head_node_type, &names[..]) {
-        (None, [only]) => return Some((*only).to_owned()),
-        (None, [_, _, ..]) => {
+    let own: Vec<&str> = settings.available_node_types.0.iter().map(|(name, _)| name.as_str()).collect();
+    let (at, provider) = (root.key("head_node_type"), ray_up::provider_type(root));
+    let defaults = ray_up::default_node_types(provider);
+    // For `type: local`, Ray replaces the head's node type too.
+    let names = if own.is_empty() && provider != "local" { defaults } else { &own };
+    let default = defaults.first().filter(|default| own.contains(default));
+    match (&settings.head_node_type, default, &own[..]) {
+        (None, Some(&head), _) | (None, None, &[head]) => return Some(head.to_owned()),
+        (None, None, [_, _, ..]) => {
             at.error(Code::MissingKey, format!("{at} is required"), "The node type of the head.");
         }
-        (Some(head), _) if !names.is_empty() && !names.contains(&head.as_str()) => {
-            at.error(
-                Code::UnknownPool,
-                format!("{at}: there is no node type `{head}`"),
-                suggest(head, names),
-            );
+        (Some(head), ..) if !names.is_empty() && !names.contains(&head.as_str()) => {
+            let hint = suggest(head, names.iter().copied());
+            at.error(Code::UnknownPool, format!("{at}: there is no node type `{head}`"), hint);
         }
         _ => {}
     }

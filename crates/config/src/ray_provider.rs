@@ -5,6 +5,7 @@ use crate::cursor::Cursor;
 use crate::diagnostic::Code;
 use crate::providers::{process, process_parts};
 use crate::ray_cluster::{ClusterNodeType, RayCluster};
+use crate::ray_up;
 use crate::service::DAY;
 use crate::settings::{Range, Section, Settings, settings};
 use crate::ssh::{Hidden, LoginConfig, RayNodesConfig, SshConfig};
@@ -164,7 +165,9 @@ impl RayProvider {
             cluster.max_workers = count;
         }
         let types = &mut cluster.available_node_types.0;
-        if let Some((other, _)) = types.iter().find(|(name, _)| name != LOCAL_NODE_TYPE) {
+        if let Some((other, _)) =
+            types.first().filter(|_| types.iter().all(|(name, _)| name != LOCAL_NODE_TYPE))
+        {
             let at = root.key("available_node_types");
             let message = format!("{at}: clusters of `type: local` have no node type `{other}`");
             root.file.error(Code::Conflict, at.key_at, message, "remove it");
@@ -173,6 +176,7 @@ impl RayProvider {
             only.max_workers = Some(cluster.max_workers.min(count));
             only.min_workers = cluster.min_workers.unwrap_or(count).min(cluster.max_workers).min(count);
             types.push((LOCAL_NODE_TYPE.to_owned(), only));
+            cluster.head_node_type = Some(LOCAL_NODE_TYPE.to_owned());
         }
     }
 
@@ -243,13 +247,15 @@ impl RayProvider {
 
     /// Warns of what means nothing to this provider, and of what only `ray up` can complete.
     pub(crate) fn check_rest(&self, cluster: &RayCluster, root: &Cursor<'_>) {
-        let mut unused = vec!["head_node", "worker_nodes"];
+        let is_launched = matches!(self, Self::Hosts(_) | Self::Nodes(..));
+        let awaits_ray_up = is_launched && !cluster.is_prepared() && root.file.overrides.check_only;
+        let mut unused = if awaits_ray_up { Vec::new() } else { vec!["head_node", "worker_nodes"] };
         match self {
             Self::Process(_) | Self::None => {
                 unused.extend(["docker", "file_mounts", "cluster_synced_files", "min_workers"]);
             }
+            Self::Hosts(_) | Self::Nodes("local", _) => {}
             Self::Nodes(..) => unused.push("min_workers"),
-            Self::Hosts(_) => {}
         }
         for key in unused {
             let at = root.key(key);
@@ -262,9 +268,15 @@ impl RayProvider {
                 at.file.warning(Code::NoEffect, at.key_at, format!("{at} has no effect in Ostler"), "");
             }
         }
-        let is_shown = cluster.is_prepared() || root.file.overrides.check_only;
-        if is_shown && matches!(self, Self::Hosts(_) | Self::Nodes(..)) {
-            check_monitor(cluster, root);
+        if awaits_ray_up {
+            ray_up::check_refusals(
+                cluster,
+                root,
+                matches!(self, Self::Nodes(name, _) if *name != "external"),
+            );
+        }
+        if awaits_ray_up || is_launched && cluster.is_prepared() {
+            ray_up::check_start(cluster, root);
         }
         if let Self::Nodes(name, _) = self
             && !matches!(*name, "external")
@@ -277,40 +289,6 @@ impl RayProvider {
             at.file.error(Code::NotPrepared, at.key_at, message, hint);
         }
     }
-}
-
-/// Only one autoscaler may run. Ray's own one starts by default.
-fn check_monitor(cluster: &RayCluster, root: &Cursor<'_>) {
-    const USUAL: &str = "ray start --head --port=6379 --autoscaling-config=~/ray_bootstrap_config.yaml";
-    let at = root.key("head_start_ray_commands");
-    let commands = cluster.head_start_ray_commands.as_deref();
-    let starts_monitor = |command: &&Arc<str>| command.contains("--autoscaling-config");
-    let command = match commands {
-        Some(commands) => commands.iter().find(starts_monitor).map(|command| &**command),
-        None if cluster.is_prepared() => None,
-        None => Some(USUAL),
-    };
-    if let Some(command) = command {
-        let message = format!("{at}: `ray up` starts Ray's own autoscaler");
-        let place = if at.is_set() { at.key_at } else { root.key("provider").key_at };
-        let section = if at.is_set() { "" } else { "head_start_ray_commands:\n  - ray stop\n  " };
-        let hint = format!("to start Ostler instead, write\n  {section}- {}", with_ostler(command));
-        at.file.warning(Code::RayMonitor, place, message, hint);
-    }
-}
-
-/// The command that starts the head, with Ostler in the place of Ray's autoscaler.
-fn with_ostler(command: &str) -> String {
-    let (before, option) = command.split_once("--autoscaling-config").unwrap_or((command, ""));
-    // `--autoscaling-config=FILE` or `--autoscaling-config FILE`
-    let after = option.trim_start_matches([' ', '=']).split_once(' ').map_or("", |(_, rest)| rest);
-    let variables = "RAY_enable_autoscaler_v2=1 RAY_max_resource_shapes_per_load_report=-1";
-    let before = before.replacen("ray start", &format!("{variables} ray start"), 1);
-    let start = format!("{before}--no-monitor {after}");
-    format!(
-        "{} && setsid -f ostler run --ray ~/ray_bootstrap_config.yaml >>~/ostler.log 2>&1 </dev/null",
-        start.trim_end()
-    )
 }
 
 impl RayProcess {

@@ -3,8 +3,10 @@
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, any_of, suggest};
 use crate::document::section_schema;
+use crate::duration::{CENTURY, duration, parse_duration};
 use crate::quantity::{node_resource, quantity};
 use crate::settings::{Range, Section, Settings};
+use crate::slips::variable_hint;
 use crate::yaml;
 use ostler_model::{Labels, Millis, Price, Resources};
 use serde_json::{Value as Json, json};
@@ -14,8 +16,6 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A hundred years: longer durations are refused, so that sums with points in time never overflow.
-const CENTURY: u64 = 3_200_000_000_000;
 /// Longest name of a pool, provider or workload: what a DNS name and the tags of clouds allow.
 const MAX_NAME: usize = 200;
 const DURATION: &str = r"^([0-9]+(\.[0-9]+)? ?(ms|s|min|m|h|d))+$";
@@ -96,15 +96,15 @@ macro_rules! values {
 values! {
     bool: "`true` or `false`", |_| json!({ "type": "boolean" }), |at| match at.value()? {
         yaml::Value::Flag(flag) => Some(*flag),
-        _ => at.mismatch(&Self::what(), ""),
+        _ => at.not_a(&Self::what()),
     };
     u32: "a whole number", |range| whole_schema(range.unwrap_or(COUNT)), |at| {
         whole(at, at.range.unwrap_or(COUNT)).map(|n| n as Self)
     };
     u16: "a whole number", |_| whole_schema(PORT), |at| whole(at, PORT).map(|n| n as Self);
-    i32: "a whole number", |_| json!({ "type": "integer" }), |at| match at.value()? {
-        yaml::Value::Integer(n) => Self::try_from(*n).ok().or_else(|| at.out_of_range(Self::MIN, Self::MAX)),
-        _ => at.mismatch(&Self::what(), ""),
+    i32: "a whole number", |_| json!({ "type": "integer" }), |at| {
+        let n = at.clamped(at.integer(&Self::what())?, Self::MIN.into(), Self::MAX.into());
+        Self::try_from(n).ok().or_else(|| at.out_of_range(Self::MIN, Self::MAX))
     };
     Price: "a number", number_schema, |at| number(at, 1_000_000, 1_000_000_000_000_000).map(Price);
     Hundredths: "a number", number_schema, |at| number(at, 100, 100_000_000).map(|n| Self(n as u32));
@@ -112,17 +112,20 @@ values! {
         number(at, 1000, at.range.map_or(CENTURY, |(_, most)| most)).map(|n| Self(Millis(n)))
     };
     Minutes: "a number of minutes", number_schema, |at| number(at, 60_000, CENTURY).map(|n| Self(Millis(n)));
-    Millis: "a duration such as `30s`", |_| json!({ "type": "string", "pattern": DURATION }), duration;
+    Millis: "a duration such as `30s`", |_| json!({ "type": "string", "pattern": DURATION }),
+        |at| duration(at, false);
     OrNever: "a duration such as `30s`, or `never`",
         |_| json!({ "anyOf": [{ "const": "never" }, { "type": "string", "pattern": DURATION }] }),
         |at| match at.value()? {
             yaml::Value::Text(text) if text == "never" => Some(Self(None)),
-            _ => duration(at).map(|limit| Self(Some(limit))),
+            _ => duration(at, true).map(|limit| Self(Some(limit))),
         };
     String: "text", |_| json!({ "type": "string", "minLength": 1 }), |at| {
         let text = at.text()?;
         if text.trim().is_empty() {
-            at.error(Code::BadForm, format!("{at} must not be empty"), "");
+            if !at.file.is_for_ray_up.get() {
+                at.error(Code::BadForm, format!("{at} must not be empty"), "");
+            }
             return None;
         }
         Some(text.to_owned())
@@ -159,45 +162,20 @@ fn quantities_schema(_: Range) -> Json {
 }
 
 fn whole(at: &Cursor<'_>, (least, most): (u64, u64)) -> Option<u64> {
-    let yaml::Value::Integer(n) = at.value()? else { return at.mismatch("a whole number", "") };
-    let n = u64::try_from(*n).ok().filter(|n| (least..=most).contains(n));
+    let n = at.clamped(at.integer("a whole number")?, least.into(), most.into());
+    let n = u64::try_from(n).ok().filter(|n| (least..=most).contains(n));
     n.or_else(|| at.out_of_range(least, most))
 }
 
 /// A number times `each`, rounded.
 fn number(at: &Cursor<'_>, each: u64, most: u64) -> Option<u64> {
     let number = match at.value()? {
-        yaml::Value::Integer(n) => *n as f64,
-        yaml::Value::Decimal(text) => text.parse().unwrap_or(f64::NAN), // YAML's `.nan` and `.inf`
-        _ => return at.mismatch("a number", ""),
+        yaml::Value::Decimal(text) if text.eq_ignore_ascii_case(".inf") => f64::INFINITY,
+        yaml::Value::Decimal(text) => text.parse().unwrap_or(f64::NAN),
+        _ => at.integer("a number")? as f64,
     };
-    let scaled = (number * each as f64).round();
+    let scaled = at.clamped((number * each as f64).round(), 0.0, most as f64);
     if (0.0..=most as f64).contains(&scaled) { Some(scaled as u64) } else { at.out_of_range(0, most / each) }
-}
-
-fn duration(at: &Cursor<'_>) -> Option<Millis> {
-    const HINT: &str = "write a number and a unit, such as `500ms`, `30s`, `5min`, `1h30m` or `1d`";
-    let text = match at.value()? {
-        yaml::Value::Text(text) => text,
-        yaml::Value::Integer(n) => {
-            at.error(Code::BadForm, format!("{at}: `{n}` has no unit"), format!("write `{n}s` for seconds"));
-            return None;
-        }
-        _ => return at.mismatch("a duration such as `30s`", ""),
-    };
-    let Ok(duration) = humantime::parse_duration(text) else {
-        at.error(Code::BadForm, format!("{at}: `{text}` is not a valid duration"), HINT);
-        return None;
-    };
-    if duration.subsec_nanos() % 1_000_000 != 0 {
-        at.error(Code::BadForm, format!("{at}: `{text}` is not a whole number of milliseconds"), "");
-        return None;
-    }
-    let (least, most) = at.range.unwrap_or((0, CENTURY));
-    match u64::try_from(duration.as_millis()) {
-        Ok(ms) if (least..=most).contains(&ms) => Some(Millis(ms)),
-        _ => at.out_of_range(Millis(least), Millis(most)),
-    }
 }
 
 impl<'a> Cursor<'a> {
@@ -208,9 +186,24 @@ impl<'a> Cursor<'a> {
     /// A text, which may be empty.
     pub(crate) fn text(&self) -> Option<&'a str> {
         match self.value()? {
-            yaml::Value::Text(text) => Some(text),
+            yaml::Value::Text(text) => {
+                self.check_variables(text);
+                Some(text)
+            }
             yaml::Value::List(_) | yaml::Value::Map(_) | yaml::Value::Null => self.mismatch("text", ""),
             _ => self.mismatch("text", "put it in quotes"),
+        }
+    }
+
+    /// Commands, their arguments and scripts may have variables, because something else expands them.
+    fn check_variables(&self, text: &str) {
+        let is_command =
+            self.key.is_empty() || self.key.contains("command") || text.contains(char::is_whitespace);
+        if !is_command
+            && !self.file.is_for_ray_up.get()
+            && let Some(hint) = variable_hint(text)
+        {
+            self.warning(Code::Unlikely, format!("{self} is used as it is written, with its `$`"), hint);
         }
     }
 
@@ -261,12 +254,12 @@ pub(crate) struct Minutes(pub(crate) Millis);
 pub struct OrNever(pub Option<Millis>);
 
 impl std::str::FromStr for OrNever {
-    type Err = humantime::DurationError;
+    type Err = String;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text == "never" {
             return Ok(Self(None));
         }
-        let duration = humantime::parse_duration(text)?;
+        let duration = parse_duration(text)?;
         Ok(Self(Some(Millis(u64::try_from(duration.as_millis()).unwrap_or(CENTURY)))))
     }
 }
@@ -373,7 +366,7 @@ impl<T: Value> Value for Named<T> {
             return at.mismatch(&Self::what(), "write `NAME:` below it, indented");
         };
         let one = |entry: Cursor<'_>| {
-            let valid = |c: char| !c.is_control() && c != '/';
+            let valid = |c: char| !c.is_control() && (c != '/' || at.file.is_for_ray_up.get());
             if entry.key.trim().is_empty() || entry.key.len() > MAX_NAME || !entry.key.chars().all(valid) {
                 let hint = format!("use at most {MAX_NAME} characters, without `/` and line breaks");
                 entry.file.error(
@@ -394,12 +387,18 @@ impl<T: Value> Value for Named<T> {
 
 /// Names of workloads and providers become parts of paths and tags.
 pub(crate) fn check_name(at: &Cursor<'_>, name: &str) {
-    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let begins = name.starts_with(|c: char| c.is_ascii_alphanumeric());
-    if at.is_set() && (!begins || !name.chars().all(fits) || name.len() > MAX_NAME) {
+    if at.is_set() && valid_name(name) != name {
         let hint = "begin with a letter or digit, and use only letters, digits, `-`, `_` and `.`";
         at.file.error(Code::BadForm, at.key_at, format!("{at}: `{name}` is not a valid name"), hint);
     }
+}
+
+/// The name itself if it is valid, and otherwise a similar one that is.
+pub(crate) fn valid_name(name: &str) -> String {
+    let fitting = |c: char| if c.is_ascii_alphanumeric() || matches!(c, '_' | '.') { c } else { '-' };
+    let name: String =
+        name.chars().take(MAX_NAME).map(fitting).skip_while(|c| !c.is_ascii_alphanumeric()).collect();
+    if name.is_empty() { "default".to_owned() } else { name }
 }
 
 /// How a process is started.

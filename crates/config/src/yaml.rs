@@ -3,9 +3,13 @@
 //! Ray reads its files with PyYAML, so this accepts what PyYAML accepts, and plain scalars mean the same (YAML 1.1:
 //! `yes` is true). Aliases share nodes; how large they would be unfolded is limited before anything walks the tree.
 
+use crate::characters::{Lookalike, as_meant};
 use crate::diagnostic::{Code, Place};
 use crate::file::File;
-use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, Span, Tag, options};
+pub(crate) use crate::scalar::resolve;
+use crate::scalar::scalar;
+use crate::slips::comma_hint;
+use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, Span, options};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -26,6 +30,8 @@ pub(crate) struct Node {
     pub(crate) value: Value,
     /// Number of values in it once all aliases are unfolded.
     pub(crate) weight: usize,
+    /// It is a number that was written with a leading zero.
+    pub(crate) is_octal: bool,
 }
 
 #[derive(Debug)]
@@ -91,7 +97,7 @@ impl Node {
             Value::Text(text) | Value::Decimal(text) => 1 + text.len() / TEXT_BYTES,
             _ => 1,
         };
-        Self { at, value, weight }
+        Self { at, value, weight, is_octal: false }
     }
 
     /// Completes "must be a number, not …".
@@ -154,11 +160,17 @@ pub(crate) fn parse(text: &str, dialect: Dialect, file: &File<'_>) -> Option<Rc<
         file.error(Code::TooLarge, Place::START, message, "");
         return None;
     }
-    let mut builder =
-        Builder { file, dialect, open: Vec::new(), anchors: HashMap::new(), values: 0, root: None };
-    // As PyYAML does, which adds no line break at the end of the file either.
-    let options = options! { block_scalar_eof_without_line_feed: true, emit_comments: false };
-    for event in Parser::new_from_str_with_options(text, options) {
+    let text = &*with_spaced_comments(text);
+    let mut builder = Builder {
+        file,
+        dialect,
+        open: Vec::new(),
+        anchors: HashMap::new(),
+        values: 0,
+        root: None,
+        document_at: Place::START,
+    };
+    for event in events(text) {
         let (event, span) = match event {
             Ok(event) => event,
             Err(error) => {
@@ -167,12 +179,7 @@ pub(crate) fn parse(text: &str, dialect: Dialect, file: &File<'_>) -> Option<Rc<
                     too_deep(file, at);
                     return None;
                 }
-                file.error(
-                    Code::BrokenYaml,
-                    at,
-                    format!("not valid YAML: {}", error.info()),
-                    indent_hint(text, at),
-                );
+                broken(text, at, &error.info(), file);
                 return None;
             }
         };
@@ -190,6 +197,22 @@ pub(crate) fn parse(text: &str, dialect: Dialect, file: &File<'_>) -> Option<Rc<
     Some(root)
 }
 
+/// PyYAML takes `[]#x` and `"a"#x` for values with comments, but the standard wants a space before the `#`.
+fn with_spaced_comments(text: &str) -> Cow<'_, str> {
+    let mut text = Cow::Borrowed(text);
+    let may_lack_one = ["]#", "}#", "'#", "\"#", ",#", "[#", "{#"].iter().any(|pair| text.contains(pair));
+    // Each repair parses the text once more.
+    let repairs = if may_lack_one { (MAX_BYTES / text.len()).min(100) } else { 0 };
+    for _ in 0..repairs {
+        let error = events(&text).take(MAX_VALUES).find_map(Result::err);
+        let error = error.filter(|error| matches!(error.kind(), ErrorKind::CommentNotSeparated));
+        let at = error.and_then(|error| error.marker().byte_offset());
+        let Some(at) = at.filter(|&at| text.as_bytes().get(at) == Some(&b'#')) else { break };
+        text.to_mut().insert(at, ' ');
+    }
+    text
+}
+
 fn too_many_values(file: &File<'_>, at: Place) {
     let message = format!("with all aliases unfolded, the file is larger than {MAX_VALUES} values");
     file.error(Code::TooLarge, at, message, "use fewer aliases (`*name`)");
@@ -205,17 +228,42 @@ fn place(span: Span) -> Place {
     Place { line: span.start.line().max(1), column: span.start.col() + 1, length: length.max(1) }
 }
 
-fn indent_hint(text: &str, at: Place) -> &'static str {
-    let tab = text
-        .lines()
-        .skip(at.line.saturating_sub(2))
-        .take(2)
-        .any(|line| line.trim_start_matches(' ').starts_with('\t'));
-    if tab {
+fn events(text: &str) -> impl Iterator<Item = Result<(Event<'_>, Span), ScanError>> {
+    // As PyYAML does, which adds no line break at the end of the file either.
+    Parser::new_from_str_with_options(
+        text,
+        options! { block_scalar_eof_without_line_feed: true, emit_comments: false },
+    )
+}
+
+/// Reports a syntax error by its cause, which may be lines above the place where the parser gave up.
+fn broken(text: &str, at: Place, info: &str, file: &File<'_>) {
+    let lookalike = (1..=at.line).rev().find_map(|line| Some((line, Lookalike::in_line(file.line(line))?)));
+    let is_cause = |_: &(usize, Lookalike)| {
+        let meant = as_meant(text);
+        let error = events(&meant).take(MAX_VALUES).find_map(Result::err);
+        error.is_none_or(|error| error.marker().line() > at.line)
+    };
+    if let Some((line, one)) = lookalike.filter(is_cause) {
+        let message = format!("not valid YAML: this is {}", one.name());
+        return file.error(
+            Code::BrokenYaml,
+            Place { line, column: one.column, length: 1 },
+            message,
+            one.advice(),
+        );
+    }
+    let has_tab = |line| file.line(line).trim_start_matches(' ').starts_with('\t');
+    let hint = if file.line(at.line).trim_start().starts_with("```") {
+        "remove the lines that begin with three backticks: they belong to Markdown"
+    } else if has_tab(at.line) || has_tab(at.line - 1) {
         "indent with spaces instead of tabs"
+    } else if file.line(at.line).contains("${") {
+        "Ostler does not expand variables: write the value itself, or run `envsubst` on the file first"
     } else {
         "check this line and the one above it for indentation, a missing `:`, or an open quote or bracket"
-    }
+    };
+    file.error(Code::BrokenYaml, at, format!("not valid YAML: {info}"), hint);
 }
 
 /// A list or mapping that is not closed yet.
@@ -239,6 +287,7 @@ struct Builder<'n> {
     /// Values looked at so far.
     values: usize,
     root: Option<Rc<Node>>,
+    document_at: Place,
 }
 
 impl Builder<'_> {
@@ -249,12 +298,27 @@ impl Builder<'_> {
             too_many_values(self.file, at);
             return None;
         }
-        match event {
-            Event::DocumentStart(..) if self.root.is_some() => {
+        let is_value =
+            matches!(event, Event::Scalar(..) | Event::SequenceStart(..) | Event::MappingStart(..));
+        if is_value && self.open.is_empty() {
+            // A stray `---` makes an empty document.
+            if matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if matches!(resolve(text), Value::Null))
+            {
+                return Some(());
+            }
+            if self.root.is_some() {
                 let message = "a second document starts here, but there can be only one".to_owned();
-                self.file.error(Code::NotOneDocument, at, message, "remove it together with its `---`");
+                self.file.error(
+                    Code::NotOneDocument,
+                    self.document_at,
+                    message,
+                    "remove it together with its `---`",
+                );
                 return None;
             }
+        }
+        match event {
+            Event::DocumentStart(..) => self.document_at = at,
             Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
                 Some(node) => self.add(node, at),
                 None => {
@@ -271,7 +335,21 @@ impl Builder<'_> {
                     self.file.error(Code::WrongType, at, message, "");
                     Value::Text(text.clone().into_owned())
                 });
-                let node = self.anchored(Node::new(at, value), anchor);
+                if plain
+                    && !text.is_ascii()
+                    && let Some(one) = Lookalike::in_plain(&text)
+                {
+                    let message = format!("this text contains {}", one.name());
+                    self.file.warning(
+                        Code::Unlikely,
+                        at,
+                        message,
+                        format!("{}, or put the text in quotes", one.advice()),
+                    );
+                }
+                let is_octal =
+                    matches!(value, Value::Integer(_)) && matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..]);
+                let node = self.anchored(Node { is_octal, ..Node::new(at, value) }, anchor);
                 // A key is its text, whatever it would be as a value.
                 if self.key_is_next() {
                     self.take_key(text.into_owned(), at, merge);
@@ -373,6 +451,11 @@ impl Builder<'_> {
             Some((_, _, true)) => open.merged.push(node),
             Some((key, key_at, false)) => {
                 let entry = Entry { key, key_at, value: node };
+                if let Some(before) = open.map.entries.last()
+                    && is_split_number(before, &entry, self.file)
+                {
+                    return;
+                }
                 let Some(first) = open.map.get_mut(&entry.key) else { return open.map.add(entry) };
                 let message =
                     format!("duplicate key `{}`, first used in line {}", entry.key, first.key_at.line);
@@ -387,114 +470,23 @@ impl Builder<'_> {
     }
 }
 
-/// What a scalar means. `Err`: what is wrong with its tag.
-fn scalar(text: &str, plain: bool, tag: Option<&Tag>) -> Result<Value, String> {
-    let Some(tag) = tag else {
-        return Ok(if plain { resolve(text) } else { Value::Text(text.to_owned()) });
-    };
-    match (tag.core_suffix(), tag.parts()) {
-        (Some("str"), _) | (None, ("!", "") | ("", "!")) => Ok(Value::Text(text.to_owned())),
-        (Some("int" | "float" | "bool" | "null"), _) => Ok(resolve(text)),
-        _ => Err(format!("unknown tag `{}`", tag.original())),
+/// Reports `{price: 0,10}`, which YAML reads as a price of 0 and a key `10` without a value.
+fn is_split_number(before: &Entry, entry: &Entry, file: &File<'_>) -> bool {
+    let start = before.value.at;
+    let may_be = matches!(
+        (&before.value.value, &entry.value.value),
+        (Value::Integer(_) | Value::Decimal(_), Value::Null)
+    ) && entry.key.starts_with(|c: char| c.is_ascii_digit())
+        && entry.key_at.line == start.line
+        && (start.column..start.column + 40).contains(&entry.key_at.column);
+    if !may_be || file.is_full() {
+        return false;
     }
-}
-
-/// What a plain scalar means to YAML 1.1, without its base-60 numbers (`1:30`), which stay texts.
-pub(crate) fn resolve(text: &str) -> Value {
-    match text {
-        "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
-        "true" | "True" | "TRUE" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" => return Value::Flag(true),
-        "false" | "False" | "FALSE" | "no" | "No" | "NO" | "off" | "Off" | "OFF" => {
-            return Value::Flag(false);
-        }
-        _ => {}
-    }
-    let digits: Cow<'_, str> = if text.contains('_') { text.replace('_', "").into() } else { text.into() };
-    if text.starts_with('_') {
-        return Value::Text(text.to_owned());
-    }
-    if let Some(integer) = integer(&digits) {
-        return Value::Integer(integer);
-    }
-    if is_decimal(&digits) { Value::Decimal(digits.into_owned()) } else { Value::Text(text.to_owned()) }
-}
-
-fn integer(text: &str) -> Option<i128> {
-    let (negative, digits) = match text.strip_prefix('-') {
-        Some(rest) => (true, rest),
-        None => (false, text.strip_prefix('+').unwrap_or(text)),
-    };
-    if !digits.starts_with(|c: char| c.is_ascii_digit()) {
-        return None;
-    }
-    let (radix, digits) = match digits.as_bytes() {
-        [b'0', b'x', ..] => (16, &digits[2..]),
-        [b'0', b'b', ..] => (2, &digits[2..]),
-        [b'0', _, ..] => (8, &digits[1..]),
-        _ => (10, digits),
-    };
-    if digits.starts_with(['+', '-']) {
-        return None;
-    }
-    // More than 128 bits is out of every range; it stays a number, so that the message says so.
-    let all_digits = !digits.is_empty() && digits.chars().all(|c| c.is_digit(radix));
-    let value = i128::from_str_radix(digits, radix).ok().or(all_digits.then_some(i128::MAX))?;
-    Some(if negative { -value } else { value })
-}
-
-fn is_decimal(text: &str) -> bool {
-    let body = text.strip_prefix(['-', '+']).unwrap_or(text);
-    if matches!(body, ".inf" | ".Inf" | ".INF" | ".nan" | ".NaN" | ".NAN") {
-        return true;
-    }
-    let (number, exponent) = body.split_once(['e', 'E']).map_or((body, None), |(n, e)| (n, Some(e)));
-    let Some((whole, fraction)) = number.split_once('.') else { return false };
-    let numeric = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
-    let signed =
-        |e: &str| e.strip_prefix(['-', '+']).is_some_and(|digits| !digits.is_empty() && numeric(digits));
-    numeric(whole)
-        && numeric(fraction)
-        && !(whole.is_empty() && fraction.is_empty())
-        && exponent.is_none_or(signed)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn plain_scalars_mean_what_they_mean_to_python() {
-        let cases = [
-            ("", "Null"),
-            ("~", "Null"),
-            ("yes", "Flag(true)"),
-            ("Off", "Flag(false)"),
-            ("y", "Text(\"y\")"),
-            ("12", "Integer(12)"),
-            ("-1_000", "Integer(-1000)"),
-            ("010", "Integer(8)"),
-            ("0x1F", "Integer(31)"),
-            ("0b11", "Integer(3)"),
-            ("08", "Text(\"08\")"),
-            ("1e3", "Text(\"1e3\")"),
-            ("1.5e+3", "Decimal(\"1.5e+3\")"),
-            ("1.5", "Decimal(\"1.5\")"),
-            (".5", "Decimal(\".5\")"),
-            ("5.", "Decimal(\"5.\")"),
-            (".", "Text(\".\")"),
-            (".nan", "Decimal(\".nan\")"),
-            ("-.inf", "Decimal(\"-.inf\")"),
-            ("1:30", "Text(\"1:30\")"),
-            ("1.2.3", "Text(\"1.2.3\")"),
-            ("-", "Text(\"-\")"),
-            ("+", "Text(\"+\")"),
-            ("0x", "Text(\"0x\")"),
-            ("0x-1", "Text(\"0x-1\")"),
-            ("_1", "Text(\"_1\")"),
-            ("30s", "Text(\"30s\")"),
-        ];
-        for (text, expected) in cases {
-            assert_eq!(format!("{:?}", resolve(text)), expected, "{text}");
-        }
-    }
+    let rest = file.line(start.line).chars().skip(start.column - 1);
+    let text: String = rest.take_while(|c| c.is_ascii_alphanumeric() || matches!(c, ',' | '.')).collect();
+    let text = text.trim_end_matches(',');
+    let Some(hint) = comma_hint(text) else { return false };
+    let message = format!("`{text}` is ambiguous: it may be one number, or two entries of this section");
+    file.error(Code::BadForm, Place { length: text.len(), ..start }, message, hint);
+    true
 }

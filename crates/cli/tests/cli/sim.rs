@@ -91,7 +91,7 @@ fn a_directory() {
                       --> s/broken.yml:14:10
                     14 |   - {at: -30s, event: tasks, count: 10, shape: {CPU: 1}, lasts: 2min}
                        |          ^^^^
-                     hint: write a number and a unit, such as `500ms`, `30s`, `5min`, `1h30m` or `1d`
+                     hint: write a positive number and a unit, such as `30s`
 
                     2 errors
             passed  s/good.yaml

@@ -51,7 +51,7 @@ impl Habits {
         let template = &pool.template;
         let text = |key| template.get(key).and_then(Json::as_str);
         let span = |key| {
-            let span = humantime::parse_duration(text(key)?).ok()?;
+            let span = crate::parse_duration(text(key)?).ok()?;
             u64::try_from(span.as_millis()).ok().map(Millis)
         };
         let classes =

@@ -40,12 +40,6 @@ cluster_name: again
               | ^
              hint: set `max_workers`
 
-            warning: `max_workers` is 2, but the minimums of all pools add up to 5 [OSTLER-C030]
-             --> cluster.yaml:2:1
-            2 | cluster_name: 12
-              | ^
-             hint: the maximum takes precedence
-
             error: unknown setting `max_worker` [OSTLER-C010]
              --> cluster.yaml:3:1
             3 | max_worker: 5
@@ -164,7 +158,7 @@ cluster_name: again
                | ^^^^^^^^^^^^
              hint: Ray uses the last one
 
-            20 errors, 3 warnings"#]],
+            20 errors, 2 warnings"#]],
     );
 }
 
@@ -217,7 +211,7 @@ extra: 1
              --> ostler.yaml:6:20
             6 |     poll_interval: 10
               |                    ^^
-             hint: write `10s` for seconds
+             hint: write `10s` for seconds, or `10min` for minutes
 
             error: `workloads.main.auth.mode`: `tokn` is not a valid value [OSTLER-C016]
              --> ostler.yaml:7:18

@@ -12,4 +12,6 @@ mod kuberay;
 mod kubernetes;
 mod polars;
 mod ray_files;
+mod ray_up;
 mod scenarios;
+mod typed;

@@ -402,7 +402,19 @@ head_start_ray_commands:
           | ^^^^^^^^
          hint: run Ostler on the head, with the file that `ray up` puts there: `~/ray_bootstrap_config.yaml`
 
-        1 error"#]];
+        warning: `available_node_types.ray.worker.default.resources.Memory` is a custom resource to Ray, so work that needs `memory` does not launch these machines [OSTLER-C041]
+          --> cluster.yaml:21:31
+        21 |         resources: {"CPU": 2, "Memory": 4096}
+           |                               ^^^^^^^^
+         hint: write `memory`
+
+        warning: `available_node_types.ray.worker.default.resources.Memory`: `4096` means 4096 bytes [OSTLER-C041]
+          --> cluster.yaml:21:41
+        21 |         resources: {"CPU": 2, "Memory": 4096}
+           |                                         ^^^^
+         hint: write `4398046511104` for 4096 GiB
+
+        1 error, 2 warnings"#]];
     check(ray_in(cloud, &[]), only_the_provider);
     let none_of_its_own = "cluster_name: minimal\nprovider:\n    type: local\n    head_ip: a\n    worker_ips: [b, c]\nauth:\n    ssh_user: me\n";
     check(ray_in(none_of_its_own, &[]), expect!["fine"]);

@@ -40,51 +40,51 @@ expect:
         &format!("{SMALL}{timeline}"),
         &[],
         expect![[r#"
-        error: `speed.call_max` is shorter than `call`, which is 1 s [OSTLER-C024]
-         --> s.yaml:6:29
-        6 | speed: {call: 1s, call_max: 500ms}
-          |                             ^^^^^
+            error: `speed.call_max` is shorter than `call`, which is 1 s [OSTLER-C024]
+             --> s.yaml:6:29
+            6 | speed: {call: 1s, call_max: 500ms}
+              |                             ^^^^^
 
-        error: `timeline.at`: `-5s` is not a valid duration [OSTLER-C015]
-         --> s.yaml:8:10
-        8 |   - {at: -5s, event: tasks, shape: {CPU: 1}}
-          |          ^^^
-         hint: write a number and a unit, such as `500ms`, `30s`, `5min`, `1h30m` or `1d`
+            error: `timeline.at`: `-5s` is not a valid duration [OSTLER-C015]
+             --> s.yaml:8:10
+            8 |   - {at: -5s, event: tasks, shape: {CPU: 1}}
+              |          ^^^
+             hint: write a positive number and a unit, such as `30s`
 
-        error: `timeline.at` is after the end of the scenario [OSTLER-C024]
-         --> s.yaml:9:10
-        9 |   - {at: 20min, event: tasks, shape: {CPU: 1}}
-          |          ^^^^^
-         hint: `end` is 10 min: raise it, or let this happen earlier
+            error: `timeline.at` is after the end of the scenario [OSTLER-C024]
+             --> s.yaml:9:10
+            9 |   - {at: 20min, event: tasks, shape: {CPU: 1}}
+              |          ^^^^^
+             hint: `end` is 10 min: raise it, or let this happen earlier
 
-        error: `timeline.until` is before `at` [OSTLER-C024]
-          --> s.yaml:10:54
-        10 |   - {at: 5min, event: tasks, shape: {CPU: 1}, until: 1min}
-           |                                                      ^^^^
+            error: `timeline.until` is before `at` [OSTLER-C024]
+              --> s.yaml:10:54
+            10 |   - {at: 5min, event: tasks, shape: {CPU: 1}, until: 1min}
+               |                                                      ^^^^
 
-        error: `timeline.until` has no meaning without `every` [OSTLER-C024]
-          --> s.yaml:10:54
-        10 |   - {at: 5min, event: tasks, shape: {CPU: 1}, until: 1min}
-           |                                                      ^^^^
-         hint: add `every`; how long something goes on is `lasts`
+            error: `timeline.until` has no meaning without `every` [OSTLER-C024]
+              --> s.yaml:10:54
+            10 |   - {at: 5min, event: tasks, shape: {CPU: 1}, until: 1min}
+               |                                                      ^^^^
+             hint: add `every`; how long something goes on is `lasts`
 
-        error: `timeline.min` is 3, but `max` is only 1 [OSTLER-C020]
-          --> s.yaml:11:45
-        11 |   - {at: 1min, event: bounds, pool: a, min: 3, max: 1}
-           |                                             ^
+            error: `timeline.min` is 3, but `max` is only 1 [OSTLER-C020]
+              --> s.yaml:11:45
+            11 |   - {at: 1min, event: bounds, pool: a, min: 3, max: 1}
+               |                                             ^
 
-        error: `expect.machines`: there is no pool `aa` [OSTLER-C021]
-          --> s.yaml:13:14
-        13 |   machines: {aa: 1}
-           |              ^^
-         hint: did you mean `a`?
+            error: `expect.machines`: there is no pool `aa` [OSTLER-C021]
+              --> s.yaml:13:14
+            13 |   machines: {aa: 1}
+               |              ^^
+             hint: did you mean `a`?
 
-        error: `expect.available`: there is no app `web` [OSTLER-C021]
-          --> s.yaml:14:15
-        14 |   available: {web: 1}
-           |               ^^^
+            error: `expect.available`: there is no app `web` [OSTLER-C021]
+              --> s.yaml:14:15
+            14 |   available: {web: 1}
+               |               ^^^
 
-        8 errors"#]],
+            8 errors"#]],
     );
 }
 

@@ -85,20 +85,14 @@ fn a_minimum_above_the_maximum() {
     check_yaml(
         |yaml| yaml.replace("min_workers: 1", "min_workers: 3"),
         expect![[r#"
-        warning: `max_workers` is 2, but the minimums of all pools add up to 3 [OSTLER-C030]
-         --> DIR/cluster.yaml:2:14
-        2 | max_workers: 2
-          |              ^
-         hint: the maximum takes precedence
+            error: `available_node_types.small.min_workers` is 3, but `max_workers` is only 2 [OSTLER-C020]
+             --> DIR/cluster.yaml:7:45
+            7 |   small: {resources: {CPU: 1}, min_workers: 3, max_workers: 2}
+              |                                             ^
 
-        error: `available_node_types.small.min_workers` is 3, but `max_workers` is only 2 [OSTLER-C020]
-         --> DIR/cluster.yaml:7:45
-        7 |   small: {resources: {CPU: 1}, min_workers: 3, max_workers: 2}
-          |                                             ^
-
-        1 error, 1 warning
-        exit 3
-    "#]],
+            1 error
+            exit 3
+        "#]],
     );
 }
 
