@@ -16,7 +16,7 @@ const STALE_AFTER: Duration = Duration::from_secs(30);
 pub(crate) struct Traces {
     /// The session that had no monitor among this host's processes. A monitor starts before the head's node does.
     searched: Option<String>,
-    /// The monitor of this session was a process of this host, so its status says nothing more.
+    /// The head of this session is among this host's processes, so a status is only left over from a monitor that has ended.
     was_here: Option<String>,
     /// The time in the last status, and when that status was new.
     status: Option<(String, Option<Instant>)>,
@@ -27,9 +27,12 @@ impl Traces {
     pub(crate) async fn find(&mut self, config: &Config, gcs: &Session, session: &str) -> Option<bool> {
         if self.searched.as_deref() != Some(session) {
             let name = session.to_owned();
-            let found = tokio::task::spawn_blocking(move || among_processes(&name)).await.ok().flatten();
-            if found.is_some() {
+            let (found, has_gcs) =
+                tokio::task::spawn_blocking(move || among_processes(&name)).await.unwrap_or_default();
+            if found.is_some() || has_gcs {
                 self.was_here = Some(session.to_owned());
+            }
+            if found.is_some() {
                 return found;
             }
             self.searched = Some(session.to_owned());
@@ -69,10 +72,15 @@ pub(crate) fn is_mirrored_type(name: &str) -> bool {
     id.is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
-fn among_processes(session: &str) -> Option<bool> {
-    let processes = std::fs::read_dir("/proc").ok()?.flatten();
-    let mut commands = processes.filter_map(|process| std::fs::read(process.path().join("cmdline")).ok());
-    commands.find_map(|command| in_command(&String::from_utf8_lossy(&command), session))
+/// What [`in_command`] says of the session's monitor, and whether its GCS is here.
+fn among_processes(session: &str) -> (Option<bool>, bool) {
+    let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let commands = processes.filter_map(|process| std::fs::read(process.path().join("cmdline")).ok());
+    let commands: Vec<String> =
+        commands.map(|command| String::from_utf8_lossy(&command).into_owned()).collect();
+    let is_gcs =
+        |command: &String| command.contains("/gcs_server\0") && command.contains(&format!("/{session}/"));
+    (commands.iter().find_map(|command| in_command(command, session)), commands.iter().any(is_gcs))
 }
 
 /// The monitor's log directory names its session, and it launches nodes if it was given a cluster file.

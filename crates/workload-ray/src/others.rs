@@ -82,7 +82,7 @@ impl Others {
             return;
         }
         let time = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        let signature = format!("{owner}\n{time}");
+        let signature = format!("{owner}\n{time}\n{}\n{}", process_table(), std::process::id());
         if let Err(error) = put(config, &session.caller, SIGNATURE, NAMESPACE, signature.as_bytes()).await {
             tracing::debug!(%error, "could not sign in the GCS");
         }
@@ -92,12 +92,32 @@ impl Others {
     fn may_sign(&mut self, owner: &str, found: &str, now: Instant) -> bool {
         let ours = found.is_empty() || found.split('\n').next() == Some(owner);
         let since = self.signature.take().filter(|(known, _)| known == found).map_or(now, |(_, since)| since);
-        if ours || now - since >= GONE_AFTER {
+        if ours || has_ended(found) || now - since >= GONE_AFTER {
             return true;
         }
         self.signature = Some((found.to_owned(), since));
         false
     }
+}
+
+/// The same for all processes that see each other under the same ids; empty if that is not known.
+fn process_table() -> String {
+    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok();
+    let both = boot.zip(std::fs::read_link("/proc/self/ns/pid").ok());
+    both.map(|(boot, namespace)| format!("{} {}", boot.trim(), namespace.display())).unwrap_or_default()
+}
+
+/// Whether the signature is that of a process of this host that no longer exists.
+fn has_ended(signature: &str) -> bool {
+    let mut lines = signature.split('\n').skip(2);
+    let (table, id) = (lines.next().unwrap_or_default(), lines.next().and_then(|id| id.parse().ok()));
+    let is_gone = |id: i32| {
+        let process = rustix::process::Pid::from_raw(id.max(0));
+        process.is_some_and(|process| {
+            rustix::process::test_kill_process(process) == Err(rustix::io::Errno::SRCH)
+        })
+    };
+    !table.is_empty() && table == process_table() && id.is_some_and(is_gone)
 }
 
 async fn metrics(host: &str, port: u16) -> Option<String> {
@@ -146,6 +166,17 @@ mod tests {
         assert_eq!(launches(&["ray.head.default", head, "small"], "session_1"), Some(false));
         assert_eq!(launches(&["ray.head.default", "small"], "session_1"), Some(true));
         assert_eq!(launches(&["ray.head.default", "small"], "session_2"), None, "of another cluster");
+    }
+
+    #[test]
+    fn an_ostler_that_has_ended_on_this_host_is_gone_at_once() {
+        let may_sign = |table: &str, id: u32| {
+            Others::default().may_sign("b", &format!("a\n1\n{table}\n{id}"), Instant::now())
+        };
+        let unused = 1 << 30;
+        assert!(may_sign(&process_table(), unused));
+        assert!(!may_sign(&process_table(), std::process::id()));
+        assert!(!may_sign("another host", unused));
     }
 
     #[test]
