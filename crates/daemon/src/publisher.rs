@@ -5,7 +5,7 @@ use crate::connections::Connections;
 use crate::notices;
 use crate::sources::within;
 use ostler_lifecycle::{Instance, State, StateName};
-use ostler_model::{Demand, LaunchCause, Pool, PoolId, Timestamp, WorkloadId, WorkloadState};
+use ostler_model::{Demand, EndCause, LaunchCause, Pool, PoolId, Timestamp, WorkloadId, WorkloadState};
 use ostler_planner::Report;
 use ostler_workload::{Event, FailedLaunch, PendingInstance, PendingLaunch, Published};
 use std::collections::BTreeMap;
@@ -138,14 +138,13 @@ pub(crate) fn published<'i>(
                     details: waiting_for(record.state().name()).to_owned(),
                 });
             }
-            State::AllocationFailed { failure } => {
+            _ => {
+                let Some(why) = failure(record) else { continue };
                 let asked = record.history().iter().find(|e| e.state == StateName::Requested);
                 let started = asked.map_or(record.since(), |entered| entered.at);
-                let entry =
-                    failed.entry((record.pool(), &failure.message)).or_insert((0, started, record.since()));
+                let entry = failed.entry((record.pool(), why)).or_insert((0, started, record.since()));
                 *entry = (entry.0 + 1, entry.1.min(started), entry.2.max(record.since()));
             }
-            _ => {}
         }
     }
     published.pending_launches = pending
@@ -169,6 +168,20 @@ pub(crate) fn published<'i>(
         })
         .collect();
     published
+}
+
+/// Why a launch gave no node, if it did not.
+fn failure(record: &Instance) -> Option<&str> {
+    if let State::AllocationFailed { failure } = record.state() {
+        return Some(&failure.message);
+    }
+    let has_joined = || record.history().iter().any(|entered| entered.state == StateName::Running);
+    match record.state().end_cause()? {
+        EndCause::NeverJoined => Some("its node never joined"),
+        EndCause::InstallFailed => Some("its setup failed"),
+        EndCause::Vanished | EndCause::NodeDead if !has_joined() => Some("it stopped before its node joined"),
+        _ => None,
+    }
 }
 
 fn count<'i>(pending: &mut BTreeMap<&'i PoolId, (u32, Timestamp)>, record: &'i Instance) {
@@ -206,4 +219,26 @@ fn infeasible(demand: &Demand, report: &Report) -> Demand {
         }
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ostler_lifecycle::Event;
+    use ostler_model::NodeKind;
+
+    #[test]
+    fn a_machine_that_dies_before_it_joins_is_a_failed_launch() {
+        let after = |events: &[Event]| {
+            let mut record =
+                Instance::adopted("i".into(), 1, "p".into(), NodeKind::Worker, "m".into(), Timestamp(0));
+            for event in events {
+                record.transition(event, Timestamp(1)).expect("it is legal");
+            }
+            failure(&record).is_some()
+        };
+        let gone = || Event::MachineGone { cause: EndCause::Vanished };
+        assert!(after(&[gone()]));
+        assert!(!after(&[Event::NodeUp { node: "n".into() }, gone()]));
+    }
 }

@@ -192,7 +192,12 @@ pub(crate) fn request(launches: &[&Launch], offer: &Offer, interfaces: &Paramete
         parameters.insert(format!("TagSpecification.{n}.ResourceType"), resource.to_owned());
     }
     if let Some(text) = &first.user_data {
-        let text = user_data(text, &values(launches, |launch| &launch.variables));
+        let mut variables = values(launches, |launch| &launch.variables);
+        // The node reports this, so that `ostler status` and `ray status` show which of the offers was launched.
+        let market = if offer.capacity_type == CapacityType::Spot { " (spot)" } else { "" };
+        let launched = offer.instance_type.as_ref().map(|name| format!("{name}{market}"));
+        variables.extend(launched.as_deref().map(|name| ("RAY_CLOUD_INSTANCE_TYPE_NAME", vec![name])));
+        let text = user_data(text, &variables);
         parameters.insert("UserData".to_owned(), base64_encode(text.as_bytes()));
     }
     parameters.extend(offer.instance_type.clone().map(|name| ("InstanceType".to_owned(), name)));
