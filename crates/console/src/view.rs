@@ -339,13 +339,19 @@ fn status_word(status: NodeStatus, language: Language) -> String {
 
 /// Ray marks each node with resources that only it has (`node:10.0.0.1`); they say nothing to a person.
 fn used(node: &Node, words: Vocabulary, language: Language) -> Vec<String> {
-    let plain = node.total.iter().filter(|(name, _)| !name.starts_with("node:"));
+    let plain = node.total.iter().filter(|(name, _)| !name.starts_with("node:") && !is_of_group(name));
     let each = plain.map(|(name, total)| {
         let used = total.saturating_sub(node.available.get(name));
         let (used, total) = (words.amount(name, used), words.amount(name, total));
         tr!(language, "{name} {used} of {total}", "{name} {used} / {total}")
     });
     each.collect()
+}
+
+/// A placement group repeats what it has reserved under names such as `CPU_group_0_ID`.
+fn is_of_group(resource: &str) -> bool {
+    let id = resource.rsplit('_').next().unwrap_or_default();
+    resource.contains("_group_") && id.len() >= 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 fn provider_view(provider: &ProviderStatus, now: Timestamp) -> ProviderView {

@@ -284,7 +284,7 @@ fn explain_machines() {
             node i-0000002a-2 of demo
               running for 1 h
               Reason: in use [kept]
-                It can go once its tasks and actors have ended and the idle timeout has passed.
+                It can go once its tasks and actors have ended, its objects are released and the idle timeout has passed.
 
               node type     cpu
               launched      to reach the minimum

@@ -2,6 +2,7 @@
 
 use super::Because;
 use crate::language::Language;
+use ostler_model::LaunchCause;
 use ostler_packing::decision::Unfit;
 use ostler_packing::ray::problem::Keep;
 use ostler_planner::{DemandReport, InstanceReport, NodeStays, Reason};
@@ -23,7 +24,8 @@ impl Because {
     /// With the smallest change that would let this demand run.
     pub(super) fn of_demand(self, demand: Option<&DemandReport>, language: Language) -> Self {
         let unfits = demand.into_iter().flat_map(|demand| &demand.why);
-        let smallest = unfits.filter_map(|(_, unfit)| pool(unfit)).min();
+        let is_group = demand.is_some_and(|demand| demand.kind == LaunchCause::Gang);
+        let smallest = unfits.filter_map(|(_, unfit)| pool(unfit, is_group)).min();
         Self { advice: smallest.map_or(self.advice, |(_, advice)| language.pick(advice)), ..self }
     }
 }
@@ -34,12 +36,12 @@ const MINIMUM: Advice =
 const fn node(why: Keep) -> Option<Advice> {
     Some(match why {
         Keep::Busy => [
-            "It can go once its tasks and actors have ended and the idle timeout has passed.",
-            "タスクとアクターが終わり、アイドルタイムアウトが過ぎれば削除できる。",
+            "It can go once its tasks and actors have ended, its objects are released and the idle timeout has passed.",
+            "タスクとアクターが終わり、オブジェクトが解放され、アイドルタイムアウトが過ぎれば削除できる。",
         ],
         Keep::NeededByFloor => [
-            "It can go if you ask for less with `request_resources`.",
-            "`request_resources` の要求を減らせば削除できる。",
+            "It can go if you ask for less with `request_resources`. A request stays after its job has ended.",
+            "`request_resources` の要求を減らせば削除できる。要求はジョブの終了後も残る。",
         ],
         Keep::Min => MINIMUM,
         Keep::NotIdleLongEnough => [
@@ -93,13 +95,20 @@ const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
 }
 
 /// How large the change is, and the change.
-const fn pool(unfit: &Unfit) -> Option<(u8, Advice)> {
+const fn pool(unfit: &Unfit, is_group: bool) -> Option<(u8, Advice)> {
     Some(match unfit {
         Unfit::BackingOff => (
             0,
             [
                 "Ostler tries again after the backoff. Another pool that fits would take over at once.",
                 "しばらく後に再試行する。条件に合う別のプールがあれば、すぐにそちらを使う。",
+            ],
+        ),
+        Unfit::PoolAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::GroupAtMax { .. } if is_group => (
+            1,
+            [
+                "It can run if you raise that maximum. Waiting helps only if the whole group fits within it.",
+                "上限を上げれば動かせる。待って動くのは、グループ全体が上限に収まる場合だけ。",
             ],
         ),
         Unfit::PoolAtMax { .. } | Unfit::TotalAtMax { .. } | Unfit::GroupAtMax { .. } => (
