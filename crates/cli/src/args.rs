@@ -45,6 +45,10 @@ pub(crate) enum Command {
     Check(CheckArgs),
     /// Run the autoscaler
     Run(RunArgs),
+    /// Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs
+    Start(RunArgs),
+    /// Stop the Ostler of this host, and give a Ray cluster back to Ray's autoscaler
+    Stop(ConfigurationArgs),
     /// Show the problems, nodes and pending demand of a running Ostler
     Status(StatusArgs),
     /// Explain why a node, pod or request is waiting, kept, removed or refused
@@ -171,6 +175,9 @@ pub(crate) struct RunArgs {
     /// Only report what Ostler would do (Kubernetes clusters), for example next to another autoscaler
     #[arg(long)]
     pub(crate) shadow: bool,
+    /// Take over the workers that Ray's autoscaler launched, as `ostler start` does when it stops that autoscaler
+    #[arg(long, conflicts_with = "file")]
+    pub(crate) take_over: bool,
     /// Log format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub(crate) log_format: Format,

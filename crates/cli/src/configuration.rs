@@ -31,6 +31,15 @@ impl ConfigurationArgs {
         given.expect("the arguments require one of the two")
     }
 
+    /// The Ray cluster file, if that is the configuration.
+    pub(crate) fn ray(&self) -> Option<&Path> {
+        self.ray.as_deref()
+    }
+
+    pub(crate) const fn has_address(&self) -> bool {
+        self.address.is_some()
+    }
+
     /// The same arguments for another command, ready to be pasted into a shell.
     pub(crate) fn to_shell(&self) -> String {
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
@@ -89,9 +98,7 @@ impl Files {
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| {
-        format!("cannot read {}: {error}. Check the path and its permissions [OSTLER-U001]", path.display())
-    })
+    crate::files::config(path).map_err(|trouble| trouble.to_string())
 }
 
 impl Loader for Files {

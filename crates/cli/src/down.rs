@@ -10,6 +10,7 @@ use crate::configuration::{ConfigurationArgs, Files};
 use crate::exit::{Exit, Trouble, say};
 use crate::leadership::{take_store, with_leases};
 use crate::out::Out;
+use crate::processes::running_ostler;
 use crate::run::{runtime, signalled, start_log, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Overrides};
@@ -17,7 +18,7 @@ use ostler_console::unowned_notice;
 use ostler_daemon::{Claims, Connections, Heartbeat, Held, Inventory, Options, RealOutside, StatusStore};
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{CloudId, Millis};
-use ostler_store::{Store, StoreError};
+use ostler_store::{SqliteStore, Store, StoreError};
 use ostler_wire::record_from_text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
@@ -25,8 +26,11 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use watch::{Outcome, Watch};
 
+/// Machines that an unfinished shutdown names one by one.
+const NAMED_MAX: usize = 10;
+
 /// Arguments of `ostler down`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct DownArgs {
     #[command(flatten)]
     configuration: ConfigurationArgs,
@@ -48,7 +52,21 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let mut configuration = files.read().map_err(Trouble::Configuration)?;
     // A shadow has launched nothing.
     configuration.workloads.retain(|workload| !workload.policy.is_shadow());
-    let work = async |held: &[Held], heartbeat| end(configuration.clone(), held, heartbeat, args, out).await;
+    let mut args = args.clone();
+    // It would launch the machines again.
+    if let Some(ostler) = running_ostler(&configuration.store)? {
+        if !args.yes {
+            let store = SqliteStore::open_to_read(&configuration.store.path)?;
+            say(&format!("This stops the Ostler that is running (process {}).", ostler.0));
+            if !Expected::on_record(&store, &configuration)?.confirmed(grace(&configuration, &args))? {
+                return Ok(Exit::No);
+            }
+            args.yes = true;
+        }
+        ostler.stop("Ostler")?;
+        say(&format!("stopped Ostler (process {})", ostler.0));
+    }
+    let work = async |held: &[Held], heartbeat| end(configuration.clone(), held, heartbeat, &args, out).await;
     runtime()?.block_on(with_leases(&configuration, work))
 }
 
@@ -65,8 +83,7 @@ async fn end(
     let lease = ostler_daemon::lease(&configuration.store, held);
     let elsewhere = elsewhere(&*store, &configuration)?;
     let workloads = configuration.workloads.iter().map(|workload| workload.id.clone()).collect();
-    let grace = configuration.workloads.iter().map(|workload| workload.policy.drain_grace).max();
-    let grace = grace.filter(|_| !args.now).unwrap_or_default();
+    let grace = grace(&configuration, args);
     let connections =
         Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
     let inventory = Inventory::take(&*store, &connections).await.map_err(trouble)?;
@@ -103,6 +120,12 @@ async fn end(
     ostler_daemon::run(options, on_status, ending).await.map_err(trouble)?;
     outcome.terminated = outcome.terminated.saturating_sub(expected.gone);
     summary(expected.owned(), &outcome, &elsewhere, args, out)
+}
+
+/// How long running work may take.
+fn grace(configuration: &Configuration, args: &DownArgs) -> Millis {
+    let grace = configuration.workloads.iter().map(|workload| workload.policy.drain_grace).max();
+    grace.filter(|_| !args.now).unwrap_or_default()
 }
 
 fn is_open_launch(record: &Instance) -> bool {
@@ -154,6 +177,24 @@ impl Expected {
         }
         let gone = inventory.records().filter(|(_, record)| is_gone(record)).count();
         Self { owned, unproven: unowned.len(), gone }
+    }
+
+    /// From the records alone, which a running Ostler keeps current.
+    fn on_record(store: &dyn Store, configuration: &Configuration) -> Result<Self, StoreError> {
+        let mut owned: BTreeMap<String, BTreeSet<CloudId>> = BTreeMap::new();
+        for workload in &configuration.workloads {
+            let records = store.load(&workload.id)?.instances;
+            for record in records.iter().filter_map(|(_, text)| record_from_text(text).ok()) {
+                let is_launched = record.launched_for().is_some() || record.name() != record.id();
+                if let Some(cloud) = record.state().cloud().filter(|_| is_launched) {
+                    owned
+                        .entry(format!("{}/{}", workload.id, record.pool()))
+                        .or_default()
+                        .insert(cloud.clone());
+                }
+            }
+        }
+        Ok(Self { owned, unproven: 0, gone: 0 })
     }
 
     fn owned(&self) -> usize {
@@ -217,13 +258,18 @@ fn summary(
                 count_of(vanished)
             ))?;
         }
-        if expected + outcome.terminated == 0 && doubts.is_empty() {
+        if outcome.kept > 0 {
+            out.line(&format!("{} left running, which Ostler did not launch", count_of(outcome.kept)))?;
+        } else if expected + outcome.terminated == 0 && doubts.is_empty() {
             out.line("no machines are running")?;
         }
     } else {
-        for record in &outcome.left {
+        for record in outcome.left.iter().take(NAMED_MAX) {
             let why = record.why.as_ref().map(|why| format!(": {}", why.text)).unwrap_or_default();
             out.line(&format!("{} in {} is still {}{why}", record.instance, record.pool, record.state))?;
+        }
+        if outcome.left.len() > NAMED_MAX {
+            out.line(&format!("and {} more", outcome.left.len() - NAMED_MAX))?;
         }
         out.line(&format!("to continue: ostler down {options}"))?;
     }

@@ -27,6 +27,17 @@ const EXAMPLES: &[(&str, &str)] = &[
          ostler run -f ostler.yaml --shadow",
     ),
     (
+        "start",
+        "# On a Ray head: switch to Ostler, while all work keeps running
+         ostler start --ray ~/ray_bootstrap_config.yaml
+         ostler start -f ostler.yaml",
+    ),
+    (
+        "stop",
+        "# On a Ray head: go back to Ray's autoscaler
+         ostler stop --ray ~/ray_bootstrap_config.yaml",
+    ),
+    (
         "status",
         "ostler status
          # List every node

@@ -44,6 +44,12 @@ pub(crate) enum Trouble {
     Unwritable { path: PathBuf, error: io::Error },
     #[error("cannot read {}: {reason}. Check the path and its permissions [OSTLER-U001]", path.display())]
     Unreadable { path: PathBuf, reason: String },
+    #[error("cannot read {}: {reason} [OSTLER-U001]", path.display())]
+    BadFile { path: PathBuf, reason: String },
+    #[error("cannot start {what}: {reason} [OSTLER-U040]")]
+    NotStarted { what: &'static str, reason: String },
+    #[error("cannot stop {what}: {reason} [OSTLER-U041]")]
+    NotStopped { what: String, reason: String },
     #[error(
         "cannot reach Ostler at {url}: {reason}. Is `ostler run` running? `--api` sets another address \
          [OSTLER-U002]"

@@ -10,24 +10,63 @@ use std::path::{Path, PathBuf};
 const RECORDING_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// Bytes of a configuration; one that is too large to be used is refused by its reader, with a better message.
 const CONFIG_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Bytes that show whether a file is text at all, before the rest is read.
+const SAMPLE: u64 = 4096;
 /// Directories in each other that are looked into for scenarios.
 const DEPTH_MAX: usize = 8;
 /// Recordings that one directory is read for.
 const RECORDINGS_MAX: usize = 100_000;
 
-/// A file's text; `-` is stdin.
+/// A file's text, from UTF-8 or UTF-16; `-` is stdin.
 pub(crate) fn text(path: &Path, bytes_max: u64) -> Result<String, Trouble> {
-    let failed = |reason: String| Trouble::Unreadable { path: path.to_owned(), reason };
+    let failed =
+        |error: std::io::Error| Trouble::Unreadable { path: path.to_owned(), reason: error.to_string() };
+    let bad = |reason: String| Trouble::BadFile { path: path.to_owned(), reason };
+    let too_large = || match bytes_max >> 20 {
+        0 => bad(format!("it is larger than {bytes_max} bytes")),
+        mebibytes => bad(format!("it is larger than {mebibytes} MiB")),
+    };
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(std::io::stdin())
     } else {
-        Box::new(File::open(path).map_err(|error| failed(error.to_string()))?)
+        let file = File::open(path).map_err(failed)?;
+        if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > bytes_max) {
+            return Err(too_large());
+        }
+        Box::new(file)
     };
-    let mut text = String::new();
-    source.take(bytes_max + 1).read_to_string(&mut text).map_err(|error| failed(error.to_string()))?;
-    if text.len() as u64 > bytes_max {
-        return Err(failed(format!("it has more than {bytes_max} bytes")));
+    let (mut source, mut bytes) = (source.take(bytes_max + 1), Vec::new());
+    source.by_ref().take(SAMPLE).read_to_end(&mut bytes).map_err(failed)?;
+    // No text in UTF-8 or UTF-16 has three zero bytes in a row.
+    if bytes.windows(3).any(|three| three == [0; 3]) {
+        return Err(bad("it is not text, or is in UTF-32. Save it as UTF-8".to_owned()));
     }
+    source.read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > bytes_max {
+        return Err(too_large());
+    }
+    decode(bytes).map_err(bad)
+}
+
+/// Windows writes UTF-16 and byte order marks. Without a mark, the zero byte of the first character shows UTF-16.
+fn decode(bytes: Vec<u8>) -> Result<String, String> {
+    let utf_16 = |unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks::<2>();
+        let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+        text.ok().filter(|_| rest.is_empty()).ok_or("it is not valid UTF-16. Save it as UTF-8")
+    };
+    let mut text = match bytes[..] {
+        [0xff, 0xfe, ..] | [_, 0, ..] => utf_16(u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] | [0, _, ..] => utf_16(u16::from_be_bytes)?,
+        _ => String::from_utf8(bytes).map_err(|error| {
+            let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+            format!(
+                "line {} is not valid UTF-8. Save it as UTF-8",
+                valid.split(|byte| *byte == b'\n').count()
+            )
+        })?,
+    };
+    text.drain(..text.len() - text.trim_start_matches('\u{feff}').len());
     Ok(text)
 }
 

@@ -119,7 +119,14 @@ async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
     let configuration = source.first().await;
     wait_for_head(&configuration).await;
     let reloads = source.watch(configuration.clone());
-    Ok(Daemon { configuration, reloads, record: None, down: None, adopt_options: String::new() })
+    Ok(Daemon {
+        configuration,
+        reloads,
+        record: None,
+        down: None,
+        adopt_options: String::new(),
+        take_over: false,
+    })
 }
 
 /// Until the head listens, there is nothing to scale, and nothing to warn about.

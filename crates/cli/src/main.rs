@@ -22,11 +22,13 @@ mod leadership;
 mod manual;
 mod out;
 mod plan;
+mod processes;
 mod progress;
 mod replay;
 mod run;
 mod sim;
 mod snapshot;
+mod start;
 mod starter;
 mod status;
 mod store;
@@ -70,6 +72,8 @@ fn call(command: Command, out: &mut Out) -> Result<Exit, Trouble> {
         Command::Cap(args) => act::cap(&args, out),
         Command::Uncap(args) => act::uncap(&args, out),
         Command::Adopt(args) => adopt::adopt(&args, out),
+        Command::Start(args) => start::start(&args, out),
+        Command::Stop(args) => start::stop(&args, out),
         Command::Down(args) => down::down(&args, out),
         Command::Sim(args) => during("Simulating", || sim::sim(&args, out)),
         Command::Snapshot(args) => during("Reading the cluster", || snapshot::snapshot(args, out)),

@@ -30,10 +30,12 @@ const ERRORS: &[(&str, &str)] = &[
     ("OSTLER-U010", "Nothing has this name."),
     ("OSTLER-U011", "The address of the API is not `http://HOST:PORT`."),
     ("OSTLER-U012", "`ostler down` was called without a terminal and without `--yes`."),
-    ("OSTLER-U013", "`ostler down` was called while Ostler runs."),
+    ("OSTLER-U013", "Ostler runs as a service or on another host, so this command cannot stop it."),
     ("OSTLER-U014", "The directory has no scenarios."),
     ("OSTLER-U015", "`ostler adopt` cannot reach a running Ostler that has no admin token."),
     ("OSTLER-U016", "The running Ostler did not accept the action."),
+    ("OSTLER-U040", "Ostler or Ray's autoscaler did not start. The message names its log."),
+    ("OSTLER-U041", "Ostler or Ray's autoscaler could not be stopped."),
 ];
 
 #[test]

@@ -11,6 +11,7 @@ use ostler_daemon::{
 };
 use ostler_http::Token;
 use std::future::Future;
+use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -34,7 +35,15 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
     let configuration = files.read().map_err(Trouble::Configuration)?;
     runtime()?.block_on(async {
         let reloads = ostler_daemon::watch(files);
-        daemon(Daemon { configuration, reloads, record: args.record, down: Some(down), adopt_options }).await
+        daemon(Daemon {
+            configuration,
+            reloads,
+            record: args.record,
+            down: Some(down),
+            adopt_options,
+            take_over: args.take_over,
+        })
+        .await
     })
 }
 
@@ -48,6 +57,8 @@ pub(crate) struct Daemon {
     pub(crate) down: Option<String>,
     /// The options with which `ostler adopt` finds this Ostler.
     pub(crate) adopt_options: String,
+    /// Take over the workers of Ray's own autoscaler first.
+    pub(crate) take_over: bool,
 }
 
 pub(crate) fn runtime() -> Result<Runtime, Trouble> {
@@ -56,7 +67,7 @@ pub(crate) fn runtime() -> Result<Runtime, Trouble> {
 }
 
 pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
-    let Daemon { configuration, reloads, record, down, adopt_options } = this;
+    let Daemon { configuration, reloads, record, down, adopt_options, take_over } = this;
     let shutdown = signalled()?;
     let mut shutdown = std::pin::pin!(shutdown);
     let heartbeat = Heartbeat::default();
@@ -89,6 +100,10 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
         store = take_store => store?,
         () = &mut shutdown => return Ok(Exit::Done),
     };
+    if take_over {
+        let workers = ostler_daemon::take_over(&configuration).await.map_err(trouble)?;
+        tracing::info!(workers, "took over from Ray's autoscaler");
+    }
     let connections =
         Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
     let options = Options {
@@ -117,6 +132,7 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
             status.set_adopt_options(adopt_options);
             last_status = Some(status.clone());
             standby.lead(status);
+            notify_ready();
         },
         ending,
     )
@@ -139,6 +155,14 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
         None => say_what_stays(last_status.as_deref(), down.as_deref()),
     }
     Ok(Exit::Done)
+}
+
+/// Tells `ostler start`, or systemd for a unit of `Type=notify`, that Ostler runs.
+fn notify_ready() {
+    let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
+    if let Err(error) = UnixDatagram::unbound().and_then(|socket| socket.send_to(b"READY=1", path)) {
+        tracing::debug!(%error, "cannot notify the program that started Ostler");
+    }
 }
 
 /// Machines outlive Ostler, so that it can be restarted. Somebody who only tried it wants to end them.

@@ -71,8 +71,11 @@ fn open(all: &Configuration, id: &ProviderId, config: &ProviderConfig, running: 
         ProviderConfig::Process(config) => Ok(local_provider(&local_config(config), running)?),
         ProviderConfig::Exec(config) => custom::command(config),
         ProviderConfig::Aws(config) => aws::provider(config),
-        ProviderConfig::Ray(config) => logins::ray_nodes(config),
-        ProviderConfig::Ssh(config) => logins::ssh(config),
+        ProviderConfig::Ray(config) => {
+            // Where machines need no proof of ownership, those of another autoscaler must stay out of sight.
+            Ok(Arc::new(logins::ray_provider(config, !all.chosen_sites.contains(id))?))
+        }
+        ProviderConfig::Ssh(config) => Ok(Arc::new(logins::ssh_provider(config)?)),
         ProviderConfig::Webhook(config) => custom::webhook(config),
         ProviderConfig::ClusterApi(config) => kube_machines::cluster_api(config),
         ProviderConfig::NodeClaims(config) => kube_machines::nodeclaims(config),

@@ -16,7 +16,7 @@ pub enum DaemonError {
     Unusable(String),
     /// The API cannot listen.
     #[error(
-        "the API cannot listen on {address}: {reason}. Is another Ostler running? Choose another `api.listen` [OSTLER-D001]"
+        "the API cannot listen on {address}: {reason}. Is another Ostler running? Choose another address with `--listen` or `api.listen` [OSTLER-D001]"
     )]
     Listen {
         /// Where.

@@ -42,6 +42,7 @@ mod sources;
 mod standby;
 mod status_store;
 mod store_writer;
+mod takeover;
 mod vanishing;
 mod words;
 
@@ -61,3 +62,4 @@ pub use sites::check_sites;
 pub use standby::Standby;
 pub use status_store::StatusStore;
 pub use store_writer::{acquire, lease, open_store};
+pub use takeover::take_over;

@@ -1,27 +1,28 @@
 //! Providers whose machines Ostler logs in to.
 
-use crate::connect::Opened;
 use ostler_config::{LoginConfig, RayNodesConfig, SshConfig};
 use ostler_install::{HostKeys, Login};
+use ostler_provider::ProviderError;
 use ostler_provider_ray::RayNodesProvider;
 use ostler_provider_ssh::SshProvider;
-use std::sync::Arc;
 
-pub(crate) fn ssh(config: &SshConfig) -> Opened {
-    let opened = SshProvider::open(ostler_provider_ssh::SshConfig {
+pub(crate) fn ssh_provider(config: &SshConfig) -> Result<SshProvider, ProviderError> {
+    SshProvider::open(ostler_provider_ssh::SshConfig {
         site: config.site.clone(),
         hosts: config.hosts.iter().map(ToString::to_string).collect(),
         login: login(&config.login, HostKeys::Known(config.state_dir.join("known_hosts"))),
         stop_grace: config.stop_grace,
         state_dir: config.state_dir.clone(),
-    });
-    Ok(Arc::new(opened?))
+    })
 }
 
-pub(crate) fn ray_nodes(config: &RayNodesConfig) -> Opened {
+pub(crate) fn ray_provider(
+    config: &RayNodesConfig,
+    lists_rays_workers: bool,
+) -> Result<RayNodesProvider, ProviderError> {
     let provider = config.provider.0.clone();
     let joins_by_itself = provider["disable_node_updaters"] == true;
-    let opened = RayNodesProvider::open(ostler_provider_ray::RayNodesConfig {
+    RayNodesProvider::open(ostler_provider_ray::RayNodesConfig {
         site: config.site.clone(),
         cluster_name: config.cluster_name.clone(),
         python: config.python.clone(),
@@ -31,9 +32,9 @@ pub(crate) fn ray_nodes(config: &RayNodesConfig) -> Opened {
         timeout: config.timeout,
         appears_within: config.appears_within,
         gone_within: config.gone_within,
+        lists_rays_workers,
         provider,
-    });
-    Ok(Arc::new(opened?))
+    })
 }
 
 fn login(config: &LoginConfig, host_keys: HostKeys) -> Login {

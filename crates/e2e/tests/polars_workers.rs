@@ -277,8 +277,6 @@ fn down_ends_the_workers_that_a_stopped_ostler_left() {
     let busy = workers.first().expect("three");
     service.scale_to(&format!(r#"{{"amount": 3, "workers_to_keep": ["{busy}"]}}"#));
 
-    let (code, _, why) = said(&mut service.down(&["--yes"]));
-    assert!(code == Some(3) && why.contains("OSTLER-U013"), "it would launch them again: {why}");
     service.stop();
     assert!(service.log().contains("3 machines keep running"), "{}", service.log());
     assert!(service.log().contains("ostler down -f "), "{}", service.log());

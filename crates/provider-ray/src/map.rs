@@ -42,6 +42,13 @@ impl Machine {
         self.addresses.iter().cloned().collect::<Option<_>>().unwrap_or_default()
     }
 
+    /// Its node type, if it is a worker that Ray's own autoscaler launched.
+    pub(crate) fn rays_node_type(&self) -> Option<&str> {
+        let tag = |name: &str| self.tags.get(name).map(String::as_str);
+        let is_rays = tag(tags::SITE).is_none() && tag("ray-launch-config") != Some("ostler");
+        tag("ray-user-node-type").filter(|_| is_rays && tag("ray-node-type") == Some("worker"))
+    }
+
     /// `None`: it is not of this site. `remembered`: its tags, if the node provider has forgotten them.
     pub(crate) fn read(self, site: &str, remembered: Option<Tags>) -> Option<Result<CloudInstance, String>> {
         // Setting up the head as a worker would end the cluster, whatever was remembered for its id.

@@ -1,11 +1,11 @@
 //! The provider contract on top of a node provider of Ray.
 
 use crate::map::{self, Machine};
-use crate::memory::Memory;
+use crate::memory::{Memory, Tags};
 use crate::process::Bridge;
 use async_trait::async_trait;
 use ostler_install::{Host, Installer, Job, Login, Recipe, Ssh};
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis};
+use ostler_model::{CloudId, FailureClass, InstanceId, LaunchToken, Millis};
 use ostler_provider::launches::{Attempt, Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags, variables,
@@ -46,6 +46,8 @@ pub struct RayNodesConfig {
     pub appears_within: Millis,
     /// A terminated machine has left the list within this time.
     pub gone_within: Millis,
+    /// Also list the workers that Ray's own autoscaler launched under this cluster name.
+    pub lists_rays_workers: bool,
 }
 
 /// Machines from a node provider of Ray.
@@ -58,6 +60,7 @@ struct Inner {
     launches: Launches,
     memory: Memory,
     installer: Option<Installer>,
+    pools: Mutex<Vec<ServedPool>>,
     /// Our machines in the newest list, with their addresses.
     seen: Mutex<BTreeMap<CloudId, Vec<String>>>,
 }
@@ -96,9 +99,27 @@ impl RayNodesProvider {
             launches: Launches::open(&config.state_dir)?,
             memory: Memory::open(config.state_dir.join("tags.json")),
             installer: installer.transpose()?,
+            pools: Mutex::default(),
             seen: Mutex::default(),
             config,
         })))
+    }
+
+    /// From now on, the workers of Ray's own autoscaler count as launched by Ostler, each under a new `name`. Returns how many there are.
+    ///
+    /// # Errors
+    /// The machines cannot be listed.
+    pub async fn take_over(&self, mut name: impl FnMut() -> InstanceId) -> Result<usize, ProviderError> {
+        let mut count = 0;
+        for machine in
+            self.0.machines().await?.iter().filter(|machine| self.0.memory.tags(&machine.id).is_none())
+        {
+            if let Some(tags) = self.0.tags_for_rays(machine, &mut name) {
+                self.0.memory.remember(&machine.id, tags);
+                count += 1;
+            }
+        }
+        Ok(count)
     }
 }
 
@@ -119,7 +140,9 @@ impl Provider for RayNodesProvider {
     }
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
-        pools.iter().try_for_each(|pool| Recipe::of(pool.pool.as_str(), &pool.template).map(drop))
+        pools.iter().try_for_each(|pool| Recipe::of(pool.pool.as_str(), &pool.template).map(drop))?;
+        *self.0.pools.lock().unwrap_or_else(PoisonError::into_inner) = pools.to_vec();
+        Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
@@ -200,8 +223,11 @@ impl Inner {
         let (mut listing, mut seen) = (Listing::default(), BTreeMap::new());
         for machine in machines {
             let (remembered, addresses) = (self.memory.tags(&machine.id), machine.addresses());
-            match machine.read(&self.config.site, remembered) {
-                Some(Ok(instance)) => {
+            let assumed = self.tags_for_rays(&machine, || "".into()).filter(|_| remembered.is_none());
+            let is_launched = assumed.is_none();
+            match machine.read(&self.config.site, remembered.or(assumed)) {
+                Some(Ok(mut instance)) => {
+                    instance.launched_for.take_if(|_| !is_launched);
                     seen.insert(instance.id.clone(), addresses);
                     listing.instances.push(instance);
                 }
@@ -212,6 +238,16 @@ impl Inner {
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
         *self.seen() = seen;
         Ok(listing)
+    }
+
+    /// The tags that a worker of Ray's own autoscaler would have if Ostler had launched it.
+    fn tags_for_rays(&self, machine: &Machine, name: impl FnOnce() -> InstanceId) -> Option<Tags> {
+        let node_type = machine.rays_node_type().filter(|_| self.config.lists_rays_workers)?;
+        let pools = self.pools.lock().unwrap_or_else(PoisonError::into_inner);
+        // Its node type may have left the file since.
+        let pool = pools.iter().find(|pool| pool.pool.as_str() == node_type).or(pools.first())?;
+        let spec = LaunchSpec { pool: node_type.into(), instance: name(), ..pool.trial() };
+        tags::write(&self.config.site, &spec, &LaunchToken::of(&spec.instance, spec.attempt)).ok()
     }
 
     async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {

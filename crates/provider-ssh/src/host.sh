@@ -9,8 +9,8 @@
 # Directories that all users share, and that are not on another host: not their homes.
 file=${OSTLER_HOST_DIR:-/var/tmp}/ostler-$LIFE
 
-# Every process of the machine has the token of its launch in its environment.
-processes() { grep -lzsxF "OSTLER_LAUNCH_TOKEN=$token" /proc/[0-9]*/environ | tr -dc '0-9\n'; }
+# Every process of the machine has the token of its launch in its environment, or its id if Ray's autoscaler started it.
+processes() { grep -lzsxF -e "OSTLER_LAUNCH_TOKEN=$token" -e "RAY_CLOUD_INSTANCE_ID=$id" /proc/[0-9]*/environ | tr -dc '0-9\n'; }
 signal() { for pid in $(processes); do kill "-$1" "$pid" 2>/dev/null; done; }
 
 case $1 in
@@ -32,7 +32,7 @@ claim)
     cat "$file"
     ;;
 end)
-    token=$3 tries=$(($4 * 5))
+    id=$2 token=$3 tries=$(($4 * 5))
     grep -qF "\"id\":\"$2\"" "$file" 2>/dev/null || exit 0
     # If its installation failed, the variables of its commands are still there.
     rm -f ~/.ostler/"$(printf %s "$2" | tr -c 'A-Za-z0-9._-' _)".env

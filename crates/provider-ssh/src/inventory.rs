@@ -39,9 +39,12 @@ pub(crate) struct State {
 pub(crate) fn left_out(dir: &Path, configured: &[String]) -> BTreeSet<String> {
     let files = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let record = |file: DirEntry| serde_json::from_slice::<Record>(&std::fs::read(file.path()).ok()?).ok();
-    // The id is `TOKEN@HOST`.
-    let host = |record: Record| Some(record.claim.id.as_str().split_once('@')?.1.to_owned());
-    files.filter_map(record).filter_map(host).filter(|name| !configured.contains(name)).collect()
+    // The id is `TOKEN@HOST`, or only `HOST` for a worker that was taken over from Ray's autoscaler.
+    let host = |record: Record| {
+        let id = record.claim.id.as_str();
+        id.split_once('@').map_or(id, |(_, host)| host).to_owned()
+    };
+    files.filter_map(record).map(host).filter(|name| !configured.contains(name)).collect()
 }
 
 /// One host.

@@ -13,6 +13,9 @@ pub(crate) struct Claim {
     /// Ends what a search for processes would not find.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stop: Option<String>,
+    /// The address of a node that ran before the claim, which is all that such a node may say about its machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) address: Option<String>,
 }
 
 impl Claim {
@@ -36,7 +39,7 @@ impl Claim {
             kind: tagged.kind,
             phase,
             created_at: None,
-            address: host.to_owned(),
+            address: self.address.clone().unwrap_or_else(|| host.to_owned()),
             notice,
             slice: None,
         };

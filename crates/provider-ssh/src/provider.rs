@@ -5,7 +5,7 @@ use crate::map::Claim;
 use crate::sharing::{Owner, ask_for_one, priority};
 use async_trait::async_trait;
 use ostler_install::{Installer, Job, Login, Recipe, Ssh};
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, PoolId};
+use ostler_model::{CloudId, FailureClass, InstanceId, LaunchToken, Millis, Node, PoolId};
 use ostler_provider::launches::{Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags, variables,
@@ -75,6 +75,54 @@ impl SshProvider {
         let looks = Arc::new(Semaphore::new(LOOKS));
         let (installer, priorities) = (Arc::new(installer), RwLock::default());
         Ok(Self(Arc::new(Inner { config, spots, installer, launches, looks, priorities })))
+    }
+
+    /// Claims the free hosts on which a worker among `nodes` runs already, each under a new `name`. Returns how many there are.
+    ///
+    /// # Errors
+    /// Such a host cannot be reached. Later it would pass for a free one, and its worker would be restarted.
+    pub async fn take_over(
+        &self,
+        pools: &[ServedPool],
+        nodes: &[Node],
+        mut name: impl FnMut() -> InstanceId,
+    ) -> Result<usize, ProviderError> {
+        self.0.look(|_| true).await;
+        let heads: Vec<&str> =
+            nodes.iter().filter(|node| node.head).map(|node| node.address.as_str()).collect();
+        let mut count = 0;
+        for spot in self.0.spots.iter().filter(|spot| spot.state().record.is_none() && !spot.state().taken) {
+            let found = tokio::net::lookup_host((spot.name.as_str(), 0)).await;
+            let addresses: Vec<String> =
+                found.into_iter().flatten().map(|found| found.ip().to_string()).collect();
+            let is_here = |node: &&Node| match &node.cloud {
+                Some(cloud) => cloud.as_str() == spot.name,
+                None => addresses.contains(&node.address) && !heads.contains(&node.address.as_str()),
+            };
+            let Some(node) = nodes.iter().filter(|node| !node.head && node.status.is_up()).find(is_here)
+            else {
+                continue;
+            };
+            let own = pools.iter().find(|pool| node.pool.as_ref() == Some(&pool.pool));
+            let Some(pool) = own.or(pools.first()) else { continue };
+            let spec = LaunchSpec { instance: name(), ..pool.trial() };
+            let claim = Claim {
+                // This is Ray's id for the machine, which its node reports.
+                id: CloudId::new(spot.name.as_str()),
+                tags: tags::write(
+                    &self.0.config.site,
+                    &spec,
+                    &LaunchToken::of(&spec.instance, spec.attempt),
+                )?,
+                stop: Recipe::of(pool.pool.as_str(), &pool.template)?.stop_command(),
+                address: Some(node.address.clone()),
+            };
+            if let Some(error) = spot.state().trouble.clone() {
+                return Err(error);
+            }
+            count += usize::from(spot.claim(self.0.installer.ssh(), &claim).await);
+        }
+        Ok(count)
     }
 }
 
@@ -250,6 +298,7 @@ impl Inner {
                 id: CloudId::new(format!("{token}@{}", spot.name)),
                 tags: tags.clone(),
                 stop: stop.clone(),
+                address: None,
             };
             let is_ours = spot.claim(self.installer.ssh(), &claim).await;
             spot.state().reserved = false;

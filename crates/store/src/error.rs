@@ -169,9 +169,7 @@ impl CommitError {
 pub enum LeaderError {
     /// `OSTLER-S012` A second Ostler on the same store.
     #[error(
-        "this store is in use by {holder} (lease until {} ms since 1970). Stop that Ostler first, or give this one \
-         another `store.path` [OSTLER-S012]",
-        until.0
+        "this store is in use by {holder}. Stop that Ostler first, or give this one another `store.path` [OSTLER-S012]"
     )]
     HeldBy {
         /// Who.

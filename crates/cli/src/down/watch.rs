@@ -32,6 +32,8 @@ pub(super) struct Outcome {
     /// No record is left, and a later listing of every provider has shown no machine of ours.
     pub(super) is_complete: bool,
     pub(super) terminated: usize,
+    /// Machines that stay because Ostler did not launch them.
+    pub(super) kept: usize,
     pub(super) left: Vec<MachineView>,
     pub(super) unowned: Vec<(WorkloadId, Vec<UnownedMachine>)>,
     /// Machines with damaged tags.
@@ -56,10 +58,16 @@ impl Watch {
             outcome.terminated = store.counters().terminated.values().sum::<u64>() as usize;
             let reports =
                 status.workloads.iter().filter_map(|one| Some((&one.workload, one.report.as_ref()?)));
+            let records = reports.clone().flat_map(|(_, report)| &report.instances);
+            outcome.kept = records.filter(|record| record.kept.is_some()).count();
             outcome.unowned =
                 reports.map(|(workload, report)| (workload.clone(), report.unowned.clone())).collect();
             let progress = if !outcome.left.is_empty() {
-                progress(&status, &outcome.left)
+                progress(
+                    &status,
+                    &outcome.left,
+                    Duration::from_millis(self.grace.0).saturating_sub(begun.elapsed()),
+                )
             } else if begun.elapsed() < Duration::from_millis(self.appears_within.0) {
                 format!("waiting {} for machines that were being launched", self.appears_within)
             } else if let Err(why) = self.confirm(outcome).await {
@@ -100,13 +108,16 @@ fn remaining(status: &Status) -> Vec<MachineView> {
     records.zip(views).filter(|(record, _)| record.kept.is_none()).map(|(_, view)| view).collect()
 }
 
-fn progress(status: &Status, left: &[MachineView]) -> String {
+fn progress(status: &Status, left: &[MachineView], grace: Duration) -> String {
     use StateName::{DrainRequested, Draining, Running, UndrainRequested};
     let is_draining = |record: &&MachineView| {
         matches!(record.state, Running | DrainRequested | Draining | UndrainRequested)
     };
     let draining = left.iter().filter(is_draining).count();
     let mut text = format!("{draining} draining, {} terminating", left.len() - draining);
+    if draining > 0 && !grace.is_zero() {
+        text += &format!("; running work has up to {} min left", grace.as_secs().div_ceil(60).max(1));
+    }
     let view = view(status);
     for provider in &view.providers {
         text.extend(

@@ -9,16 +9,16 @@ fn wrong_calls_have_a_code() {
     world.check(
         "stats",
         expect![[r#"
-        --- stderr
-        error: unrecognized subcommand 'stats'
+            --- stderr
+            error: unrecognized subcommand 'stats'
 
-          tip: a similar subcommand exists: 'status'
+              tip: some similar subcommands exist: 'start', 'status'
 
-        Usage: ostler <COMMAND>
+            Usage: ostler <COMMAND>
 
-        For more information, try '--help'. [OSTLER-U000]
-        --- exit 2
-    "#]],
+            For more information, try '--help'. [OSTLER-U000]
+            --- exit 2
+        "#]],
     );
     world.check(
         "run",
@@ -124,6 +124,8 @@ fn help_and_version_are_results() {
           init                Write a first configuration, or convert that of your autoscaler
           check               Check a configuration file
           run                 Run the autoscaler
+          start               Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs
+          stop                Stop the Ostler of this host, and give a Ray cluster back to Ray's autoscaler
           status              Show the problems, nodes and pending demand of a running Ostler
           explain             Explain why a node, pod or request is waiting, kept, removed or refused
           journal             Show past decisions and their reasons

@@ -2,8 +2,10 @@
 
 mod acting;
 mod asking;
+mod background;
 mod calling;
 mod check;
+mod encodings;
 mod hostile;
 mod japanese;
 mod journal;

@@ -119,6 +119,7 @@ impl Account {
             timeout: Millis::secs(60),
             appears_within: Millis(0),
             gone_within: Millis::secs(5),
+            lists_rays_workers: true,
         }
     }
 

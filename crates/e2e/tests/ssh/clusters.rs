@@ -121,10 +121,8 @@ fn a_node_provider_and_the_installer_serve_a_cluster() {
     assert_eq!(nodes, "{}", "no machine is left over");
 }
 
-#[test]
-fn a_cluster_goes_from_ray_up_to_ray_down() {
-    let _alone = alone();
-    step("`ray up`, work on two hosts, `ray down`");
+/// Runs a script of this directory in namespaces of its own. Returns what it printed, and everything that helps to find a fault.
+fn in_namespaces(script: &str) -> (String, String) {
     let dir = tempfile::Builder::new().prefix("o").tempdir_in("/tmp").expect("a directory with a short path");
     let ray = environment("2.60.0").join("bin");
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ssh");
@@ -135,15 +133,49 @@ fn a_cluster_goes_from_ray_up_to_ray_down() {
     let is_root = fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0);
     let own = if is_root { &[][..] } else { &["--user", "--map-current-user", "--keep-caps"] };
     let output = Command::new("timeout")
-        .args(["180", "unshare", "--net", "--pid", "--mount", "--fork", "--kill-child", "--mount-proc"])
+        .args([
+            "--signal=KILL",
+            "480",
+            "unshare",
+            "--net",
+            "--pid",
+            "--mount",
+            "--fork",
+            "--kill-child",
+            "--mount-proc",
+        ])
         .args(own)
-        .args(["bash", &format!("{tests}/up.sh")])
+        .args(["bash", &format!("{tests}/{script}")])
         .current_dir(dir.path())
         .env("PATH", format!("{}:{}:{path}", dir.path().display(), ray.display()))
         .output()
         .expect("it runs");
-    let said = String::from_utf8_lossy(&output.stdout);
-    let log = fs::read_to_string(dir.path().join("1/ostler.log")).unwrap_or_default();
-    let well = said.contains("2 workers worked") && said.ends_with("nodes that are left: {}\n");
-    assert!(well, "{said}\n{}\nOstler:\n{log}", String::from_utf8_lossy(&output.stderr));
+    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    let state = fs::read_dir(dir.path().join("1/.local/state/ostler")).into_iter().flatten().flatten();
+    let logs =
+        state.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|end| end == "log"));
+    let log: String = logs.filter_map(|path| fs::read_to_string(path).ok()).collect();
+    let all = format!("{said}\n{}\nOstler:\n{log}", String::from_utf8_lossy(&output.stderr));
+    (said, all)
+}
+
+#[test]
+fn a_cluster_goes_from_ray_up_to_ray_down() {
+    let _alone = alone();
+    step("`ray up` twice, work on two hosts, `ostler down`, `ray down`");
+    let (said, all) = in_namespaces("up.sh");
+    for part in ["stopped Ostler (process", "2 workers worked", "2 machines terminated"] {
+        assert!(said.contains(part), "{part} is missing in {all}");
+    }
+    assert_eq!(said.matches("stopped Ray's autoscaler").count(), 2, "{all}");
+    assert!(said.ends_with("nodes that are left: {}\n"), "{all}");
+}
+
+#[test]
+fn work_survives_the_switch_from_rays_autoscaler_and_back() {
+    let _alone = alone();
+    step("Ray's autoscaler, `ostler start`, `ostler stop`");
+    let (said, all) = in_namespaces("switch.sh");
+    assert!(said.contains("the actor has survived"), "{all}");
+    said.lines().filter(|line| line.contains(" s: ")).for_each(step);
 }

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use ostler_install::{HostKeys, Login};
 use ostler_model::{CloudId, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
-use ostler_provider::{LaunchSpec, Provider, conformance};
+use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
 use ostler_testkit::ray::{environment, wait_for};
 use serde_json::{Value, json};
@@ -53,6 +53,7 @@ impl Place {
             timeout,
             appears_within: Millis(0),
             gone_within: Millis::secs(5),
+            lists_rays_workers: true,
         }
     }
 
@@ -96,6 +97,26 @@ impl conformance::Subject for Place {
 }
 
 /// The first launch does its work and loses the answer.
+#[tokio::test]
+async fn workers_of_rays_autoscaler_are_listed_and_can_be_taken_over() {
+    let place = Place::new(Value::Null);
+    let machine = |host: &str, kind: &str| json!({"host": host, "tags": {"ray-node-type": kind, "ray-user-node-type": "p"}});
+    let machines = json!({"head": machine("10.0.0.1", "head"), "old": machine("10.0.0.2", "worker")});
+    std::fs::write(place.dir.path().join("nodes.json"), machines.to_string()).expect("it is written");
+    let provider = place.open("ours");
+    provider
+        .configure(&[ServedPool { workload: "w".into(), pool: "p".into(), template: Value::Null }])
+        .expect("valid");
+    let listed = async || {
+        let machines = provider.list().await.expect("a listing").instances;
+        machines.into_iter().map(|machine| (machine.id, machine.launched_for)).collect::<Vec<_>>()
+    };
+    assert_eq!(listed().await, [("old".into(), None)]);
+    assert_eq!(provider.take_over(|| "first".into()).await.expect("a listing"), 1);
+    assert_eq!(provider.take_over(|| "second".into()).await.expect("a listing"), 0);
+    assert_eq!(listed().await, [("old".into(), Some(("first".into(), 1)))]);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_provider_keeps_the_contract() {
     let place = Place::new(Value::Null);

@@ -51,14 +51,15 @@ setup_commands: []
 head_setup_commands: []
 worker_setup_commands: []
 head_start_ray_commands:
+  - ray stop --force
   - ray start --head --port=6379 --num-cpus=0 --include-dashboard=false $ray --autoscaling-config=~/ray_bootstrap_config.yaml
 worker_start_ray_commands:
   - ray start --address=\$RAY_HEAD_IP:6379 $ray --temp-dir=$here/\$OSTLER_INSTANCE_ID
 END
 
-# The one line to change is the one that Ostler prints.
-line=$(ostler check --ray cluster.yaml | grep -- --no-monitor)
-awk -v line="$line" '/--autoscaling-config/ { print line; next } { print }' cluster.yaml >changed.yaml
+# The section is the one that Ostler prints.
+grep -v -e ^head_start_ray_commands -e --autoscaling-config -e 'ray stop' cluster.yaml >changed.yaml
+ostler check --ray cluster.yaml | sed -n '/^head_start_ray_commands/,/^$/p' >>changed.yaml
 ostler check --ray changed.yaml
 
 cat >work.py <<END
@@ -72,6 +73,7 @@ actors = [Work.remote() for _ in range(2)]
 print(len(set(ray.get([actor.where.remote() for actor in actors]))), "workers worked")
 END
 ray up --yes --no-config-cache changed.yaml
-ray exec changed.yaml "python $here/work.py"
+ray up --yes --no-config-cache changed.yaml
+ray exec changed.yaml "python $here/work.py && ostler down --yes --ray ~/ray_bootstrap_config.yaml"
 ray down --yes changed.yaml
 echo "nodes that are left: $(cat nodes.json)"

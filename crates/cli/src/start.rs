@@ -1,0 +1,201 @@
+//! `ostler start` and `ostler stop`: Ostler in the background, in the place of Ray's own autoscaler, and the way back.
+
+mod monitor;
+
+use crate::args::RunArgs;
+use crate::configuration::{ConfigurationArgs, Files};
+use crate::exit::{Exit, Trouble, say};
+use crate::out::Out;
+use crate::processes::{POLL, detached, running_ostler};
+use monitor::Monitor;
+use ostler_config::{Configuration, Overrides, ProviderConfig, WorkloadKind};
+use std::fs::{self, DirBuilder, File};
+use std::io::{Read, Seek, SeekFrom};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::net::UnixDatagram;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+/// How long Ostler may take until it runs. Taking over lists the provider, which may take two minutes.
+const PATIENCE: Duration = Duration::from_secs(180);
+/// Of the log of an Ostler that did not start.
+const LOG_SHOWN: u64 = 8192;
+/// Ostler keeps these of its own, because the other commands must find the same store and cluster.
+const OWN_VARIABLES: [&str; 3] = ["HOME", "XDG_STATE_HOME", "RAY_ADDRESS"];
+
+/// Stops what scales the cluster now, and returns once the new Ostler runs.
+pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    let configuration = read(&args.configuration, Overrides { listen: args.listen, ..Overrides::default() })?;
+    let saved = monitor_file(&configuration);
+    let running = running_monitor(&args.configuration, &configuration);
+    running.iter().try_for_each(Monitor::check_stoppable)?;
+    if let Some(dir) = configuration.store.path.parent() {
+        DirBuilder::new().recursive(true).mode(0o750).create(dir)?;
+    }
+    stop_ostler(&configuration, out)?;
+    if let Some(monitor) = &running {
+        monitor.save(&saved)?;
+        monitor.stop()?;
+        out.line("stopped Ray's autoscaler")?;
+    }
+    let monitor = running.or_else(|| Monitor::saved(&saved));
+    let log = configuration.store.path.with_extension("log");
+    let started = command(args, &configuration, monitor.as_ref()).and_then(|command| launch(command, &log));
+    if started.is_err()
+        && let Some(monitor) = monitor.filter(|monitor| monitor.process.is_some())
+    {
+        say(&monitor
+            .start()
+            .map_or_else(|error| error.to_string(), |_| "Ray's autoscaler runs again".to_owned()));
+    }
+    out.line(&format!("Ostler is running (process {}), with its log in {}", started?, log.display()))?;
+    Ok(Exit::Done)
+}
+
+/// Stops Ostler, and starts Ray's autoscaler again if `ostler start` stopped it.
+pub(crate) fn stop(args: &ConfigurationArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    let configuration = read(args, Overrides::default())?;
+    if !stop_ostler(&configuration, out)? {
+        out.line("Ostler is not running on this host")?;
+    }
+    let saved = monitor_file(&configuration);
+    let is_stopped = |monitor: &Monitor| Monitor::running().all(|other| other.gcs() != monitor.gcs());
+    let monitor = Monitor::saved(&saved).filter(is_stopped);
+    if let Some(monitor) = monitor.filter(|monitor| monitor.cluster_file().is_some()) {
+        // Ray finds the machines of its own node providers by their tags. It knows nothing of Ostler's claims on hosts.
+        let is_tagged = |provider: &ProviderConfig| matches!(provider, ProviderConfig::Ray(_));
+        if !monitor.keeps_workers() || !configuration.providers.values().all(is_tagged) {
+            out.line(&format!(
+                "Ray's autoscaler stays off, because it would restart this cluster's workers. To go back to it, run `ostler \
+                 down {}`, and then `ray up` with a file that does not start Ostler",
+                args.to_shell()
+            ))?;
+            return Ok(Exit::Done);
+        }
+        out.line(&format!("started Ray's autoscaler (process {})", monitor.start()?))?;
+    }
+    let _ = fs::remove_file(saved); // there may be none
+    Ok(Exit::Done)
+}
+
+fn read(args: &ConfigurationArgs, overrides: Overrides) -> Result<Configuration, Trouble> {
+    Files::new(args.clone(), overrides).read().map_err(Trouble::Configuration)
+}
+
+fn monitor_file(configuration: &Configuration) -> PathBuf {
+    configuration.store.path.with_extension("monitor")
+}
+
+/// Returns whether one was running.
+fn stop_ostler(configuration: &Configuration, out: &mut Out) -> Result<bool, Trouble> {
+    let Some(ostler) = running_ostler(&configuration.store)? else { return Ok(false) };
+    ostler.stop("Ostler")?;
+    out.line(&format!("stopped Ostler (process {}); its machines keep running", ostler.0))?;
+    Ok(true)
+}
+
+fn gcs(configuration: &Configuration) -> Option<&str> {
+    configuration.workloads.iter().find_map(|workload| match &workload.kind {
+        WorkloadKind::Ray(ray) => Some(ray.address.as_str()),
+        _ => None,
+    })
+}
+
+/// The monitor with the same cluster file, unless an address says otherwise; or else the one of the configured GCS.
+fn running_monitor(args: &ConfigurationArgs, configuration: &Configuration) -> Option<Monitor> {
+    let address = gcs(configuration)?;
+    let is_chosen =
+        args.has_address() || std::env::var("RAY_ADDRESS").is_ok_and(|address| address.contains(':'));
+    let file = args.ray().and_then(|file| fs::canonicalize(file).ok());
+    let has_file = |monitor: &Monitor| {
+        file.is_some() && monitor.cluster_file().and_then(|file| fs::canonicalize(file).ok()) == file
+    };
+    let found =
+        Monitor::running().filter(|monitor| monitor.serves(address) || !is_chosen && has_file(monitor));
+    found.max_by_key(|monitor| (has_file(monitor), monitor.serves(address)))
+}
+
+/// Whether the monitor launches its workers under the name of the configured cluster.
+fn has_same_name(monitor: &Monitor, configuration: &Configuration) -> Option<bool> {
+    let file = monitor.cluster_file()?;
+    let overrides = Overrides { look_only: true, ..Overrides::default() };
+    let theirs =
+        ostler_config::load_ray(&crate::files::config(&file).ok()?, &file, &|_| None, &overrides).ok()?;
+    Some(theirs.configuration.workloads.first()?.id == configuration.workloads.first()?.id)
+}
+
+/// `ostler run` with the same options. It gets the monitor's environment, which has the Python and the credentials for the cloud.
+fn command(
+    args: &RunArgs,
+    configuration: &Configuration,
+    monitor: Option<&Monitor>,
+) -> Result<Command, Trouble> {
+    let mut command = detached(std::env::current_exe()?);
+    let mut words: Vec<_> = std::env::args_os().skip(1).collect();
+    if let Some(word) = words.iter_mut().find(|word| *word == "start") {
+        *word = "run".into();
+    }
+    command.args(words);
+    let Some(monitor) = monitor else { return Ok(command) };
+    command.envs(monitor.environment.iter().filter(|(name, _)| !OWN_VARIABLES.contains(&name.as_str())));
+    if let Some((programs, path)) = monitor.programs().zip(monitor.environment.get("PATH")) {
+        command.env("PATH", format!("{}:{path}", programs.display()));
+    }
+    if !gcs(configuration).is_some_and(|address| monitor.serves(address)) {
+        command.env("RAY_ADDRESS", monitor.gcs());
+    }
+    let is_new = monitor.process.is_some() && !args.take_over && args.configuration.ray().is_some();
+    if is_new && has_same_name(monitor, configuration) == Some(true) {
+        command.arg("--take-over");
+    }
+    Ok(command)
+}
+
+/// Starts Ostler, waits until it reports that it runs, and returns the id of its process.
+fn launch(mut command: Command, log: &Path) -> Result<u32, Trouble> {
+    let failed = |reason: String| Trouble::NotStarted { what: "Ostler", reason };
+    let output = File::options().append(true).create(true).mode(0o640).open(log);
+    let output = output.map_err(|error| failed(format!("{}: {error}", log.display())))?;
+    let earlier = output.metadata()?.len();
+    let notifications = Notifications::new()?;
+    command.env("NOTIFY_SOCKET", &notifications.path).stderr(output);
+    let mut child = command.spawn().map_err(|error| failed(format!("cannot run `setsid`: {error}")))?;
+    let begun = Instant::now();
+    while notifications.socket.recv(&mut [0; 64]).is_err() {
+        if begun.elapsed() > PATIENCE {
+            child.kill()?;
+        }
+        if let Some(status) = child.try_wait()? {
+            let (mut file, mut last) = (File::open(log)?, Vec::new());
+            file.seek(SeekFrom::Start(earlier.max(file.metadata()?.len().saturating_sub(LOG_SHOWN))))?;
+            file.take(LOG_SHOWN).read_to_end(&mut last)?;
+            say(String::from_utf8_lossy(&last).trim_end());
+            return Err(failed(format!("it ended ({status}); its log is {}", log.display())));
+        }
+    }
+    Ok(child.id())
+}
+
+/// A socket for the readiness protocol of systemd, which `ostler run` speaks.
+struct Notifications {
+    path: PathBuf,
+    socket: UnixDatagram,
+}
+
+impl Notifications {
+    fn new() -> std::io::Result<Self> {
+        // Not in `$TMPDIR`, because the path of a socket must be short.
+        let time = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
+        let path = PathBuf::from(format!("/tmp/ostler-start-{}-{time}", std::process::id()));
+        let this = Self { socket: UnixDatagram::bind(&path)?, path };
+        this.socket.set_read_timeout(Some(POLL))?;
+        Ok(this)
+    }
+}
+
+impl Drop for Notifications {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.path); // the system cleans its temporary directory
+    }
+}

@@ -1,0 +1,75 @@
+//! `start`, `stop` and `down` beside an Ostler that runs.
+
+use crate::site::{Cloud, Site};
+
+/// Stops what a failed test has left in the background.
+struct Started(Site);
+
+impl Drop for Started {
+    fn drop(&mut self) {
+        self.0.call("stop -f ostler.yaml");
+    }
+}
+
+#[test]
+fn a_second_start_replaces_the_first_and_keeps_its_machines() {
+    let cloud = Cloud::new();
+    let Started(site) = &Started(Site::on(&cloud));
+    let (code, said) = site.call("start -f ostler.yaml");
+    assert!(code == 0 && said.starts_with("Ostler is running (process "), "{said}");
+    site.until("the first plan", || site.report().is_object());
+    site.scale_to(2);
+    let machines = cloud.machines();
+
+    site.edit("max: 2000", "max: many");
+    assert_eq!(site.call("start -f ostler.yaml").0, 3);
+    assert_eq!(site.running(), 2, "an invalid file stops nothing");
+    site.edit("max: many", "max: 2000");
+
+    let (code, said) = site.call("start -f ostler.yaml");
+    assert!(code == 0 && said.starts_with("stopped Ostler"), "{said}");
+    site.until("the same workers", || site.running() == 2);
+    assert!(site.call("stop -f ostler.yaml").1.starts_with("stopped Ostler"));
+    assert_eq!(site.call("stop -f ostler.yaml"), (0, "Ostler is not running on this host\n".to_owned()));
+    assert_eq!(cloud.machines(), machines);
+}
+
+#[test]
+fn a_start_that_fails_shows_why() {
+    let Started(site) = &Started(Site::on(&Cloud::new()));
+    std::fs::remove_file(site.path("admin")).expect("it is there");
+    let (code, said) = site.call("start -f ostler.yaml");
+    assert!(code == 3 && said.contains("[OSTLER-D011]") && said.contains("[OSTLER-U040]"), "{said}");
+}
+
+#[test]
+fn down_stops_the_running_ostler_first() {
+    let cloud = Cloud::new();
+    let mut site = Site::on(&cloud);
+    site.start();
+    site.scale_to(2);
+    assert!(site.call("down -f ostler.yaml").1.contains("[OSTLER-U012]"));
+    assert_eq!(site.running(), 2, "nobody has confirmed");
+    let (code, said) = site.call("down -f ostler.yaml --yes");
+    assert!(code == 0 && said.contains("2 machines terminated"), "{said}");
+    assert_eq!((site.finish(), cloud.machines().len()), (0, 0));
+}
+
+#[test]
+fn a_service_is_left_to_systemd() {
+    let cloud = Cloud::new();
+    let site = Site::on(&cloud);
+    let mut service = std::process::Command::new("sh");
+    service.args([
+        "-c",
+        "SYSTEMD_EXEC_PID=$$ exec \"$0\" run -f ostler.yaml 2>log",
+        env!("CARGO_BIN_EXE_ostler"),
+    ]);
+    let mut service = service.current_dir(site.path("")).spawn().expect("it starts");
+    site.until("the first plan", || site.report().is_object());
+    let answers =
+        ["down --yes", "start", "stop"].map(|command| site.call(&format!("{command} -f ostler.yaml")));
+    service.kill().expect("it is our child");
+    service.wait().expect("it ends");
+    assert!(answers.iter().all(|(code, said)| *code == 3 && said.contains("[OSTLER-U013]")), "{answers:?}");
+}
