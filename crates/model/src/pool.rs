@@ -4,10 +4,11 @@ use crate::id::{PoolId, ProviderId, WorkloadId};
 use crate::kube::NodeTemplate;
 use crate::label::Labels;
 use crate::price::Price;
-use crate::quantity::Resources;
+use crate::quantity::{Quantity, Resources};
 use crate::time::Millis;
 use alloc::boxed::Box;
 use alloc::string::String;
+use alloc::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 /// One kind of machine that a workload may have (Ray: node type, worker group).
@@ -44,6 +45,24 @@ pub struct Pool {
     /// What the scheduler sees of its nodes. Kubernetes only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Box<NodeTemplate>>,
+}
+
+impl Pool {
+    /// Its name in the configuration, which all offerings of a pool share.
+    pub fn group(&self) -> &str {
+        self.node.as_ref().and_then(|node| node.group.as_deref()).unwrap_or(self.id.as_str())
+    }
+
+    /// The pool's own limits on resources.
+    pub fn limits(&self) -> impl Iterator<Item = (&Arc<str>, Quantity)> {
+        self.node.iter().flat_map(|node| node.limits.iter())
+    }
+
+    /// What one machine counts toward the pool's own limit on a resource.
+    pub fn capacity(&self, resource: &str) -> Quantity {
+        let declared = self.node.as_ref().map(|node| node.capacity.get(resource));
+        declared.unwrap_or_default().max(self.resources.get(resource))
+    }
 }
 
 /// Is a machine the workload's head or one of its workers?

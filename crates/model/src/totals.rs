@@ -23,7 +23,7 @@ pub struct Totals {
     pub reserve: Millis,
 }
 
-/// One of the [`Totals`].
+/// One of the [`Totals`], or a limit of one pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Total {
@@ -33,6 +33,13 @@ pub enum Total {
     PerHour,
     /// [`Totals::per_month`].
     PerMonth,
+    /// An entry of [`NodeTemplate::limits`](crate::kube::NodeTemplate::limits).
+    OfPool {
+        /// The pool's name in the configuration.
+        pool: Arc<str>,
+        /// The resource.
+        resource: Arc<str>,
+    },
 }
 
 /// What the month has cost. It changes only with the rate, so the passing of time needs no commit.
@@ -77,6 +84,7 @@ impl fmt::Display for Total {
             Self::Resource(name) => write!(f, "`limits.resources.{name}`"),
             Self::PerHour => f.write_str("`limits.per_hour`"),
             Self::PerMonth => f.write_str("`limits.per_month`"),
+            Self::OfPool { pool, resource } => write!(f, "`pools.{pool}.limits.resources.{resource}`"),
         }
     }
 }

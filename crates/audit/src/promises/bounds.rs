@@ -23,6 +23,7 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let mut found: Vec<String> = pools.iter().filter_map(|pool| pool_over(world, pool)).collect();
     found.extend(pools.iter().find_map(|pool| group_over(world, pool)));
     found.extend(limits_exceeded(world, &pools));
+    found.extend(pools.iter().find_map(|pool| own_limit_exceeded(world, pool)));
     let policy = &world.snapshot.policy;
     let all = World::machines(world.after.values(), None);
     if let Some(max) = policy.max_workers.filter(|&max| all > u64::from(max)) {
@@ -52,6 +53,22 @@ fn group_over(world: &World<'_>, id: &PoolId) -> Option<String> {
         world.snapshot.pools.iter().filter(is_member).map(|pool| &pool.id).collect();
     let machines = World::machines(world.after.values().filter(|i| members.contains(i.pool())), None);
     (machines > u64::from(max)).then(|| format!("group {group} has {machines} machines, at most {max}"))
+}
+
+fn own_limit_exceeded(world: &World<'_>, id: &PoolId) -> Option<String> {
+    let pool = world.pool(id)?;
+    pool.limits().next()?;
+    let live: BTreeSet<&PoolId> = world.after.values().map(Instance::pool).collect();
+    let offerings =
+        world.snapshot.pools.iter().filter(|one| one.group() == pool.group() && live.contains(&one.id));
+    let counts: Vec<_> =
+        offerings.map(|one| (one, World::machines(world.after.values(), Some(&one.id)))).collect();
+    let total = |resource: &str| -> i128 {
+        counts.iter().map(|(one, count)| one.capacity(resource).times(*count).as_ten_thousandths()).sum()
+    };
+    let mut taken = pool.limits().filter(|(resource, _)| !pool.capacity(resource).is_zero());
+    let (resource, most) = taken.find(|(resource, most)| total(resource) > most.as_ten_thousandths())?;
+    Some(format!("pool {} would have more than {most} of {resource}", pool.group()))
 }
 
 /// A pool may launch although a limit is exceeded if its machines take nothing of that limit.

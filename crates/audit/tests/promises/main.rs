@@ -529,6 +529,28 @@ fn a_drain_beyond_a_budget() {
 }
 
 #[test]
+fn a_launch_above_the_limit_of_a_pool() {
+    let limited = |snapshot: &mut Snapshot| {
+        let disks =
+            |count| [("example.com/disk", ostler_model::Quantity::units(count))].into_iter().collect();
+        let node = ostler_model::kube::NodeTemplate {
+            group: Some("g".into()),
+            limits: disks(7),
+            capacity: disks(2),
+            ..Default::default()
+        };
+        snapshot.pools.iter_mut().for_each(|pool| pool.node = Some(Box::new(node.clone())));
+    };
+    check(
+        limited,
+        |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
+        expect![[r#"
+            pool g would have more than 7 of example.com/disk [bounds_kept]
+        "#]],
+    );
+}
+
+#[test]
 fn a_launch_above_the_maximum_of_a_group() {
     let grouped = |snapshot: &mut Snapshot| {
         let node = ostler_model::kube::NodeTemplate {

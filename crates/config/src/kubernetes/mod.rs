@@ -214,6 +214,11 @@ settings! {
         /// What a node offers to pods: `cpu`, `memory`, `pods` (110 if not set), `ephemeral-storage`, or devices such as
         /// `nvidia.com/gpu`. A node that lacks one of these is not considered ready.
         resources: NodeResources = ("learned from the pool's nodes");
+        /// What a machine has before Kubernetes reserves its part, such as `{cpu: 4, memory: 16Gi}`. Only the pool's `limits`
+        /// count it.
+        capacity: NodeResources = ("`resources`");
+        /// Limits on the resources of all nodes of this pool together.
+        limits: PoolLimits = ("no limits");
         /// Labels of each node.
         labels: Labels = ("none");
         /// Taints of each node, written as for `kubectl taint`.
@@ -249,6 +254,12 @@ settings! {
         offerings: Named<Offering> = ("one kind of machine");
     }
 
+    /// Limits on all offerings of a pool together. They stop launches; they never remove a node.
+    struct PoolLimits("workloads.NAME.pools.POOL.limits") {
+        /// Totals of the nodes' `capacity`, such as `{cpu: 1000, memory: 1000Gi}`.
+        resources: NodeResources = ("no limit");
+    }
+
     /// Spare capacity.
     struct Headroom("workloads.NAME.pools.POOL.headroom") {
         /// How many pods of this shape must always fit.
@@ -263,6 +274,8 @@ settings! {
         max: Option<u32> = ("the pool's");
         /// What a node offers to pods.
         resources: Option<NodeResources> = ("the pool's");
+        /// What a machine has before Kubernetes reserves its part.
+        capacity: Option<NodeResources> = ("the pool's");
         /// Labels of each node, in addition to those of the pool.
         labels: Labels = ("none");
         /// Taints of each node, instead of those of the pool.

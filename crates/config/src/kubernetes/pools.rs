@@ -30,6 +30,7 @@ pub(super) fn node_pool(
     let known = providers.get(&provider);
     let from_settings = matches!(known, Some(ProviderConfig::Kwok(_) | ProviderConfig::NodeClaims(_)));
     let source = Source { workload, provider: &provider, from_settings, tags: tags.with(&settings.tags) };
+    check_limits(settings, at);
     if settings.offerings.0.is_empty() {
         return vec![source.pool(name.into(), settings.clone(), hash, None)];
     }
@@ -54,6 +55,7 @@ pub(super) fn node_pool(
             max,
             labels,
             resources: own.resources.clone().unwrap_or_else(|| settings.resources.clone()),
+            capacity: own.capacity.clone().unwrap_or_else(|| settings.capacity.clone()),
             taints: own.taints.clone().unwrap_or_else(|| settings.taints.clone()),
             price: own.price.unwrap_or(settings.price),
             prepaid: own.prepaid.unwrap_or(settings.prepaid),
@@ -76,6 +78,21 @@ pub(super) fn node_pool(
         check_bounds(at, ("min", settings.min), ("the sum of the offerings' `max`", settings.min - min));
     }
     pools
+}
+
+/// A limit counts only what the pool declares, not what Ostler learns from its nodes.
+fn check_limits(settings: &NodePool, at: &Cursor<'_>) {
+    let own = settings.offerings.0.iter().flat_map(|(_, own)| own.resources.iter().chain(&own.capacity));
+    let declared = own.chain([&settings.resources, &settings.capacity]);
+    let limits = at.key("limits");
+    let limits = limits.key("resources");
+    for (name, _) in settings.limits.resources.0.iter() {
+        if declared.clone().all(|resources| resources.0.get(name).is_zero()) {
+            let at = limits.key(name);
+            let message = format!("{at} has no effect, because the pool has no `{name}` in its `resources`");
+            at.warning(Code::Conflict, message, "declare what each node has, so that it can be counted");
+        }
+    }
 }
 
 /// What the offerings of a pool have in common.
@@ -112,6 +129,8 @@ impl Source<'_> {
             },
             group,
             group_max,
+            limits: settings.limits.resources.0,
+            capacity: settings.capacity.0,
         };
         let mut template = settings.template;
         let mut pool = Pool {

@@ -81,6 +81,12 @@ pub struct NodeTemplate {
     pub group: Option<Arc<str>>,
     /// The maximum number of nodes over all offerings.
     pub group_max: Option<u32>,
+    /// Limits on the resources of the pool's machines, over all offerings.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub limits: Resources,
+    /// What a machine counts toward `limits`, where that is more than it offers to pods.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub capacity: Resources,
 }
 
 impl KubeNode {

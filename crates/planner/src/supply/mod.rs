@@ -21,12 +21,22 @@ pub(crate) fn allowances<'i>(
     now: Timestamp,
     instances: impl Iterator<Item = &'i Instance>,
 ) -> Vec<Allowance> {
-    let Some(limits) = &policy.limits else { return Vec::new() };
-    let resources = limits.resources.0.iter();
-    let resources = resources.map(|(name, most)| (Total::Resource(name.clone()), most.as_ten_thousandths()));
-    let prices =
-        [(Total::PerHour, limits.per_hour), (Total::PerMonth, limits.monthly_rate(memory.spending, now))];
-    let prices = prices.into_iter().filter_map(|(limit, most)| Some((limit, most?.0.into())));
+    let mut all: Vec<(Total, i128)> = Vec::new();
+    if let Some(limits) = &policy.limits {
+        let resources = limits.resources.iter();
+        all.extend(resources.map(|(name, most)| (Total::Resource(name.clone()), most.as_ten_thousandths())));
+        let prices =
+            [(Total::PerHour, limits.per_hour), (Total::PerMonth, limits.monthly_rate(memory.spending, now))];
+        all.extend(prices.into_iter().filter_map(|(limit, most)| Some((limit, most?.0.into()))));
+    }
+    let of_pools =
+        pools.iter().flat_map(|pool| pool.limits().map(|(name, most)| ((pool.group(), name), most)));
+    all.extend(of_pools.collect::<BTreeMap<_, _>>().into_iter().map(|((pool, resource), most)| {
+        (Total::OfPool { pool: pool.into(), resource: resource.clone() }, most.as_ten_thousandths())
+    }));
+    if all.is_empty() {
+        return Vec::new();
+    }
     let machines = by_pool(pools, memory, instances);
     let allowance = |(limit, most): (Total, i128)| Allowance {
         left: machines.iter().fold(most, |left, &(pool, count)| {
@@ -35,7 +45,7 @@ pub(crate) fn allowances<'i>(
         each: pools.iter().map(|pool| share(&limit, pool)).collect(),
         limit,
     };
-    resources.chain(prices).map(allowance).collect()
+    all.into_iter().map(allowance).collect()
 }
 
 /// What one machine of the pool takes of a limit.
@@ -43,6 +53,8 @@ fn share(limit: &Total, pool: &Pool) -> i128 {
     match limit {
         Total::Resource(name) => pool.resources.get(name).as_ten_thousandths().max(0),
         Total::PerHour | Total::PerMonth => pool.price.0.into(),
+        Total::OfPool { pool: name, .. } if **name != *pool.group() => 0,
+        Total::OfPool { resource, .. } => pool.capacity(resource).as_ten_thousandths().max(0),
     }
 }
 

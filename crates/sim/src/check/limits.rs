@@ -20,6 +20,13 @@ pub(super) fn exceeded(
     {
         return Some(format!("the maximum of {max} of its group"));
     }
+    for (name, most) in pool.limits() {
+        let each =
+            |one: &Pool| i128::from(one.group() == pool.group()) * one.capacity(name).as_ten_thousandths();
+        if exceeds(most.as_ten_thousandths(), &each) {
+            return Some(format!("the limit of {most} {name} of its pool"));
+        }
+    }
     let limits = site.setup.policy.limits.as_ref()?;
     for (name, most) in limits.resources.iter() {
         if exceeds(most.as_ten_thousandths(), &|one| one.resources.get(name).as_ten_thousandths()) {
