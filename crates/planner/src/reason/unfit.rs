@@ -1,37 +1,78 @@
 //! Why pools cannot take some demand.
 
 use super::Vocabulary;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use ostler_model::PoolId;
+use core::cmp::Reverse;
+use ostler_model::{PoolId, Quantity};
 use ostler_packing::decision::Unfit;
+
+/// More offerings of one pool than this are summarized, in at most as many reasons.
+const OFFERINGS_NAMED: usize = 3;
 
 impl Vocabulary {
     /// Pools with the same reason share it, and those that would do but for a limit come first:
     /// `gpu: backing off after a failure`, `head, cpu: no GPU`.
     pub fn unfits(self, why: &[(PoolId, Unfit)]) -> Vec<String> {
-        let mut reasons: Vec<(bool, String, Vec<&str>)> = Vec::new();
-        for (pool, unfit) in why {
+        let mut reasons: Vec<(bool, String, Vec<String>)> = Vec::new();
+        for (pool, unfit) in self.summarize(why) {
             let text = self.unfit(unfit);
             match reasons.iter_mut().find(|(_, known, _)| *known == text) {
-                Some((.., pools)) => pools.push(pool.as_str()),
-                None => reasons.push((!would_fit(unfit), text, alloc::vec![pool.as_str()])),
+                Some((.., pools)) => pools.push(pool),
+                None => reasons.push((!would_fit(unfit), text, alloc::vec![pool])),
             }
         }
         reasons.sort_by_key(|(never, ..)| *never);
         reasons.iter().map(|(_, text, pools)| format!("{}: {text}", pools.join(", "))).collect()
     }
 
+    /// Pools and their reasons. A pool with many offerings is named once, with the reasons that matter most: a limit if there is one,
+    /// and otherwise the most common ones, each for the offering that comes closest.
+    fn summarize(self, why: &[(PoolId, Unfit)]) -> Vec<(String, &Unfit)> {
+        let group = |id: &'_ PoolId| id.as_str().find('/').filter(|_| self == Self::Kubernetes);
+        let same_pool = |a: &(PoolId, Unfit), b: &(PoolId, Unfit)| {
+            group(&a.0).is_some_and(|end| b.0.as_str().starts_with(&a.0.as_str()[..=end]))
+        };
+        let mut all = Vec::new();
+        for offerings in why.chunk_by(same_pool) {
+            let first = &offerings[0].0;
+            let Some(end) = group(first).filter(|_| offerings.len() > OFFERINGS_NAMED) else {
+                all.extend(offerings.iter().map(|(id, unfit)| (id.to_string(), unfit)));
+                continue;
+            };
+            let is_limited = offerings.iter().any(|(_, unfit)| would_fit(unfit));
+            let mut kinds: BTreeMap<String, (usize, &Unfit)> = BTreeMap::new();
+            for (_, unfit) in offerings.iter().filter(|(_, unfit)| would_fit(unfit) == is_limited) {
+                let (count, closest) = kinds.entry(self.kind_of_unfit(unfit)).or_insert((0, unfit));
+                *count += 1;
+                if size(unfit) > size(closest) {
+                    *closest = unfit;
+                }
+            }
+            let mut kinds: Vec<_> = kinds.into_values().collect();
+            kinds.sort_by_key(|(count, _)| Reverse(*count));
+            let (pool, total) = (&first.as_str()[..end], offerings.len());
+            all.extend(kinds.into_iter().take(OFFERINGS_NAMED).map(|(count, unfit)| {
+                (if count == total { pool.to_string() } else { format!("{pool} ({count}/{total})") }, unfit)
+            }));
+        }
+        all
+    }
+
     /// The same for demand that differs in its amounts only.
     pub fn kinds_of_unfit(self, why: &[(PoolId, Unfit)]) -> String {
-        let kind = |unfit: &Unfit| match unfit {
+        why.iter().map(|(pool, unfit)| format!("{pool}: {}; ", self.kind_of_unfit(unfit))).collect()
+    }
+
+    fn kind_of_unfit(self, unfit: &Unfit) -> String {
+        match unfit {
             Unfit::TooLarge { resource, .. } | Unfit::TakenByDaemons { resource, .. } => {
                 format!("not enough {resource}")
             }
             other => self.unfit(other),
-        };
-        why.iter().map(|(pool, unfit)| format!("{pool}: {}; ", kind(unfit))).collect()
+        }
     }
 
     /// What becomes of demand that no pool can take now: does it wait for a limit, or for another configuration?
@@ -98,6 +139,14 @@ impl Vocabulary {
     }
 }
 
+/// What a node has of the resource that is too small.
+fn size(unfit: &Unfit) -> Quantity {
+    match unfit {
+        Unfit::TooLarge { has, .. } | Unfit::TakenByDaemons { has, .. } => *has,
+        _ => Quantity::ZERO,
+    }
+}
+
 /// Would the pool do, were it not for a limit or a failure that passes?
 const fn would_fit(unfit: &Unfit) -> bool {
     matches!(
@@ -108,4 +157,31 @@ const fn would_fit(unfit: &Unfit) -> bool {
             | Unfit::AtLimit { .. }
             | Unfit::BackingOff
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_stay_short_with_300_offerings() {
+        let too_large = |cpu| Unfit::TooLarge {
+            resource: "cpu".into(),
+            asked: Quantity::units(400),
+            has: Quantity::units(cpu),
+        };
+        let of = |unfit: &dyn Fn(i64) -> Unfit| {
+            let offerings = (1..=300).map(|n| (PoolId::new(format!("general/type-{n}")), unfit(n)));
+            let why: Vec<_> = offerings.chain([("gpu/large".into(), Unfit::BackingOff)]).collect();
+            Vocabulary::Kubernetes.unfits(&why).join("; ")
+        };
+        assert_eq!(
+            of(&too_large),
+            "gpu/large: backing off after a failure; general: not enough cpu (400 requested, 300 per node)"
+        );
+        assert_eq!(
+            of(&|n| if n > 200 { Unfit::GroupAtMax { max: 5 } } else { too_large(n) }),
+            "general (100/300): its group is at its maximum of 5 nodes; gpu/large: backing off after a failure"
+        );
+    }
 }
