@@ -207,6 +207,8 @@ pub(crate) fn signalled() -> Result<impl Future<Output = ()>, Trouble> {
 pub(crate) fn start_log(format: Format, filter: &str) {
     use tracing_subscriber::field::MakeExt;
     use tracing_subscriber::{EnvFilter, fmt};
+    // The Kubernetes client logs every failed request. Ostler reports what that means, once.
+    let filter = format!("{filter},kube_client::client=off,kube_runtime=off");
     let filter = EnvFilter::try_from_env("OSTLER_LOG").unwrap_or_else(|_| EnvFilter::new(filter));
     let builder = fmt().with_env_filter(filter).with_writer(std::io::stderr).with_target(false);
     // Ostler outlives its terminal, and reporting a failed write to the same stderr would panic.

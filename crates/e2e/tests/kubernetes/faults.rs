@@ -72,6 +72,7 @@ async fn the_api_server_is_away_for_a_while() {
     assert_eq!(world.see(|seen| seen.nodes.len()), 2, "nothing was removed in the dark");
     world.scale("web", 3).await;
     world.until("a third pod gets its node", |seen| seen.running("web") == 3).await;
+    assert_eq!(world.ostler.times_said("failed with error"), 0, "the client's own lines stay out of the log");
     world.scale("web", 0).await;
     world.until("all nodes go", |seen| seen.nodes.is_empty()).await;
     world.finish(&[]).await;
