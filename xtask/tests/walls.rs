@@ -19,6 +19,7 @@ const RINGS: &[&[&str]] = &[
         "ostler-kube-client",
         "ostler-provider",
         "ostler-replicas",
+        "ostler-savings",
         "ostler-store",
         "ostler-wire",
         "ostler-workload",

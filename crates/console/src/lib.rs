@@ -26,7 +26,7 @@ mod wording;
 mod words;
 
 pub use admin::{ActionError, Admin};
-pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel, ShadowCount};
+pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel, ShadowCount, ShadowSavings};
 pub use search::journal_line;
 pub use stage::{Act, Dial, PodKind, Scene, Stage, Trial};
 pub use unowned::{shell_word, unowned_notice};

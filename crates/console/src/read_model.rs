@@ -103,6 +103,17 @@ pub struct Counters {
     pub pods: BTreeMap<String, PodCounts>,
     /// By workload in shadow mode, and pool.
     pub shadow: BTreeMap<(String, String), ShadowCount>,
+    /// The latest estimate for each workload in shadow mode.
+    pub savings: BTreeMap<String, ShadowSavings>,
+}
+
+/// The nodes of a cluster as they are, and as they would be under Ostler.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct ShadowSavings {
+    /// For an hour, if the pools have prices.
+    pub prices: [Option<f64>; 2],
+    /// Allocatable cores.
+    pub cores: [f64; 2],
 }
 
 /// What Ostler would have done if it were not in shadow mode.

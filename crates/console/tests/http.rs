@@ -406,6 +406,14 @@ async fn metrics_for_a_scraper() {
         # HELP ostler_shadow_removals Nodes that Ostler would have removed if it were not in shadow mode. Each node counts once.
         # TYPE ostler_shadow_removals counter
         ostler_shadow_removals_total{workload="demo",pool="cpu"} 1.0
+        # HELP ostler_shadow_price_per_hour In shadow mode, the price of the nodes that run `now`, and of those that `ostler` would run.
+        # TYPE ostler_shadow_price_per_hour gauge
+        ostler_shadow_price_per_hour{workload="demo",nodes="now"} 2.0
+        ostler_shadow_price_per_hour{workload="demo",nodes="ostler"} 1.5
+        # HELP ostler_shadow_cores In shadow mode, the allocatable cores of the nodes that run `now`, and of those that `ostler` would run.
+        # TYPE ostler_shadow_cores gauge
+        ostler_shadow_cores{workload="demo",nodes="now"} 32.0
+        ostler_shadow_cores{workload="demo",nodes="ostler"} 24.0
         # HELP ostler_demand Demand by kind: `task` (tasks and actors), `gang` (placement groups), `floor` (`request_resources`), `pod`.
         # TYPE ostler_demand gauge
         ostler_demand{workload="batch",kind="floor"} 0.0

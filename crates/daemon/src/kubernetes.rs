@@ -39,7 +39,7 @@ pub(crate) fn workload(config: &WorkloadConfig, kind: &KubernetesConfig) -> Resu
     })
 }
 
-fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config {
+pub(crate) fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config {
     let kube = config.policy.kubernetes().cloned().unwrap_or_default();
     Config {
         connection: connection(&kind.connection),

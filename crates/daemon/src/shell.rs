@@ -87,6 +87,7 @@ pub async fn run(
         sender.clone(),
     )?;
     on_status(status.clone());
+    let _savings = crate::savings::follow(status.clone());
     let (request_broker, mut requests) = RequestBroker::new();
     let mut shell = Shell {
         engine: Engine::new(),

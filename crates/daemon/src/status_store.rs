@@ -4,13 +4,16 @@ use crate::admin::ActionRequest;
 use crate::clock::now;
 use crate::connections::Connections;
 use crate::heartbeat::Heartbeat;
+use crate::savings::{self, History};
 use crate::shadow::Counted;
+use ostler_config::WorkloadConfig;
 use ostler_console::{Counters, JournalLine, ReadModel, Wording, unowned_notice};
 use ostler_engine::Input;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::Cluster;
 use ostler_model::{CloudInstance, InstanceId, Node, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{InstanceReport, Plan, Reason, Report};
+use ostler_savings::{Question, Savings};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,6 +39,7 @@ struct State {
     providers: BTreeMap<ProviderId, ProviderStatus>,
     counters: Counters,
     shadows: BTreeMap<WorkloadId, Counted>,
+    savings: BTreeMap<WorkloadId, History>,
     recent: VecDeque<JournalLine>,
     /// Why the newest configuration is not in force.
     refused_configuration: Option<String>,
@@ -156,6 +160,25 @@ impl StatusStore {
                 count(&mut state.counters, workload, step, event, record(&step.instance));
             }
         }
+    }
+
+    /// The workload's cluster as it was last observed, once there is a plan for it.
+    pub(crate) fn savings_question(&self, config: &WorkloadConfig) -> Option<Question> {
+        let Known { cluster, plan, .. } = self.lock().workloads.get(&config.id)?.clone();
+        let records = plan.iter().flat_map(|plan| &plan.report.instances);
+        let members =
+            records.filter_map(|record| Some((record.node.clone()?, record.pool.clone()))).collect();
+        Some(Question { members, ..savings::question(config, cluster.filter(|_| plan.is_some())?) })
+    }
+
+    pub(crate) fn estimated(&self, workload: &WorkloadId, estimate: &Savings) {
+        let State { savings, counters, .. } = &mut *self.learn();
+        savings.entry(workload.clone()).or_default().add(
+            counters,
+            workload,
+            estimate,
+            std::time::Instant::now(),
+        );
     }
 
     /// An action is in the store.
@@ -369,11 +392,16 @@ impl ReadModel for StatusStore {
                 !takes_actions,
             ));
         }
+        let savings: BTreeMap<_, _> =
+            state.savings.iter().map(|(id, history)| (id.clone(), history.lines.clone())).collect();
         drop(state);
         notices.extend(self.unread_scales());
         notices.extend(self.connections.warnings());
         let whole = |Known { status, nodes, cluster, plan }: Known| {
-            let report = plan.map(|plan| plan.report.clone());
+            let mut report = plan.map(|plan| plan.report.clone());
+            if let Some((report, lines)) = report.as_mut().zip(savings.get(&status.workload)) {
+                report.would.splice(..0, lines.iter().cloned());
+            }
             // Polars' nodes are made from the listings, which include the workers of other clusters.
             let unowned: BTreeSet<_> =
                 report.iter().flat_map(|report| &report.unowned).map(|one| &one.cloud).collect();

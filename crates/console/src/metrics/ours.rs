@@ -155,6 +155,18 @@ metrics! {
             s.add(&[workload, pool], count.removals as f64);
         }
     };
+    "ostler_shadow_price_per_hour" Gauge ["workload", "nodes"] "In shadow mode, the price of the nodes that run `now`, and of those that `ostler` would run." => |f, s| {
+        for (workload, savings) in &f.counters.savings {
+            for (nodes, price) in ["now", "ostler"].into_iter().zip(savings.prices) {
+                price.into_iter().for_each(|price| s.add(&[workload, nodes], price));
+            }
+        }
+    };
+    "ostler_shadow_cores" Gauge ["workload", "nodes"] "In shadow mode, the allocatable cores of the nodes that run `now`, and of those that `ostler` would run." => |f, s| {
+        for (workload, savings) in &f.counters.savings {
+            ["now", "ostler"].into_iter().zip(savings.cores).for_each(|(nodes, cores)| s.add(&[workload, nodes], cores));
+        }
+    };
     "ostler_demand" Gauge ["workload", "kind"] "Demand by kind: `task` (tasks and actors), `gang` (placement groups), `floor` (`request_resources`), `pod`." => |f, s| demand(f, s, |view| view.count);
     "ostler_demand_unplaced" Gauge ["workload", "kind"] "Demand that no pool can take at the moment." => |f, s| demand(f, s, |view| view.unplaced);
     "ostler_faults" Gauge ["workload"] "Inconsistent records that were ignored or corrected." => |f, s| {

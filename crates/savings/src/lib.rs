@@ -1,0 +1,71 @@
+//! What the nodes of a Kubernetes cluster would cost under Ostler.
+//!
+//! `pools` finds a pool for each node, whoever launched it. `world` then lets the real planner work on a copy of the cluster, carries out
+//! each plan at once, and leaves the evicted pods to `scheduler`, until nothing changes. The result is a state that was reached, not a
+//! bound. The copy keeps every constraint of the pods, which a scenario for `ostler sim` cannot.
+
+mod pools;
+mod report;
+mod scheduler;
+#[cfg(test)]
+mod tests;
+mod world;
+
+pub use report::{PoolSavings, Savings, Size, Staying};
+
+use ostler_model::kube::Cluster;
+use ostler_model::{Labels, NodeId, Policy, Pool, PoolId, Price, Timestamp};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use world::World;
+
+/// A cluster that still changes after this many plans does not settle.
+const PLANS_MAX: usize = 1000;
+/// The scheduler may undo a plan, so that a node must be launched again. After this many changes that save nothing, no more is promised.
+const IN_VAIN_MAX: usize = 5;
+/// When the time is up, a replacement that has begun gets this many plans to finish.
+const LATE_PLANS_MAX: usize = 4;
+
+/// A cluster, and how Ostler would scale it.
+#[derive(Debug, Clone)]
+pub struct Question {
+    /// When the cluster was observed.
+    pub now: Timestamp,
+    /// Its nodes and pods.
+    pub cluster: Arc<Cluster>,
+    /// The settings.
+    pub policy: Policy,
+    /// The configured pools. Without any, pools are found from the nodes' labels.
+    pub pools: Vec<Pool>,
+    /// The nodes whose pool is known for certain.
+    pub members: BTreeMap<NodeId, PoolId>,
+}
+
+/// `price` knows what a node with some labels costs. Once `is_late`, the result is what has been reached so far.
+pub fn estimate(
+    question: Question,
+    price: &dyn Fn(&Labels) -> Option<Price>,
+    is_late: &dyn Fn() -> bool,
+) -> Savings {
+    let found = pools::find(&question, price);
+    let mut world = World::new(question, &found);
+    let before = world.members.clone();
+    let mut savings = Savings::of(&found, &before, &world);
+    let (mut late, mut lowest, mut in_vain) = (0, world.price(), 0);
+    for _ in 0..PLANS_MAX {
+        world.step();
+        late += usize::from(is_late());
+        if world.is_complete() {
+            savings = Savings::of(&found, &before, &world);
+            in_vain = if world.price() < lowest { 0 } else { in_vain + usize::from(world.has_changed()) };
+            lowest = lowest.min(world.price());
+        }
+        if world.is_settled() || in_vain >= IN_VAIN_MAX {
+            return Savings { settled: world.is_complete(), ..savings };
+        }
+        if late > 0 && world.is_complete() || late > LATE_PLANS_MAX {
+            break;
+        }
+    }
+    Savings { staying: Vec::new(), ..savings }
+}

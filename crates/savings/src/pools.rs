@@ -1,0 +1,219 @@
+//! Finds the pool of each node: in the configuration, or else from the node's labels.
+
+use crate::Question;
+use ostler_model::kube::{
+    ARCH, HOSTNAME, INSTANCE_TYPE, KubeNode, NodeTemplate, OS, PoolRules, Taint, ZONE, node_labels,
+};
+use ostler_model::{Labels, NodeId, Pool, PoolId, Price, Quantity, Resources};
+use std::collections::BTreeMap;
+
+/// Labels that name the group of a node.
+const GROUPS: [&str; 10] = [
+    "ostler.dev/nodepool",
+    "karpenter.sh/nodepool",
+    "eks.amazonaws.com/nodegroup",
+    "alpha.eksctl.io/nodegroup-name",
+    "cloud.google.com/gke-nodepool",
+    "kubernetes.azure.com/agentpool",
+    "doks.digitalocean.com/node-pool",
+    "kops.k8s.io/instancegroup",
+    "ostler.dev/pool",
+    INSTANCE_TYPE,
+];
+/// Nodes that differ in one of these cannot stand for each other.
+const PLACE: [&str; 4] = [ZONE, "karpenter.sh/capacity-type", ARCH, OS];
+const CONTROL_PLANE: [&str; 2] = ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
+const VIRTUAL: [(&str, &str); 2] =
+    [("type", "virtual-kubelet"), ("eks.amazonaws.com/compute-type", "fargate")];
+const TEMPORARY_TAINTS: [&str; 5] = [
+    "node.kubernetes.io/",
+    "node.cloudprovider.kubernetes.io/",
+    "DeletionCandidateOf",
+    "ToBeDeletedBy",
+    "karpenter.sh/",
+];
+/// A pool that was found from labels has no maximum of its own.
+const NODES_MAX: u32 = 100_000;
+const GIB: f64 = (1 << 30) as f64;
+
+/// The pools, and which nodes they have.
+#[derive(Debug, Default)]
+pub(crate) struct Found {
+    pub(crate) pools: Vec<Pool>,
+    /// By place in `pools`.
+    pub(crate) members: BTreeMap<NodeId, usize>,
+    /// The settings of added offerings, which are those of their configured pool.
+    pub(crate) rules: BTreeMap<PoolId, PoolRules>,
+    /// The number of nodes without a pool, by reason.
+    pub(crate) left_out: BTreeMap<&'static str, usize>,
+    /// If not, the pools' prices only stand for their sizes.
+    pub(crate) has_prices: bool,
+}
+
+pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>) -> Found {
+    let mut found = Found { pools: question.pools.clone(), ..Found::default() };
+    for pool in found.pools.iter_mut().filter(|pool| pool.price.is_zero()) {
+        pool.price = price(&node_labels(pool)).unwrap_or_default();
+    }
+    let nodes = &question.cluster.nodes;
+    found.has_prices = found.pools.iter().any(|pool| !pool.price.is_zero())
+        || nodes.iter().any(|node| price(&node.labels).is_some());
+    let configured = &question.pools;
+    let mut kinds = BTreeMap::new();
+    for node in nodes {
+        if let Some(why) = exclusion(node) {
+            *found.left_out.entry(why).or_default() += 1;
+            continue;
+        }
+        let certain =
+            question.members.get(&node.id).and_then(|id| configured.iter().position(|pool| pool.id == *id));
+        let own = price(&node.labels);
+        let sibling = configured.iter().position(|pool| pool.group() == group(node));
+        let matched = certain.map(|n| (true, n)).or_else(|| best_match(configured, node, sibling.is_some()));
+        // An offering of the same size stands in for a node whose own price is not known.
+        let is_priced = |n: usize| own.is_none() || !found.pools[n].price.is_zero();
+        let pool = match (matched, own) {
+            (Some((true, n)), _) if is_priced(n) => Ok(n),
+            (Some((_, n)), None) => Ok(n),
+            (None, _) if !configured.is_empty() && sibling.is_none() => {
+                Err("in no pool of the configuration")
+            }
+            (None, None) if found.has_prices || !configured.is_empty() => Err("without a price"),
+            (_, own) => {
+                let like = matched.map(|(_, n)| n).or(sibling).map(|n| &configured[n]);
+                let price = own.unwrap_or_else(|| weight(&node.allocatable));
+                let n = *kinds.entry((kind(node), price, like.map(Pool::group))).or_insert(found.pools.len());
+                found.add(n, node, price, like, question);
+                Ok(n)
+            }
+        };
+        match pool {
+            Ok(n) => drop(found.members.insert(node.id.clone(), n)),
+            Err(why) => *found.left_out.entry(why).or_default() += 1,
+        }
+    }
+    found
+}
+
+impl Found {
+    /// Adds a node to the offering at `n`, which it creates if that is the end of the list. `like` is an offering of its configured pool.
+    fn add(&mut self, n: usize, node: &KubeNode, price: Price, like: Option<&Pool>, question: &Question) {
+        if let Some(pool) = self.pools.get_mut(n) {
+            if pool.labels.iter().any(|(key, value)| node.labels.get(key) != Some(value)) {
+                pool.labels.retain(|key, value| node.labels.get(key) == Some(&*value));
+            }
+            pool.max += u32::from(like.is_some());
+            return;
+        }
+        let group = like.map_or(group(node), Pool::group);
+        let instance_type = label(node, INSTANCE_TYPE);
+        let id = PoolId::new(format!("{group}/{instance_type}~{n}"));
+        let rules = like.and_then(|like| question.policy.kubernetes()?.pools.get(&like.id));
+        self.rules.extend(rules.map(|rules| (id.clone(), rules.clone())));
+        let template = NodeTemplate {
+            taints: permanent_taints(node),
+            attach_limits: node.attach_limits.clone(),
+            group: Some(group.into()),
+            group_max: like.and_then(|like| like.node.as_ref()?.group_max),
+            ..NodeTemplate::default()
+        };
+        // A label that names the node, as local volumes use, is not one of the next node.
+        let labels =
+            node.labels.iter().filter(|(key, value)| &***key != HOSTNAME && &***value != node.id.as_str());
+        self.pools.push(Pool {
+            id,
+            workload: crate::world::WORKLOAD.into(),
+            provider: like.map_or_else(|| "cloud".into(), |like| like.provider.clone()),
+            resources: node.allocatable.clone(),
+            labels: labels.map(|(key, value)| (key.clone(), value.clone())).collect(),
+            min: 0,
+            // A type that the configuration does not offer must not grow.
+            max: if like.is_some() { 1 } else { NODES_MAX },
+            idle_timeout: None,
+            priority: like.map_or(0, |like| like.priority),
+            price,
+            launch_hash: String::new(),
+            instance_type: instance_type.to_owned(),
+            node: Some(Box::new(template)),
+        });
+    }
+}
+
+fn label<'a>(node: &'a KubeNode, key: &str) -> &'a str {
+    node.labels.get(key).map_or("", |value| value)
+}
+
+fn group(node: &KubeNode) -> &str {
+    GROUPS.iter().map(|key| label(node, key)).find(|name| !name.is_empty()).unwrap_or("nodes")
+}
+
+/// Why no autoscaler would move its pods.
+fn exclusion(node: &KubeNode) -> Option<&'static str> {
+    if CONTROL_PLANE.iter().any(|key| node.labels.contains_key(*key)) {
+        Some("of the control plane")
+    } else if VIRTUAL.iter().any(|(key, value)| label(node, key) == *value) {
+        Some("without a machine")
+    } else {
+        (!node.ready || node.draining).then_some("not ready or being drained")
+    }
+}
+
+fn permanent_taints(node: &KubeNode) -> Vec<Taint> {
+    let is_permanent = |taint: &&Taint| !TEMPORARY_TAINTS.iter().any(|prefix| taint.key.starts_with(prefix));
+    node.taints.iter().filter(is_permanent).cloned().collect()
+}
+
+/// Nodes of one kind are one offering. Their memory and disks differ a little.
+fn kind(node: &KubeNode) -> impl Ord {
+    let rough = |name: &str, amount: Quantity| match name {
+        "memory" | "ephemeral-storage" => (amount.to_f64() / GIB).round() as i128,
+        _ => amount.as_ten_thousandths(),
+    };
+    let size: Vec<_> = node.allocatable.iter().map(|(name, amount)| (name, rough(name, amount))).collect();
+    (group(node), label(node, INSTANCE_TYPE), PLACE.map(|key| label(node, key)), permanent_taints(node), size)
+}
+
+/// The offering that describes the node best, and whether it is of the node's type. `is_named`: a label of the node names its pool.
+fn best_match(pools: &[Pool], node: &KubeNode, is_named: bool) -> Option<(bool, usize)> {
+    let taints = permanent_taints(node);
+    let rank = |pool: &Pool| {
+        let is_same_type = !pool.instance_type.is_empty() && pool.instance_type == label(node, INSTANCE_TYPE);
+        let declared = pool.node.as_ref().map_or(&[][..], |template| &template.taints);
+        let agrees = |key: &str| pool.labels.get(key).is_none_or(|value| **value == *label(node, key));
+        let belongs = if is_named {
+            pool.group() == group(node) && PLACE.into_iter().all(agrees)
+        } else {
+            pool.labels.keys().all(|key| agrees(key))
+                && taints.len() == declared.len()
+                && declared.iter().all(|taint| taints.contains(taint))
+        };
+        (belongs && (is_same_type || is_of_size(pool, node)))
+            .then_some((is_same_type || pool.instance_type.is_empty(), pool.labels.len()))
+    };
+    let ranked = pools.iter().enumerate().rev().filter_map(|(n, pool)| Some((rank(pool)?, n)));
+    ranked.max_by_key(|(rank, _)| *rank).map(|((is_exact, _), n)| (is_exact, n))
+}
+
+/// What a pool declares is often a little less than its nodes have.
+fn is_of_size(pool: &Pool, node: &KubeNode) -> bool {
+    let is_close = |name: &str| {
+        (0.8..=1.2).contains(&(pool.resources.get(name).to_f64() / node.allocatable.get(name).to_f64()))
+    };
+    let devices = pool
+        .resources
+        .iter()
+        .chain(node.allocatable.iter())
+        .filter(|(name, amount)| name.ends_with("/gpu") && !amount.is_zero());
+    devices.map(|(name, _)| &**name).chain(["cpu", "memory"]).all(is_close)
+}
+
+/// Stands for a price, in the proportions of the large clouds.
+fn weight(resources: &Resources) -> Price {
+    let gpus: f64 =
+        resources.iter().filter(|(name, _)| name.ends_with("/gpu")).map(|(_, amount)| amount.to_f64()).sum();
+    Price(
+        (32_000.0 * resources.get("cpu").to_f64()
+            + 4_000.0 * resources.get("memory").to_f64() / GIB
+            + 1e6 * gpus) as u64,
+    )
+}

@@ -1,0 +1,191 @@
+//! The result, as `ostler savings --format json` writes it.
+
+use crate::pools::Found;
+use crate::world::{Member, World};
+use ostler_model::kube::ZONE;
+use ostler_model::{NodeId, Pool, Price};
+use ostler_planner::{Reason, Vocabulary};
+use serde::Serialize;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+
+/// The nodes of a cluster now, and under Ostler.
+#[derive(Debug, Clone, PartialEq, Default, Serialize)]
+pub struct Savings {
+    /// The nodes that are compared.
+    pub now: Size,
+    /// What Ostler would run in their place.
+    pub ostler: Size,
+    /// The same for each pool that has nodes.
+    pub pools: Vec<PoolSavings>,
+    /// The nodes that would go.
+    pub removed: Vec<NodeId>,
+    /// The number of new nodes, by kind.
+    pub launched: BTreeMap<String, usize>,
+    /// Pods that would move, once or more often.
+    pub moved_pods: usize,
+    /// Pods that are pending now. Neither side counts them.
+    pub pending_pods: usize,
+    /// The number of nodes that neither side counts, by reason.
+    pub left_out: BTreeMap<&'static str, usize>,
+    /// Why Ostler's nodes would not be fewer, the most common reason first.
+    pub staying: Vec<Staying>,
+    /// If not, Ostler was still changing the cluster when the estimate ended.
+    pub settled: bool,
+}
+
+/// Some nodes together.
+#[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
+pub struct Size {
+    /// Their number.
+    pub nodes: usize,
+    /// Their allocatable cores.
+    pub cpu: f64,
+    /// Their allocatable memory, in bytes.
+    pub memory: u64,
+    /// Their price for an hour; `None` without prices.
+    pub price: Option<f64>,
+}
+
+/// One pool now, and under Ostler.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct PoolSavings {
+    /// Its name.
+    pub pool: String,
+    /// Its nodes now.
+    pub now: Size,
+    /// Its nodes under Ostler.
+    pub ostler: Size,
+}
+
+/// Nodes that stay for the same kind of reason.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Staying {
+    /// The number of nodes.
+    pub nodes: usize,
+    /// The reason of one of them.
+    pub example: String,
+}
+
+type Members = BTreeMap<NodeId, Member>;
+
+impl Savings {
+    pub(crate) fn of(found: &Found, before: &Members, world: &World) -> Self {
+        let after = &world.members;
+        let mut groups: BTreeMap<&str, [Vec<&Member>; 2]> = BTreeMap::new();
+        for (side, members) in [before, after].into_iter().enumerate() {
+            members.values().for_each(|member| {
+                groups.entry(found.pools[member.pool].group()).or_default()[side].push(member)
+            });
+        }
+        let pool = |(pool, [now, ostler]): (&str, [Vec<&Member>; 2])| PoolSavings {
+            pool: pool.to_owned(),
+            now: Size::of(found, now),
+            ostler: Size::of(found, ostler),
+        };
+        let mut launched = BTreeMap::new();
+        for (_, member) in after.iter().filter(|(node, _)| !before.contains_key(*node)) {
+            *launched.entry(kind(&found.pools[member.pool])).or_default() += 1;
+        }
+        Self {
+            now: Size::of(found, before.values().collect()),
+            ostler: Size::of(found, after.values().collect()),
+            pools: groups.into_iter().map(pool).collect(),
+            removed: before.keys().filter(|node| !after.contains_key(*node)).cloned().collect(),
+            launched,
+            moved_pods: world.moved.len(),
+            pending_pods: world.ignored,
+            left_out: found.left_out.clone(),
+            staying: staying(world),
+            settled: false,
+        }
+    }
+
+    /// One sentence with both sides.
+    pub fn summary(&self) -> String {
+        let (now, ostler, words) = (self.now, self.ostler, Vocabulary::Kubernetes);
+        let (before, after) = (words.nodes(now.nodes as u64), words.nodes(ostler.nodes as u64));
+        match now.price.zip(ostler.price) {
+            Some((now, ostler)) => {
+                format!(
+                    "Now {now:.2} per hour for {before}; with Ostler {ostler:.2} for {after} ({})",
+                    difference(now, ostler)
+                )
+            }
+            None => format!(
+                "Now {:.0} cores and {:.0} GiB in {before}; with Ostler {:.0} cores ({}) and {:.0} GiB ({}) in {after}",
+                now.cpu,
+                now.gibibytes(),
+                ostler.cpu,
+                difference(now.cpu, ostler.cpu),
+                ostler.gibibytes(),
+                difference(now.gibibytes(), ostler.gibibytes()),
+            ),
+        }
+    }
+}
+
+/// `35% less`
+fn difference(before: f64, after: f64) -> String {
+    let percent = if before > 0.0 { ((before - after) / before * 100.0).round() } else { 0.0 };
+    match percent {
+        1.0.. => format!("{percent}% less"),
+        ..0.0 => format!("{}% more", -percent),
+        _ => "the same".to_owned(),
+    }
+}
+
+/// `general: m7i.large in us-east-1a`
+fn kind(pool: &Pool) -> String {
+    if !pool.id.as_str().contains('~') {
+        return pool.id.to_string();
+    }
+    let size = format!("{:.0} cores", pool.resources.get("cpu").to_f64());
+    let zone = pool.labels.get(ZONE).map(|zone| format!(" in {zone}")).unwrap_or_default();
+    let name = if pool.instance_type.is_empty() { &size } else { &pool.instance_type };
+    if name == pool.group() { format!("{name}{zone}") } else { format!("{}: {name}{zone}", pool.group()) }
+}
+
+fn staying(world: &World) -> Vec<Staying> {
+    let records = world.report.iter().flat_map(|report| &report.instances);
+    let kept =
+        records.filter(|record| record.node.as_ref().is_some_and(|node| world.members.contains_key(node)));
+    let mut kinds: Vec<(_, Staying)> = Vec::new();
+    for reason in kept.filter_map(|record| record.reason.as_ref()) {
+        let kind = (
+            reason.code(),
+            if let Reason::NodeKept { why } = reason { Some(discriminant(why)) } else { None },
+        );
+        match kinds.iter_mut().find(|(known, _)| *known == kind) {
+            Some((_, staying)) => staying.nodes += 1,
+            None => kinds.push((
+                kind,
+                Staying { nodes: 1, example: reason.text(Vocabulary::Kubernetes, world.snapshot.now) },
+            )),
+        }
+    }
+    let mut all: Vec<Staying> = kinds.into_iter().map(|(_, staying)| staying).collect();
+    all.sort_by_key(|one| Reverse(one.nodes));
+    all
+}
+
+impl Size {
+    fn of(found: &Found, members: Vec<&Member>) -> Self {
+        let total = |name: &str| {
+            members.iter().map(|member| member.allocatable.get(name).as_ten_thousandths()).sum::<i128>()
+        };
+        let price: Price = members.iter().map(|member| found.pools[member.pool].price).sum();
+        Self {
+            nodes: members.len(),
+            cpu: total("cpu") as f64 / 1e4,
+            memory: (total("memory") / 10_000) as u64,
+            price: found.has_prices.then_some(price.0 as f64 / 1e6),
+        }
+    }
+
+    /// The memory in GiB.
+    pub fn gibibytes(&self) -> f64 {
+        self.memory as f64 / f64::from(1 << 30)
+    }
+}

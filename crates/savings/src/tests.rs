@@ -1,0 +1,159 @@
+use crate::{Question, Savings, estimate};
+use ostler_model::kube::{
+    AffinityTerm, Cluster, Daemon, Eviction, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, Owner, Pod,
+    PodSpec, PoolRules,
+};
+use ostler_model::{Labels, Policy, Price, Quantity, Resources, Timestamp, WorkloadPolicy};
+use std::sync::Arc;
+
+const NOW: Timestamp = Timestamp(1_800_000_000_000);
+
+fn resources(cpu: i64, pods: i64) -> Resources {
+    [("cpu", cpu), ("memory", cpu << 32), ("pods", pods)]
+        .into_iter()
+        .map(|(name, amount)| (name, Quantity::units(amount)))
+        .collect()
+}
+
+/// A node for each entry, with so many cores and so many pods of one core.
+fn question(nodes: &[(i64, usize)]) -> Question {
+    let spec = PodSpec {
+        namespace: "default".into(),
+        labels: [("app".into(), "web".into())].into(),
+        requests: resources(1, 1),
+        scheduler: "default-scheduler".into(),
+        ..PodSpec::default()
+    };
+    let mut cluster = Cluster { specs: vec![spec], ..Cluster::default() };
+    let owner = Arc::new(Owner { kind: "ReplicaSet".into(), name: "web".into(), uid: "web".into() });
+    for (n, &(cpu, pods)) in nodes.iter().enumerate() {
+        let name = format!("node-{n}");
+        let labels = [
+            (HOSTNAME, name.clone()),
+            (INSTANCE_TYPE, cpu.to_string()),
+            ("karpenter.sh/nodepool", "general".to_owned()),
+        ];
+        cluster.nodes.push(KubeNode {
+            id: name.as_str().into(),
+            labels: labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
+            taints: Vec::new(),
+            unschedulable: false,
+            allocatable: resources(cpu, 110),
+            attach_limits: Default::default(),
+            features: Default::default(),
+            ready: true,
+            ready_since: Timestamp(0),
+            created_at: Timestamp(0),
+            draining: false,
+            held: None,
+        });
+        cluster.pods.extend((0..pods).map(|pod| Pod {
+            name: format!("web-{n}-{pod}").into(),
+            uid: format!("web-{n}-{pod}").into(),
+            spec: 0,
+            node: Some(name.as_str().into()),
+            nominated: None,
+            created_at: Timestamp(0),
+            terminating: false,
+            ignored: None,
+            owner: Some(owner.clone()),
+            eviction: Eviction::default(),
+        }));
+    }
+    let policy = Policy {
+        workload: WorkloadPolicy::Kubernetes(Box::default()),
+        upscaling_speed_percent: u32::MAX,
+        ..Policy::default()
+    };
+    Question { now: NOW, cluster: Arc::new(cluster), policy, pools: Vec::new(), members: Default::default() }
+}
+
+/// A core costs 0.1.
+fn price(labels: &Labels) -> Option<Price> {
+    Some(Price(labels.get(INSTANCE_TYPE)?.parse::<u64>().ok()? * 100_000))
+}
+
+fn run(question: Question) -> Savings {
+    estimate(question, &price, &|| false)
+}
+
+#[test]
+fn underused_nodes_are_merged() {
+    let savings = run(question(&[(4, 1); 8]));
+    assert_eq!(savings.summary(), "Now 3.20 per hour for 8 nodes; with Ostler 0.80 for 2 nodes (75% less)");
+    assert_eq!((savings.removed.len(), savings.moved_pods, savings.settled), (6, 6, true));
+
+    let unpriced = estimate(question(&[(4, 1); 8]), &|_| None, &|| false);
+    assert_eq!(
+        unpriced.summary(),
+        "Now 32 cores and 128 GiB in 8 nodes; with Ostler 8 cores (75% less) and 32 GiB (75% less) in 2 nodes"
+    );
+}
+
+#[test]
+fn a_large_node_is_replaced_and_daemon_sets_take_their_room() {
+    let plain = run(question(&[(32, 4), (4, 4)]));
+    assert!(plain.ostler.price == Some(0.8) && plain.removed.contains(&"node-0".into()), "{plain:?}");
+
+    let mut with_daemon = question(&[(32, 4), (4, 4)]);
+    let cluster = Arc::make_mut(&mut with_daemon.cluster);
+    cluster.specs.push(PodSpec { labels: Labels::new(), ..cluster.specs[0].clone() });
+    cluster.daemons.push(Daemon { name: "logs".into(), spec: 1 });
+    assert_eq!(run(with_daemon).ostler.price, Some(1.2));
+}
+
+#[test]
+fn what_keeps_a_node_in_the_cluster_keeps_it_here() {
+    let mut apart = question(&[(4, 1); 3]);
+    Arc::make_mut(&mut apart.cluster).specs[0].anti_affinity = vec![AffinityTerm {
+        selector: Some(LabelSelector::default()),
+        namespaces: ["default".into()].into(),
+        namespace_selector: None,
+        topology: HOSTNAME.into(),
+    }];
+    let mut protected = question(&[(4, 1); 3]);
+    Arc::make_mut(&mut protected.cluster).pods.iter_mut().for_each(|pod| pod.eviction.safe = Some(false));
+    let mut disabled = question(&[(4, 1); 3]);
+    disabled.pools = crate::pools::find(&disabled, &price).pools;
+    if let WorkloadPolicy::Kubernetes(kube) = &mut disabled.policy.workload {
+        kube.pools.insert(disabled.pools[0].id.clone(), PoolRules { keep: true, ..PoolRules::default() });
+    }
+    for question in [apart, protected, disabled] {
+        let savings = run(question);
+        assert_eq!(
+            (savings.ostler, savings.moved_pods, savings.staying[0].nodes),
+            (savings.now, 0, 3),
+            "{savings:?}"
+        );
+    }
+}
+
+#[test]
+fn pods_that_the_scheduler_places_badly_still_all_get_a_node() {
+    // The pods that may run anywhere are drawn to the large nodes, which the others need.
+    let mut question = question(&[[(16, 5); 10], [(4, 1); 10], [(4, 1); 10], [(4, 1); 10]].concat());
+    let cluster = Arc::make_mut(&mut question.cluster);
+    let node_selector = [(INSTANCE_TYPE.into(), "16".into())].into();
+    cluster.specs.push(PodSpec { node_selector, ..cluster.specs[0].clone() });
+    cluster.pods[..50].iter_mut().for_each(|pod| pod.spec = 1);
+    cluster.pods.reverse();
+    let savings = run(question);
+    assert!(savings.settled && (80.0..=112.0).contains(&savings.ostler.cpu), "{savings:?}");
+}
+
+#[test]
+fn pending_pods_and_nodes_without_a_price_are_left_out() {
+    let mut question = question(&[(4, 4), (4, 1), (4, 4)]);
+    let cluster = Arc::make_mut(&mut question.cluster);
+    cluster.nodes[2].labels.insert(INSTANCE_TYPE.into(), "unknown".into());
+    cluster.pods[4].node = None;
+    let savings = run(question);
+    assert_eq!((savings.now.nodes, savings.ostler.nodes, savings.pending_pods), (2, 1, 1));
+    assert_eq!(savings.left_out, [("without a price", 1)].into());
+}
+
+#[test]
+fn an_estimate_that_is_cut_short_says_so_and_has_no_half_replacement() {
+    let savings = estimate(question(&[(32, 4), (4, 4)]), &price, &|| true);
+    assert!(!savings.settled && savings.ostler.price <= savings.now.price, "{savings:?}");
+}

@@ -1,0 +1,285 @@
+//! A copy of a cluster in which every plan comes true at once: launched nodes are ready, and drained ones gone.
+
+use crate::Question;
+use crate::pools::Found;
+use crate::scheduler::schedule;
+use ostler_lifecycle::{Event, Instance, StateName};
+use ostler_model::kube::{Cluster, Eviction, HOSTNAME, KubeNode, Owner, Pod, Share, node_labels};
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeId, NodeKind, NodeStatus, Observed,
+    Pool, Price, Resources, WorkloadPolicy, WorkloadState,
+};
+use ostler_packing::pods::ledger::Ledger;
+use ostler_planner::{Memory, Report, Snapshot};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+pub(crate) const WORKLOAD: &str = "cluster";
+const STEP: Millis = Millis::secs(60);
+/// After a plan that changes nothing, this much time passes, so that whatever it waited for is over.
+const WAIT: Millis = Millis::secs(3600);
+/// The plans without a change after which a cluster has settled, and the same if each examines only a part of the nodes.
+const QUIET_PLANS: [usize; 2] = [2, 8];
+
+/// A node of a pool.
+#[derive(Debug, Clone)]
+pub(crate) struct Member {
+    /// By place in the pools.
+    pub(crate) pool: usize,
+    pub(crate) allocatable: Resources,
+    record: Instance,
+}
+
+pub(crate) struct World {
+    /// Without the state, the listings and the records, which are filled in for each plan.
+    pub(crate) snapshot: Snapshot,
+    cluster: Arc<Cluster>,
+    pub(crate) members: BTreeMap<NodeId, Member>,
+    /// The ids of the pods that were evicted.
+    pub(crate) moved: BTreeSet<Arc<str>>,
+    /// Pods that were pending from the start, and are left out.
+    pub(crate) ignored: usize,
+    pub(crate) report: Option<Report>,
+    pending: usize,
+    may_remove: bool,
+    is_replacing: bool,
+    quiet: usize,
+}
+
+impl World {
+    pub(crate) fn new(question: Question, found: &Found) -> Self {
+        let Question { now, mut cluster, mut policy, .. } = question;
+        // What only paces the changes is taken out, so that a large cluster needs few plans. What forbids them stays.
+        if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
+            kube.shadow = false;
+            (kube.unneeded, kube.delay_after_add) = (Millis(0), Millis(0));
+            kube.budgets.retain(|budget| {
+                matches!(budget.nodes, Share::Count(0) | Share::Percent(0)) && budget.windows.is_empty()
+            });
+            kube.pools.extend(found.rules.clone());
+            kube.pools.values_mut().for_each(|rules| (rules.unneeded, rules.max_age) = (None, None));
+        }
+        policy.ownership.shared.clear();
+        let may_remove = policy.kubernetes().is_some_and(|kube| kube.scale_down);
+        let ignored = cluster.pods.iter().filter(|pod| pod.waits() && !pod.is_of_node()).count();
+        let state = Arc::make_mut(&mut cluster);
+        state.pods.retain(|pod| pod.node.is_some() && !pod.terminating);
+        state.requests.clear();
+        let snapshot = Snapshot {
+            now,
+            workload: found.pools.first().map_or_else(|| WORKLOAD.into(), |pool| pool.workload.clone()),
+            pools: policy.pools_at(&found.pools, now),
+            policy,
+            memory: Memory { serial: found.members.len() as u64, ..Memory::default() },
+            state: None,
+            listings: BTreeMap::new(),
+            reports: Vec::new(),
+            instances: Vec::new(),
+        };
+        let members =
+            cluster.nodes.iter().filter_map(|node| Some((node, *found.members.get(&node.id)?))).zip(1..);
+        let members = members
+            .map(|((node, pool), serial)| (node.id.clone(), Member::new(&snapshot, node, pool, serial)))
+            .collect();
+        Self {
+            snapshot,
+            cluster,
+            members,
+            moved: BTreeSet::new(),
+            ignored,
+            report: None,
+            pending: 0,
+            may_remove,
+            is_replacing: false,
+            quiet: 0,
+        }
+    }
+
+    /// Every pod has a node, and no replacement is half done.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.pending == 0 && !self.is_replacing
+    }
+
+    pub(crate) const fn has_changed(&self) -> bool {
+        self.quiet == 0
+    }
+
+    pub(crate) fn price(&self) -> (Price, usize) {
+        (self.members.values().map(|member| self.snapshot.pools[member.pool].price).sum(), self.members.len())
+    }
+
+    pub(crate) fn is_settled(&self) -> bool {
+        self.quiet >= QUIET_PLANS[usize::from(self.snapshot.memory.kube.turn.is_some())]
+    }
+
+    /// Plans once, and carries the plan out.
+    pub(crate) fn step(&mut self) {
+        self.snapshot.now = self.snapshot.now + if self.quiet == 1 { WAIT } else { STEP };
+        // In a real cluster, pods get their nodes long before the next node has been unneeded for long enough.
+        if let WorkloadPolicy::Kubernetes(kube) = &mut self.snapshot.policy.workload {
+            kube.scale_down = self.may_remove && self.pending == 0;
+        }
+        self.observe();
+        let plan = ostler_planner::plan(&self.snapshot);
+        // Nothing else may hold the cluster, or changing it would copy it.
+        self.snapshot.state = None;
+        if let Some(memory) = plan.memory {
+            self.snapshot.memory = memory;
+        }
+        if self.pending == 0 {
+            self.report = Some(plan.report);
+        }
+        let is_launch =
+            |record: &&Instance| matches!(record.state().name(), StateName::Queued | StateName::Requested);
+        let launched: Vec<&Instance> = plan.changed.iter().filter(is_launch).collect();
+        let ending = plan.changed.iter().filter(|record| record.state().end_cause().is_some());
+        let removed: BTreeSet<NodeId> = ending.map(|record| NodeId::new(record.id().as_str())).collect();
+        self.is_replacing = !launched.is_empty() && self.pending == 0;
+        self.quiet = if launched.is_empty() && removed.is_empty() { self.quiet + 1 } else { 0 };
+        self.remove(&removed);
+        self.launch(&launched);
+        if let Some(policy) = self.snapshot.policy.kubernetes() {
+            self.pending = schedule(Arc::make_mut(&mut self.cluster), policy);
+        }
+    }
+
+    fn observe(&mut self) {
+        let (at, snapshot) = (self.snapshot.now, &mut self.snapshot);
+        let mut listings: BTreeMap<_, Vec<_>> =
+            snapshot.pools.iter().map(|pool| (pool.provider.clone(), Vec::new())).collect();
+        for (node, member) in &self.members {
+            let pool = &snapshot.pools[member.pool];
+            listings.entry(pool.provider.clone()).or_default().push(CloudInstance {
+                id: CloudId::new(node.as_str()),
+                workload: snapshot.workload.clone(),
+                pool: pool.id.clone(),
+                launched_for: None,
+                kind: NodeKind::Worker,
+                phase: CloudPhase::Running,
+                notice: None,
+                slice: None,
+                created_at: None,
+                address: String::new(),
+            });
+        }
+        let nodes =
+            self.cluster.nodes.iter().filter(|node| self.members.contains_key(&node.id)).map(|node| Node {
+                id: node.id.clone(),
+                cloud: Some(CloudId::new(node.id.as_str())),
+                pool: None,
+                head: false,
+                status: NodeStatus::Running,
+                idle: Millis(0),
+                total: node.allocatable.clone(),
+                available: Resources::default(),
+                labels: node.labels.clone(),
+                address: String::new(),
+                instance_type: String::new(),
+                activity: Vec::new(),
+            });
+        let state = WorkloadState {
+            nodes: Arc::new(nodes.collect()),
+            cluster: Some(self.cluster.clone()),
+            ..WorkloadState::default()
+        };
+        snapshot.state = Some(Observed { at, result: Ok(state) });
+        snapshot.listings =
+            listings.into_iter().map(|(id, machines)| (id, Observed { at, result: Ok(machines) })).collect();
+        snapshot.instances = self.members.values().map(|member| member.record.clone()).collect();
+    }
+
+    fn remove(&mut self, nodes: &BTreeSet<NodeId>) {
+        let cluster = Arc::make_mut(&mut self.cluster);
+        cluster.nodes.retain(|node| !nodes.contains(&node.id));
+        self.members.retain(|node, _| !nodes.contains(node));
+        cluster.pods.retain_mut(|pod| {
+            let is_evicted = pod.node.take_if(|node| nodes.contains(node)).is_some();
+            if is_evicted && pod.is_movable() {
+                pod.created_at = self.snapshot.now;
+                self.moved.insert(pod.uid.clone());
+            }
+            !is_evicted || pod.is_movable()
+        });
+    }
+
+    /// Each new node has the name of its record, and the pods of the DaemonSets.
+    fn launch(&mut self, records: &[&Instance]) {
+        let Some(policy) = self.snapshot.policy.kubernetes().filter(|_| !records.is_empty()) else { return };
+        let mut nodes = Vec::new();
+        for record in records {
+            let Some(pool) = self.snapshot.pools.iter().position(|pool| pool.id == *record.pool()) else {
+                continue;
+            };
+            let node = self.new_node(&self.snapshot.pools[pool], record.id().as_str());
+            self.members.insert(node.id.clone(), Member::new(&self.snapshot, &node, pool, record.serial()));
+            nodes.push(node);
+        }
+        let owner = Arc::new(Owner { kind: "DaemonSet".into(), name: "daemon".into(), uid: "daemon".into() });
+        let (mut ledger, mut daemons) = (Ledger::new(&self.cluster, policy), Vec::new());
+        for node in &nodes {
+            let added = ledger.add_node(node);
+            daemons.extend(ledger.pods_on(added).map(|(spec, _)| Pod {
+                name: format!("daemon-{spec}-{}", node.id).into(),
+                uid: format!("daemon-{spec}-{}", node.id).into(),
+                spec,
+                node: Some(node.id.clone()),
+                nominated: None,
+                created_at: self.snapshot.now,
+                terminating: false,
+                ignored: None,
+                owner: Some(owner.clone()),
+                eviction: Eviction::default(),
+            }));
+        }
+        let cluster = Arc::make_mut(&mut self.cluster);
+        cluster.nodes.extend(nodes);
+        cluster.pods.extend(daemons);
+    }
+
+    /// It is like the pool's other nodes, or else as the pool declares it.
+    fn new_node(&self, pool: &Pool, name: &str) -> KubeNode {
+        let (mut labels, mut allocatable) = (node_labels(pool), pool.resources.clone());
+        if let Some(learned) = self.snapshot.memory.kube.learned.get(&pool.id) {
+            allocatable.overwrite(&learned.allocatable);
+            let shared = learned.labels.iter().filter(|(key, value)| {
+                !pool.labels.contains_key(*key)
+                    && self.cluster.nodes.iter().all(|node| node.id.as_str() != &***value)
+            });
+            labels.extend(shared.map(|(key, value)| (key.clone(), value.clone())));
+        }
+        labels.insert(HOSTNAME.into(), name.into());
+        let template = pool.node.as_deref().cloned().unwrap_or_default();
+        KubeNode {
+            id: NodeId::new(name),
+            labels,
+            taints: template.taints,
+            unschedulable: false,
+            allocatable,
+            attach_limits: template.attach_limits,
+            features: BTreeSet::new(),
+            ready: true,
+            ready_since: self.snapshot.now,
+            created_at: self.snapshot.now,
+            draining: false,
+            held: None,
+        }
+    }
+}
+
+impl Member {
+    fn new(snapshot: &Snapshot, node: &KubeNode, pool: usize, serial: u64) -> Self {
+        let (id, cloud) = (InstanceId::new(node.id.as_str()), CloudId::new(node.id.as_str()));
+        let mut record = Instance::adopted(
+            id,
+            serial,
+            snapshot.pools[pool].id.clone(),
+            NodeKind::Worker,
+            cloud,
+            snapshot.now,
+        );
+        record
+            .transition(&Event::NodeUp { node: node.id.clone() }, snapshot.now)
+            .expect("an adopted machine may come up");
+        Self { pool, allocatable: node.allocatable.clone(), record }
+    }
+}
