@@ -7,11 +7,13 @@ use crate::configuration::ConfigurationArgs;
 use crate::demo::DemoArgs;
 use crate::down::DownArgs;
 use crate::explain::ExplainArgs;
+use crate::handover::HandoverArgs;
 use crate::journal::JournalArgs;
 use crate::kuberay::KubeRayArgs;
 use crate::manual::{CompletionsArgs, ManArgs};
 use crate::plan::PlanArgs;
 use crate::replay::ReplayArgs;
+use crate::savings::SavingsArgs;
 use crate::sim::SimArgs;
 use crate::snapshot::SnapshotArgs;
 use crate::starter::InitOrStarterArgs;
@@ -43,6 +45,10 @@ pub(crate) enum Command {
     Init(InitOrStarterArgs),
     /// Check a configuration file
     Check(CheckArgs),
+    /// Show what the nodes of a Kubernetes cluster would cost under Ostler
+    Savings(SavingsArgs),
+    /// Move a cluster from Karpenter's NodePools to Ostler, or back
+    Handover(HandoverArgs),
     /// Run the autoscaler
     Run(RunArgs),
     /// Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs

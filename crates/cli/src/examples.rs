@@ -10,7 +10,23 @@ const EXAMPLES: &[(&str, &str)] = &[
          ostler init kubernetes -f ostler.yaml
          # Convert what your autoscaler uses today
          ostler init --from-karpenter > ostler.yaml
+         ostler init --from-karpenter -f nodepools.yaml --instance-types types.txt > ostler.yaml
          ostler init --from-cluster-api > ostler.yaml",
+    ),
+    (
+        "savings",
+        "# Compare cores and memory
+         ostler savings
+         ostler savings --prices prices.txt
+         # With your pools, limits and protections
+         ostler savings -f ostler.yaml",
+    ),
+    (
+        "handover",
+        "# While Ostler runs
+         ostler handover --from-karpenter
+         # After stopping Ostler
+         ostler handover --to-karpenter",
     ),
     (
         "check",

@@ -36,6 +36,8 @@ pub(crate) enum Trouble {
     Configuration(String),
     #[error("{0}")]
     Daemon(String),
+    #[error("{0} [OSTLER-U030]")]
+    BadInput(String),
     #[error("{0} [OSTLER-U000]")]
     Usage(String),
     #[error("Ostler manages no {kind} `{name}`. `ostler status -v` lists all names [OSTLER-U010]")]

@@ -1,19 +1,40 @@
 //! `ostler init`: a configuration for what is already installed.
 
-use crate::exit::{Exit, Trouble};
+use crate::exit::{Exit, Trouble, say};
 use crate::files;
 use crate::out::Out;
-use crate::run::runtime;
+use crate::run::{runtime, trouble};
 use clap::Args;
+use ostler_config::{Manifest, Overrides, load_manifests};
 use ostler_kube_client::Connection;
+use ostler_kube_client::convert::{Converted, Invalid};
 use ostler_provider_cluster_api::{ClusterApiConfig, init as cluster_api};
-use ostler_provider_nodeclaims::init::{configuration, instance_types, node_pools};
+use ostler_provider_nodeclaims::init::{InstanceType, configuration, instance_types, node_pools};
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Karpenter's metrics for all machines of a cloud have some megabytes.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(60);
+const MANIFESTS_MAX: usize = 10_000;
+
+/// How to reach a Kubernetes cluster.
+#[derive(Debug, Args)]
+pub(crate) struct ConnectionArgs {
+    /// The kubeconfig [default: as for kubectl]
+    #[arg(long, value_name = "PATH")]
+    pub(crate) kubeconfig: Option<PathBuf>,
+    /// The context in the kubeconfig [default: the current one]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) context: Option<String>,
+}
+
+impl From<ConnectionArgs> for Connection {
+    fn from(args: ConnectionArgs) -> Self {
+        Self { kubeconfig: args.kubeconfig, context: args.context }
+    }
+}
 
 /// Arguments of `ostler init`.
 #[derive(Debug, Args)]
@@ -24,13 +45,12 @@ pub(crate) struct InitArgs {
     /// Convert the MachineDeployments and MachineSets that Cluster Autoscaler scales
     #[arg(long, conflicts_with = "from_karpenter")]
     from_cluster_api: bool,
-    /// The kubeconfig [default: as for kubectl]
-    #[arg(long, value_name = "PATH")]
-    kubeconfig: Option<PathBuf>,
-    /// The context in the kubeconfig [default: the current one]
-    #[arg(long, value_name = "NAME")]
-    context: Option<String>,
-    /// Machines and prices: Karpenter's metrics (a URL or a file), or a file with lines `NAME CPU MEMORY PRICE [ZONE [CAPACITY-TYPE]]`
+    /// Read manifests from this file or directory instead of the cluster; `-` is stdin. May be repeated
+    #[arg(short = 'f', long = "file", value_name = "MANIFESTS", conflicts_with = "selector")]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+    /// Machines and prices: Karpenter's metrics (a URL or a file), or a file with lines `NAME CPU MEMORY PRICE [ZONE [CAPACITY-TYPE]] [KEY=VALUE…]`
     #[arg(long, value_name = "SOURCE", requires = "from_karpenter")]
     instance_types: Option<String>,
     /// The namespace of the machines [default: the one of the context]
@@ -53,52 +73,114 @@ pub(crate) struct InitArgs {
     api_group: String,
 }
 
-/// Writes the configuration to stdout.
+/// Writes the configuration to stdout, and what it lacks also to stderr.
 pub(crate) fn init(args: InitArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let text = if args.from_cluster_api { from_cluster_api(args)? } else { from_karpenter(args)? };
+    let manifests = Manifests::read(&args.files)?;
+    let Converted { text, notes } = if args.from_cluster_api {
+        from_cluster_api(args, &manifests)?
+    } else {
+        from_karpenter(args, &manifests)?
+    };
+    let no_file = |_: &Path| Err(String::new());
+    if let Err(mistakes) =
+        ostler_config::load(&text, Path::new("ostler.yaml"), &|_| None, &no_file, &Overrides::default())
+    {
+        return Err(Trouble::BadInput(format!(
+            "the result is not a valid configuration:\n{mistakes}\nCorrect its source, or convert fewer instance types"
+        )));
+    }
     out.verbatim(&text)?;
+    notes.iter().for_each(|note| say(&format!("note: {note}")));
     Ok(Exit::Done)
 }
 
-fn from_cluster_api(args: InitArgs) -> Result<String, Trouble> {
+/// The objects of the files that `-f` names, each with its file. `None` without such files.
+struct Manifests(Option<Vec<(PathBuf, Manifest)>>);
+
+impl Manifests {
+    fn read(paths: &[PathBuf]) -> Result<Self, Trouble> {
+        let mut all = Vec::new();
+        for path in paths {
+            let found = files::scenarios(std::slice::from_ref(path)).map_err(|trouble| match trouble {
+                Trouble::NoScenarios { path } => {
+                    Trouble::BadInput(format!("no manifests (*.yaml) in {}", path.display()))
+                }
+                trouble => trouble,
+            });
+            for file in found? {
+                let manifests = load_manifests(&files::config(&file)?, &file);
+                let manifests = manifests.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?;
+                all.extend(manifests.into_iter().map(|manifest| (file.clone(), manifest)));
+                if all.len() > MANIFESTS_MAX {
+                    return Err(Trouble::BadInput(format!(
+                        "the files have more than {MANIFESTS_MAX} objects"
+                    )));
+                }
+            }
+        }
+        Ok(Self((!paths.is_empty()).then_some(all)))
+    }
+
+    fn objects(&self) -> Option<Vec<Value>> {
+        Some(self.0.as_ref()?.iter().map(|(_, manifest)| manifest.object.clone()).collect())
+    }
+
+    fn refusal(&self, invalid: &Invalid) -> Trouble {
+        let source = self.0.as_ref().and_then(|all| all.get(invalid.object));
+        let place =
+            source.map(|(file, manifest)| format!("{}:{}: ", file.display(), manifest.line(&invalid.field)));
+        Trouble::BadInput(place.unwrap_or_default() + &invalid.message.replace(char::is_control, " "))
+    }
+}
+
+fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
     let config = ClusterApiConfig {
         site: String::new(), // nothing is launched
-        connection: Connection { kubeconfig: args.kubeconfig, context: args.context },
+        connection: args.connection.into(),
         namespace: args.namespace,
         cluster: args.cluster,
         api_group: args.api_group,
     };
-    let groups = runtime()?.block_on(cluster_api::groups(&config, &args.selector));
-    let groups = groups.map_err(|error| Trouble::Configuration(error.to_string()))?;
-    if groups.is_empty() {
-        let message = "no MachineDeployment or MachineSet there has the annotations of Cluster Autoscaler for its minimum and maximum";
-        return Err(Trouble::Configuration(format!("{message} [OSTLER-P641]")));
-    }
-    Ok(cluster_api::configuration(&config, &groups))
-}
-
-fn from_karpenter(args: InitArgs) -> Result<String, Trouble> {
-    let types = match &args.instance_types {
-        Some(source) => {
-            let text = if source.contains("://") {
-                fetch(source)?
-            } else {
-                files::text(Path::new(source), BYTES_MAX)?
-            };
-            instance_types(&text).map_err(|reason| Trouble::Unreadable { path: source.into(), reason })?
-        }
-        None => Vec::new(),
+    let objects = match manifests.objects() {
+        Some(objects) => objects,
+        None => runtime()?.block_on(cluster_api::objects(&config, &args.selector)).map_err(trouble)?,
     };
-    let connection = Connection { kubeconfig: args.kubeconfig, context: args.context };
-    let pools = runtime()?.block_on(node_pools(&connection));
-    let pools = pools.map_err(|error| Trouble::Configuration(format!("{error} [OSTLER-P622]")))?;
-    Ok(configuration(&pools, &types))
+    let converted =
+        cluster_api::configuration(&config, &objects).map_err(|invalid| manifests.refusal(&invalid))?;
+    let message = "no MachineDeployment or MachineSet there has the annotations of Cluster Autoscaler for its minimum and maximum";
+    converted.ok_or_else(|| trouble(format!("{message} [OSTLER-P641]")))
 }
 
-fn fetch(url: &str) -> Result<String, Trouble> {
-    let request = ureq::get(url).config().timeout_global(Some(TIMEOUT)).build();
-    let answer = request
-        .call()
-        .and_then(|mut answer| answer.body_mut().with_config().limit(BYTES_MAX).read_to_string());
-    answer.map_err(|error| Trouble::Unreadable { path: url.into(), reason: error.to_string() })
+fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
+    let types = args.instance_types.map(|source| read_types(&source, instance_types)).transpose()?;
+    let objects = match manifests.objects() {
+        Some(objects) => objects,
+        None => {
+            let pools = runtime()?.block_on(node_pools(&args.connection.into()));
+            pools.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?
+        }
+    };
+    let converted =
+        configuration(&objects, &types.unwrap_or_default()).map_err(|invalid| manifests.refusal(&invalid))?;
+    converted
+        .ok_or_else(|| Trouble::BadInput("there is no NodePool of karpenter.sh/v1 to convert".to_owned()))
+}
+
+/// Reads instance types from a URL or a file.
+pub(crate) fn read_types(
+    source: &str,
+    read: fn(&str) -> Result<Vec<InstanceType>, String>,
+) -> Result<Vec<InstanceType>, Trouble> {
+    let refusal =
+        |why: String| Trouble::BadInput(format!("{source}: {}", why.replace(char::is_control, " ")));
+    let text = if source.contains("://") {
+        let request = ureq::get(source).config().timeout_global(Some(TIMEOUT)).build();
+        let answer = request
+            .call()
+            .and_then(|mut answer| answer.body_mut().with_config().limit(BYTES_MAX).read_to_string());
+        answer.map_err(|error| refusal(format!("cannot fetch it: {error}")))?
+    } else {
+        files::text(Path::new(source), BYTES_MAX)?
+    };
+    read(&text).map_err(refusal)
 }

@@ -15,6 +15,7 @@ mod examples;
 mod exit;
 mod explain;
 mod files;
+mod handover;
 mod init;
 mod journal;
 mod kuberay;
@@ -26,6 +27,7 @@ mod processes;
 mod progress;
 mod replay;
 mod run;
+mod savings;
 mod sim;
 mod snapshot;
 mod start;
@@ -60,6 +62,8 @@ fn call(command: Command, out: &mut Out) -> Result<Exit, Trouble> {
     match command {
         Command::Init(args) => during("Reading the cluster", || starter::init(args, out)),
         Command::Check(args) => during("Waiting for providers and workloads", || check::check(&args, out)),
+        Command::Savings(args) => during("Reading the cluster", || savings::savings(args, out)),
+        Command::Handover(args) => handover::handover(args, out),
         Command::Run(args) => run::run(args),
         Command::Status(args) => status::status(&args, out),
         Command::Explain(args) => explain::explain(&args, out),

@@ -34,6 +34,10 @@ const ERRORS: &[(&str, &str)] = &[
     ("OSTLER-U014", "The directory has no scenarios."),
     ("OSTLER-U015", "`ostler adopt` cannot reach a running Ostler that has no admin token."),
     ("OSTLER-U016", "The running Ostler did not accept the action."),
+    (
+        "OSTLER-U030",
+        "A manifest or a list of prices cannot be used. The message names the place and the cause.",
+    ),
     ("OSTLER-U040", "Ostler or Ray's autoscaler did not start. The message names its log."),
     ("OSTLER-U041", "Ostler or Ray's autoscaler could not be stopped."),
 ];

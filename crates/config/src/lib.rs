@@ -21,6 +21,7 @@ mod idle_stop;
 mod kuberay;
 mod kubernetes;
 mod limits;
+mod manifests;
 mod nodeclaims;
 mod ostler;
 mod pods;
@@ -49,6 +50,7 @@ pub use diagnostic::{Code, Diagnostic, Diagnostics, Place, Severity};
 pub use document::{error_table, reference_page, schema};
 pub use duration::parse_duration;
 pub use kuberay::{KubeRayOptions, load_kuberay};
+pub use manifests::{Manifest, load_manifests};
 pub use value::{Command, Environment, OrNever};
 
 use cursor::Cursor;

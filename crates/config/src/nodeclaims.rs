@@ -2,6 +2,7 @@
 
 use crate::kubernetes::KubeConnection;
 use crate::settings::settings;
+use ostler_model::Labels;
 use ostler_model::kube::Taint;
 use serde_json::Value as Json;
 
@@ -22,6 +23,8 @@ settings! {
         requirements: Vec<Json> = ("none");
         /// When Karpenter ends a node that cannot be drained, such as `1h`.
         termination_grace_period: Option<String> = ("never");
+        /// Annotations of each node.
+        annotations: Labels = ("none");
         /// Taints of each node.
         taints: Vec<Taint> = ("the pool's");
         /// Taints that a node starts with and loses before it accepts pods.

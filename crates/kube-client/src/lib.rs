@@ -4,6 +4,7 @@
 //! [`denied`] finds missing permissions before they are needed. [`Machines`] is for providers whose machines are objects.
 
 mod connection;
+pub mod convert;
 mod error;
 mod machines;
 mod names;

@@ -173,13 +173,11 @@ impl Place {
     ) -> Result<Vec<(&'static str, DynamicObject)>, ProviderError> {
         let mut found = Vec::new();
         for name in [MACHINE_DEPLOYMENT, MACHINE_SET] {
-            let kind = match self.kind(name).await {
+            let listed = match self.list(name, selector).await {
                 // OpenShift has no MachineDeployments.
                 Err(error) if error.code == NO_KIND && name == MACHINE_DEPLOYMENT => continue,
-                kind => kind?,
+                listed => listed?,
             };
-            let listed = self.api(&kind).list(&ListParams::default().labels(selector)).await;
-            let listed = listed.map_err(|error| failed(&format!("list the {name}s"), &error))?.items;
             let own = listed.into_iter().filter(|object| {
                 object.owner_references().iter().all(|owner| owner.kind != MACHINE_DEPLOYMENT)
                     && self.is_of_cluster(object)
@@ -187,6 +185,11 @@ impl Place {
             found.extend(own.map(|object| (name, object)));
         }
         Ok(found)
+    }
+
+    pub(crate) async fn list(&self, kind: &str, selector: &str) -> Result<Vec<DynamicObject>, ProviderError> {
+        let listed = self.api(&self.kind(kind).await?).list(&ListParams::default().labels(selector)).await;
+        Ok(listed.map_err(|error| failed(&format!("list the {kind}s"), &error))?.items)
     }
 
     /// OpenShift has the cluster in a label.

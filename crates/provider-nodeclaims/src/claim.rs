@@ -11,11 +11,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const POOL: &str = "ostler.dev/pool";
+pub(crate) const POOL: &str = "ostler.dev/pool";
 /// Azure's provider lists only machines whose claim had this label, and Karpenter deletes an unlisted claim as soon as its node is not
 /// ready. The empty value names no NodePool; AWS's provider sets it too.
-const NODE_POOL: &str = "karpenter.sh/nodepool";
-const AZURE: &str = "karpenter.azure.com";
+pub(crate) const NODE_POOL: &str = "karpenter.sh/nodepool";
+pub(crate) const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
+pub(crate) const AZURE: &str = "karpenter.azure.com";
 /// When Karpenter ends the machine at the latest, whatever still runs on it.
 const ENDS_AT: &str = "karpenter.sh/nodeclaim-termination-timestamp";
 
@@ -32,6 +33,8 @@ pub(crate) struct Template {
     requirements: Vec<Value>,
     #[serde(default)]
     termination_grace_period: Option<String>,
+    #[serde(default)]
+    annotations: BTreeMap<String, String>,
     #[serde(default)]
     taints: Vec<String>,
     #[serde(default)]
@@ -74,8 +77,9 @@ pub(crate) fn claim(
     labels.insert(POOL.to_owned(), label_value(pool));
     labels.insert(MACHINE.to_owned(), name.to_owned());
     labels.insert(NODE_POOL.to_owned(), chosen.get(NODE_POOL).cloned().unwrap_or_default());
-    let mut annotations = ostler_kube_client::annotations(tags::write(site, spec, token)?);
-    annotations.insert("karpenter.sh/do-not-disrupt".to_owned(), "true".to_owned());
+    let mut annotations = template.annotations;
+    annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
+    annotations.insert(DO_NOT_DISRUPT.to_owned(), "true".to_owned());
 
     let mut requirements = template.requirements;
     let one_of = |(key, value): (&str, &str)| json!({ "key": key, "operator": "In", "values": [value] });
@@ -94,7 +98,7 @@ pub(crate) fn claim(
         "startupTaints": taints(&template.startup_taints)?,
         "expireAfter": "Never",
     });
-    if !requirements.iter().any(|requirement| requirement["key"] == INSTANCE_TYPE) {
+    if !requirements.iter().any(|one| one["key"] == INSTANCE_TYPE && one["operator"] == "In") {
         claim["resources"] = json!({ "requests": requests(spec) });
     }
     claim["requirements"] = requirements.into();
@@ -110,7 +114,9 @@ pub(crate) fn claim(
 pub(crate) fn is_set_by_karpenter(key: &str) -> bool {
     let domain = key.split_once('/').map_or("", |(domain, _)| domain);
     let is_in = |parent: &str| domain == parent || domain.ends_with(&format!(".{parent}"));
-    ["kubernetes.io", "k8s.io", "karpenter.sh"].into_iter().any(is_in) || domain.starts_with("karpenter.")
+    ["kubernetes.io", "k8s.io", "karpenter.sh"].into_iter().any(is_in)
+        || domain.starts_with("karpenter.")
+        || key.starts_with("eks.amazonaws.com/instance-")
 }
 
 fn user_labels(tags: &BTreeMap<String, String>) -> impl Iterator<Item = (String, String)> {

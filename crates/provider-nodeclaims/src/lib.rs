@@ -2,11 +2,13 @@
 //!
 //! A NodeClaim is named after its launch, so it is created only once. Karpenter deletes a claim that it cannot fulfil, and says why in an
 //! event: `launch.rs` waits for either. `claim.rs` translates a launch into a claim, and `provider.rs` keeps the provider contract.
-//! [`init`] converts NodePools.
+//! [`init`] converts NodePools, and [`handover`] moves a cluster from them to Ostler and back.
 
 mod claim;
+pub mod handover;
 pub mod init;
 mod launch;
+mod node_pool;
 mod provider;
 
 pub use provider::{NodeClaimsConfig, NodeClaimsProvider};

@@ -1,8 +1,12 @@
 //! NodePools become a configuration that Ostler accepts.
 
 use expect_test::expect;
+use ostler_config::{WorkloadConfig, load_manifests};
+use ostler_kube_client::convert::Converted;
+use ostler_model::Pool;
 use ostler_provider_nodeclaims::init::{configuration, instance_types};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 const METRICS: &str = r#"
@@ -15,142 +19,345 @@ karpenter_cloudprovider_instance_type_memory_bytes{instance_type="m7i.large"} 8.
 karpenter_cloudprovider_instance_type_memory_bytes{instance_type="m7a.large"} 8.589934592e+09
 karpenter_cloudprovider_instance_type_memory_bytes{instance_type="m7g.large"} 8.589934592e+09
 karpenter_cloudprovider_instance_type_memory_bytes{instance_type="c4.xlarge"} 8.0530636e+09
+karpenter_cloudprovider_instance_type_offering_available{capacity_type="on-demand",instance_type="m7i.large",zone="a"} 1
+karpenter_cloudprovider_instance_type_offering_available{capacity_type="on-demand",instance_type="m7i.large",zone="no-subnet"} 0
 karpenter_cloudprovider_instance_type_offering_price_estimate{capacity_type="on-demand",instance_type="m7i.large",zone="a"} 0.1008
+karpenter_cloudprovider_instance_type_offering_price_estimate{capacity_type="on-demand",instance_type="m7i.large",zone="no-subnet"} 0.1008
+karpenter_cloudprovider_instance_type_offering_price_estimate{capacity_type="spot",instance_type="m7i.large",zone="a"} 0
+karpenter_cloudprovider_instance_type_offering_price_estimate{capacity_type="reserved",instance_type="m7i.large",zone="a"} 0
 karpenter_cloudprovider_instance_type_offering_price_estimate{capacity_type="on-demand",instance_type="m7a.large",zone="a"} 0.1159
 karpenter_cloudprovider_instance_type_offering_price_estimate{capacity_type="spot",instance_type="m7a.large",zone="a"} 0.04
 karpenter_cloudprovider_instance_type_offering_price_estimate{capacity_type="on-demand",instance_type="m7g.large",zone="a"} 0.08
 karpenter_cloudprovider_instance_type_offering_price_estimate{capacity_type="on-demand",instance_type="c4.xlarge",zone="a"} 0.05
 "#;
 
-fn node_pool() -> Value {
-    json!({
-        "metadata": {"name": "general"},
-        "spec": {
-            "weight": 10,
-            "limits": {"cpu": "100"},
-            "disruption": {
-                "consolidationPolicy": "WhenEmptyOrUnderutilized", "consolidateAfter": "1m",
-                "budgets": [
-                    {"nodes": "10%"},
-                    {"nodes": "0", "schedule": "0 9 * * mon-fri", "duration": "8h", "reasons": ["Underutilized"]},
-                    {"nodes": "0", "schedule": "0 9 1 * *", "duration": "1h"},
-                ],
-            },
-            "template": {
-                "metadata": {"labels": {"team": "blue"}},
-                "spec": {
-                    "nodeClassRef": {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"},
-                    "taints": [{"key": "dedicated", "value": "x", "effect": "NoSchedule"}],
-                    "startupTaints": [{"key": "cni", "effect": "NoExecute"}],
-                    "requirements": [
-                        {"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]},
-                        {"key": "karpenter.k8s.aws/instance-generation", "operator": "Gt", "values": ["4"]},
-                        {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["spot", "on-demand"]},
-                    ],
-                },
-            },
-        },
-    })
+const TABLE: &str = "
+t3.large 2 8Gi 0.08 a
+t4g.large 2 8Gi 0.06 a
+m4.xlarge 4 16Gi 0.1 a
+m6a.xlarge 4 16Gi 0.17 a
+m6a.48xlarge 192 768Gi 8.3 a
+g4ad.xlarge 4 16Gi 0.38 a
+g5.12xlarge 48 192Gi 5.7 a
+g99.xlarge 4 16Gi 1 a
+";
+
+const NODE_POOLS: &str = r#"
+apiVersion: karpenter.sh/v1
+kind: NodePool
+metadata: {name: general}
+spec:
+  weight: 10
+  limits: {cpu: 1000, memory: 1000Gi}
+  disruption:
+    consolidateAfter: 1m
+    budgets:
+    - {nodes: 10%}
+    - {nodes: "0", schedule: "0 9 * * mon-fri", duration: 8h, reasons: [Underutilized]}
+  template:
+    metadata: {labels: {team: blue}, annotations: {example.com/owner: blue}}
+    spec:
+      nodeClassRef: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
+      expireAfter: 168h
+      taints: [{key: dedicated, value: x, effect: NoSchedule}]
+      startupTaints: [{key: cni, effect: NoExecute}]
+      requirements:
+      - {key: kubernetes.io/arch, operator: In, values: [amd64]}
+      - {key: karpenter.k8s.aws/instance-generation, operator: Gt, values: ["4"], minValues: 2}
+      - {key: karpenter.sh/capacity-type, operator: In, values: [reserved, spot, on-demand]}
+---
+apiVersion: karpenter.sh/v1
+kind: NodePool
+metadata: {name: database}
+spec:
+  limits: {nodes: 3}
+  disruption: {consolidationPolicy: WhenEmpty, consolidateAfter: Never}
+  template:
+    spec:
+      nodeClassRef: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
+      expireAfter: Never
+      requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [m7g.large]}]
+"#;
+
+/// A NodePool with these fields, which requires nothing unless they say so.
+fn node_pool(mut spec: Value) -> Value {
+    spec["template"]["spec"]["nodeClassRef"] =
+        json!({"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"});
+    json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "one"}, "spec": spec})
+}
+
+fn requiring(requirements: &[(&str, &str, &[&str])]) -> Value {
+    let all = requirements
+        .iter()
+        .map(|(key, operator, values)| json!({"key": key, "operator": operator, "values": values}));
+    node_pool(json!({"template": {"spec": {"requirements": all.collect::<Vec<_>>()}}}))
+}
+
+fn convert(objects: &[Value], types: &str) -> (Converted, WorkloadConfig) {
+    let types = if types.is_empty() { Vec::new() } else { instance_types(types).expect("instance types") };
+    let converted = configuration(objects, &types).expect("valid NodePools").expect("a NodePool");
+    let read = |_: &Path| Err("there is no other file".to_owned());
+    let loaded =
+        ostler_config::load(&converted.text, Path::new("ostler.yaml"), &|_| None, &read, &Default::default());
+    let mut loaded = loaded.unwrap_or_else(|mistakes| panic!("{mistakes}\n{}", converted.text));
+    (converted, loaded.configuration.workloads.remove(0))
+}
+
+fn pools(object: Value, types: &str) -> (Vec<Pool>, String) {
+    let (converted, workload) = convert(&[object], types);
+    (workload.pools.into_iter().map(|pool| pool.pool).collect(), converted.notes.join("\n"))
+}
+
+fn types(pools: &[Pool]) -> Vec<&str> {
+    pools.iter().map(|pool| pool.instance_type.as_str()).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+fn objects() -> Vec<Value> {
+    let manifests = load_manifests(NODE_POOLS, Path::new("nodepools.yaml")).expect("manifests");
+    manifests.into_iter().map(|manifest| manifest.object).collect()
 }
 
 #[test]
-fn a_node_pool_becomes_a_pool() {
-    let text = configuration(&[node_pool()], &instance_types(METRICS).expect("metrics"));
+fn each_node_pool_keeps_its_settings_and_gets_only_offerings_that_are_sold() {
     expect![[r##"
-        # Nodes from Karpenter, see docs/karpenter.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
+        # Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
+        # docs/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
-        # Before you start Ostler without --shadow, stop the NodePools. Karpenter keeps running.
-        #   kubectl patch nodepool general --type=merge -p '{"metadata":{"annotations":{"ostler.dev/limits":"{\"cpu\":\"100\"}"}},"spec":{"disruption":{"budgets":[{"nodes":"0"}]},"limits":{"cpu":"0"}}}'
-        #
-        # To go back, stop Ostler, run `ostler down`, and then:
-        #   kubectl patch nodepool general --type=merge -p '{"metadata":{"annotations":{"ostler.dev/limits":null}},"spec":{"disruption":{"budgets":[{"nodes":"10%"},{"duration":"8h","nodes":"0","reasons":["Underutilized"],"schedule":"0 9 * * mon-fri"},{"duration":"1h","nodes":"0","schedule":"0 9 1 * *"}]},"limits":{"cpu":"100"}}}'
-        # This budget of NodePool general has a schedule that Ostler does not know: {"duration":"1h","nodes":"0","schedule":"0 9 1 * *"}
+        # Not converted, or not exactly:
+        # - NodePool general: `minValues` of karpenter.k8s.aws/instance-generation is left out. Ostler asks for one offering at a time, and tries others if it is refused
+        # - NodePool general: --instance-types has no available offering with karpenter.sh/capacity-type reserved
+        # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
+        # - Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
         workloads:
           cluster:
             expander: priority
             kind: kubernetes
             pools:
+              database:
+                labels: {ostler.dev/nodepool: database}
+                max: 3
+                offerings:
+                  m7g.large-on-demand-a:
+                    instance_type: m7g.large
+                    labels:
+                      karpenter.k8s.aws/instance-family: m7g
+                      karpenter.sh/capacity-type: on-demand
+                      kubernetes.io/arch: arm64
+                      topology.kubernetes.io/zone: a
+                    price: 0.08
+                    resources: {cpu: 1.92, ephemeral-storage: "17Gi", memory: "6772Mi"}
+                provider: karpenter
+                scale_down: {enabled: false}
+                template: {node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}}
               general:
-                labels: {kubernetes.io/arch: amd64, team: blue}
-                max: 50
+                labels: {ostler.dev/nodepool: general, team: blue}
+                limits: {resources: {cpu: 1000, memory: "1000Gi"}}
+                max: 125
+                max_age: "168h"
                 offerings:
                   m7a.large-spot-a:
+                    capacity: {cpu: 2, memory: "8192Mi"}
                     instance_type: m7a.large
                     labels:
+                      karpenter.k8s.aws/instance-family: m7a
+                      karpenter.k8s.aws/instance-generation: "7"
                       karpenter.sh/capacity-type: spot
                       kubernetes.io/arch: amd64
                       topology.kubernetes.io/zone: a
                     price: 0.04
-                    resources: {cpu: 1.92, memory: "6772Mi"}
+                    resources: {cpu: 1.92, ephemeral-storage: "17Gi", memory: "6772Mi"}
                   m7i.large-on-demand-a:
+                    capacity: {cpu: 2, memory: "8192Mi"}
                     instance_type: m7i.large
                     labels:
+                      karpenter.k8s.aws/instance-family: m7i
+                      karpenter.k8s.aws/instance-generation: "7"
                       karpenter.sh/capacity-type: on-demand
                       kubernetes.io/arch: amd64
                       topology.kubernetes.io/zone: a
                     price: 0.1008
-                    resources: {cpu: 1.92, memory: "6772Mi"}
+                    resources: {cpu: 1.92, ephemeral-storage: "17Gi", memory: "6772Mi"}
                 priority: 10
                 provider: karpenter
+                scale_down: {unneeded: "1min"}
                 startup_taints: ["cni:NoExecute"]
                 taints: ["dedicated=x:NoSchedule"]
                 template:
+                  annotations: {example.com/owner: blue}
                   node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
                   requirements: [{key: kubernetes.io/arch, operator: In, values: [amd64]}, {key: karpenter.k8s.aws/instance-generation, operator: Gt, values: ["4"]}]
             scale_down:
               budgets:
-                general-1: {nodes: "10%"}
+                general-1: {nodes: "10%", per: ostler.dev/nodepool}
                 general-2:
                   days: [mon, tue, wed, thu, fri]
                   from: "09:00"
-                  lasts: "28800s"
+                  lasts: "8h"
                   nodes: "0"
+                  per: ostler.dev/nodepool
                   reasons: [underused]
-              unneeded: "60s"
         providers:
           karpenter: {type: nodeclaims}
-    "##]].assert_eq(&text);
-    accepted(&text);
+    "##]].assert_eq(&convert(&objects(), METRICS).0.text);
 }
 
 #[test]
-fn a_stopped_node_pool_is_still_known() {
-    let mut pool = node_pool();
-    pool["metadata"]["annotations"] = json!({"ostler.dev/limits": "{\"cpu\":\"100\"}"});
-    pool["spec"]["limits"] = json!({"cpu": "0"});
-    pool["spec"]["disruption"]["budgets"] = json!([{"nodes": "0"}]);
-    let text = configuration(&[pool], &instance_types("# of our own\nbig 50 200Gi 1.5\n").expect("a table"));
-    assert!(text.contains("max: 2\n") && text.contains(r#""limits":{"cpu":"100"}"#), "{text}");
-    assert!(!text.contains("budgets:"), "{text}");
-    accepted(&text);
-    accepted(&configuration(&[node_pool()], &[]));
-    assert!(instance_types("big many 1Gi 1").expect_err("a mistake").contains("line 1"));
+fn without_instance_types_the_limits_stay_and_a_note_says_what_is_missing() {
+    let text = convert(&objects(), "").0.text;
+    assert!(
+        text.contains("limits: {resources: {cpu: 1000") && text.contains("it has no offerings"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_stopped_node_pool_gives_the_same_file() {
+    let mut stopped = objects();
+    let budgets = stopped[0]["spec"]["disruption"]["budgets"].to_string();
+    stopped[0]["metadata"]["annotations"] =
+        json!({"ostler.dev/limits": r#"{"cpu":"1000"}"#, "ostler.dev/budgets": budgets});
+    stopped[0]["spec"]["limits"]["cpu"] = "0".into();
+    stopped[0]["spec"]["disruption"]["budgets"] = json!([{"nodes": "0"}]);
+    assert_eq!(convert(&stopped, METRICS).0, convert(&objects(), METRICS).0);
+
+    stopped[0]["metadata"]["annotations"] = json!({"ostler.dev/limits": r#"{"cpu":"1000"}"#});
+    let (converted, workload) = convert(&stopped, METRICS);
+    assert!(converted.text.contains("stopped without saving its budgets"), "{}", converted.text);
+    assert!(workload.policy.kubernetes().expect("Kubernetes").pools.values().all(|rules| rules.keep));
+}
+
+#[test]
+fn no_protection_is_weakened_or_given_to_another_pool() {
+    let zero = |reasons: &[&str]| json!({"disruption": {"budgets": [{"nodes": "0", "reasons": reasons}]}});
+    // Whether its nodes are never removed, and whether only empty ones are.
+    for (spec, expected) in [
+        (json!({}), (false, false)),
+        (zero(&["Drifted"]), (false, false)),
+        (zero(&["Underutilized", "Drifted"]), (false, true)),
+        (json!({"disruption": {"consolidationPolicy": "WhenEmpty"}}), (false, true)),
+        (json!({"replicas": 2}), (false, true)),
+        (zero(&[]), (true, false)),
+        (zero(&["Empty"]), (true, false)),
+        (json!({"disruption": {"budgets": [{"nodes": "0%"}]}}), (true, false)),
+        (json!({"disruption": {"consolidateAfter": "Never"}}), (true, false)),
+        (json!({"disruption": {"consolidateAfter": "48h"}}), (true, false)),
+        (
+            json!({"template": {"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": "true"}}}}),
+            (true, false),
+        ),
+    ] {
+        let mut other = node_pool(json!({}));
+        other["metadata"]["name"] = "other".into();
+        let (_, workload) = convert(&[node_pool(spec.clone()), other], TABLE);
+        let policy = workload.policy.kubernetes().expect("Kubernetes");
+        for pool in workload.pools.iter().map(|pool| &pool.pool) {
+            let rules = &policy.pools[&pool.id];
+            let found = (
+                rules.keep,
+                rules.consolidate == Some(false) && rules.utilization_threshold_percent == Some(0),
+            );
+            assert_eq!(
+                found,
+                if pool.group() == "one" { expected } else { (false, false) },
+                "{spec}: {}",
+                pool.id
+            );
+        }
+        assert_eq!(policy.budgets.len(), 1, "{spec}: only the default of 10% is left");
+    }
+}
+
+#[test]
+fn a_schedule_that_ostler_cannot_say_applies_more_often() {
+    let with = |schedule: &str| {
+        let budgets = json!([{"nodes": "0", "schedule": schedule, "duration": "1h"}]);
+        let (converted, workload) = convert(&[node_pool(json!({"disruption": {"budgets": budgets}}))], TABLE);
+        assert!(converted.notes.iter().any(|note| note.contains(schedule)), "{:?}", converted.notes);
+        workload.policy.kubernetes().expect("Kubernetes").budgets[0].windows.clone()
+    };
+    assert!(with("0 9 1 * *")[0].days.is_empty() && with("*/5 * * * *").is_empty());
+}
+
+#[test]
+fn offerings_meet_the_requirements_and_have_their_gpus() {
+    let (found, notes) =
+        pools(requiring(&[("eks.amazonaws.com/instance-gpu-manufacturer", "In", &["nvidia"])]), TABLE);
+    assert_eq!(
+        (types(&found), found[0].resources.get("nvidia.com/gpu").to_f64()),
+        (vec!["g5.12xlarge"], 4.0)
+    );
+    assert_eq!(&*found[0].labels["karpenter.k8s.aws/instance-gpu-name"], "a10g");
+    assert!(notes.contains("not known whether g99.xlarge meet"), "{notes}");
+
+    let nitro = [
+        ("karpenter.k8s.aws/instance-hypervisor", "In", &["nitro"][..]),
+        ("karpenter.k8s.aws/instance-category", "In", &["m"]),
+    ];
+    assert_eq!(types(&pools(requiring(&nitro), TABLE).0), ["m6a.48xlarge", "m6a.xlarge"]);
+    let families = requiring(&[("karpenter.k8s.aws/instance-family", "In", &["t3", "t4g", "m4", "m6a"])]);
+    assert_eq!(
+        types(&pools(families, TABLE).0),
+        ["m4.xlarge", "m6a.48xlarge", "m6a.xlarge", "t3.large", "t4g.large"]
+    );
+
+    let azure = "Standard_D4s_v5 4 16Gi 0.2\nStandard_D4ps_v5 4 16Gi 0.1\nStandard_E4s_v5 4 16Gi 0.1\nStandard_NC4 4 28Gi 1 nvidia.com/gpu=1";
+    let family = |name| {
+        requiring(&[
+            ("karpenter.azure.com/sku-family", "In", &[name]),
+            ("beta.kubernetes.io/arch", "In", &["amd64"]),
+        ])
+    };
+    assert_eq!(types(&pools(family("D"), azure).0), ["Standard_D4s_v5"]);
+    assert_eq!(pools(family("N"), azure).0[0].resources.get("nvidia.com/gpu").to_f64(), 1.0);
+}
+
+#[test]
+fn karpenter_chooses_the_type_if_no_type_is_known_to_meet_a_requirement() {
+    let fast = || requiring(&[("karpenter.k8s.aws/instance-network-bandwidth", "Gt", &["10000"])]);
+    let (found, notes) = pools(fast(), TABLE);
+    assert!(types(&found) == [""] && notes.contains("so Karpenter chooses"), "{notes}");
+    let told = format!("{TABLE}c7gn.large 2 4Gi 0.1 karpenter.k8s.aws/instance-network-bandwidth=12500");
+    assert_eq!(types(&pools(fast(), &told).0), ["c7gn.large"]);
+}
+
+#[test]
+fn limits_count_whole_machines_and_leave_out_those_that_are_too_large() {
+    let (found, _) = pools(node_pool(json!({"limits": {"cpu": 20, "nvidia.com/gpu": 0}})), TABLE);
+    assert_eq!(types(&found), ["g4ad.xlarge", "m4.xlarge", "t3.large", "t4g.large"]);
+    let small = found.iter().find(|pool| pool.instance_type == "t3.large").expect("it is there");
+    assert_eq!((small.max, small.capacity("cpu").to_f64(), small.limits().count()), (10, 2.0, 1));
 }
 
 #[test]
 fn requirements_that_pods_select_become_labels() {
-    let mut pool = node_pool();
-    pool["spec"]["template"]["spec"]["requirements"] = json!([
-        {"key": "kubernetes.io/os", "operator": "In", "values": ["windows"]},
-        {"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64", "arm64"]},
-        {"key": "capacity-spread", "operator": "In", "values": ["2", "3"]},
-    ]);
-    let types = instance_types("m7i.large 2 8Gi 0.1\nm7g.large 2 8Gi 0.08\n").expect("a table");
-    let text = configuration(&[pool], &types);
-    assert!(text.contains("labels: {kubernetes.io/os: windows, team: blue}"), "{text}");
-    for (spread, arch) in [(2, "amd64"), (3, "amd64"), (2, "arm64"), (3, "arm64")] {
-        let labels =
-            format!("\"{spread}\", karpenter.sh/capacity-type: on-demand, kubernetes.io/arch: {arch}}}");
-        assert!(text.contains(&labels), "{labels} in {text}");
-    }
-    accepted(&text);
+    let requirements: [(&str, &str, &[&str]); 5] = [
+        ("kubernetes.io/os", "In", &["windows"]),
+        ("topology.kubernetes.io/zone", "In", &["a", "b"]),
+        ("capacity-spread", "In", &["2", "3"]),
+        ("karpenter.sh/capacity-type", "In", &["spot"]),
+        ("team", "Exists", &[]),
+    ];
+    let (found, notes) = pools(requiring(&requirements), "m7i.large 2 8Gi 0.1\nm7g.large 2 8Gi 0.08\n");
+    let labels = |pool: &Pool| {
+        requirements[..4].iter().map(|(key, ..)| &*pool.labels[*key]).collect::<Vec<_>>().join(" ")
+    };
+    let expected = ["windows a 2 spot", "windows a 3 spot", "windows b 2 spot", "windows b 3 spot"];
+    assert_eq!(found.iter().map(labels).collect::<Vec<_>>(), expected);
+    assert!(notes.contains("pods that select team get no node"), "{notes}");
 }
 
-fn accepted(text: &str) {
-    let path = Path::new("ostler.yaml");
-    let read = |_: &Path| Err("there is no other file".to_owned());
-    let loaded = ostler_config::load(text, path, &|_| None, &read, &ostler_config::Overrides::default());
-    if let Err(mistakes) = loaded {
-        panic!("{mistakes}\n{text}");
+#[test]
+fn a_bad_table_is_refused_with_its_line() {
+    for (text, why) in [
+        ("# sizes\nbig many 1Gi 1", "line 2: cpu is `many`"),
+        ("big 4 16 1", "16 bytes in Kubernetes, but may mean 16Gi"),
+        ("big 4 16Gi 1,192", "may mean 1.192 or 1192"),
+        ("big 4 16Gi NaN", "not a number"),
+        ("big 1.0", "line 1: expected"),
+        ("# HELP go_threads Threads.\n# TYPE go_threads gauge\ngo_threads 9", "these metrics have no prices"),
+    ] {
+        let error = instance_types(text).expect_err(text);
+        assert!(error.contains(why), "{error}");
     }
+    assert_eq!(instance_types("\u{feff}big\u{a0}4 16Gi 1 # a comment").expect("a table")[0].name, "big");
 }

@@ -123,6 +123,8 @@ fn help_and_version_are_results() {
         Commands:
           init                Write a first configuration, or convert that of your autoscaler
           check               Check a configuration file
+          savings             Show what the nodes of a Kubernetes cluster would cost under Ostler
+          handover            Move a cluster from Karpenter's NodePools to Ostler, or back
           run                 Run the autoscaler
           start               Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs
           stop                Stop the Ostler of this host, and give a Ray cluster back to Ray's autoscaler

@@ -5,6 +5,7 @@ mod asking;
 mod background;
 mod calling;
 mod check;
+mod convert;
 mod encodings;
 mod hostile;
 mod japanese;

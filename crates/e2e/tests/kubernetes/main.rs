@@ -20,6 +20,7 @@ mod ostler;
 mod provisioning;
 mod removal;
 mod rights;
+mod savings;
 mod shadow;
 mod told;
 mod upgrade;

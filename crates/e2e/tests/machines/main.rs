@@ -1,6 +1,7 @@
 //! Providers whose machines are objects of a Kubernetes cluster, in front of a real control plane.
 
 mod cluster_api;
+mod handover;
 mod kuberay;
 mod nodeclaims;
 #[allow(dead_code, reason = "the tests of Kubernetes nodes use all of it")]

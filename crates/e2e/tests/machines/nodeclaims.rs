@@ -22,15 +22,15 @@ use tokio::sync::{Mutex, MutexGuard};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 /// The kubelets of these nodes are simulated.
-const KUBELETS: &str = "karpenter";
+pub(crate) const KUBELETS: &str = "karpenter";
 
 /// One test at a time: each expects a cluster without nodes.
 static TURN: Mutex<()> = Mutex::const_new(());
 
 /// A control plane with Karpenter. It has no other nodes, because Karpenter would take simulated ones for its own.
-struct Cluster {
-    lab: Lab,
-    admin: Client,
+pub(crate) struct Cluster {
+    pub(crate) lab: Lab,
+    pub(crate) admin: Client,
     account: PathBuf,
     _kubelets: KwokProvider,
     karpenter: Controller,
@@ -38,7 +38,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         let turn = TURN.lock().await;
         let lab = Lab::start().await;
         let karpenter = Controller::karpenter(&lab).await;
@@ -59,7 +59,7 @@ impl Cluster {
         cluster
     }
 
-    fn apply(&self, object: &Value) {
+    pub(crate) fn apply(&self, object: &Value) {
         let file = self.lab.directory().join("object.json");
         std::fs::write(&file, object.to_string()).expect("a file");
         let applied = self.lab.kubectl(&["apply", "-f", &file.display().to_string()]);
@@ -79,7 +79,7 @@ impl Cluster {
         claims.iter().map(ResourceExt::name_any).collect()
     }
 
-    fn karpenter_log(&self) -> String {
+    pub(crate) fn karpenter_log(&self) -> String {
         let log = self.karpenter.log();
         let lines: Vec<_> = log.lines().collect();
         lines[lines.len().saturating_sub(15)..].join("\n")

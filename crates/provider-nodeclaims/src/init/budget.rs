@@ -1,92 +1,166 @@
-//! Karpenter's disruption budgets as ours.
+//! Karpenter's disruption budgets as Ostler's.
 
+use super::{NODE_POOL_LABEL, Source};
+use crate::node_pool;
+use ostler_kube_client::convert::{Invalid, duration, text};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
+const REASONS: [(&str, &str); 3] =
+    [("Empty", "empty"), ("Underutilized", "underused"), ("Drifted", "outdated")];
+/// Each start of a schedule becomes a budget. With more starts a day, the budget always applies.
+const STARTS_MAX: usize = 24;
 
-/// The budgets of all NodePools, and a note for each that cannot be converted.
-pub(super) fn budgets(node_pools: &[Value]) -> (Map<String, Value>, Vec<String>) {
-    let (mut converted, mut notes) = (Map::new(), Vec::new());
-    for pool in node_pools {
-        let name = super::name(pool);
-        let budgets = pool["spec"]["disruption"]["budgets"].as_array();
-        for (n, budget) in budgets.into_iter().flatten().enumerate() {
-            match convert(budget) {
-                // The NodePool has been stopped for Ostler.
-                _ if budget["nodes"] == "0" && budget["schedule"].is_null() => {}
-                Some(ours) => drop(converted.insert(format!("{name}-{}", n + 1), ours)),
-                None => notes.push(format!(
-                    "This budget of NodePool {name} has a schedule that Ostler does not know: {budget}"
-                )),
-            }
-        }
-    }
-    (converted, notes)
-}
-
-fn convert(budget: &Value) -> Option<Value> {
-    let mut ours = json!({ "nodes": budget["nodes"] });
-    let reason = |reason: &Value| match reason.as_str()? {
-        "Empty" => Some("empty"),
-        "Underutilized" => Some("underused"),
-        "Drifted" => Some("outdated"),
-        _ => None,
+/// The budgets of one NodePool, apart from those that forbid something for good: these become settings of its pool.
+pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
+    const AT: &str = "/spec/disruption/budgets";
+    source.list(AT)?;
+    let Some(budgets) = node_pool::budgets(source.object) else {
+        source.note("it was stopped without saving its budgets, so its nodes are never removed. Restore them, and convert it again");
+        return Ok(Vec::new());
     };
-    let reasons: Vec<&str> = budget["reasons"].as_array().into_iter().flatten().filter_map(reason).collect();
-    if !reasons.is_empty() {
-        ours["reasons"] = json!(reasons);
-    }
-    if let Some(schedule) = budget["schedule"].as_str() {
-        let (from, days) = window(schedule)?;
-        ours["from"] = from.into();
+    let mut converted = Vec::new();
+    for (n, budget) in budgets.as_array().into_iter().flatten().enumerate() {
+        let at = |field: &str| format!("{AT}/{n}/{field}");
+        let nodes = if budget["nodes"].is_null() { "10%".to_owned() } else { text(&budget["nodes"]) };
+        let is_valid = nodes.strip_suffix('%').map_or(nodes.parse::<u32>().is_ok(), |share| {
+            share.parse::<u8>().is_ok_and(|share| share <= 100)
+        });
+        if !is_valid || !budget.is_object() {
+            return Err(source
+                .invalid(&at("nodes"), "must be a number of nodes or a percentage, such as `5` or `10%`"));
+        }
+        if let Some(key) = super::unknown(budget, &["nodes", "reasons", "schedule", "duration"]).next() {
+            return Err(source.invalid(&at(key), "is not a field of a budget"));
+        }
+        let mut ours = json!({ "nodes": nodes });
+        let reason =
+            |reason: &Value| REASONS.iter().find(|(theirs, _)| reason == theirs).map(|(_, ours)| *ours);
+        let reasons: Option<BTreeSet<&str>> = match &budget["reasons"] {
+            Value::Null => Some(BTreeSet::new()),
+            reasons => reasons.as_array().and_then(|reasons| reasons.iter().map(reason).collect()),
+        };
+        let reasons = reasons.ok_or_else(|| {
+            source.invalid(&at("reasons"), "must be a list of Empty, Underutilized and Drifted")
+        })?;
+        if !reasons.is_empty() {
+            ours["reasons"] = json!(reasons);
+        }
+        if budget["schedule"].is_null() {
+            converted.extend((!node_pool::is_zero(budget) && nodes != "100%").then_some(ours));
+            continue;
+        }
+        let lasts = source.seconds(&at("duration"), &budget["duration"])?;
+        let lasts = lasts.ok_or_else(|| source.invalid(&at("schedule"), "needs a `duration`"))?;
+        let schedule = text(&budget["schedule"]);
+        let Some(Schedule { starts, days, is_exact }) = Schedule::read(&schedule) else {
+            source.note(&format!(
+                "Ostler has no schedule like `{schedule}`, so the budget of {nodes} nodes always applies"
+            ));
+            converted.push(ours);
+            continue;
+        };
+        if !is_exact {
+            source.note(&format!("Ostler's schedules have no dates, so the budget of {nodes} nodes at `{schedule}` applies on more days"));
+        }
         if !days.is_empty() {
             ours["days"] = json!(days);
         }
-        ours["lasts"] = format!("{}s", seconds(budget["duration"].as_str()?)?).into();
+        ours["lasts"] = duration(lasts);
+        for start in starts {
+            ours["from"] = start.into();
+            converted.push(ours.clone());
+        }
     }
-    Some(ours)
+    Ok(converted)
 }
 
-/// The start and the days of a cron expression such as `0 9 * * mon-fri`. No days are all days.
-fn window(schedule: &str) -> Option<(String, Vec<&'static str>)> {
-    let schedule = if schedule == "@daily" || schedule == "@midnight" { "0 0 * * *" } else { schedule };
-    let [minute, hour, "*", "*", days] = schedule.split_whitespace().collect::<Vec<_>>()[..] else {
-        return None;
-    };
-    let (minute, hour): (u8, u8) = (minute.parse().ok()?, hour.parse().ok()?);
-    let day = |text: &str| {
-        let text = text.to_ascii_lowercase();
-        DAYS.iter()
-            .position(|day| *day == text)
-            .or_else(|| text.parse().ok().filter(|day| *day < 8).map(|day: usize| day % 7))
-    };
-    let mut found = Vec::new();
-    for part in days.split(',').filter(|_| days != "*") {
-        let (first, last) = part.split_once('-').unwrap_or((part, part));
-        let (first, last) = (day(first)?, day(last)?);
-        found.extend((first..=if last < first { last + 7 } else { last }).map(|day| DAYS[day % 7]));
-    }
-    Some((format!("{hour:02}:{minute:02}"), found))
-}
-
-/// `1h30m`; `None` for `Never`.
-pub(super) fn seconds(text: &str) -> Option<u64> {
-    let (mut total, mut number) = (0, String::new());
-    for c in text.chars() {
-        let unit = match c {
-            '0'..='9' => {
-                number.push(c);
+/// The budgets of a workload. Each counts the nodes of every pool separately, and applies to all pools.
+pub(super) fn of_workload(pools: &[(String, Vec<Value>)], notes: &mut Vec<String>) -> Map<String, Value> {
+    let (mut named, mut seen) = (Map::new(), Vec::new());
+    for (name, budgets) in pools {
+        for (n, budget) in budgets.iter().enumerate() {
+            if seen.contains(&budget) {
                 continue;
             }
-            's' => 1,
-            'm' => 60,
-            'h' => 3600,
-            _ => return None,
-        };
-        total += number.parse::<u64>().ok()?.checked_mul(unit)?;
-        number.clear();
+            seen.push(budget);
+            let name_of_budget = format!("{name}-{}", n + 1);
+            let others: Vec<&str> =
+                pools.iter().filter(|(_, own)| !own.contains(budget)).map(|(name, _)| &**name).collect();
+            if !others.is_empty() {
+                notes.push(format!(
+                    "NodePool {name}: Ostler's budgets apply to every pool, so the budget {name_of_budget} also limits {}",
+                    others.join(", ")
+                ));
+            }
+            let mut budget = budget.clone();
+            budget["per"] = NODE_POOL_LABEL.into();
+            named.insert(name_of_budget, budget);
+        }
     }
-    number.is_empty().then_some(total)
+    named
+}
+
+/// A cron expression, such as `0 9 * * mon-fri`.
+#[derive(Debug, PartialEq, Eq)]
+struct Schedule {
+    starts: Vec<String>,
+    /// None is every day.
+    days: Vec<&'static str>,
+    /// If not, it names months or days of the month, and `days` has more days than it does.
+    is_exact: bool,
+}
+
+impl Schedule {
+    fn read(text: &str) -> Option<Self> {
+        let text = match text {
+            "@hourly" => "0 * * * *",
+            "@daily" | "@midnight" => "0 0 * * *",
+            "@weekly" => "0 0 * * 0",
+            "@monthly" | "@yearly" | "@annually" => "0 0 1 * *",
+            text => text,
+        };
+        let [minutes, hours, dates, months, days] = text.split_whitespace().collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let (minutes, hours, days) =
+            (field(minutes, 59, &[])?, field(hours, 23, &[])?, field(days, 7, &DAYS)?);
+        let starts =
+            hours.iter().flat_map(|hour| minutes.iter().map(move |minute| format!("{hour:02}:{minute:02}")));
+        let starts: Vec<String> = starts.collect();
+        let is_any = |field: &str| matches!(field, "*" | "?");
+        // Cron starts on a day that matches either the date or the day of the week.
+        let days: BTreeSet<usize> = days.into_iter().filter(|_| is_any(dates)).map(|day| day % 7).collect();
+        let days = days.iter().filter(|_| days.len() < 7).map(|day| DAYS[*day]).collect();
+        (starts.len() <= STARTS_MAX).then_some(Self {
+            starts,
+            days,
+            is_exact: is_any(dates) && is_any(months),
+        })
+    }
+}
+
+/// The numbers of a field such as `*/15` or `mon-wed,6`.
+fn field(text: &str, last: usize, names: &[&str]) -> Option<BTreeSet<usize>> {
+    let number = |text: &str| {
+        let named = names.iter().position(|name| name.eq_ignore_ascii_case(text));
+        named.or_else(|| text.parse().ok().filter(|number| *number <= last))
+    };
+    let mut found = BTreeSet::new();
+    for part in text.split(',') {
+        let (range, step) = part.split_once('/').map_or((part, None), |(range, step)| (range, Some(step)));
+        let (from, to) = match range.split_once('-') {
+            _ if matches!(range, "*" | "?") => (0, last),
+            Some((from, to)) => (number(from)?, number(to)?),
+            None => (number(range)?, if step.is_some() { last } else { number(range)? }),
+        };
+        let step: usize = step.unwrap_or("1").parse().ok().filter(|step| *step > 0)?;
+        // Only days wrap around, as in `fri-mon`.
+        let to = if to < from { to + names.len() } else { to };
+        found.extend((from..=to).step_by(step));
+    }
+    (!found.is_empty()).then_some(found)
 }
 
 #[cfg(test)]
@@ -95,10 +169,21 @@ mod tests {
 
     #[test]
     fn schedules_become_windows() {
-        assert_eq!(window("30 9 * * mon-wed,6"), Some(("09:30".into(), vec!["mon", "tue", "wed", "sat"])));
-        assert_eq!(window("0 22 * * fri-mon"), Some(("22:00".into(), vec!["fri", "sat", "sun", "mon"])));
-        assert_eq!(window("@daily"), Some(("00:00".into(), vec![])));
-        assert_eq!([window("*/5 * * * *"), window("0 0 1 * *"), window("")], [None, None, None]);
-        assert_eq!([seconds("1h30m"), seconds("0s"), seconds("Never")], [Some(5400), Some(0), None]);
+        let read =
+            |text| Schedule::read(text).map(|one| (one.starts.join(" "), one.days.join(" "), one.is_exact));
+        for (text, starts, days, is_exact) in [
+            ("30 9 * * mon-wed,6", "09:30", "mon tue wed sat", true),
+            ("0 22 * * FRI-MON", "22:00", "sun mon fri sat", true),
+            ("0 */8 ? * *", "00:00 08:00 16:00", "", true),
+            ("@weekly", "00:00", "sun", true),
+            ("0 0 1 * mon", "00:00", "", false),
+            ("0 0 * dec mon", "00:00", "mon", false),
+        ] {
+            assert_eq!(read(text), Some((starts.to_owned(), days.to_owned(), is_exact)), "{text}");
+        }
+        assert_eq!(
+            ["*/5 * * * *", "0 24 * * *", "0 9-5 * * *", "*/0 1 * * *", ""].map(read),
+            [None, None, None, None, None]
+        );
     }
 }

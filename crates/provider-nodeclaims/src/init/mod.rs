@@ -1,223 +1,164 @@
-//! An `ostler.yaml` from the NodePools of a cluster. Pure, apart from [`node_pools`].
+//! An `ostler.yaml` from NodePools. Pure, apart from [`node_pools`].
+//!
+//! Whatever has no exact counterpart is converted in the way that removes fewer nodes, and gets a note.
 
 mod budget;
+mod names;
+mod offerings;
+mod pool;
+mod requirement;
 mod types;
 
-pub use types::{InstanceType, read as instance_types};
+pub use types::{InstanceType, read as instance_types, read_prices};
 
-use crate::claim::is_set_by_karpenter;
-use budget::budgets;
-use kube::api::{Api, ApiResource, DynamicObject, ListParams};
-use kube::core::GroupVersionKind;
+use kube::api::ListParams;
+use ostler_kube_client::convert::{self, Converted, Invalid, name, text};
 use ostler_kube_client::{Connection, KubeError};
-use ostler_model::kube::{ARCH, OS};
 use ostler_provider::yaml;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
-use types::{Offering, offerings};
 
-/// Keeps the limits of a NodePool while its real ones are 0.
-const LIMITS: &str = "ostler.dev/limits";
-/// Without a limit, a pool gets this maximum.
-const NODES_MAX: u64 = 100;
-/// Each combination of values of the user's own labels multiplies the offerings, so there are at most this many.
-const VARIANTS_MAX: usize = 8;
-/// Labels that a cloud sets, outside the domains of Kubernetes and Karpenter.
-const CLOUD_LABELS: [&str; 3] = ["eks.amazonaws.com/", "kubernetes.azure.com/", "topology.k8s.aws/"];
-/// What offerings decide. Everything else stays a requirement.
-const OFFERED: [&str; 3] =
-    ["node.kubernetes.io/instance-type", "karpenter.sh/capacity-type", "topology.kubernetes.io/zone"];
+/// Names a node's pool, because `karpenter.sh/nodepool` would make the node Karpenter's.
+pub(crate) const NODE_POOL_LABEL: &str = "ostler.dev/nodepool";
+/// The fields that are converted, by the object that has them.
+const FIELDS: [(&str, &[&str]); 5] = [
+    ("/spec", &["template", "disruption", "limits", "weight", "replicas"]),
+    ("/spec/disruption", &["consolidationPolicy", "consolidateAfter", "budgets"]),
+    ("/spec/template", &["metadata", "spec"]),
+    ("/spec/template/metadata", &["labels", "annotations"]),
+    (
+        "/spec/template/spec",
+        &["nodeClassRef", "requirements", "taints", "startupTaints", "expireAfter", "terminationGracePeriod"],
+    ),
+];
+const HEADER: &str = "\
+# Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
+# docs/karpenter.md shows how to switch with `ostler handover`, and how to go back.
+";
 
 /// All NodePools, as the API server has them.
 ///
 /// # Errors
 /// There is no connection, no Karpenter, or no permission.
 pub async fn node_pools(connection: &Connection) -> Result<Vec<Value>, KubeError> {
-    let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodePool"));
-    let pools: Api<DynamicObject> = Api::all_with(connection.client()?, &kind);
-    let found = pools.list(&ListParams::default()).await;
+    let found = crate::node_pool::api(connection.client()?).list(&ListParams::default()).await;
     let found = found
         .map_err(|error| KubeError::new("list the NodePools", &error, "to list nodepools.karpenter.sh"))?;
-    Ok(found.items.iter().map(|pool| json!(pool)).collect())
+    let typed = |mut pool: Value| {
+        (pool["apiVersion"], pool["kind"]) = ("karpenter.sh/v1".into(), "NodePool".into());
+        pool
+    };
+    Ok(found.items.iter().map(|pool| typed(json!(pool))).collect())
 }
 
-/// The configuration, with comments that say how to hand over.
-pub fn configuration(node_pools: &[Value], types: &[InstanceType]) -> String {
-    let mut pools = Map::new();
-    for node_pool in node_pools {
-        pools.insert(name(node_pool).to_owned(), pool(node_pool, types));
+/// Converts the NodePools among the objects; `None` if there are none.
+///
+/// # Errors
+/// A NodePool is invalid, ambiguous, or of an older version.
+pub fn configuration(objects: &[Value], types: &[InstanceType]) -> Result<Option<Converted>, Invalid> {
+    let (mut pools, mut budgets, mut notes) = (Map::new(), Vec::new(), Vec::new());
+    for (index, object) in objects.iter().enumerate() {
+        let mut source = Source { index, object, notes: &mut notes };
+        match object["kind"].as_str().filter(|_| text(&object["apiVersion"]).starts_with("karpenter.sh/")) {
+            Some("NodePool" | "Provisioner") => source.check(&pools)?,
+            Some("NodeOverlay") => {
+                source.note("it is left out. Change `price` and `resources` of the offerings instead");
+                continue;
+            }
+            _ => continue,
+        }
+        let (own, pool) = (budget::of_pool(&mut source)?, pool::pool(&mut source, types)?);
+        if pool["scale_down"]["enabled"] != false {
+            budgets.push((name(object).to_owned(), own));
+        }
+        pools.insert(name(object).to_owned(), pool);
     }
-    let mut scale_down = scale_down(node_pools);
-    let (budgets, notes) = budgets(node_pools);
+    if pools.is_empty() {
+        return Ok(None);
+    }
+    let has_weight = pools.values().any(|pool| !pool["priority"].is_null());
+    let mut workload = json!({ "kind": "kubernetes", "expander": if has_weight { "priority" } else { "cost" }, "pools": pools });
+    let budgets = budget::of_workload(&budgets, &mut notes);
     if !budgets.is_empty() {
-        scale_down["budgets"] = budgets.into();
+        workload["scale_down"]["budgets"] = budgets.into();
     }
-    let has_weight = node_pools.iter().any(|pool| !pool["spec"]["weight"].is_null());
-    let workload = json!({
-        "kind": "kubernetes",
-        "expander": if has_weight { "priority" } else { "cost" },
-        "scale_down": scale_down,
-        "pools": pools,
-    });
-    let mut text = hand_over(node_pools);
-    if types.is_empty() {
-        text.push_str("#\n# Add `resources`, and for several kinds of machines `offerings`, to each pool, or repeat the command with --instance-types.\n");
-    }
-    text.extend(notes.iter().map(|note| format!("# {note}\n")));
-    text.push_str("workloads:\n  cluster:\n");
-    yaml::write(&mut text, &workload, 4);
-    text.push_str("providers:\n  karpenter: {type: nodeclaims}\n");
-    text
+    notes.push(format!("Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select {NODE_POOL_LABEL} as well"));
+    notes.push("Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes".to_owned());
+    let mut settings = String::from("workloads:\n  cluster:\n");
+    yaml::write(&mut settings, &workload, 4);
+    settings.push_str("providers:\n  karpenter: {type: nodeclaims}\n");
+    Ok(Some(Converted::new(HEADER, &notes, &settings)))
 }
 
-fn name(node_pool: &Value) -> &str {
-    node_pool["metadata"]["name"].as_str().unwrap_or_default()
+/// The object that is being converted. Fields are named by JSON pointers.
+struct Source<'a> {
+    index: usize,
+    object: &'a Value,
+    notes: &'a mut Vec<String>,
 }
 
-/// How Ostler takes over from the NodePools, and gives them back.
-fn hand_over(node_pools: &[Value]) -> String {
-    let mut text = String::from(
-        "# Nodes from Karpenter, see docs/karpenter.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.\n\
-         #\n# Before you start Ostler without --shadow, stop the NodePools. Karpenter keeps running.\n",
-    );
-    let patch = |pool: &Value, patch: &Value| {
-        format!("#   kubectl patch nodepool {} --type=merge -p '{patch}'\n", name(pool))
-    };
-    let stopped = |pool: &Value| pool["metadata"]["annotations"][LIMITS].is_string();
-    for pool in node_pools.iter().filter(|pool| !stopped(pool)) {
-        let limits = pool["spec"]["limits"].as_object().cloned().unwrap_or_default();
-        let stop = json!({
-            "metadata": {"annotations": {(LIMITS): Value::from(limits).to_string()}},
-            "spec": {"limits": {"cpu": "0"}, "disruption": {"budgets": [{"nodes": "0"}]}},
-        });
-        text.push_str(&patch(pool, &stop));
+impl<'a> Source<'a> {
+    fn at(&self, field: &str) -> &'a Value {
+        self.object.pointer(field).unwrap_or(&Value::Null)
     }
-    text.push_str("#\n# To go back, stop Ostler, run `ostler down`, and then:\n");
-    for pool in node_pools {
-        let cpu = limits(pool).get("cpu").cloned().unwrap_or_default();
-        let budgets = match &pool["spec"]["disruption"]["budgets"] {
-            Value::Array(budgets) if !stopped(pool) => json!(budgets),
-            _ => json!([{"nodes": "10%"}]),
-        };
-        let back = json!({
-            "metadata": {"annotations": {(LIMITS): null}},
-            "spec": {"limits": {"cpu": cpu}, "disruption": {"budgets": budgets}},
-        });
-        text.push_str(&patch(pool, &back));
+
+    fn invalid(&self, field: &str, problem: &str) -> Invalid {
+        Invalid::new((self.index, self.object), field, problem)
     }
-    text
-}
 
-/// The limits that a NodePool has, or had before it was stopped.
-fn limits(node_pool: &Value) -> BTreeMap<String, Value> {
-    let kept = node_pool["metadata"]["annotations"][LIMITS].as_str();
-    let kept = kept.and_then(|text| serde_json::from_str(text).ok());
-    kept.or_else(|| serde_json::from_value(node_pool["spec"]["limits"].clone()).ok()).unwrap_or_default()
-}
+    fn note(&mut self, what: &str) {
+        self.notes.push(format!("{} {}: {what}", text(&self.object["kind"]), name(self.object)));
+    }
 
-fn pool(node_pool: &Value, types: &[InstanceType]) -> Value {
-    let (spec, template) = (&node_pool["spec"], &node_pool["spec"]["template"]);
-    let requirements = template["spec"]["requirements"].as_array().cloned().unwrap_or_default();
-    let found = offerings(types, &requirements);
-    let mut labels = template["metadata"]["labels"].as_object().cloned().unwrap_or_default();
-    let mut variants = vec![Map::new()];
-    for (key, values) in requirements.iter().filter_map(label_values) {
-        match values {
-            [value] => drop(labels.insert(key.to_owned(), value.clone())),
-            _ if [OS, ARCH].contains(&key) || variants.len() * values.len() > VARIANTS_MAX => {}
-            _ => variants = with_each(&variants, key, values),
+    /// Each item with its pointer.
+    fn list(&self, field: &str) -> Result<Vec<(String, &'a Value)>, Invalid> {
+        match self.at(field) {
+            Value::Null => Ok(Vec::new()),
+            Value::Array(items) => {
+                Ok(items.iter().enumerate().map(|(n, item)| (format!("{field}/{n}"), item)).collect())
+            }
+            _ => Err(self.invalid(field, "must be a list")),
         }
     }
-    let is_offered =
-        |one: &Value| one["key"].as_str().is_some_and(|key| !found.is_empty() && OFFERED.contains(&key));
-    let rest: Vec<Value> = requirements.into_iter().filter(|one| !is_offered(one)).collect();
 
-    let mut machine = json!({ "node_class": template["spec"]["nodeClassRef"] });
-    if !rest.is_empty() {
-        machine["requirements"] = rest.into();
+    fn count(&self, field: &str) -> Result<Option<u64>, Invalid> {
+        let given = Some(self.at(field)).filter(|value| !value.is_null());
+        given
+            .map(|value| value.as_u64().ok_or_else(|| self.invalid(field, "must be a whole number")))
+            .transpose()
     }
-    if let Some(period) = template["spec"]["terminationGracePeriod"].as_str() {
-        machine["termination_grace_period"] = period.into();
+
+    fn seconds(&self, field: &str, value: &Value) -> Result<Option<u64>, Invalid> {
+        let given = Some(value).filter(|value| !value.is_null());
+        given.map(|value| convert::seconds(&text(value)).map_err(|why| self.invalid(field, &why))).transpose()
     }
-    let (min, max) = match spec["replicas"].as_u64() {
-        Some(replicas) => (replicas, replicas),
-        None => (0, nodes_max(&limits(node_pool), &found)),
-    };
-    let mut pool = json!({ "provider": "karpenter", "max": max, "template": machine });
-    if min > 0 {
-        pool["min"] = min.into();
-    }
-    if let Some(weight) = spec["weight"].as_u64() {
-        pool["priority"] = weight.into();
-    }
-    if !labels.is_empty() {
-        pool["labels"] = labels.into();
-    }
-    for (key, ours) in [("taints", "taints"), ("startupTaints", "startup_taints")] {
-        let taints: Vec<Value> = template["spec"][key].as_array().into_iter().flatten().map(taint).collect();
-        if !taints.is_empty() {
-            pool[ours] = taints.into();
+
+    /// Refuses what is no NodePool of today's Karpenter, and notes the fields that Ostler does not know.
+    fn check(&mut self, earlier: &Map<String, Value>) -> Result<(), Invalid> {
+        if self.object["apiVersion"] != "karpenter.sh/v1" {
+            return Err(self.invalid("/apiVersion", "must be karpenter.sh/v1; upgrade Karpenter first"));
         }
+        match name(self.object) {
+            "" => return Err(self.invalid("/metadata/name", "is missing")),
+            name if earlier.contains_key(name) => {
+                return Err(self.invalid("/metadata/name", "is that of another NodePool too"));
+            }
+            _ => {}
+        }
+        for (parent, known) in FIELDS {
+            if !matches!(self.at(parent), Value::Null | Value::Object(_)) {
+                return Err(self.invalid(parent, "must have fields"));
+            }
+            for key in unknown(self.at(parent), known) {
+                self.note(&format!(
+                    "{}.{key} is left out, because Ostler does not know it",
+                    parent[1..].replace('/', ".")
+                ));
+            }
+        }
+        Ok(())
     }
-    if !found.is_empty() {
-        let all = found.iter().flat_map(|one| variants.iter().map(move |labels| variant(one, labels)));
-        pool["offerings"] = all.collect::<Map<_, _>>().into();
-    }
-    pool
 }
 
-/// The values that a requirement allows for a label that pods select: the system, the architecture, or one of the user's own.
-fn label_values(requirement: &Value) -> Option<(&str, &[Value])> {
-    let key = requirement["key"].as_str().filter(|_| requirement["operator"] == "In")?;
-    let is_of_cloud = is_set_by_karpenter(key) || CLOUD_LABELS.iter().any(|prefix| key.starts_with(prefix));
-    let values = requirement["values"].as_array().filter(|values| !values.is_empty())?;
-    ([OS, ARCH].contains(&key) || !is_of_cloud).then_some((key, values))
-}
-
-fn with_each(variants: &[Map<String, Value>], key: &str, values: &[Value]) -> Vec<Map<String, Value>> {
-    let with = |labels: &Map<String, Value>, value: &Value| {
-        labels.clone().into_iter().chain([(key.to_owned(), value.clone())]).collect()
-    };
-    variants.iter().flat_map(|labels| values.iter().map(move |value| with(labels, value))).collect()
-}
-
-/// The name and settings of an offering with further labels.
-fn variant(offering: &Offering, labels: &Map<String, Value>) -> (String, Value) {
-    let (mut name, mut settings) = (offering.name(), offering.settings());
-    for (key, value) in labels {
-        name = format!("{name}-{}", value.as_str().unwrap_or_default());
-        settings["labels"][key] = value.clone();
-    }
-    (name, settings)
-}
-
-fn taint(taint: &Value) -> Value {
-    let text = |key: &str| taint[key].as_str().unwrap_or_default();
-    let value = if text("value").is_empty() { String::new() } else { format!("={}", text("value")) };
-    format!("{}{value}:{}", text("key"), text("effect")).into()
-}
-
-/// As many nodes as the limits allow if all were of the largest kind, so that they are never exceeded.
-fn nodes_max(limits: &BTreeMap<String, Value>, offerings: &[Offering]) -> u64 {
-    let limit = |resource: &str| types::quantity(limits.get(resource)?);
-    let largest = |size: fn(&Offering) -> f64| offerings.iter().map(size).fold(0.0, f64::max);
-    let bound =
-        |resource, size| limit(resource).filter(|_| !offerings.is_empty()).map(|limit| limit / largest(size));
-    let bounds = [bound("cpu", |one| one.cpu), bound("memory", |one| one.memory)];
-    bounds.into_iter().flatten().map(|bound| (bound as u64).max(1)).min().unwrap_or(NODES_MAX)
-}
-
-/// One setting for all pools: the most careful one.
-fn scale_down(node_pools: &[Value]) -> Value {
-    let disruption = |pool: &Value| pool["spec"]["disruption"].clone();
-    let after = |pool: &Value| budget::seconds(disruption(pool)["consolidateAfter"].as_str().unwrap_or("0s"));
-    let empty_only = |pool: &Value| disruption(pool)["consolidationPolicy"] == "WhenEmpty";
-    // `Never` is not a duration.
-    let Some(after) = node_pools.iter().filter_map(after).max() else { return json!({ "enabled": false }) };
-    let mut scale_down = json!({ "unneeded": format!("{after}s") });
-    if node_pools.iter().all(empty_only) {
-        scale_down["utilization_threshold"] = 0.into();
-        scale_down["consolidate"] = false.into();
-    }
-    scale_down
+fn unknown<'a>(object: &'a Value, known: &'a [&str]) -> impl Iterator<Item = &'a str> {
+    object.as_object().into_iter().flat_map(Map::keys).map(String::as_str).filter(|key| !known.contains(key))
 }

@@ -1,78 +1,164 @@
-//! Which machines a cloud has, and what they cost.
+//! Which machines a cloud has, and what they cost: Karpenter's metrics, or a table.
 
-use ostler_model::kube::{ARCH, architecture};
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use ostler_kube_client::convert::quantity;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The metrics of Karpenter's providers that export offerings begin so.
 const METRICS: &str = "karpenter_cloudprovider_instance_type_";
+/// In a table, `KEY=VALUE` is a resource if the key ends with one of these, and otherwise a label.
+const RESOURCES: [&str; 8] =
+    ["/gpu", "/tpu", "/neuron", "/neuroncore", "/gaudi", "/efa", "/pod-eni", "/fpga"];
+const CAPACITY_TYPES: [&str; 3] = ["on-demand", "spot", "reserved"];
+const ROW: &str = "NAME CPU MEMORY PRICE [ZONE [CAPACITY-TYPE]] [KEY=VALUE…]";
+/// AWS has about 1,400 types, in up to 6 zones and 3 capacity types.
+const ROWS_MAX: usize = 200_000;
 
 /// A type of machine in one zone, with one capacity type.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct InstanceType {
-    name: String,
-    cpu: f64,
+    /// The cloud's name for it.
+    pub name: String,
+    /// For an hour.
+    pub price: f64,
+    /// Empty if the price is that of every zone.
+    pub zone: String,
+    /// Empty if the table does not say.
+    pub capacity_type: String,
+    /// Zero in a table that has only prices.
+    pub(super) cpu: f64,
     /// In bytes.
-    memory: f64,
-    price: f64,
-    zone: String,
-    capacity_type: String,
+    pub(super) memory: f64,
+    /// The cloud does not sell it there, or not at the moment.
+    pub(super) unavailable: bool,
+    pub(super) resources: BTreeMap<String, String>,
+    pub(super) labels: BTreeMap<String, String>,
 }
 
-/// Reads Karpenter's metrics, or a table of your own with a line for each machine: `NAME CPU MEMORY PRICE [ZONE [CAPACITY-TYPE]]`.
+/// Reads Karpenter's metrics, or a table with a line for each machine: `NAME CPU MEMORY PRICE [ZONE [CAPACITY-TYPE]] [KEY=VALUE…]`.
 ///
 /// # Errors
-/// A line of the table is invalid; the text says which.
+/// There are no prices, or a line of the table is invalid; the text says which.
 pub fn read(text: &str) -> Result<Vec<InstanceType>, String> {
-    if text.contains(METRICS) {
-        return Ok(from_metrics(text));
-    }
-    let lines =
-        text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'));
-    lines
-        .map(|(n, line)| row(line).ok_or_else(|| format!("line {}: expected `NAME CPU MEMORY PRICE`", n + 1)))
-        .collect()
+    read_with(text, row)
 }
 
-fn row(line: &str) -> Option<InstanceType> {
-    let mut words = line.split_whitespace();
-    let mut next = || words.next().map(str::to_owned);
-    Some(InstanceType {
-        name: next()?,
-        cpu: quantity(&next()?.into())?,
-        memory: quantity(&next()?.into())?,
-        price: next()?.parse().ok()?,
-        zone: next().unwrap_or_default(),
-        capacity_type: next().unwrap_or_else(|| "on-demand".to_owned()),
+/// The same where sizes are not needed, so that a line may also be `NAME PRICE`.
+///
+/// # Errors
+/// As for [`read`].
+pub fn read_prices(text: &str) -> Result<Vec<InstanceType>, String> {
+    read_with(text, |line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [name, text] => {
+            Ok(InstanceType { name: name.to_owned(), price: price(text)?, ..InstanceType::default() })
+        }
+        _ => row(line),
+    })
+}
+
+fn read_with(
+    text: &str,
+    row: impl Fn(&str) -> Result<InstanceType, String>,
+) -> Result<Vec<InstanceType>, String> {
+    let text = text.trim_start_matches('\u{feff}');
+    if text.lines().nth(ROWS_MAX).is_some() {
+        return Err(format!("it has more than {ROWS_MAX} lines"));
+    }
+    if text.lines().any(|line| line.starts_with("# TYPE ") || line.starts_with("karpenter_")) {
+        return Some(from_metrics(text)).filter(|types| !types.is_empty()).ok_or_else(|| {
+            format!(
+                "these metrics have no prices. Only some of Karpenter's providers export them, such as AWS's, and only from the \
+                 replica that leads. Forward the port of that pod, or pass a file with lines `{ROW}`"
+            )
+        });
+    }
+    let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default()).zip(1..);
+    let lines = lines.filter(|(line, _)| !line.trim().is_empty());
+    let types: Vec<_> = lines
+        .map(|(line, n)| row(line).map_err(|why| format!("line {n}: {why}")))
+        .collect::<Result<_, _>>()?;
+    if types.is_empty() { Err(format!("it has no line `{ROW}`")) } else { Ok(types) }
+}
+
+fn row(line: &str) -> Result<InstanceType, String> {
+    let (pairs, words): (Vec<_>, Vec<_>) = line.split_whitespace().partition(|word| word.contains('='));
+    let expected = || format!("expected `{ROW}`");
+    let [name, cpu, memory, cost, ref place @ ..] = words[..] else { return Err(expected()) };
+    let (zone, capacity_type) = match *place {
+        [] => ("", ""),
+        [kind] if CAPACITY_TYPES.contains(&kind) => ("", kind),
+        [zone] => (zone, ""),
+        [zone, kind] if CAPACITY_TYPES.contains(&kind) => (zone, kind),
+        [_, kind] => {
+            return Err(format!(
+                "the capacity type is `{kind}`, but must be `on-demand`, `spot` or `reserved`"
+            ));
+        }
+        _ => return Err(expected()),
+    };
+    let amount =
+        |resource: &str, text: &str| quantity(resource, text).map_err(|why| format!("{resource} {why}"));
+    let pairs = pairs
+        .iter()
+        .filter_map(|pair| pair.split_once('='))
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let (resources, labels): (BTreeMap<_, _>, _) = pairs.partition(|(key, _)| {
+        matches!(key.as_str(), "pods" | "ephemeral-storage") || RESOURCES.iter().any(|end| key.ends_with(end))
+    });
+    resources.iter().try_for_each(|(resource, text)| amount(resource, text).map(drop))?;
+    Ok(InstanceType {
+        name: name.to_owned(),
+        cpu: amount("cpu", cpu)?,
+        memory: amount("memory", memory)?,
+        price: price(cost)?,
+        zone: zone.to_owned(),
+        capacity_type: capacity_type.to_owned(),
+        unavailable: false,
+        resources,
+        labels,
+    })
+}
+
+fn price(text: &str) -> Result<f64, String> {
+    let read = |text: &str| text.parse::<f64>().ok().filter(|price| (0.0..1e9).contains(price));
+    let (decimal, thousands) = (text.replace(',', "."), text.replace(',', ""));
+    read(text).ok_or_else(|| match read(&decimal) {
+        Some(_) => {
+            format!("the price is `{text}`, which may mean {decimal} or {thousands}; write one of them")
+        }
+        None => format!("the price is `{text}`, which is not a number such as `0.192`"),
     })
 }
 
 fn from_metrics(text: &str) -> Vec<InstanceType> {
     let samples: Vec<_> = text.lines().filter_map(|line| sample(line.strip_prefix(METRICS)?)).collect();
-    let of_type = |metric: &str| -> BTreeMap<&str, f64> {
-        let samples = samples.iter().filter(|sample| sample.metric == metric);
-        samples.filter_map(|sample| Some((*sample.labels.get("instance_type")?, sample.value))).collect()
+    let of = |metric: &'static str| samples.iter().filter(move |sample| sample.metric == metric);
+    let by_type = |metric| -> BTreeMap<&str, f64> {
+        of(metric).map(|sample| (sample.offering[0], sample.value)).collect()
     };
-    let (cpus, memories) = (of_type("cpu_cores"), of_type("memory_bytes"));
-    let prices = samples.iter().filter(|sample| sample.metric == "offering_price_estimate");
+    let (cpus, memories) = (by_type("cpu_cores"), by_type("memory_bytes"));
+    let unavailable: BTreeSet<_> =
+        of("offering_available").filter(|sample| sample.value == 0.0).map(|sample| sample.offering).collect();
     let machine = |price: &Sample<'_>| {
-        let name = *price.labels.get("instance_type")?;
-        let label = |key: &str| price.labels.get(key).copied().unwrap_or_default().to_owned();
+        let [name, zone, capacity_type] = price.offering;
         Some(InstanceType {
             name: name.to_owned(),
             cpu: *cpus.get(name)?,
             memory: *memories.get(name)?,
             price: price.value,
-            zone: label("zone"),
-            capacity_type: label("capacity_type"),
+            zone: zone.to_owned(),
+            capacity_type: capacity_type.to_owned(),
+            unavailable: unavailable.contains(&price.offering),
+            ..InstanceType::default()
         })
     };
-    prices.filter_map(machine).collect()
+    // Karpenter exports a price of 0 for every offering that is not sold.
+    of("offering_price_estimate").filter(|price| price.value > 0.0).filter_map(machine).collect()
 }
 
 struct Sample<'a> {
     metric: &'a str,
-    labels: BTreeMap<&'a str, &'a str>,
+    /// The instance type, the zone and the capacity type.
+    offering: [&'a str; 3],
     value: f64,
 }
 
@@ -80,128 +166,11 @@ struct Sample<'a> {
 fn sample(line: &str) -> Option<Sample<'_>> {
     let (metric, rest) = line.split_once('{')?;
     let (labels, value) = rest.rsplit_once('}')?;
-    let labels = labels.split(',').filter_map(|label| label.split_once('='));
-    let labels = labels.map(|(key, value)| (key.trim(), value.trim_matches('"'))).collect();
-    Some(Sample { metric, labels, value: value.trim().parse().ok()? })
-}
-
-/// The cheapest type of one size and architecture, in one zone, with one capacity type.
-pub(super) struct Offering {
-    pub(super) cpu: f64,
-    pub(super) memory: f64,
-    cheapest: InstanceType,
-}
-
-/// What fits the requirements of a NodePool, cheapest first.
-pub(super) fn offerings(types: &[InstanceType], requirements: &[Value]) -> Vec<Offering> {
-    let mut found: BTreeMap<_, &InstanceType> = BTreeMap::new();
-    for one in types.iter().filter(|one| requirements.iter().all(|requirement| one.meets(requirement))) {
-        let size = (one.cpu as u64, one.memory as u64, one.zone.as_str(), one.capacity_type.as_str());
-        let cheapest = found.entry((size, architecture(&one.name))).or_insert(one);
-        if one.price < cheapest.price {
-            *cheapest = one;
-        }
-    }
-    let offering = |one: &InstanceType| Offering { cpu: one.cpu, memory: one.memory, cheapest: one.clone() };
-    let mut found: Vec<_> = found.into_values().map(offering).collect();
-    found.sort_by(|a, b| a.cheapest.price.total_cmp(&b.cheapest.price));
-    found
-}
-
-impl Offering {
-    pub(super) fn name(&self) -> String {
-        let InstanceType { name, zone, capacity_type, .. } = &self.cheapest;
-        [name, capacity_type, zone]
-            .into_iter()
-            .filter(|part| !part.is_empty())
-            .cloned()
-            .collect::<Vec<_>>()
-            .join("-")
-    }
-
-    /// Kubernetes keeps a part of each machine for itself. This leaves it at least as much as the clouds do.
-    pub(super) fn settings(&self) -> Value {
-        let cpu = (self.cpu * 96.0).floor() / 100.0;
-        let memory = (self.memory * 0.9 / f64::from(1 << 20) - 600.0).max(0.0) as u64;
-        let mut labels = json!({ "karpenter.sh/capacity-type": self.cheapest.capacity_type });
-        if !self.cheapest.zone.is_empty() {
-            labels["topology.kubernetes.io/zone"] = self.cheapest.zone.as_str().into();
-        }
-        if let Some(architecture) = architecture(&self.cheapest.name) {
-            labels[ARCH] = architecture.into();
-        }
-        json!({
-            "instance_type": self.cheapest.name,
-            "resources": { "cpu": cpu, "memory": format!("{memory}Mi") },
-            "price": self.cheapest.price,
-            "labels": labels,
-        })
-    }
-}
-
-impl InstanceType {
-    /// Requirements on labels that are not known here are left to Karpenter.
-    fn meets(&self, requirement: &Value) -> bool {
-        let key = requirement["key"].as_str().unwrap_or_default();
-        let Some(own) = self.label(key) else { return true };
-        let values: Vec<&str> =
-            requirement["values"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-        let compare = |so: fn(f64, f64) -> bool| {
-            let bound = values.first().and_then(|value| value.parse().ok());
-            own.parse().ok().zip(bound).is_none_or(|(own, bound)| so(own, bound))
-        };
-        match requirement["operator"].as_str() {
-            Some("In") => values.contains(&own.as_str()),
-            Some("NotIn") => !values.contains(&own.as_str()),
-            Some("DoesNotExist") => false,
-            Some("Gt") => compare(|own, bound| own > bound),
-            Some("Gte") => compare(|own, bound| own >= bound),
-            Some("Lt") => compare(|own, bound| own < bound),
-            Some("Lte") => compare(|own, bound| own <= bound),
-            _ => true,
-        }
-    }
-
-    /// The names of AWS's types say what they are: `m7g.large` is of category m, generation 7, and has an ARM processor.
-    fn label(&self, key: &str) -> Option<String> {
-        let (family, size) = self.name.split_once('.').unzip();
-        let category =
-            || family.map(|family| family.split(|c: char| c.is_ascii_digit()).next().unwrap_or_default());
-        let after = || family.and_then(|family| family.strip_prefix(category()?));
-        let generation =
-            || after().map(|rest| rest.chars().take_while(char::is_ascii_digit).collect::<String>());
-        match key {
-            "node.kubernetes.io/instance-type" => Some(self.name.clone()),
-            "karpenter.sh/capacity-type" => Some(self.capacity_type.clone()),
-            "topology.kubernetes.io/zone" if !self.zone.is_empty() => Some(self.zone.clone()),
-            ARCH => architecture(&self.name).map(str::to_owned),
-            "karpenter.k8s.aws/instance-category" => category().map(str::to_owned),
-            "karpenter.k8s.aws/instance-family" => family.map(str::to_owned),
-            "karpenter.k8s.aws/instance-size" => size.map(str::to_owned),
-            "karpenter.k8s.aws/instance-generation" => generation(),
-            "karpenter.k8s.aws/instance-cpu" => Some(self.cpu.to_string()),
-            "karpenter.k8s.aws/instance-memory" => Some((self.memory / f64::from(1 << 20)).to_string()),
-            _ => None,
-        }
-    }
-}
-
-/// An amount as Kubernetes writes it: `4`, `500m`, `16Gi`.
-pub(super) fn quantity(value: &Value) -> Option<f64> {
-    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let factor = match &text[digits.len()..] {
-        "" => 1.0,
-        "m" => 0.001,
-        "k" => 1e3,
-        "M" => 1e6,
-        "G" => 1e9,
-        "T" => 1e12,
-        "Ki" => 1024.0,
-        "Mi" => 1024.0 * 1024.0,
-        "Gi" => 1024.0 * 1024.0 * 1024.0,
-        "Ti" => 1024.0 * 1024.0 * 1024.0 * 1024.0,
-        _ => return None,
+    let label = |name: &str| {
+        let found =
+            labels.split(',').filter_map(|label| label.split_once('=')).find(|(key, _)| key.trim() == name);
+        found.map_or("", |(_, value)| value.trim_matches('"'))
     };
-    Some(digits.parse::<f64>().ok()? * factor)
+    let value = value.split_whitespace().next()?.parse().ok().filter(|value: &f64| value.is_finite())?;
+    Some(Sample { metric, offering: ["instance_type", "zone", "capacity_type"].map(label), value })
 }

@@ -1,0 +1,235 @@
+//! `ostler savings`: what the nodes of a Kubernetes cluster cost now, and what Ostler's would.
+
+use crate::args::{Format, FormatArgs};
+use crate::exit::{Exit, Trouble};
+use crate::init::{ConnectionArgs, read_types};
+use crate::out::Out;
+use crate::run::{runtime, trouble};
+use crate::table::{columns, table};
+use crate::{files, progress};
+use clap::Args;
+use ostler_config::{Overrides, WorkloadConfig, WorkloadKind};
+use ostler_model::kube::{INSTANCE_TYPE, ZONE};
+use ostler_model::{Labels, Price};
+use ostler_provider_nodeclaims::init::{InstanceType, read_prices};
+use ostler_savings::{Savings, Size, estimate};
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// Every setting at its default. The pool only makes the file valid.
+const DEFAULTS: &str = "
+workloads: {cluster: {kind: kubernetes, pools: {none: {provider: none, max: 0}}}}
+providers: {none: {type: kwok}}
+";
+/// Labels and values, in lower case, that mark spot machines.
+const SPOT: [(&str, &str); 5] = [
+    ("karpenter.sh/capacity-type", "spot"),
+    ("eks.amazonaws.com/capacityType", "spot"),
+    ("cloud.google.com/gke-spot", "true"),
+    ("cloud.google.com/gke-preemptible", "true"),
+    ("kubernetes.azure.com/scalesetpriority", "spot"),
+];
+/// Entries of each list that are shown without `--verbose`.
+const LISTED_MAX: usize = 10;
+
+/// Arguments of `ostler savings`.
+#[derive(Debug, Args)]
+pub(crate) struct SavingsArgs {
+    /// Prices per hour: Karpenter's metrics (a URL or a file), or a file with lines `INSTANCE-TYPE PRICE` [default: from the
+    /// configuration; without prices, cores and memory are compared]
+    #[arg(long, value_name = "SOURCE", alias = "instance-types")]
+    prices: Option<String>,
+    /// Use the pools and settings of this configuration [default: pools from the nodes' labels]
+    #[arg(short, long, value_name = "OSTLER.YAML")]
+    file: Option<PathBuf>,
+    /// The workload of the configuration, if it has several Kubernetes clusters
+    #[arg(long, value_name = "NAME", requires = "file")]
+    workload: Option<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+    /// Stop planning after this time, and report what has been reached
+    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = duration)]
+    time_limit: Duration,
+    /// List every node
+    #[arg(short, long)]
+    verbose: bool,
+    #[command(flatten)]
+    format: FormatArgs,
+}
+
+/// A duration of at most a week.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    if text.contains('M') {
+        return Err("`M` may mean minutes or months; write `min`".to_owned());
+    }
+    let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    Some(duration)
+        .filter(|duration| duration.as_secs() <= 7 * 24 * 3600)
+        .ok_or_else(|| "it is longer than a week".to_owned())
+}
+
+/// The answer is no if there is no node to compare.
+pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    let types =
+        args.prices.as_deref().map(|source| read_types(source, read_prices)).transpose()?.unwrap_or_default();
+    let mut prices: BTreeMap<&str, Vec<&InstanceType>> = BTreeMap::new();
+    types.iter().for_each(|one| prices.entry(&one.name).or_default().push(one));
+    let workload = workload(&args)?;
+    // The runtime ends here, and with it the watches and their memory.
+    let question = runtime()?.block_on(ostler_daemon::observe_cluster(&workload)).map_err(trouble)?;
+    progress::set("Planning");
+    let begun = Instant::now();
+    let savings = estimate(question, &|labels| price(&prices, labels), &|| begun.elapsed() > args.time_limit);
+    match args.format.format {
+        Format::Json => out.json(&savings)?,
+        Format::Text => show(&savings, &args, out)?,
+    }
+    Ok(if savings.now.nodes == 0 { Exit::No } else { Exit::Done })
+}
+
+fn workload(args: &SavingsArgs) -> Result<WorkloadConfig, Trouble> {
+    let path = args.file.as_deref();
+    let text = path.map_or_else(|| Ok(DEFAULTS.to_owned()), files::config)?;
+    let (env, read) = (|name: &str| std::env::var(name).ok(), crate::configuration::read_file);
+    let loaded = ostler_config::load(
+        &text,
+        path.unwrap_or(Path::new("ostler.yaml")),
+        &env,
+        &read,
+        &Overrides::default(),
+    );
+    let mut workloads =
+        loaded.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?.configuration.workloads;
+    workloads.retain(|one| {
+        one.policy.kubernetes().is_some()
+            && args.workload.as_deref().is_none_or(|name| name == one.id.as_str())
+    });
+    let Ok([mut workload]) = <[_; 1]>::try_from(workloads) else {
+        return Err(Trouble::Usage(
+            "the configuration must have one workload of kind `kubernetes`, or --workload must name one"
+                .to_owned(),
+        ));
+    };
+    if path.is_none() {
+        workload.pools.clear();
+    }
+    if let WorkloadKind::Kubernetes(cluster) = &mut workload.kind {
+        let own = &mut cluster.connection;
+        own.kubeconfig = args.connection.kubeconfig.clone().or(own.kubeconfig.take());
+        own.context = args.connection.context.clone().or(own.context.take());
+    }
+    Ok(workload)
+}
+
+/// The price in the line that says most about such a node, and nothing that is wrong.
+fn price(prices: &BTreeMap<&str, Vec<&InstanceType>>, labels: &Labels) -> Option<Price> {
+    let label = |key: &str| labels.get(key).map_or("", |value| &**value);
+    let kind = match label(SPOT[0].0) {
+        _ if SPOT.iter().any(|(key, value)| label(key).eq_ignore_ascii_case(value)) => "spot",
+        "" => "on-demand",
+        kind => kind,
+    };
+    let applies = |one: &&&InstanceType| {
+        ["", kind].contains(&&*one.capacity_type) && ["", label(ZONE)].contains(&&*one.zone)
+    };
+    let lines = prices.get(label(INSTANCE_TYPE))?.iter().filter(applies);
+    let line = lines.max_by_key(|one| (!one.capacity_type.is_empty(), !one.zone.is_empty()))?;
+    Some(Price((line.price * 1e6).round() as u64))
+}
+
+fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> {
+    let left_out = savings
+        .left_out
+        .iter()
+        .map(|(why, count)| format!("Nodes {why}, left out of the comparison: {count}"));
+    if savings.now.nodes == 0 {
+        out.line("There are no nodes to compare.")?;
+        return out.lines(left_out);
+    }
+    out.heading(&savings.summary())?;
+    out.line("")?;
+    let row = |name: &str, now: Size, ostler: Size| {
+        let both = |value: fn(Size) -> f64| format!("{:.0} → {:.0}", value(now), value(ostler));
+        let price = now
+            .price
+            .zip(ostler.price)
+            .map_or("-".to_owned(), |(now, ostler)| format!("{now:.2} → {ostler:.2}"));
+        vec![
+            name.to_owned(),
+            both(|size| size.nodes as f64),
+            both(|size| size.cpu),
+            both(|size| size.gibibytes()),
+            price,
+        ]
+    };
+    let limit = if args.verbose { usize::MAX } else { LISTED_MAX };
+    let more =
+        |count: usize| (count > limit).then(|| format!("  … and {} more; -v lists them", count - limit));
+    let mut pools: Vec<_> = savings.pools.iter().collect();
+    pools.sort_by(|a, b| b.now.cpu.total_cmp(&a.now.cpu));
+    let rows: Vec<_> = pools.iter().take(limit).map(|pool| row(&pool.pool, pool.now, pool.ostler)).collect();
+    out.lines(table(2, &["POOL", "NODES", "CORES", "MEMORY (GiB)", "PER HOUR"], &rows))?;
+    out.lines(more(pools.len()))?;
+    let mut list = |title: String, rows: Vec<Vec<String>>| {
+        if !rows.is_empty() {
+            out.lines(["", &title])?;
+            out.lines(columns(2, &rows[..rows.len().min(limit)]))?;
+        }
+        out.lines(more(rows.len()))
+    };
+    let removed = savings.removed.iter().map(|node| vec![node.to_string()]);
+    list(format!("Nodes that would go: {}", savings.removed.len()), removed.collect())?;
+    let launched = savings.launched.iter().map(|(kind, count)| vec![count.to_string(), kind.clone()]);
+    list(format!("Nodes that would come: {}", savings.launched.values().sum::<usize>()), launched.collect())?;
+    let staying = savings.staying.iter().map(|one| vec![one.nodes.to_string(), one.example.clone()]);
+    list("Why the rest would stay, for example:".to_owned(), staying.collect())?;
+    out.lines(["", &format!("Pods that would move: {}", savings.moved_pods)])?;
+    out.lines(
+        (savings.pending_pods > 0)
+            .then(|| format!("Pending pods, left out of the comparison: {}", savings.pending_pods)),
+    )?;
+    out.lines(left_out)?;
+    let hints = [
+        (
+            !savings.settled,
+            "The cluster had not settled when the estimate ended. --time-limit allows more time.",
+        ),
+        (savings.now.price.is_none() && args.prices.is_none(), "To compare costs, pass --prices."),
+        (
+            savings.now.price.is_none() && args.prices.is_some(),
+            "--prices has none of the nodes' instance types.",
+        ),
+        (
+            args.file.is_none(),
+            "This uses only the instance types that run now, and none of your autoscaler's settings. -f uses those of a file.",
+        ),
+    ];
+    out.lines(hints.into_iter().filter_map(|(applies, hint)| applies.then_some(hint)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_most_specific_price_applies() {
+        let types =
+            read_prices("big 1.0\nbig 4 16Gi 0.4 spot\nbig 4 16Gi 0.3 b spot\nsmall 2 8Gi 0.5 on-demand\n")
+                .expect("a table");
+        let prices = [("big", types[..3].iter().collect()), ("small", types[3..].iter().collect())].into();
+        let of = |name: &str, zone: &str, kind: &str| {
+            let labels = [(INSTANCE_TYPE, name), (ZONE, zone), ("eks.amazonaws.com/capacityType", kind)];
+            price(&prices, &labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+                .map(|price| price.0)
+        };
+        let found = [
+            of("big", "a", "ON_DEMAND"),
+            of("big", "a", "SPOT"),
+            of("big", "b", "SPOT"),
+            of("small", "a", "SPOT"),
+        ];
+        assert_eq!(found, [Some(1_000_000), Some(400_000), Some(300_000), None]);
+    }
+}

@@ -1,0 +1,166 @@
+//! `ostler init --from-karpenter` and `--from-cluster-api` with manifests in files.
+
+use crate::world::World;
+use expect_test::expect;
+
+const NODE_POOL: &str = "# Our nodes.
+---
+{apiVersion: karpenter.k8s.aws/v1, kind: EC2NodeClass, metadata: {name: default}}
+---
+apiVersion: karpenter.sh/v1
+kind: NodePool
+metadata:
+  name: general
+spec:
+  template:
+    spec:
+      nodeClassRef: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
+      expireAfter: 168h
+  limits:
+    memory: 1000Gi
+";
+
+fn world(manifests: &str) -> World {
+    let world = World::new();
+    std::fs::write(world.path().join("nodes.yaml"), manifests).expect("a file");
+    std::fs::write(world.path().join("types.txt"), "m7i.large 2 8Gi 0.1 a\n").expect("a file");
+    world
+}
+
+const CONVERT: &str = "init --from-karpenter -f nodes.yaml --instance-types types.txt";
+
+#[test]
+fn node_pools_are_read_from_a_file() {
+    world(NODE_POOL).check(CONVERT, expect![[r##"
+        # Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
+        # docs/karpenter.md shows how to switch with `ostler handover`, and how to go back.
+        #
+        # Not converted, or not exactly:
+        # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
+        # - Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
+        workloads:
+          cluster:
+            expander: cost
+            kind: kubernetes
+            pools:
+              general:
+                labels: {ostler.dev/nodepool: general}
+                limits: {resources: {memory: "1000Gi"}}
+                max: 125
+                max_age: "168h"
+                offerings:
+                  m7i.large-on-demand-a:
+                    capacity: {cpu: 2, memory: "8192Mi"}
+                    instance_type: m7i.large
+                    labels:
+                      karpenter.k8s.aws/instance-family: m7i
+                      karpenter.sh/capacity-type: on-demand
+                      kubernetes.io/arch: amd64
+                      topology.kubernetes.io/zone: a
+                    price: 0.1
+                    resources: {cpu: 1.92, ephemeral-storage: "17Gi", memory: "6772Mi"}
+                provider: karpenter
+                scale_down: {unneeded: "0s"}
+                template: {node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}}
+            scale_down: {budgets: {general-1: {nodes: "10%", per: ostler.dev/nodepool}}}
+        providers:
+          karpenter: {type: nodeclaims}
+        --- stderr
+        note: Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
+        note: Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
+        --- exit 0
+    "##]]);
+}
+
+#[test]
+fn a_list_and_no_break_spaces_give_the_same() {
+    let converted = |manifests: &str| {
+        let world = world(manifests);
+        world.shown(&world.command(CONVERT).output().expect("it runs"))
+    };
+    let pool = NODE_POOL.rsplit("---\n").next().expect("a document");
+    let list = format!("kind: List\nitems:\n- {}", pool.replace('\n', "\n  "));
+    for other in [list, NODE_POOL.replace("  ", "\u{a0}\u{a0}"), NODE_POOL.replace('\n', "\r\n")] {
+        assert_eq!(converted(&other), converted(NODE_POOL), "{other}");
+    }
+}
+
+#[test]
+fn bad_manifests_are_refused_with_their_line() {
+    let refusal = |(good, bad): (&str, &str)| {
+        let world = world(&NODE_POOL.replace(good, bad));
+        world.shown(&world.command(CONVERT).output().expect("it runs"))
+    };
+    let mistakes = [
+        ("1000Gi", "1000"),
+        ("168h", "5M"),
+        ("168h", "168h: ["),
+        ("sh/v1", "sh/v1beta1"),
+        ("kind: NodePool", "kind: Other"),
+        ("nodeClassRef", "nodeClass"),
+    ];
+    expect![[r#"
+        --- stderr
+        error: nodes.yaml:15: NodePool general: spec.limits.memory is `1000`, which is 1000 bytes in Kubernetes, but may mean 1000Gi; write the unit [OSTLER-U030]
+        --- exit 3
+        --- stderr
+        error: nodes.yaml:13: NodePool general: spec.template.spec.expireAfter is `5M`, which may mean minutes or months; write `m` for minutes, or `h` for hours [OSTLER-U030]
+        --- exit 3
+        --- stderr
+        error: not valid YAML: mapping values are not allowed in this context [OSTLER-C002]
+          --> nodes.yaml:13:24
+        13 |       expireAfter: 168h: [
+           |                        ^
+         hint: check this line and the one above it for indentation, a missing `:`, or an open quote or bracket
+
+        1 error
+        --- exit 3
+        --- stderr
+        error: nodes.yaml:5: NodePool general: apiVersion must be karpenter.sh/v1; upgrade Karpenter first [OSTLER-U030]
+        --- exit 3
+        --- stderr
+        error: there is no NodePool of karpenter.sh/v1 to convert [OSTLER-U030]
+        --- exit 3
+        --- stderr
+        error: nodes.yaml:11: NodePool general: spec.template.spec.nodeClassRef has no `group` [OSTLER-U030]
+        --- exit 3
+    "#]].assert_eq(&mistakes.map(refusal).concat());
+}
+
+#[test]
+fn machine_deployments_are_read_from_a_file() {
+    let deployment = "apiVersion: cluster.x-k8s.io/v1beta2
+kind: MachineDeployment
+metadata:
+  name: general
+  namespace: clusters
+  annotations:
+    cluster.x-k8s.io/cluster-api-autoscaler-node-group-min-size: '1'
+    cluster.x-k8s.io/cluster-api-autoscaler-node-group-max-size: '5'
+    capacity.cluster-autoscaler.kubernetes.io/cpu: '4'
+    capacity.cluster-autoscaler.kubernetes.io/memory: 16Gi
+spec: {clusterName: prod}
+";
+    world(deployment).check("init --from-cluster-api -f .", expect![[r##"
+        # Nodes from Cluster API, see docs/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
+        # Before you start Ostler without --shadow, stop Cluster Autoscaler.
+        workloads:
+          cluster:
+            kind: kubernetes
+            pools:
+              general:
+                max: 5
+                min: 1
+                provider: machines
+                resources: {cpu: 4, memory: "16Gi"}
+                template: {machine_deployment: general}
+        providers:
+          machines: {namespace: clusters, type: cluster-api}
+        --- exit 0
+    "##]]);
+    world(&deployment.replace("16Gi", "16GB")).check("init --from-cluster-api -f nodes.yaml", expect![[r#"
+        --- stderr
+        error: nodes.yaml:10: MachineDeployment general: metadata.annotations.capacity.cluster-autoscaler.kubernetes.io/memory is `16GB`, which may mean `16G` (powers of 1000) or `16Gi` (powers of 1024); write one of them [OSTLER-U030]
+        --- exit 3
+    "#]]);
+}

@@ -1,0 +1,167 @@
+//! From a real Karpenter to Ostler and back, with the commands of docs/karpenter.md as they are printed.
+
+use crate::nodeclaims::{Cluster, KUBELETS};
+use ostler_e2e::ostler_binary;
+use ostler_provider_kwok::SITE;
+use ostler_testkit::kube::wait_until;
+use serde_json::{Value, json};
+use std::path::Path;
+use std::time::Duration;
+use tokio::process::Command;
+
+const PAGE: &str = include_str!("../../../../docs/karpenter.md");
+const PATIENCE: Duration = Duration::from_secs(180);
+/// The pods that the disruption budget keeps.
+const AVAILABLE: usize = 2;
+
+/// The commands under a heading of the page.
+fn printed(heading: &str) -> Vec<&'static str> {
+    let section = PAGE.split_once(&format!("# {heading}\n")).expect("the heading").1;
+    let section = section.split("\n##").next().unwrap_or_default();
+    section.split("```").filter_map(|block| block.strip_prefix("sh\n")).flat_map(str::lines).collect()
+}
+
+struct Shell<'a> {
+    cluster: &'a Cluster,
+    home: &'a Path,
+}
+
+impl Shell<'_> {
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", &format!("exec {line}")]).current_dir(self.home).kill_on_drop(true).env_clear();
+        command.env("PATH", ostler_binary().parent().expect("a directory")).env("HOME", self.home);
+        command.env("KUBECONFIG", self.cluster.lab.kubeconfig());
+        command
+    }
+
+    async fn run(&self, line: &str, code: i32) -> String {
+        let output = tokio::time::timeout(PATIENCE * 2, self.command(line).output()).await;
+        let output = output
+            .unwrap_or_else(|_| panic!("{line} does not end:\n{}", self.cluster.karpenter_log()))
+            .expect("a shell");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{line}:\n{text}");
+        text
+    }
+
+    fn kubectl(&self, arguments: &str) -> String {
+        let output = self.cluster.lab.kubectl(&arguments.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "kubectl {arguments}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    async fn until_ready(&self, replicas: usize) {
+        wait_until("all pods are ready", PATIENCE, async || match ready(self.cluster).await {
+            ready if ready == replicas => Ok(()),
+            ready => Err(format!("{ready} of {replicas}:\n{}", self.cluster.karpenter_log())),
+        })
+        .await;
+    }
+}
+
+async fn ready(cluster: &Cluster) -> usize {
+    let pods = kube::Api::<k8s_openapi::api::core::v1::Pod>::namespaced(cluster.admin.clone(), "default");
+    let pods = pods.list(&Default::default()).await.expect("the pods");
+    let staying = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let conditions =
+        staying.flat_map(|pod| pod.status.iter().flat_map(|status| status.conditions.iter().flatten()));
+    conditions.filter(|one| one.type_ == "Ready" && one.status == "True").count()
+}
+
+fn node_pool(name: &str, mut spec: Value) -> Value {
+    let one_of = |key: &str, value: &str| json!({"key": key, "operator": "In", "values": [value]});
+    spec["template"] = json!({"metadata": {"labels": {(SITE): KUBELETS}}, "spec": {
+        "nodeClassRef": {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": "default"},
+        "requirements": [one_of("node.kubernetes.io/instance-type", "c-4x-amd64-linux"), one_of("karpenter.sh/capacity-type", "on-demand")],
+    }});
+    json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": name}, "spec": spec})
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deployment_survives_the_way_there_and_back() {
+    let (cluster, home) = (Cluster::new().await, tempfile::tempdir().expect("a directory"));
+    let shell = Shell { cluster: &cluster, home: home.path() };
+    std::fs::write(home.path().join("types.txt"), "c-4x-amd64-linux 4 8Gi 0.1\n").expect("a file");
+    let disruption =
+        json!({"consolidationPolicy": "WhenEmpty", "consolidateAfter": "1h", "budgets": [{"nodes": "20%"}]});
+    cluster.apply(&node_pool(
+        "general",
+        json!({"limits": {"cpu": "40", "memory": "100Gi"}, "disruption": disruption}),
+    ));
+    cluster.apply(&node_pool("static", json!({"replicas": 0})));
+    let labels = json!({"app": "web"});
+    cluster.apply(&json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": "default"},
+        "spec": {"replicas": 3, "selector": {"matchLabels": labels}, "template": {
+            "metadata": {"labels": labels},
+            "spec": {"containers": [{"name": "c", "image": "none", "resources": {"requests": {"cpu": "1500m"}}}]},
+        }},
+    }));
+    cluster.apply(&json!({
+        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "web", "namespace": "default"},
+        "spec": {"minAvailable": AVAILABLE, "selector": {"matchLabels": labels}},
+    }));
+    shell.until_ready(3).await;
+
+    let budget_holds = async {
+        loop {
+            assert!(ready(&cluster).await >= AVAILABLE, "the disruption budget is broken");
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    tokio::select! {
+        () = there_and_back(&shell) => {}
+        () = budget_holds => {}
+    }
+}
+
+async fn there_and_back(shell: &Shell<'_>) {
+    let (file, claims) = (shell.home.join("ostler.yaml"), "get nodeclaims -o name -l");
+    let (ours, theirs) = (format!("{claims} ostler.dev/pool"), format!("{claims} !ostler.dev/pool"));
+    let settings = || {
+        shell.kubectl("get nodepool general -o jsonpath={.spec}")
+            + &shell.kubectl("get nodepool static -o jsonpath={.spec}")
+    };
+    let [convert, check, savings, run, there, back] =
+        ["Convert", "Switch", "Go back"].map(printed).concat()[..]
+    else {
+        panic!("the page has other commands");
+    };
+
+    let refused = shell.run(there, 1).await;
+    assert!(refused.contains("NodePool general does not let pods be moved"), "{refused}");
+    shell.run(back, 0).await;
+    shell.kubectl(r#"patch nodepool general --type=merge -p {"spec":{"disruption":{"consolidationPolicy":"WhenEmptyOrUnderutilized"}}}"#);
+    let before = settings();
+
+    shell.run(convert, 0).await;
+    shell.run(check, 0).await;
+    let estimate = shell.run(savings, 0).await;
+    assert!(estimate.contains("with Ostler 0.20 for 2 nodes"), "{estimate}");
+    let converted = std::fs::read_to_string(&file).expect("a configuration");
+
+    // Without Ostler, nobody launches a node. The drain is undone, and the pods come back.
+    let early = shell.run(&format!("{there} --timeout 8s"), 1).await;
+    assert!(early.contains("Repeat the command"), "{early}");
+    assert!(!shell.kubectl("get nodes").contains("SchedulingDisabled"));
+    shell.run(convert, 0).await;
+    assert_eq!(
+        std::fs::read_to_string(&file).expect("a configuration"),
+        converted,
+        "stopped NodePools give the same"
+    );
+
+    std::fs::write(&file, converted + "api: {listen: '127.0.0.1:0'}\n").expect("a file");
+    let mut ostler = shell.command(run).spawn().expect("Ostler starts");
+    shell.run(there, 0).await;
+    assert_eq!(shell.kubectl(&theirs), "");
+    shell.kubectl("scale deployment web --replicas=5");
+    shell.until_ready(5).await;
+    assert!(shell.kubectl(&theirs).is_empty() && shell.kubectl(&ours).lines().count() >= 3);
+
+    ostler.kill().await.expect("Ostler stops");
+    shell.run(back, 0).await;
+    shell.until_ready(5).await;
+    assert_eq!((shell.kubectl(&ours), settings()), (String::new(), before));
+}

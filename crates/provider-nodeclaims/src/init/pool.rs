@@ -1,0 +1,259 @@
+//! One NodePool as a pool.
+
+use super::names::{AWS, describes_type};
+use super::offerings::{CAPACITY_TYPE, Offering, offerings};
+use super::requirement::{self, Requirement, allow, listed};
+use super::types::InstanceType;
+use super::{NODE_POOL_LABEL, Source};
+use crate::claim::{DO_NOT_DISRUPT, is_set_by_karpenter};
+use crate::node_pool;
+use ostler_kube_client::convert::{Invalid, duration, name, number, quantity, taint_text, text};
+use ostler_kube_client::{label_value, taint};
+use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, ZONE};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
+
+/// The maximum of a pool whose NodePool has no limit.
+const NODES_DEFAULT: u64 = 1000;
+/// The most nodes that Kubernetes supports in a cluster.
+const NODES_MAX: u64 = 5000;
+/// Each combination of values of the user's own labels multiplies the offerings, so there are at most this many.
+const VARIANTS_MAX: usize = 8;
+/// Labels that a cloud sets, outside the domains of Kubernetes and Karpenter.
+const CLOUD_LABELS: [&str; 3] = ["eks.amazonaws.com/", "kubernetes.azure.com/", "topology.k8s.aws/"];
+const DAY: u64 = 24 * 3600;
+
+pub(super) fn pool(source: &mut Source<'_>, types: &[InstanceType]) -> Result<Value, Invalid> {
+    let requirements = requirement::read(source)?;
+    let mut found = if types.is_empty() { Vec::new() } else { offerings(source, types, &requirements) };
+    let mut pool = json!({ "provider": "karpenter" });
+    size(source, &mut found, &mut pool)?;
+    if found.is_empty() {
+        source.note("it has no offerings, so Ostler cannot launch its nodes. Pass --instance-types with types that it allows, or add `resources`");
+    }
+    pool["template"] = template(source, &requirements, &found)?;
+    if let Some(weight) = source.count("/spec/weight")? {
+        pool["priority"] = weight.into();
+    }
+    for (theirs, ours) in [("taints", "taints"), ("startupTaints", "startup_taints")] {
+        let mut taints = Vec::new();
+        for (at, one) in source.list(&format!("/spec/template/spec/{theirs}"))? {
+            taints.push(taint_text(one));
+            taint(&taint_text(one))
+                .ok_or_else(|| source.invalid(&at, "needs a `key`, and an `effect` such as NoSchedule"))?;
+        }
+        if !taints.is_empty() {
+            pool[ours] = taints.into();
+        }
+    }
+    removal(source, &mut pool)?;
+    let (labels, variants) = labels(source, &requirements, found.is_empty());
+    pool["labels"] = labels.into();
+    let (is_limited, is_static) = (!pool["limits"].is_null(), !pool["min"].is_null());
+    for (rank, offering) in found.iter().enumerate() {
+        for labels in &variants {
+            // The first offering provides a pool's minimum, and offerings are written in the order of their names.
+            let mut name = if is_static { format!("{rank:04}-{}", offering.name()) } else { offering.name() };
+            let mut settings = offering.settings(is_limited);
+            for (key, value) in labels {
+                name = format!("{name}-{value}");
+                settings["labels"][*key] = (*value).into();
+            }
+            pool["offerings"][name] = settings;
+        }
+    }
+    Ok(pool)
+}
+
+/// Sets `min`, `max` and `limits`, and drops offerings of which the limits do not allow a single machine.
+fn size(source: &mut Source<'_>, offerings: &mut Vec<Offering>, pool: &mut Value) -> Result<(), Invalid> {
+    if !matches!(source.at("/spec/limits"), Value::Null | Value::Object(_)) {
+        return Err(source.invalid("/spec/limits", "must be resources and their quantities"));
+    }
+    let mut limits = Vec::new();
+    for (resource, limit) in node_pool::limits(source.object) {
+        let at = format!("/spec/limits/{}", resource.replace('/', "~1"));
+        let amount = quantity(&resource, &text(&limit)).map_err(|why| source.invalid(&at, &why))?;
+        limits.push((resource, text(&limit), amount));
+    }
+    let fits = |one: &Offering| limits.iter().all(|(resource, _, amount)| one.capacity(resource) <= *amount);
+    if offerings.iter().any(fits) {
+        offerings.retain(fits);
+    } else if !offerings.is_empty() {
+        source.note("its limits do not allow a single node");
+    }
+    let mut bounds = Vec::new();
+    for (resource, written, amount) in limits {
+        let smallest = offerings.iter().map(|one| one.capacity(&resource)).reduce(f64::min);
+        if resource == "nodes" {
+            bounds.push(amount as u64);
+        } else if matches!(&*resource, "cpu" | "memory")
+            || offerings.iter().any(|one| one.capacity(&resource) > 0.0)
+        {
+            pool["limits"]["resources"][&resource] = number(&written);
+            bounds.extend(
+                smallest.filter(|size| *size > 0.0).map(|size| ((amount / size) as u64).min(NODES_MAX)),
+            );
+        } else {
+            source.note(&format!("its limit of {written} {resource} is left out, because no offering is known to have that resource"));
+        }
+    }
+    let replicas = source.count("/spec/replicas")?;
+    bounds.extend(replicas);
+    let max = bounds.into_iter().min().unwrap_or_else(|| {
+        source.note(&format!(
+            "nothing limits its number of nodes, but a pool needs a maximum: it is {NODES_DEFAULT}"
+        ));
+        NODES_DEFAULT
+    });
+    pool["max"] = max.into();
+    if replicas.is_some() {
+        pool["min"] = max.into();
+        source.note(
+            "its replicas all come from the cheapest offering. To spread them, give the offerings a `max`",
+        );
+    }
+    Ok(())
+}
+
+fn template(
+    source: &mut Source<'_>,
+    requirements: &[Requirement],
+    offerings: &[Offering],
+) -> Result<Value, Invalid> {
+    const CLASS: &str = "/spec/template/spec/nodeClassRef";
+    let mut template = json!({});
+    for key in ["group", "kind", "name"] {
+        let value = source.at(CLASS)[key].as_str().filter(|value| !value.is_empty());
+        template["node_class"][key] =
+            value.ok_or_else(|| source.invalid(CLASS, &format!("has no `{key}`")))?.into();
+    }
+    if source.at(CLASS)["group"] == AWS[1] {
+        source.note("it belongs to EKS Auto Mode, where NodeClaims without a NodePool are untested");
+    }
+    // Offerings decide these, so a list of many instance types is not repeated in each claim.
+    let is_decided = |one: &Requirement| match &*one.key {
+        INSTANCE_TYPE => offerings.first().is_some_and(|offering| offering.is_pinned),
+        key => key == CAPACITY_TYPE && !offerings.is_empty(),
+    };
+    let rest: Vec<Value> =
+        requirements.iter().filter(|one| !is_decided(one)).map(Requirement::to_json).collect();
+    if !rest.is_empty() {
+        template["requirements"] = rest.into();
+    }
+    const GRACE: &str = "/spec/template/spec/terminationGracePeriod";
+    if source.seconds(GRACE, source.at(GRACE))?.is_some() {
+        template["termination_grace_period"] = source.at(GRACE).clone();
+    }
+    for (key, value) in source.at("/spec/template/metadata/annotations").as_object().into_iter().flatten() {
+        if key != DO_NOT_DISRUPT {
+            template["annotations"][key] = text(value).into();
+        }
+    }
+    Ok(template)
+}
+
+/// Sets `scale_down` and `max_age`. What Ostler cannot say exactly, it reads in the way that removes fewer nodes.
+fn removal(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
+    const AFTER: &str = "/spec/disruption/consolidateAfter";
+    const POLICY: &str = "/spec/disruption/consolidationPolicy";
+    const EXPIRY: &str = "/spec/template/spec/expireAfter";
+    let or_never = |at: &str, default: u64| match source.at(at) {
+        never if never == "Never" => Ok(None),
+        value => source.seconds(at, value).map(|seconds| Some(seconds.unwrap_or(default))),
+    };
+    let (after, expiry) = (or_never(AFTER, 0)?, or_never(EXPIRY, 30 * DAY)?);
+    let is_static = !pool["min"].is_null();
+    let empty_only = match source.at(POLICY).as_str() {
+        Some("WhenEmpty") => true,
+        Some("WhenEmptyOrUnderutilized") | None => false,
+        Some("Balanced") => {
+            source.note("Ostler has no policy `Balanced`. It consolidates; `cost.per_move` and `scale_down.min_saving` make it more careful");
+            false
+        }
+        Some(_) => {
+            return Err(source.invalid(POLICY, "must be WhenEmpty, WhenEmptyOrUnderutilized or Balanced"));
+        }
+    };
+    let keeps_used = empty_only || is_static || node_pool::forbids(source.object, "Underutilized");
+    let is_too_long = !is_static && after.is_some_and(|after| after > DAY);
+    if is_too_long {
+        source.note("`scale_down.unneeded` is at most a day, less than its `consolidateAfter`, so its nodes are never removed");
+    } else if !keeps_used && after.is_some() && node_pool::forbids(source.object, "Empty") {
+        source.note(
+            "Ostler cannot keep empty nodes while it removes underused ones, so its nodes are never removed",
+        );
+    }
+    if is_too_long || node_pool::keeps_nodes(source.object) {
+        pool["scale_down"] = json!({ "enabled": false });
+        if let Some(expiry) = expiry {
+            source.note(&format!(
+                "its nodes are never removed, so they do not expire after {}",
+                text(&duration(expiry))
+            ));
+        }
+        return Ok(());
+    }
+    if !is_static {
+        pool["scale_down"]["unneeded"] = duration(after.unwrap_or_default());
+    }
+    if keeps_used {
+        pool["scale_down"]["utilization_threshold"] = 0.into();
+        pool["scale_down"]["consolidate"] = false.into();
+    }
+    if let Some(expiry) = expiry {
+        let age = expiry.clamp(60, 3650 * DAY);
+        if age != expiry {
+            source.note("`max_age` is between a minute and ten years, so it differs from its `expireAfter`");
+        }
+        pool["max_age"] = duration(age);
+        if is_static {
+            pool["drain_first"] = true.into();
+        }
+    }
+    Ok(())
+}
+
+type Variant<'a> = Vec<(&'a str, &'a str)>;
+
+/// The labels of all nodes, and the combinations of those that the NodePool sets as pods need them.
+fn labels<'a>(
+    source: &mut Source<'_>,
+    requirements: &'a [Requirement],
+    is_plain: bool,
+) -> (Map<String, Value>, Vec<Variant<'a>>) {
+    let declared = source.at("/spec/template/metadata/labels").as_object().into_iter().flatten();
+    let mut labels: Map<String, Value> =
+        declared.map(|(key, value)| (key.clone(), text(value).into())).collect();
+    labels.insert(NODE_POOL_LABEL.to_owned(), label_value(name(source.object)).into());
+    let mut variants = vec![Variant::new()];
+    for key in requirements.iter().map(|one| &*one.key).collect::<BTreeSet<_>>() {
+        let is_of_cloud =
+            is_set_by_karpenter(key) || CLOUD_LABELS.iter().any(|prefix| key.starts_with(prefix));
+        let is_offered = !is_plain && (describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key));
+        match listed(requirements, key).as_deref() {
+            _ if is_offered || labels.contains_key(key) => {}
+            Some([value]) if is_set_by_karpenter(key) || !is_of_cloud => {
+                drop(labels.insert(key.to_owned(), (*value).into()))
+            }
+            Some(_) if key == OS && allow(requirements, OS, "linux") => {
+                source.note("it allows several operating systems, but its pool has only Linux nodes");
+            }
+            _ if [OS, ARCH].contains(&key) || describes_type(key) => {}
+            Some(values @ [_, ..])
+                if !is_of_cloud && !is_plain && variants.len() * values.len() <= VARIANTS_MAX =>
+            {
+                let with = |labels: &Variant<'a>, value: &'a str| [&labels[..], &[(key, value)]].concat();
+                variants = variants
+                    .iter()
+                    .flat_map(|labels| values.iter().map(|value| with(labels, value)))
+                    .collect();
+            }
+            _ if requirements.iter().any(|one| one.key == key && one.operator == "DoesNotExist") => {}
+            _ => source.note(&format!(
+                "pods that select {key} get no node. Add the label to the pool, or an offering for each value"
+            )),
+        }
+    }
+    (labels, variants)
+}
