@@ -1,0 +1,115 @@
+"""Sets up Ostler and Karpenter with the same machine types, each with its own simulated cloud."""
+
+import json
+from pathlib import Path
+from typing import NamedTuple
+
+from api import Json
+from generate import Day
+from lab import Lab
+from machines import BOOT_S, Shape
+
+# Both batch pods for this long, in real time.
+BATCH_IDLE, BATCH_MAX = "500ms", "2s"
+MAX_PODS = {"pods": "110"}
+
+
+class Autoscaler(NamedTuple):
+    command: list[str | Path]
+    environment: dict[str, str]
+    # Whether its cloud makes nodes ready and runs their pods.
+    has_kubelet: bool
+
+
+def ostler(program: Path, lab: Lab, day: Day, speed: float) -> Autoscaler:
+    """The timers are the defaults, compressed."""
+
+    def compressed(seconds: float) -> str:
+        return f"{round(seconds / speed * 1000)}ms"
+
+    pools = {
+        name: {
+            "provider": "cloud",
+            "max": 2000,
+            "price": machine.price,
+            "instance_type": name,
+            "resources": machine.allocatable.quantities() | MAX_PODS,
+            "template": {"boot": compressed(BOOT_S), "stop": "0s"},
+        }
+        for name, machine in day.machines.items()
+    }
+    workload = {
+        "kind": "kubernetes",
+        "kubeconfig": str(lab.kubeconfig),
+        "namespace": "default",
+        "pools": pools,
+        "batch": {"idle": BATCH_IDLE, "max": BATCH_MAX},
+        # The scheduler needs real time to see a taint.
+        "drain": {"settle": "200ms", "load_balancers": compressed(10)},
+        "scale_down": {
+            "unneeded": compressed(600),
+            "empty": compressed(60),
+            "delay_after_add": "0s",
+            "delay_after_failure": compressed(180),
+            "pending_hold": compressed(900),
+        },
+    }
+    config = {
+        "workloads": {"main": workload},
+        "providers": {"cloud": {"type": "kwok", "kubeconfig": str(lab.kubeconfig)}},
+        "store": {"path": str(lab.directory / "ostler.db")},
+    }
+    file = lab.directory / "ostler.yaml"
+    file.write_text(json.dumps(config, indent=1))
+    return Autoscaler([program, "run", "-f", file], {}, has_kubelet=True)
+
+
+def karpenter(controllers: Path, lab: Lab, day: Day) -> Autoscaler:
+    """Creates one NodePool with all machine types."""
+    for file in sorted((controllers / "karpenter-crds").glob("*.yaml")):
+        definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+        lab.api.send("POST", definitions, file.read_bytes(), "application/yaml")
+    on_demand = {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]}
+    zone = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["a"]}
+    named: Json = {"metadata": {"name": "default"}}
+    lab.api.create(
+        "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",
+        named | {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass"},
+    )
+    node_class = {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": "default"}
+    pool = {
+        "template": {"spec": {"requirements": [on_demand], "expireAfter": "Never", "nodeClassRef": node_class}},
+        "disruption": {
+            "consolidationPolicy": "WhenEmptyOrUnderutilized",
+            "consolidateAfter": "0s",
+            "budgets": [{"nodes": "100%"}],
+        },
+    }
+    lab.api.create(
+        "/apis/karpenter.sh/v1/nodepools", named | {"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "spec": pool}
+    )
+
+    def capacity(allocatable: Shape) -> Shape:
+        """Karpenter's simulated cloud reserves 100m and 10Mi of each node."""
+        return Shape(allocatable.millicpus + 100, allocatable.mib + 10, allocatable.gpus)
+
+    types = [
+        {
+            "name": name,
+            "architecture": "amd64",
+            "operatingSystems": ["linux"],
+            "resources": capacity(machine.allocatable).quantities() | MAX_PODS,
+            "offerings": [{"Price": machine.price, "Available": True, "Requirements": [on_demand, zone]}],
+        }
+        for name, machine in day.machines.items()
+    ]
+    file = lab.directory / "instance-types.json"
+    file.write_text(json.dumps(types, indent=1))
+    environment = {
+        "KUBECONFIG": str(lab.kubeconfig),
+        "INSTANCE_TYPES_FILE_PATH": str(file),
+        "DISABLE_LEADER_ELECTION": "true",
+        "BATCH_IDLE_DURATION": BATCH_IDLE,
+        "BATCH_MAX_DURATION": BATCH_MAX,
+    }
+    return Autoscaler([controllers / "karpenter"], environment, has_kubelet=False)

@@ -1,0 +1,75 @@
+#!/usr/bin/env python3
+"""Plays generated days of GPU jobs and of web services, and prints bill, floor, evictions and waits.
+
+`make bench-day` runs this, and docs/benchmarks.md describes the method.
+"""
+
+import argparse
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from generate import KINDS, Day
+from live import side_by_side
+from outcome import Failure, print_head, print_row
+from simulate import simulate
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("ostler", help="the program")
+    parser.add_argument("--live", action="store_true", help="on real control planes, beside Karpenter")
+    parser.add_argument("--kind", choices=KINDS, help="default: both")
+    parser.add_argument("--seeds", type=int, nargs="+", help="default: 1 2 3, or 1 if live")
+    parser.add_argument("--hours", type=float, help="default: 24, or 12 if live")
+    parser.add_argument("--speed", type=float, default=48, help="seconds of a live day per real second; default: 48")
+    parser.add_argument("--smallest", action="store_true", help="one seed, half an hour, and a tenth of the pods")
+    parser.add_argument("--keep", action="store_true", help="keep the scenarios and logs")
+    args = parser.parse_args()
+    if args.hours is None:
+        args.hours = 0.5 if args.smallest else 12 if args.live else 24
+    if not 0.1 <= args.hours <= 24:
+        parser.error("the hours must be between 0.1 and 24")
+    if not 1 <= args.speed <= 240:
+        parser.error("the speed must be between 1 and 240")
+    if not (program := shutil.which(args.ostler)):
+        parser.error(f"{args.ostler} is not a program")
+    args.ostler = Path(program).resolve()
+    args.seeds = dict.fromkeys(args.seeds or ([1] if args.smallest or args.live else [1, 2, 3]))
+    return args
+
+
+def play(day: Day, args: argparse.Namespace, directory: Path) -> None:
+    if args.live:
+        # The floor counts running pods. With machines that boot at once, those are the pods that the day asks for.
+        _, floor = simulate(day, args.ostler, directory, boot_s=0)
+        for autoscaler, outcome in side_by_side(day, args.speed, args.ostler, directory).items():
+            print_row(day, autoscaler, outcome, floor)
+    else:
+        print_row(day, "Ostler", *simulate(day, args.ostler, directory))
+
+
+def main() -> None:
+    args = arguments()
+    root = Path(tempfile.mkdtemp(prefix="ostler-days-"))
+    minutes = args.hours * 60 / args.speed
+    how = f"on real control planes at {args.speed:g}x, {minutes:.1f} min each" if args.live else "simulated"
+    print(f"Days of {args.hours:g} h, {how}. Amounts are dollars.\n")
+    print_head()
+    try:
+        for kind in [args.kind] if args.kind else KINDS:
+            for seed in args.seeds:
+                directory = root / f"{kind}-{seed}"
+                directory.mkdir()
+                play(Day(kind, seed, args.hours, 0.1 if args.smallest else 1), args, directory)
+    except (Failure, OSError, KeyboardInterrupt) as error:
+        sys.exit(f"error: {str(error) or 'interrupted'}\nThe scenarios and logs are in {root}.")
+    if args.keep:
+        print(f"\nThe scenarios and logs are in {root}.")
+    else:
+        shutil.rmtree(root)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,132 @@
+"""Generates the pods of a day from a seed."""
+
+import math
+import random
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+from machines import BOOT_S, CPU_TYPES, GPU_TYPES, Machine, Shape
+
+HOUR, DAY = 3600, 86400
+
+
+class Pod(NamedTuple):
+    """A pod that is wanted from one second of the day to another."""
+
+    app: str
+    shape: Shape
+    start: int
+    end: int
+
+
+class Scale(NamedTuple):
+    """A change in the number of an app's pods."""
+
+    at: int
+    app: str
+    shape: Shape
+    replicas: int
+
+
+def wave(at: float, peak_hour: float) -> float:
+    """1 at the peak, and -1 twelve hours later."""
+    return math.cos((at / HOUR - peak_hour) / 24 * 2 * math.pi)
+
+
+def web(rng: random.Random, size: float) -> Iterator[Pod]:
+    """Services that are scaled every ten minutes, to a load that follows the time of day."""
+    for number in range(round(40 * size)):
+        app = f"web-{number}"
+        millicpus = rng.choice([100, 150, 250, 300, 500, 750, 1000, 1500, 2000])
+        shape = Shape(millicpus, int(millicpus * rng.choice([1, 2, 2, 3, 4, 6]) * 1.024), 0)
+        peak, peak_hour = rng.choice([3, 4, 6, 10, 20, 40]), rng.gauss(13, 2)
+        starts: list[int] = []
+        for at in range(rng.randrange(600), DAY, 600):
+            wanted = max(2, round(peak * (0.65 + 0.35 * wave(at, peak_hour)) * rng.uniform(0.93, 1.07)))
+            while len(starts) < wanted:
+                starts.append(at if at >= 600 else 0)
+            while len(starts) > wanted:
+                yield Pod(app, shape, starts.pop(), at)
+        yield from (Pod(app, shape, start, DAY) for start in starts)
+
+
+def job_shape(rng: random.Random) -> Shape:
+    (gpus,) = rng.choices([0, 1, 8], weights=[15, 84, 1])
+    cpus = rng.choice({0: [8, 12, 16, 32], 1: [3, 3, 3, 4, 4, 8, 8, 12, 12, 16], 8: [64, 96]}[gpus])
+    return Shape(cpus * 1000, cpus * rng.choice([2, 2, 3, 4, 4]) * 1024, gpus)
+
+
+def job_length(rng: random.Random) -> float:
+    """Half of the jobs take less than twelve minutes. One in fifty takes days, and these are most of what runs."""
+    if rng.random() < 0.02:
+        return rng.expovariate(1 / (8 * DAY))
+    return max(30, rng.lognormvariate(math.log(700), 1.7))
+
+
+def jobs(rng: random.Random, size: float) -> Iterator[Pod]:
+    """250 jobs a day. They begin to arrive weeks earlier, so that the day starts with a cluster in use."""
+    at, number = -40.0 * DAY, 0
+    while at < DAY:
+        yield Pod(f"job-{number}", job_shape(rng), int(at), int(at + job_length(rng)))
+        at += rng.expovariate(250 * size / DAY * (1 + 0.45 * wave(at, 22)))
+        number += 1
+
+
+KINDS = {"jobs": jobs, "web": web}
+
+
+@dataclass(frozen=True)
+class Day:
+    """Some hours of a generated day. Times count from the first of them."""
+
+    kind: str
+    seed: int
+    hours: float
+    # The share of the usual number of services or jobs.
+    size: float
+
+    @property
+    def is_jobs(self) -> bool:
+        return self.kind == "jobs"
+
+    @property
+    def seconds(self) -> int:
+        return round(self.hours * HOUR)
+
+    @property
+    def machines(self) -> dict[str, Machine]:
+        return CPU_TYPES | GPU_TYPES if self.is_jobs else CPU_TYPES
+
+    @cached_property
+    def pods(self) -> list[Pod]:
+        # Part of a day starts at 08:00 if it can, so that the load of the services rises and falls.
+        first = min(8 * HOUR, DAY - self.seconds)
+        pods = (
+            pod._replace(start=max(0, pod.start - first), end=min(self.seconds, pod.end - first))
+            for pod in KINDS[self.kind](random.Random(self.seed), self.size)
+        )
+        return [pod for pod in pods if pod.start < pod.end]
+
+    def scales(self) -> Iterator[Scale]:
+        """In the order of time."""
+        changes: Counter[tuple[int, str, Shape]] = Counter()
+        for pod in self.pods:
+            changes[pod.start, pod.app, pod.shape] += 1
+            changes[pod.end, pod.app, pod.shape] -= 1
+        replicas: Counter[str] = Counter()
+        for (at, app, shape), change in sorted(changes.items()):
+            replicas[app] += change
+            if change and at < self.seconds:
+                yield Scale(at, app, shape, replicas[app])
+
+    def solo(self) -> float:
+        """The bill if each pod had the cheapest machine of its own, paid from its boot."""
+        return sum(
+            min(machine.price for machine in self.machines.values() if machine.holds(pod.shape))
+            * (min(pod.end + BOOT_S, self.seconds) - pod.start)
+            / HOUR
+            for pod in self.pods
+        )

@@ -1,0 +1,80 @@
+"""Plays a day under Ostler and under Karpenter at the same time, each on a control plane of its own.
+
+Each run is this file as the first process of new network and PID namespaces. So it reaches only its own loopback, and
+the kernel ends its servers when it ends.
+"""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from dataclasses import asdict
+from pathlib import Path
+
+import autoscalers
+from generate import Day
+from lab import Lab
+from outcome import Failure, Outcome
+from replay import Replay
+
+TOOLS = Path(__file__).resolve().parents[1]
+
+
+def built(tool: str) -> Path:
+    place = Path(subprocess.check_output([TOOLS / tool / "build.sh", "--where"], text=True).strip())
+    if not place.exists():
+        raise Failure(f"{place} is missing: run `make {tool}`")
+    return place
+
+
+def isolated(*command: str) -> list[str]:
+    user = [] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]
+    return [
+        *("setpriv", "--pdeathsig", "KILL"),
+        *("unshare", *user, "--net", "--pid", "--fork", "--kill-child", "--mount-proc"),
+        *("sh", "-c", 'ip link set lo up && exec "$@"', "sh", *command),
+    ]
+
+
+def side_by_side(day: Day, speed: float, ostler: Path, directory: Path) -> dict[str, Outcome]:
+    kube_lab = Path(os.environ.get("KUBE_LAB") or built("kube-lab")).resolve()
+    runs: dict[str, subprocess.Popen[bytes]] = {}
+    try:
+        for name, program in {"Ostler": ostler, "Karpenter": built("controllers")}.items():
+            own = directory / name.lower()
+            own.mkdir()
+            arguments = [name, program, kube_lab, own, json.dumps(asdict(day)), speed]
+            command = isolated(sys.executable, __file__, *map(str, arguments))
+            runs[name] = subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True)
+        while not all(run.poll() == 0 for run in runs.values()):
+            if failed := [name for name, run in runs.items() if run.poll()]:
+                raise Failure(f"the run of {' and '.join(failed)} failed")
+            time.sleep(0.5)
+        return {name: Outcome(*json.loads(run.communicate()[0])) for name, run in runs.items()}
+    finally:
+        for run in runs.values():
+            run.kill()
+            run.wait()
+
+
+def play(name: str, program: Path, kube_lab: Path, directory: Path, day: Day, speed: float) -> Outcome:
+    lab = Lab(kube_lab, directory)
+    if name == "Ostler":
+        return Replay(lab, autoscalers.ostler(program, lab, day, speed), day, speed).run()
+    return Replay(lab, autoscalers.karpenter(program, lab, day), day, speed).run()
+
+
+def main() -> None:
+    if os.getpid() != 1:
+        sys.exit("This is a part of `make bench-day LIVE=1`, and needs namespaces of its own.")
+    name, program, kube_lab, directory, day, speed = sys.argv[1:]
+    try:
+        outcome = play(name, Path(program), Path(kube_lab), Path(directory), Day(**json.loads(day)), float(speed))
+    except (Failure, OSError) as error:
+        sys.exit(f"{name}: {error}")
+    print(json.dumps(outcome))
+
+
+if __name__ == "__main__":
+    main()

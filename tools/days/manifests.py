@@ -1,0 +1,47 @@
+"""The Kubernetes objects that stand for the pods and machines of a day."""
+
+from api import Json
+from machines import GPU, Shape
+
+NODES = "/api/v1/nodes"
+PODS = "/api/v1/namespaces/default/pods"
+JOBS = "/apis/batch/v1/namespaces/default/jobs"
+DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+
+# What a kubelet would report.
+BOOTED: Json = {"status": {"conditions": [{"type": "Ready", "status": "True", "reason": "Booted"}]}}
+RUNNING: Json = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+SUCCEEDED: Json = {"status": {"phase": "Succeeded", "conditions": [{"type": "Ready", "status": "False"}]}}
+
+UNITS = {"m": 1e-3, "": 1, "k": 1e3, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30, "Ti": 2**40}
+
+
+def pod_template(app: str, shape: Shape) -> Json:
+    resources = {"requests": shape.quantities(), "limits": {GPU: str(shape.gpus)} if shape.gpus else {}}
+    container = {"name": "main", "image": "none", "resources": resources}
+    return {
+        "metadata": {"labels": {"app": app}},
+        "spec": {"terminationGracePeriodSeconds": 0, "containers": [container]},
+    }
+
+
+def job(app: str, shape: Shape) -> Json:
+    template = pod_template(app, shape)
+    # Ostler lets Jobs finish by default, and Karpenter only with this.
+    template["metadata"]["annotations"] = {"karpenter.sh/do-not-disrupt": "true"}
+    template["spec"]["restartPolicy"] = "Never"
+    return {"metadata": {"name": app}, "spec": {"template": template}}
+
+
+def deployment(app: str, shape: Shape, replicas: int) -> Json:
+    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": app}}, "template": pod_template(app, shape)}
+    return {"metadata": {"name": app}, "spec": spec}
+
+
+def allocatable(node: Json) -> Shape:
+    def amount(resource: str) -> float:
+        text: str = node["status"]["allocatable"].get(resource, "0")
+        digits = text.rstrip("mkKMGTi")
+        return float(digits) * UNITS[text[len(digits) :]]
+
+    return Shape(round(amount("cpu") * 1000), round(amount("memory") / 2**20), round(amount(GPU)))

@@ -1,0 +1,45 @@
+"""What a run measures, and the table that shows it."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from generate import Day
+
+COLUMNS = [
+    *("day", "autoscaler", "pods", "bill", "floor", "over floor", "solo", "over solo"),
+    *("launches", "evictions", "median wait", "p95 wait", "longest wait"),
+]
+WIDTHS = [max(len(column), 7) for column in COLUMNS]
+
+
+class Failure(Exception):
+    """A run gave no result."""
+
+
+class Outcome(NamedTuple):
+    bill: float
+    launches: int
+    evictions: int
+    # These are seconds of the day, however fast it was played.
+    median_wait: float
+    p95_wait: float
+    longest_wait: float
+
+
+def print_cells(cells: Sequence[object]) -> None:
+    print("|", " | ".join(str(cell).rjust(width) for cell, width in zip(cells, WIDTHS, strict=True)), "|", flush=True)
+
+
+def print_head() -> None:
+    print_cells(COLUMNS)
+    print_cells(["-" * width for width in WIDTHS])
+
+
+def print_row(day: Day, autoscaler: str, outcome: Outcome, floor: float) -> None:
+    def compared(yardstick: float) -> list[str]:
+        return [f"{yardstick:.2f}", f"{outcome.bill / yardstick:.3f}"] if yardstick else ["-", "-"]
+
+    costs = [f"{outcome.bill:.2f}", *compared(floor), *compared(day.solo() if day.is_jobs else 0)]
+    waits = [f"{wait:.0f} s" for wait in (outcome.median_wait, outcome.p95_wait, outcome.longest_wait)]
+    counts = [outcome.launches, outcome.evictions]
+    print_cells([f"{day.kind} {day.seed}", autoscaler, len(day.pods), *costs, *counts, *waits])

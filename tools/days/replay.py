@@ -1,0 +1,171 @@
+"""Submits the pods of a day to a control plane in compressed time, and measures what the autoscaler makes of them."""
+
+import queue
+import sched
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+
+import manifests
+from api import PATIENCE_S, Json
+from autoscalers import Autoscaler
+from generate import HOUR, Day
+from lab import Lab
+from machines import BOOT_S
+from manifests import DEPLOYMENTS, JOBS, NODES, PODS
+from outcome import Failure, Outcome
+
+WRITERS = 6
+
+
+@dataclass
+class SeenNode:
+    price: float
+    created: float
+    deleted: float = float("inf")
+
+
+@dataclass
+class SeenPod:
+    app: str
+    created: float
+    seen_by_scheduler: bool = False
+    bound: bool = False
+    ran: bool = False
+    evicted: bool = False
+    gone: bool = False
+
+
+class Replay:
+    """All state belongs to the thread that calls `run`. The others only talk to the API server."""
+
+    def __init__(self, lab: Lab, autoscaler: Autoscaler, day: Day, speed: float) -> None:
+        self.lab, self.autoscaler, self.day, self.speed = lab, autoscaler, day, speed
+        self.job_lengths = {pod.app: pod.end - pod.start for pod in day.pods if day.is_jobs}
+        self.started: float | None = None
+        self.agenda = sched.scheduler(self.now, lambda _: None)
+        self.events: queue.Queue[Json | Exception] = queue.Queue()
+        self.writes: queue.Queue[Callable[[], None]] = queue.Queue()
+        self.nodes: dict[str, SeenNode] = {}
+        self.pods: dict[str, SeenPod] = {}
+        self.waits: list[float] = []
+
+    def now(self) -> float:
+        """The second of the day. The clock stands still until the first pods all run."""
+        return 0 if self.started is None else (time.monotonic() - self.started) * self.speed
+
+    def run(self) -> Outcome:
+        self.in_background(lambda: self.watch(NODES))
+        self.in_background(lambda: self.watch(PODS))
+        for _ in range(WRITERS):
+            self.in_background(self.write)
+        self.submit_pods()
+        # The first pods are pending before the autoscaler starts, so that it plans them as one batch.
+        first = sum(pod.start == 0 for pod in self.day.pods)
+        self.until("the first pods", lambda: sum(pod.seen_by_scheduler for pod in self.pods.values()) >= first)
+        self.lab.start("autoscaler", self.autoscaler.command, self.autoscaler.environment)
+        self.until("the first pods to run", lambda: self.all_run(0))
+        self.started = time.monotonic()
+        end = self.day.seconds
+        self.until("the end of the day", lambda: self.now() >= end, end / self.speed + PATIENCE_S)
+        self.until("the last pods to run", lambda: self.all_run(end - 1))
+        return self.outcome()
+
+    def in_background(self, work: Callable[[], None]) -> None:
+        def report_failure() -> None:
+            try:
+                work()
+            except Exception as error:
+                self.events.put(error)
+
+        threading.Thread(target=report_failure, daemon=True).start()
+
+    def watch(self, path: str) -> None:
+        for event in self.lab.api.watch(path):
+            self.events.put(event)
+
+    def write(self) -> None:
+        while True:
+            self.writes.get()()
+
+    def plan(self, at: float, call: Callable[[str, Json], None], path: str, body: Json) -> None:
+        self.agenda.enterabs(at, 0, self.writes.put, (lambda: call(path, body),))
+
+    def submit_pods(self) -> None:
+        api = self.lab.api
+        for at, app, shape, replicas in self.day.scales():
+            if self.day.is_jobs:
+                if replicas:
+                    self.plan(at, api.create, JOBS, manifests.job(app, shape))
+            elif at == 0:
+                self.plan(at, api.create, DEPLOYMENTS, manifests.deployment(app, shape, replicas))
+            else:
+                self.plan(at, api.patch, f"{DEPLOYMENTS}/{app}", {"spec": {"replicas": replicas}})
+
+    def until(self, what: str, done: Callable[[], bool], patience_s: float = PATIENCE_S) -> None:
+        deadline = time.monotonic() + patience_s
+        while not done():
+            self.lab.check()
+            if time.monotonic() > deadline:
+                raise Failure(f"waited {patience_s:.0f} s in vain for {what}")
+            self.agenda.run(blocking=False)
+            try:
+                event = self.events.get(timeout=0.02)
+            except queue.Empty:
+                continue
+            if isinstance(event, Exception):
+                raise event
+            see = self.see_node if event["object"]["kind"] == "Node" else self.see_pod
+            see(event["object"], event["type"] == "DELETED")
+
+    def see_node(self, node: Json, deleted: bool) -> None:
+        """A node is paid for while its object exists, whatever its conditions and taints."""
+        name, uid = node["metadata"]["name"], node["metadata"]["uid"]
+        if uid not in self.nodes:
+            instance_type = node["metadata"]["labels"]["node.kubernetes.io/instance-type"]
+            machine = self.day.machines[instance_type]
+            if manifests.allocatable(node) != machine.allocatable:
+                raise Failure(f"{name} offers {node['status']['allocatable']}, unlike a {instance_type}")
+            self.nodes[uid] = SeenNode(machine.price, self.now())
+            if not self.autoscaler.has_kubelet:
+                # The first nodes boot while the clock stands still, so this cannot go on the agenda.
+                booted = [lambda: self.lab.api.patch(f"{NODES}/{name}/status", manifests.BOOTED)]
+                threading.Timer(BOOT_S / self.speed, self.writes.put, booted).start()
+        if deleted:
+            self.nodes[uid].deleted = self.now()
+
+    def see_pod(self, seen: Json, deleted: bool) -> None:
+        metadata, phase = seen["metadata"], seen["status"].get("phase")
+        pod = self.pods.setdefault(metadata["uid"], SeenPod(metadata["labels"]["app"], self.now()))
+        status = f"{PODS}/{metadata['name']}/status"
+        if not pod.bound and seen["spec"].get("nodeName"):
+            pod.bound = True
+            if not self.autoscaler.has_kubelet:
+                self.plan(0, self.lab.api.patch, status, manifests.RUNNING)
+        if not pod.ran and phase == "Running":
+            pod.ran = True
+            if self.started is not None:
+                self.waits.append(self.now() - pod.created)
+            if self.day.is_jobs:
+                self.plan(self.now() + self.job_lengths[pod.app], self.lab.api.patch, status, manifests.SUCCEEDED)
+        conditions = {condition["type"] for condition in seen["status"].get("conditions", [])}
+        pod.seen_by_scheduler |= "PodScheduled" in conditions
+        pod.evicted |= "DisruptionTarget" in conditions
+        pod.gone |= deleted or "deletionTimestamp" in metadata or phase == "Succeeded"
+
+    def all_run(self, at: int) -> bool:
+        """Whether each job that is due at this second has started, or each service has its replicas."""
+        if self.day.is_jobs:
+            started = {pod.app for pod in self.pods.values() if pod.ran}
+            return all(pod.app in started for pod in self.day.pods if pod.start <= at)
+        running = Counter(pod.app for pod in self.pods.values() if pod.ran and not pod.gone)
+        return running == Counter(pod.app for pod in self.day.pods if pod.start <= at < pod.end)
+
+    def outcome(self) -> Outcome:
+        end, waits = self.day.seconds, sorted(self.waits) or [0]
+        bill = sum(node.price * (min(node.deleted, end) - min(node.created, end)) for node in self.nodes.values())
+        evictions = sum(pod.evicted for pod in self.pods.values())
+        median, p95 = waits[len(waits) // 2], waits[len(waits) * 95 // 100]
+        return Outcome(bill / HOUR, len(self.nodes), evictions, median, p95, waits[-1])
