@@ -120,6 +120,14 @@ oracle-kube: ## Compare "does this pod fit on that node?" with kube-scheduler's 
 	$(call step,the comparison)
 	cargo run --quiet --release --package xtask -- oracle kube $(CACHE)/kube-oracle-$(KUBE).jsonl $(if $(WEIGH),--weigh)
 
+bench-day: $(if $(LIVE),controllers) ## What generated days of jobs and web services cost (LIVE=1 on real control planes, beside Karpenter)
+ifndef OSTLER
+	$(call step,building ostler)
+	$(bench-build) --bin ostler
+endif
+	@python3 tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
+		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(if $(SEEDS),--seeds $(SEEDS))
+
 bench-ray: ray-env ## Time planning against Ray's own scheduler (QUICK=1 for a subset)
 	$(call step,building the benchmark)
 	$(bench-build) --bin xtask
@@ -172,4 +180,4 @@ docs: ## Update the generated pages in docs/reference
 
 .PHONY: help demo demo-polars demo-kubernetes dist picture test check lint docs fuzz-ray oracle-kube \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
-	bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle
+	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle

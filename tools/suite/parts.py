@@ -173,6 +173,7 @@ async def benchmarks(suite: Suite) -> None:
         "page": RAY,
         "ray": 0,
         "kubernetes": 0,
+        "day": 0,
     }
     await suite.run_all(
         Job("benchmarks", name, ["make", f"bench-{name}", "SMALLEST=1"], share) for name, share in cores.items()
