@@ -19,7 +19,7 @@ class Failure(Exception):
 class Outcome(NamedTuple):
     bill: float
     launches: int
-    evictions: int
+    evictions: int | None
     # These are seconds of the day, however fast it was played.
     median_wait: float
     p95_wait: float
@@ -41,5 +41,5 @@ def print_row(day: Day, autoscaler: str, outcome: Outcome, floor: float) -> None
 
     costs = [f"{outcome.bill:.2f}", *compared(floor), *compared(day.solo() if day.is_jobs else 0)]
     waits = [f"{wait:.0f} s" for wait in (outcome.median_wait, outcome.p95_wait, outcome.longest_wait)]
-    counts = [outcome.launches, outcome.evictions]
+    counts = [outcome.launches, "-" if outcome.evictions is None else outcome.evictions]
     print_cells([f"{day.kind} {day.seed}", autoscaler, len(day.pods), *costs, *counts, *waits])

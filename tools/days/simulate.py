@@ -42,7 +42,6 @@ def simulate(day: Day, ostler: Path, directory: Path, boot_s: int = BOOT_S) -> t
     if done.returncode:
         raise Failure(f"`ostler sim {file}` exited with {done.returncode}:\n{(done.stdout + done.stderr)[-2000:]}")
     score = json.loads(done.stdout)["score"]
-    if "floor" not in score:
-        raise Failure(f"{ostler} is too old: its simulator reports no floor")
     waits = (score[name] / 1000 for name in ("wait_p50", "wait_p95", "wait_max"))
-    return Outcome(score["cost"] / 1e6, score["machines"], score["evictions"], *waits), score["floor"] / 1e6
+    # Older releases, which are of interest for comparison, report neither evictions nor the floor.
+    return Outcome(score["cost"] / 1e6, score["machines"], score.get("evictions"), *waits), score.get("floor", 0) / 1e6
