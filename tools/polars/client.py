@@ -77,10 +77,18 @@ def rest(address, method, path, body=None, kind="application/json"):
         return error.code, error.read()
 
 
-def workers(api):
-    with urllib.request.urlopen(f"http://{api}/api/v1/status", timeout=5) as answer:
-        status = json.load(answer)
-    return sorted(i["instance"] for i in status["workloads"][0]["report"]["instances"] if i["state"] == "running")
+def workers(api, count):
+    # The status follows the scaling service by one plan.
+    deadline = time.monotonic() + PATIENCE_S
+    while True:
+        with urllib.request.urlopen(f"http://{api}/api/v1/status", timeout=5) as answer:
+            instances = json.load(answer)["workloads"][0]["report"]["instances"]
+        running = sorted(i["instance"] for i in instances if i["state"] == "running")
+        if len(running) == count:
+            return running
+        if time.monotonic() > deadline:
+            raise SystemExit(f"the status shows {running}, not {count} workers")
+        time.sleep(0.1)
 
 
 def main(rest_address="127.0.0.1:4001", grpc_address="127.0.0.1:4002", api="127.0.0.1:8270"):
@@ -106,11 +114,11 @@ def main(rest_address="127.0.0.1:4001", grpc_address="127.0.0.1:4002", api="127.
     assert (status, json.loads(body)) == (200, {"desired": 3, "available": 3, "min": 0, "max": 8}), (status, body)
     print("ok: REST shows the same")
 
-    first = workers(api)
+    first = workers(api, 3)
     to(3, workers_to_delete=names(first[0]), workers_to_keep=names(*first[1:]))
     watch.until("one goes", lambda d, a, *_: (d, a) == (3, 2))
     watch.until("and is replaced", lambda d, a, *_: (d, a) == (3, 3))
-    second = workers(api)
+    second = workers(api, 3)
     assert first[0] not in second and set(first[1:]) < set(second), (first, second)
     try:
         to(0, workers_to_keep=names(second[1], "nobody"))
@@ -120,10 +128,10 @@ def main(rest_address="127.0.0.1:4001", grpc_address="127.0.0.1:4002", api="127.
     print("ok: fewer workers are refused while one to keep is unknown")
     to(0, workers_to_keep=names(second[1]))
     watch.until("a kept worker stays", lambda d, a, *_: (d, a) == (1, 1))
-    assert workers(api) == [second[1]], workers(api)
+    assert workers(api, 1) == [second[1]], workers(api, 1)
     to(100)
     watch.until("no more than the maximum", lambda d, a, *_: (d, a) == (8, 8))
-    assert not set(first) & (set(workers(api)) - {second[1]}) , "a name was used twice"
+    assert not set(first) & (set(workers(api, 8)) - {second[1]}) , "a name was used twice"
     to(0)
     watch.until("down to nothing again", lambda d, a, *_: (d, a) == (0, 0))
     print("ok: everything is as specified,", len(watch.seen), "messages")
