@@ -16,11 +16,13 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostl
 
 # Shares of a core. Ray's processes give up if they start too slowly, so a Ray cluster reserves more than its
 # average. A control plane mostly waits.
-RAY = 0.6
+RAY = 0.8
 CONTROL_PLANE = 0.3
 LIGHT = 0.2
 BUSY = 1.0
 ALONE = math.inf
+# KubeRay starts several Ray nodes at the same moment, beside a control plane and the operator.
+KUBERAY = ALONE
 
 # The programs of `crates/e2e/tests` that each part runs.
 SYSTEM_TESTS = {
@@ -139,7 +141,7 @@ async def kubernetes(suite: Suite) -> None:
 
 async def kuberay(suite: Suite) -> None:
     built = await suite.systems("controllers", "ray-env", "image-packages")
-    await suite.run(tests_of("kuberay", built["kuberay"], RAY + CONTROL_PLANE))
+    await suite.run(tests_of("kuberay", built["kuberay"], KUBERAY))
 
 
 async def providers(suite: Suite) -> None:
@@ -165,7 +167,7 @@ async def benchmarks(suite: Suite) -> None:
     """`bench-aws` and `bench-queries` are tests at a larger size, so `providers` and `ray` cover them."""
     await suite.systems("ray-env", "browser-env", "controllers", "image-packages")
     cores = {
-        "kuberay": RAY + CONTROL_PLANE,
+        "kuberay": KUBERAY,
         "kubernetes-load": LIGHT,
         "latency": RAY,
         "kubernetes-idle": LIGHT,

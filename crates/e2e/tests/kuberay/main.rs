@@ -43,11 +43,10 @@ async fn workers_come_and_go_with_the_work() {
     assert_eq!((of("-first-"), of("-second-")), (2, 2), "{workers:?}");
     let mut hosts = String::new();
     let read = tokio::task::spawn_blocking(move || output.read_line(&mut hosts).map(|_| hosts));
-    let hosts = tokio::time::timeout(PATIENCE, read)
-        .await
-        .expect("the actors run")
-        .expect("no panic")
-        .expect("a line");
+    let Ok(hosts) = tokio::time::timeout(PATIENCE, read).await else {
+        panic!("the actors do not run\n{}", rig.logs(&workers).await)
+    };
+    let hosts = hosts.expect("no panic").expect("a line");
     let busy = hosts.split_whitespace().next().expect("a host").to_owned();
 
     input.write_all(b"\n").expect("it reads");

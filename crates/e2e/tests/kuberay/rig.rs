@@ -105,6 +105,12 @@ impl Rig {
         self.podlet.log(&self.head().await, "autoscaler")
     }
 
+    /// The logs of the autoscaler and of these worker pods.
+    pub(crate) async fn logs(&self, workers: &BTreeSet<String>) -> String {
+        let logs = workers.iter().map(|pod| format!("{pod}:\n{}\n", self.podlet.log(pod, "ray-worker")));
+        logs.collect::<String>() + &self.autoscaler_log().await
+    }
+
     /// Starts a Ray program in the head pod.
     pub(crate) async fn program(&self, text: &str) -> Child {
         let python = self.python.display().to_string();
