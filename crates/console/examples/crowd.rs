@@ -58,6 +58,7 @@ fn instance(n: u64) -> InstanceReport {
         launched_for: None,
         kept: None,
         reason: None,
+        closed: None,
         goes_at: None,
     }
 }

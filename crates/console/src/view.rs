@@ -295,6 +295,8 @@ pub(crate) fn pool_trouble(
 
 fn machine_view(one: &InstanceReport, words: Vocabulary, now: Timestamp, language: Language) -> MachineView {
     let kept = one.kept.map(|why| Reason::Kept { why });
+    let closed = one.closed.as_ref().map(|why| tr!(language, "; ", "。") + &language.reason(why, words, now));
+    let with_closed = |why: Why| Why { text: why.text + closed.as_deref().unwrap_or_default(), ..why };
     MachineView {
         instance: one.instance.to_string(),
         pool: one.pool.to_string(),
@@ -303,7 +305,7 @@ fn machine_view(one: &InstanceReport, words: Vocabulary, now: Timestamp, languag
         launched_for: one.launched_for,
         cloud: one.cloud.as_ref().map(ToString::to_string),
         node: one.node.as_ref().map(ToString::to_string),
-        why: one.reason.as_ref().or(kept.as_ref()).map(|why| language.why(why, words, now)),
+        why: one.reason.as_ref().or(kept.as_ref()).map(|why| with_closed(language.why(why, words, now))),
     }
 }
 

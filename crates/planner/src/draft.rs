@@ -18,6 +18,7 @@ use ostler_model::{
     CloudId, CloudInstance, EndCause, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId,
     Timestamp,
 };
+use ostler_packing::pods::problem::Closed;
 use ostler_packing::ray::problem::Keep;
 
 /// The serial number of a record. Loops over records run in this order, oldest first, whatever the order of the
@@ -51,6 +52,7 @@ pub(crate) struct Draft<'a> {
 pub(crate) struct Explained {
     pub(crate) kept: Option<Keep>,
     pub(crate) reason: Option<Box<Reason>>,
+    pub(crate) closed: Option<Closed>,
 }
 
 impl<'a> Draft<'a> {
@@ -154,6 +156,10 @@ impl<'a> Draft<'a> {
         let entry = self.explained.entry(serial).or_default();
         entry.kept = kept.or(entry.kept);
         entry.reason = reason.map(Box::new).or(entry.reason.take());
+    }
+
+    pub(crate) fn close(&mut self, serial: Serial, why: Closed) {
+        self.explained.entry(serial).or_default().closed = Some(why);
     }
 
     /// Is it a launch that waits until others are terminated?

@@ -7,7 +7,7 @@ use crate::snapshot::Snapshot;
 use alloc::collections::BTreeMap;
 use core::cell::OnceCell;
 use ostler_lifecycle::Instance;
-use ostler_model::{Millis, NodeId, Timestamp, WorkloadPolicy};
+use ostler_model::{Millis, NodeId, NodeStatus, Timestamp, WorkloadPolicy};
 use ostler_packing::pods::problem::Keep as NodeStays;
 use ostler_packing::ray::problem::Keep;
 
@@ -31,8 +31,7 @@ impl<'a> GoesAt<'a> {
             (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => {
                 let since = self.memory.kube.unneeded_since.get(node)?;
                 let policy = self.snapshot.policy.kubernetes()?;
-                let own = policy.pools.get(instance.pool()).and_then(|rules| rules.unneeded);
-                Some(*since + own.unwrap_or(policy.unneeded))
+                Some(*since + policy.unneeded_for(instance.pool(), self.idle().contains_key(node)))
             }
             (Some(Keep::NotIdleLongEnough), _) => {
                 let (_, seen_at) = self.snapshot.seen()?;
@@ -54,7 +53,10 @@ impl<'a> GoesAt<'a> {
     fn idle(&self) -> &BTreeMap<&'a NodeId, Millis> {
         self.idle.get_or_init(|| {
             let nodes = self.snapshot.seen().into_iter().flat_map(|(state, _)| state.nodes.iter());
-            nodes.map(|node| (&node.id, node.idle)).collect()
+            nodes
+                .filter(|node| node.status != NodeStatus::Running)
+                .map(|node| (&node.id, node.idle))
+                .collect()
         })
     }
 }

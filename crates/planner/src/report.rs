@@ -163,6 +163,9 @@ pub struct InstanceReport {
     /// When it goes if nothing needs it until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub goes_at: Option<Timestamp>,
+    /// Why its node is closed: the scheduler places a pod there only if no open node has room.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed: Option<Reason>,
 }
 
 /// Demand that fits nowhere.
@@ -235,15 +238,23 @@ impl Report {
             }
             let why = explained.get_mut(serial).map(core::mem::take).unwrap_or_default();
             let goes_at = goes_at.of(instance, &why);
-            let Explained { kept, reason } = why;
+            let Explained { kept, reason, closed } = why;
             let ending = instance.state().end_cause().map(|cause| Reason::Removed { cause });
             self.instances.push(InstanceReport {
                 kept: if ending.is_some() { None } else { kept },
+                closed: closed.filter(|_| ending.is_none()).map(|why| Reason::NodeClosed { why }),
                 reason: reason.map(|reason| *reason).or(ending),
                 goes_at,
                 ..describe(instance)
             });
         }
+    }
+}
+
+impl InstanceReport {
+    /// The keys of the taints that its node should have because it is closed.
+    pub fn taints(&self) -> &'static [&'static str] {
+        if let Some(Reason::NodeClosed { why }) = self.closed { why.taints() } else { &[] }
     }
 }
 
@@ -275,5 +286,6 @@ fn describe(instance: &Instance) -> InstanceReport {
         kept: None,
         reason: None,
         goes_at: None,
+        closed: None,
     }
 }

@@ -11,7 +11,11 @@ pub(crate) fn schedule(cluster: &mut Cluster, policy: &KubePolicy) -> usize {
     if pending.is_empty() {
         return 0;
     }
-    pending.sort_by_key(|&pod| Reverse(cluster.specs[cluster.pods[pod].spec as usize].priority));
+    // They were created in the order in which Ostler evicts.
+    pending.sort_by_cached_key(|&pod| {
+        let (priority, order) = cluster.specs[cluster.pods[pod].spec as usize].eviction_order();
+        (Reverse(priority), order)
+    });
     let mut ledger = Ledger::new(cluster, policy);
     let open: Vec<NodeIx> = ledger
         .nodes()

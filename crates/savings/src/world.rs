@@ -52,7 +52,7 @@ impl World {
         // What only paces the changes is taken out, so that a large cluster needs few plans. What forbids them stays.
         if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
             kube.shadow = false;
-            (kube.unneeded, kube.delay_after_add) = (Millis(0), Millis(0));
+            (kube.unneeded, kube.empty, kube.delay_after_add) = (Millis(0), None, Millis(0));
             kube.budgets.retain(|budget| {
                 matches!(budget.nodes, Share::Count(0) | Share::Percent(0)) && budget.windows.is_empty()
             });

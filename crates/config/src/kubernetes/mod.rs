@@ -149,7 +149,9 @@ settings! {
         /// memory, whichever is higher, or of GPUs if the node has any.
         utilization_threshold: u32 [0..=100] = 50;
         /// How long a node must have been unneeded.
-        unneeded: Millis [0..=DAY] = "10min";
+        unneeded: Option<Millis> [0..=DAY] = ("`15min`");
+        /// The same for a node without pods, other than those of DaemonSets.
+        empty: Option<Millis> [0..=DAY] = ("`unneeded` if that is set, otherwise `1min`");
         /// How long a node must have been not ready.
         unready: Millis [0..=DAY] = "20min";
         /// If a larger percentage of all nodes is not ready, keep them all: the fault is more likely in the network or the
@@ -157,12 +159,14 @@ settings! {
         max_unready: u32 [0..=100] = 20;
         /// Number of nodes that may always be removed because they are not ready, whatever `max_unready` says.
         ok_unready: u32 = 1;
-        /// How long to wait after a node was added.
-        delay_after_add: Millis [0..=DAY] = "10min";
+        /// How long to remove no node at all after one was added.
+        delay_after_add: Millis [0..=DAY] = "0s";
         /// How long to leave a node alone after it could not be drained.
         delay_after_failure: Millis [0..=DAY] = "3min";
         /// Also replace nodes with cheaper ones.
         consolidate: bool = true;
+        /// Give nodes that should go the taint `ostler.dev/closed:PreferNoSchedule`, so that new pods go elsewhere.
+        close: bool = true;
         /// The least that a replacement must save, as a percentage of the price of what it replaces.
         min_saving: u32 [0..=100] = 15;
         /// Pending pods keep the nodes that they could run on (`reachable`), or all nodes (`strict`). Nodes above a
@@ -420,12 +424,13 @@ fn policy(settings: &Kubernetes, shadow: bool) -> Policy {
 
 fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
     let down = &settings.scale_down;
-    let schedulers = settings.schedulers.clone();
+    let usual = KubePolicy::default();
     KubePolicy {
         expander: settings.expander,
         cost: settings.cost.policy(),
         utilization_threshold_percent: down.utilization_threshold,
-        unneeded: down.unneeded,
+        unneeded: down.unneeded.unwrap_or(usual.unneeded),
+        empty: down.empty.or(usual.empty.filter(|_| down.unneeded.is_none())),
         unready: down.unready,
         ok_unready: down.ok_unready,
         max_unready_percent: down.max_unready,
@@ -434,6 +439,7 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
         new_pod_delay: settings.new_pod_delay,
         scale_down: down.enabled,
         consolidate: down.consolidate,
+        close: down.close,
         min_saving_percent: down.min_saving,
         while_pending: down.while_pending,
         pending_hold: down.pending_hold,
@@ -445,7 +451,7 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
             evict_uncontrolled: down.uncontrolled,
             let_jobs_finish: down.let_jobs_finish,
         },
-        schedulers: schedulers.unwrap_or_else(|| KubePolicy::default().schedulers),
+        schedulers: settings.schedulers.clone().unwrap_or(usual.schedulers),
         expendable_below: settings.expendable_below,
         filters_off: settings.filters_off.clone(),
         headroom: settings.pools.0.iter().filter_map(|(name, pool)| headroom(name, pool)).collect(),

@@ -19,8 +19,8 @@ settings! {
         scale_down: PoolScaleDown = ("the workload's");
         /// Replace nodes of this age, within the budgets. Use it to pick up patched images regularly.
         max_age: Option<Millis> [60 * SECOND..=3650 * DAY] = ("no limit");
-        /// If a node is outdated or too old and there is no room for its replacement, drain it first; its pods wait for the new
-        /// node. Use it for reserved machines, of which you cannot have one more.
+        /// If a node is outdated, too old or too expensive and there is no room for its replacement, drain it first; its pods wait
+        /// for the new node. Use it for reserved machines, of which you cannot have one more.
         drain_first: bool = false;
         /// Remove no node of this pool while one of them has a taint with one of these keys. Use it if another tool rolls the
         /// pool. Cordoned nodes have `node.kubernetes.io/unschedulable`.

@@ -75,6 +75,7 @@ fn reasons() -> Vec<Reason> {
         faults.into_iter().map(|kind| json!({"record": "7", "kind": kind})).collect(),
         samples::<HoldReason>(Some("hold"), &limits),
         samples::<NodeStays>(None, &limits),
+        samples::<ostler_packing::pods::problem::Closed>(None, &[]),
         samples::<Action>(None, &[]),
         limits,
     ];

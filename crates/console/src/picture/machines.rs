@@ -110,7 +110,7 @@ impl<'s> Machines<'s> {
         let line = nodes.take(record);
         let phase = phase(record.state, line);
         let kept = record.kept.map(|why| Reason::Kept { why });
-        let why = record.reason.as_ref().or(kept.as_ref());
+        let why = [&record.closed, &record.reason, &kept].into_iter().find_map(Option::as_ref);
         let target = of.report.as_ref().and_then(|report| report.target.as_ref()?.target.as_ref());
         let machine = Machine {
             id: format!("instance:{}", record.instance),

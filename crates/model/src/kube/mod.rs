@@ -49,6 +49,9 @@ pub const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";
 /// The label of a node's zone.
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 
+/// The taints of closed nodes, with the effect `PreferNoSchedule`. The scheduler prefers the node that has fewer of them.
+pub const CLOSED_TAINTS: [&str; 3] = ["ostler.dev/closed", "ostler.dev/closed-2", "ostler.dev/closed-3"];
+
 /// One cluster at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Cluster {

@@ -20,7 +20,7 @@ pub struct KubeNode {
     pub id: NodeId,
     /// Its labels.
     pub labels: Labels,
-    /// Its taints, without Ostler's own for a drain.
+    /// Its taints, without Ostler's own.
     pub taints: Vec<Taint>,
     /// It is cordoned (`spec.unschedulable`).
     pub unschedulable: bool,

@@ -5,11 +5,12 @@ use super::selector::{LabelSelector, NodeSelector, NodeSelectorTerm};
 use crate::calendar::Window;
 use crate::id::NodeId;
 use crate::label::Labels;
-use crate::quantity::Resources;
+use crate::quantity::{Quantity, Resources};
 use crate::time::{Millis, Timestamp};
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
 /// Everything that the filters of kube-scheduler consider. Equal pods share one.
@@ -243,6 +244,20 @@ pub struct Eviction {
     pub on_completion: bool,
     /// How long it may take to stop.
     pub grace: Millis,
+}
+
+impl PodSpec {
+    /// Pods are evicted by rising priority. Of equal ones, those with the fewest places to go to are first: those that
+    /// depend on other pods or on ports, then the largest.
+    pub fn eviction_order(&self) -> (i32, Reverse<(bool, [Quantity; 3])>) {
+        let is_choosy = !(self.anti_affinity.is_empty()
+            && self.affinity.is_empty()
+            && self.spread.is_empty()
+            && self.ports.is_empty());
+        let devices = self.requests.iter().filter(|(name, _)| name.contains('/')).map(|(_, amount)| amount);
+        let size = [devices.max().unwrap_or_default(), self.requests.get("cpu"), self.requests.get("memory")];
+        (self.priority, Reverse((is_choosy, size)))
+    }
 }
 
 impl Pod {

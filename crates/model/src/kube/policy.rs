@@ -22,6 +22,9 @@ pub struct KubePolicy {
     pub utilization_threshold_percent: u32,
     /// For how long a node must have been unneeded before it goes.
     pub unneeded: Millis,
+    /// The same for empty nodes; `None` is `unneeded`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub empty: Option<Millis>,
     /// The same for nodes that are not ready.
     pub unready: Millis,
     /// With at most this many unready nodes, each of them may be removed.
@@ -40,6 +43,9 @@ pub struct KubePolicy {
     pub scale_down: bool,
     /// Also replace nodes by cheaper ones.
     pub consolidate: bool,
+    /// Keep new pods off nodes that should go.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub close: bool,
     /// A replacement must save at least this percentage of what it replaces.
     pub min_saving_percent: u32,
     /// Which pending pods stop all removals.
@@ -212,15 +218,17 @@ impl Default for KubePolicy {
             expander: Expander::Cost,
             cost: CostPolicy::default(),
             utilization_threshold_percent: 50,
-            unneeded: Millis::secs(600),
+            unneeded: Millis::secs(900),
+            empty: Some(Millis::secs(60)),
             unready: Millis::secs(1200),
             ok_unready: default_ok_unready(),
             max_unready_percent: default_max_unready_percent(),
-            delay_after_add: Millis::secs(600),
+            delay_after_add: Millis(0),
             delay_after_failure: Millis::secs(180),
             new_pod_delay: Millis(0),
             scale_down: true,
             consolidate: true,
+            close: true,
             min_saving_percent: 15,
             while_pending: WhilePending::Reachable,
             pending_hold: default_pending_hold(),
@@ -239,6 +247,12 @@ impl Default for KubePolicy {
 }
 
 impl KubePolicy {
+    /// For how long a node of the pool must have been unneeded before it goes.
+    pub fn unneeded_for(&self, pool: &PoolId, is_empty: bool) -> Millis {
+        let own = self.pools.get(pool).and_then(|rules| rules.unneeded);
+        own.or(self.empty.filter(|_| is_empty)).unwrap_or(self.unneeded)
+    }
+
     /// Is its priority below `expendable_below`?
     pub fn is_expendable(&self, spec: &PodSpec) -> bool {
         spec.priority < self.expendable_below

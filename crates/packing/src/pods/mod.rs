@@ -16,6 +16,6 @@ mod purchase;
 mod scale_down;
 mod scale_up;
 mod simulation;
-mod unused;
 
+pub use binpack::floor;
 pub use decide::decide;

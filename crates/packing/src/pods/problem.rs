@@ -4,10 +4,13 @@ use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
 use crate::quote::Quote;
 use crate::supply::Allowance;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{Cluster, Disruption, Hindrance, KubeNode, KubePolicy, PoolRules, Provisioning};
-use ostler_model::{EndCause, PoolId, Price, Timestamp};
+use ostler_model::kube::{
+    CLOSED_TAINTS, Cluster, Disruption, Hindrance, KubeNode, KubePolicy, PoolRules, Provisioning,
+};
+use ostler_model::{EndCause, Millis, PoolId, Price, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Which nodes should exist for these pods, given those that do?
@@ -29,6 +32,12 @@ pub struct Problem<'a> {
     pub allowances: Vec<Allowance>,
     /// Removals wait until then, because a node was added or could not be drained recently.
     pub quiet_until: Option<Timestamp>,
+    /// The last consolidation did not lower the bill, and neither pods nor pools have changed since.
+    pub stalled: bool,
+    /// Where earlier plans expected the pods of leaving machines to go: the name of a node, by the unique id of a pod.
+    pub moves: BTreeMap<Arc<str>, Arc<str>>,
+    /// The price of the machines that pending pods have needed recently.
+    pub growth: Price,
     /// Recent drains that budgets still count.
     pub disruptions: Vec<Disruption>,
     /// How many nodes may be examined for removals: [`WORK`].
@@ -76,6 +85,12 @@ impl<'a> Problem<'a> {
     /// May the machine go to save money although it is not underutilized?
     pub(super) fn consolidates(&self, machine: MachineIx) -> bool {
         self.rules(machine).and_then(|rules| rules.consolidate).unwrap_or(self.policy.consolidate)
+    }
+
+    /// For how long the machine must have been unneeded.
+    pub fn unneeded_for(&self, machine: MachineIx, is_empty: bool) -> Millis {
+        let pool = self.machines[machine].pool.and_then(|pool| self.pools.get(pool));
+        pool.map_or(self.policy.unneeded, |pool| self.policy.unneeded_for(&pool.id, is_empty))
     }
 
     /// The node of a machine, if it has one.
@@ -141,7 +156,12 @@ pub struct Machine {
     pub replaced: bool,
     /// Its drain has begun for this reason, and can still be cancelled.
     pub leaving_for: Option<EndCause>,
+    /// The pods that the last plan placed on it, from [`Decision::seats`].
+    pub seats: Seats,
 }
+
+/// Pods that have their place on a new machine: a hash of what they ask for, and how many.
+pub type Seats = Vec<(u64, u32)>;
 
 /// The answer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -167,6 +187,10 @@ pub struct Decision {
     pub used: Vec<MachineIx>,
     /// Why each machine stays that does not go.
     pub kept: Vec<(MachineIx, Keep)>,
+    /// Machines that should get no more pods, and why.
+    pub closed: Vec<(MachineIx, Closed)>,
+    /// What new machines are for. The next plan starts from it, because it might not find as tight a packing again.
+    pub seats: Vec<(Place, Seats)>,
     /// Where pending pods would go, by place in [`Cluster::pods`].
     pub placed: Vec<(usize, Place)>,
     /// Where the pods of the machines that go fit: each by place in [`Cluster::pods`], and the machine. The scheduler
@@ -214,6 +238,44 @@ pub struct Unplaced {
     pub why: Vec<(PoolId, Unfit)>,
 }
 
+/// Why a node should get no more pods.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Closed {
+    /// The other nodes, or cheaper ones, can take its pods.
+    Unneeded,
+    /// It must go, whatever it costs.
+    Due {
+        /// Why it is to go.
+        cause: EndCause,
+    },
+    /// Its pods cannot be moved, and would run on cheaper nodes.
+    Overpriced {
+        /// What those would cost, in percent of its price.
+        worth: u32,
+    },
+    /// It starts together with cheaper nodes, which the scheduler should fill first. Otherwise it gives the room that
+    /// was bought for large pods to small ones.
+    Reserved {
+        /// After how many groups of cheaper ones it comes.
+        rank: usize,
+    },
+}
+
+impl Closed {
+    /// The keys of the taints that the node should have.
+    pub fn taints(self) -> &'static [&'static str] {
+        let count = match self {
+            Self::Reserved { rank } => rank,
+            // Of several closed nodes, a pod should take the one that wastes the least.
+            Self::Overpriced { worth: ..20 } => 3,
+            Self::Overpriced { worth: ..40 } => 2,
+            _ => 1,
+        };
+        &CLOSED_TAINTS[..count.min(CLOSED_TAINTS.len())]
+    }
+}
+
 /// Why a machine stays.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -222,6 +284,18 @@ pub enum Keep {
     NotOurs,
     /// On its way.
     Coming,
+    /// On its way: its node is there, and not ready.
+    NodeNotReady {
+        /// The node's name.
+        node: Arc<str>,
+    },
+    /// On its way: its node is ready, and has a taint that the nodes of its pool do not keep.
+    NodeTainted {
+        /// The node's name.
+        node: Arc<str>,
+        /// The taint, as kubectl writes it.
+        taint: Arc<str>,
+    },
     /// Already on its way out.
     Leaving,
     /// Pending pods fit here.
@@ -237,7 +311,7 @@ pub enum Keep {
     },
     /// Moving its pods would cost more than it saves.
     MovesCostMore,
-    /// It was launched because the pods of a drained node did not fit on the others after all.
+    /// The last consolidation did not lower the bill, and the pods have not changed since.
     Bounced,
     /// A pod on it fits nowhere else.
     NoPlace {
@@ -255,6 +329,11 @@ pub enum Keep {
         cause: EndCause,
         /// The pod.
         pod: Arc<str>,
+    },
+    /// It is due to be replaced, after other nodes that its pods could use have started or left.
+    AwaitsTurn {
+        /// Why it is to go.
+        cause: EndCause,
     },
     /// A pod on it may not be moved.
     Blocked {

@@ -1,4 +1,4 @@
-//! The machines that a decision launches for pods, kept until it is clear that they need a quote.
+//! The machines that a decision launches for pods, and how close their price is to the lowest possible.
 
 use super::binpack::{self, Ask, Batch, Choice, Group, Kind};
 use super::problem::{Decision, Problem};
@@ -15,8 +15,7 @@ pub(super) struct Purchase {
     kinds: Vec<Kind>,
     /// Without these machines.
     supply: Supply,
-    /// Each with its number among the new ones of its pool.
-    pub(super) machines: Vec<(usize, Batch)>,
+    machines: Vec<Batch>,
 }
 
 impl Purchase {
@@ -50,22 +49,21 @@ impl Purchase {
                 });
                 *holds.entry(*group).or_default() += equal.len() as u64;
             }
-            this.machines
-                .push((one.nth, Batch { kind: one.pool, count: 1, holds: holds.into_iter().collect() }));
+            this.machines.push(Batch { kind: one.pool, count: 1, holds: holds.into_iter().collect() });
         }
         Some(this)
     }
 
     pub(super) fn quote(self, problem: &Problem<'_>, decision: &mut Decision) {
         let (specs, mut groups): (Vec<u32>, Vec<Group>) = self.groups.into_iter().unzip();
-        let batches: Vec<Batch> = self.machines.into_iter().map(|(_, batch)| batch).collect();
+        let batches = self.machines;
         batches.iter().flat_map(|batch| &batch.holds).for_each(|&(g, count)| groups[g].count += count);
         let ask = Ask {
             groups: &groups,
             kinds: &self.kinds,
             supply: &self.supply,
             choice: Choice::Cost,
-            search: search(problem),
+            search: Some(search(problem)),
         };
         let (quote, values) = binpack::quote(&ask, batches);
         decision.ceilings = values.iter().copied().skip(specs.len()).collect();

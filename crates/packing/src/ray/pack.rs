@@ -77,7 +77,7 @@ fn turn(world: &World<'_>, supply: &Supply, ask: &Ask) -> Vec<Batch> {
         kinds: &kinds,
         supply: &supply.of_pools(&pools),
         choice: Choice::Cost,
-        search: if world.has_prices { SEARCH } else { Millis(0) },
+        search: Some(if world.has_prices { SEARCH } else { Millis(0) }),
     });
     let mut batches = packed.batches;
     for batch in &mut batches {

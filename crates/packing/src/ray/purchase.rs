@@ -86,9 +86,9 @@ impl Purchase {
             kinds: &pools.map(kind).collect::<Vec<_>>(),
             supply: &self.standing.supply,
             choice: Choice::Cost,
-            search: SEARCH,
+            search: Some(SEARCH),
         };
-        let start = binpack::pack(&binpack::Ask { search: Millis(0), ..ask });
+        let start = binpack::pack(&binpack::Ask { search: Some(Millis(0)), ..ask });
         let proven = (start.unplaced() == 0).then(|| binpack::quote(&ask, start.batches).0);
         let (bound, caveat) = proven.map_or((Price::ZERO, None), |quote| (quote.bound, quote.caveat));
         Quote { machines: self.machines, cost: self.cost, bound, caveat }

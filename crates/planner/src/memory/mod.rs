@@ -15,9 +15,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec, Taint};
 use ostler_model::{
-    ClusterMark, InstanceId, Labels, NodeId, Pool, PoolId, Resources, Shape, Spending, Target, Timestamp,
+    ClusterMark, InstanceId, Labels, NodeId, Pool, PoolId, Price, Resources, Shape, Spending, Target,
+    Timestamp,
 };
-use ostler_packing::pods::problem::Turn;
+use ostler_packing::pods::problem::{Seats, Turn};
 use ostler_packing::quote::Quote;
 use serde::{Deserialize, Serialize};
 
@@ -128,9 +129,29 @@ pub struct KubeMemory {
     pub not_taken: Vec<NotTaken>,
     /// Replacements in progress.
     pub replacing: Vec<Replacing>,
+    /// The last consolidation that began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consolidation: Option<Consolidation>,
+    /// The node that each pod of a draining node is expected to go to, by the pod's unique id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub moves: BTreeMap<Arc<str>, Arc<str>>,
+    /// The pending pods that each new machine is for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub seats: BTreeMap<InstanceId, Seats>,
     /// Where the next plan begins if there are too many nodes to examine at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turn: Option<TakenTurn>,
+}
+
+/// The cluster before a consolidation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Consolidation {
+    /// What its nodes cost per hour.
+    pub bill: Price,
+    /// A hash of what its pods request.
+    pub pods: u64,
+    /// A hash of the prices, limits and health of its pools.
+    pub pools: u64,
 }
 
 /// A time in which nothing ran or waited in a cluster.

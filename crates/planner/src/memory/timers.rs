@@ -72,7 +72,7 @@ impl Memory {
         } = self;
         let KubeMemory {
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn,
-            used: _, learned: _, pools: _,
+            used: _, learned: _, pools: _, consolidation: _, moves: _, seats: _,
         } = kube;
         [unneeded_since, unready_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
             .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))

@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{EndCause, LaunchCause, Millis, NodeId, Timestamp};
-use ostler_packing::pods::problem::Keep as NodeStays;
+use ostler_packing::pods::problem::{Closed, Keep as NodeStays};
 use ostler_packing::ray::problem::{FaultKind, Keep};
 
 impl Reason {
@@ -98,6 +98,17 @@ impl Reason {
             Self::Infeasible { why } => format!("{}; {}", words.verdict(why), words.unfits(why).join("; ")),
             Self::Kept { why } => words.keep(*why).to_string(),
             Self::NodeKept { why } => words.node_stays(why),
+            Self::NodeClosed { why: Closed::Unneeded } => "closed to new pods: it is not needed".to_string(),
+            Self::NodeClosed { why: Closed::Due { cause } } => {
+                format!("closed to new pods: {}", words.end_cause(*cause))
+            }
+            Self::NodeClosed { why: Closed::Reserved { .. } } => {
+                "closed until cheaper new nodes are filled, so that its room is left for larger pods"
+                    .to_string()
+            }
+            Self::NodeClosed { why: Closed::Overpriced { worth } } => {
+                format!("closed to new pods: its pods could run for {worth}% of its price")
+            }
             Self::NotTaken { by, node } => {
                 format!(
                     "should fit on {node}, but was not scheduled there; no more nodes of {by} will be launched for it"
@@ -269,7 +280,7 @@ impl Vocabulary {
             (EndCause::Asked, _) => "drained at an operator's request",
             (EndCause::Surplus, _) => "more workers than requested",
             (EndCause::Underused, _) => "underutilized, and its pods fit on other nodes",
-            (EndCause::Consolidated, _) => "replaced by cheaper nodes",
+            (EndCause::Consolidated, _) => "its pods can run on other nodes for less",
             (EndCause::Unready, _) => "not ready for too long",
             (EndCause::Reclaimed, _) => "about to be taken away by its provider",
             (EndCause::Shutdown, _) => "`ostler down` was called",
@@ -299,6 +310,12 @@ impl Vocabulary {
         let text = match why {
             NodeStays::NotOurs => "not managed by Ostler",
             NodeStays::Coming => "starting",
+            NodeStays::NodeNotReady { node } => return format!("starting: node {node} is not ready"),
+            NodeStays::NodeTainted { node, taint } => {
+                return format!(
+                    "starting: node {node} has the taint {taint}, which is not in its pool's `taints`"
+                );
+            }
             NodeStays::Leaving => "shutting down",
             NodeStays::NeededByPending => "needed for pending pods",
             NodeStays::Headroom => "needed as headroom",
@@ -309,9 +326,15 @@ impl Vocabulary {
             NodeStays::Due { cause, pod } => {
                 return format!("{}, but pod {pod} fits on no other node", self.end_cause(*cause));
             }
+            NodeStays::AwaitsTurn { cause } => {
+                return format!(
+                    "{}, but waits for other nodes that are starting or leaving",
+                    self.end_cause(*cause)
+                );
+            }
             NodeStays::Blocked { pod, by } => return format!("pod {pod} cannot be evicted: {by}"),
             NodeStays::NotLongEnough => "unneeded for less than `scale_down.unneeded`",
-            NodeStays::Quiet => "scale-down pauses after a new node or a failed drain",
+            NodeStays::Quiet => "scale-down pauses after a new node (`scale_down.delay_after_add`)",
             NodeStays::PendingPod { pod } => return format!("pod {pod} is pending and could run here"),
             NodeStays::DrainBudget => "the disruption budget allows no more drains at the moment",
             NodeStays::Held => "an annotation disables its scale-down",
@@ -324,7 +347,7 @@ impl Vocabulary {
             }
             NodeStays::Replacing => "replaces nodes that are still draining",
             NodeStays::ReplacementComing => "waiting for its replacement",
-            NodeStays::Bounced => "pods needed it right after a consolidation, so it stays for 30 minutes",
+            NodeStays::Bounced => "the last consolidation saved nothing, and the pods have not changed since",
             NodeStays::MovesCostMore => "moving its pods would cost more than it saves (`cost.per_move`)",
             NodeStays::NotLookedAt => "will be checked in a later pass",
             NodeStays::CannotJudge { what } => return format!("cannot tell whether it is needed: {what}"),

@@ -13,6 +13,9 @@ use ostler_model::{EndCause, Millis, NodeId, Timestamp};
 /// A busy Polars worker runs at least this long after the announcement, in case our clock is ahead of the provider's.
 const NOTICE_MIN: Millis = Millis::secs(120);
 
+/// From the decision to drain a node to the eviction of its pods, with some time to spare.
+const UNTIL_EVICTED: Millis = Millis::secs(15);
+
 /// Running → DrainRequested for announced ends. Polars workers are terminated.
 pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
     let before = core::mem::take(&mut draft.memory.announced);
@@ -34,7 +37,7 @@ pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
             continue;
         }
         let may_go = draft.report.hold.is_none() && !may_come_up(draft, serial);
-        if may_go && (is_urgent(draft, notice.at, since) || is_replaced(draft, serial, since)) {
+        if may_go && (is_urgent(draft, serial, notice.at, since) || is_replaced(draft, serial, since)) {
             carry_out::remove(draft, serial, EndCause::Reclaimed, seen_at);
         } else {
             draft.explain(serial, None, Some(reason));
@@ -48,12 +51,21 @@ fn may_come_up(draft: &Draft<'_>, serial: Serial) -> bool {
 }
 
 /// Is there just enough time left to drain the node? Workers are not drained, and keep running to the end.
-fn is_urgent(draft: &Draft<'_>, at: Option<Timestamp>, since: Timestamp) -> bool {
+fn is_urgent(draft: &Draft<'_>, serial: Serial, at: Option<Timestamp>, since: Timestamp) -> bool {
     let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
     at.is_some_and(|at| match policy.polars() {
         Some(_) => at.max(since + NOTICE_MIN) <= now,
-        None => at <= now + policy.drain_grace,
+        None => at <= now + time_to_drain(draft, serial, at.since(since)),
     })
+}
+
+/// Evicted pods have nowhere to run until the replacement is up, so a short notice is spent on waiting for it.
+fn time_to_drain(draft: &Draft<'_>, serial: Serial, notice: Millis) -> Millis {
+    let (longest, node) = (draft.snapshot.policy.drain_grace, draft.instances[&serial].state().node());
+    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return longest };
+    let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == node);
+    let grace = pods.map(|pod| pod.eviction.grace).max().unwrap_or_default();
+    longest.min(Millis((notice.0 / 4).max(grace.0.saturating_add(UNTIL_EVICTED.0))))
 }
 
 /// Is everything up that was launched since the end was announced, and does nothing else speak for waiting?

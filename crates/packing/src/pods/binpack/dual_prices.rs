@@ -6,6 +6,7 @@
 //! enough for a score.
 
 use alloc::vec::Vec;
+use ostler_model::{Pool, Price, Quantity, Resources};
 
 /// Prices of the resources by what machines cost.
 pub(crate) struct Prices {
@@ -36,6 +37,21 @@ impl Prices {
         let rate = (worth >> 20) * 1_000_000 / i128::from(price.clamp(1, 1 << 36));
         i64::try_from(rate >> FINE).unwrap_or(i64::MAX)
     }
+}
+
+/// The hourly price of the cheapest fractions of these pools' nodes that have these resources together.
+pub fn floor<'p>(pools: impl Iterator<Item = &'p Pool>, requests: &Resources) -> Price {
+    let columns = |amounts: &Resources| -> Vec<i64> {
+        let part = |(name, asked): (_, Quantity)| {
+            let part = (amounts.get(name).as_ten_thousandths() << 24) / asked.as_ten_thousandths().max(1);
+            i64::try_from(part).unwrap_or(i64::MAX)
+        };
+        requests.0.iter().map(|(name, asked)| part((&**name, *asked))).collect()
+    };
+    let machines: Vec<(Vec<i64>, u64)> = pools.map(|pool| (columns(&pool.resources), pool.price.0)).collect();
+    let demand = columns(requests);
+    let prices = Prices::of(&machines, &demand.iter().map(|&part| part.into()).collect::<Vec<_>>());
+    Price(prices.worth_per_price(&demand, 1_000_000).unsigned_abs())
 }
 
 /// In 2^-20 of the norm.

@@ -32,6 +32,10 @@ pub(super) fn best(scene: &Scene<'_>, supply: &mut Supply, packed: Packed) -> Pa
             return next;
         }
         downsize::each(scene, &mut room, &mut next);
+        if scene.ask.search.is_none() {
+            *supply = room;
+            return next;
+        }
         if found.as_ref().is_none_or(|(best, ..)| cheaper(scene, &next, best)) {
             found = Some((next, room, way));
         }

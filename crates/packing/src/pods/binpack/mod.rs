@@ -20,6 +20,7 @@ mod spare;
 
 pub(crate) use bits::Bits;
 pub(crate) use dual_prices::Prices;
+pub use dual_prices::floor;
 pub(crate) use fill::are_alike;
 pub(crate) use lp::quote;
 pub(crate) use spare::{Spare, spare};
@@ -65,8 +66,8 @@ pub(crate) struct Ask<'a> {
     /// Its pools are the kinds.
     pub(crate) supply: &'a Supply,
     pub(crate) choice: Choice,
-    /// How long to search beyond the first plan.
-    pub(crate) search: Millis,
+    /// How long to search beyond the first plan. `None` asks for an estimate, which takes a tenth of the time of that plan.
+    pub(crate) search: Option<Millis>,
 }
 
 /// How the next machine is chosen.
@@ -134,7 +135,7 @@ pub(crate) fn pack(ask: &Ask<'_>) -> Packed {
     tiers.dedup();
     let mut supply = ask.room();
     let mut steps = lp::Steps::of(ask);
-    let improves = is_worth_searching(ask.choice, packed.unplaced());
+    let improves = ask.search.is_some() && is_worth_searching(ask.choice, packed.unplaced());
     for turn in tiers {
         // What a better tier could not take goes to the next one, and only there.
         scene.only(ask, |kind| tier(ask, kind) == turn);
@@ -151,11 +152,19 @@ pub(crate) fn pack(ask: &Ask<'_>) -> Packed {
     packed
 }
 
-/// What one request of each group costs on the cheapest mix of machines, in a unit that is the same for all groups.
-pub(crate) fn worth(ask: &Ask<'_>) -> Vec<i64> {
+/// What one request of each group costs on the cheapest mix of machines; zero if none takes it.
+pub(crate) fn worth(ask: &Ask<'_>) -> Vec<u64> {
     let mut scene = fill::Scene::of(ask, false);
     scene.only(ask, |_| true);
-    scene.worth
+    // The scene has a currency of its own.
+    let rates = ask.kinds.iter().zip(&scene.kinds).map(|(kind, sort)| (kind.price, sort.price));
+    let (ours, its) = rates.max().unwrap_or((0, 1));
+    let price = |&worth: &i64| {
+        let price = (u128::from(worth.unsigned_abs()) * u128::from(ours) / u128::from(its))
+            .div_ceil(1 << dual_prices::FINE);
+        u64::try_from(price).unwrap_or(u64::MAX)
+    };
+    scene.worth.iter().map(price).collect()
 }
 
 /// Could a search improve the first plan for this many requests?

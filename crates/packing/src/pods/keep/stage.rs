@@ -2,13 +2,27 @@
 
 use super::Facts;
 use crate::fleet::{MachineIx, Stage};
-use crate::pods::problem::Keep;
+use crate::pods::problem::{Keep, Problem};
+use alloc::string::ToString;
 
 pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
-    let machine = &facts.sim.problem.machines[machine];
-    match machine.stage {
-        Stage::Up => machine.node.is_none().then_some(Keep::Unseen),
-        stage if stage.is_coming() => Some(Keep::Coming),
+    let problem = facts.sim.problem;
+    match problem.machines[machine].stage {
+        Stage::Up => problem.machines[machine].node.is_none().then_some(Keep::Unseen),
+        stage if stage.is_coming() => Some(not_up(problem, machine).unwrap_or(Keep::Coming)),
         _ => Some(Keep::Leaving),
     }
+}
+
+/// Why the node of a machine does not count as up.
+fn not_up(problem: &Problem<'_>, machine: MachineIx) -> Option<Keep> {
+    let (node, record) = (problem.node(machine)?, &problem.machines[machine]);
+    if !node.ready {
+        return Some(Keep::NodeNotReady { node: record.name.clone() });
+    }
+    let taint = node
+        .taints
+        .iter()
+        .find(|taint| record.pool.is_some_and(|pool| !problem.pools[pool].template.taints.contains(taint)))?;
+    Some(Keep::NodeTainted { node: record.name.clone(), taint: taint.to_string().into() })
 }

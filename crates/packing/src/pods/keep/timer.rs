@@ -11,7 +11,7 @@ pub(in crate::pods) fn long_enough(sim: &Simulation<'_>, machine: MachineIx) -> 
     let problem = sim.problem;
     let policy = problem.policy;
     let record = &problem.machines[machine];
-    let unneeded = problem.rules(machine).and_then(|rules| rules.unneeded).unwrap_or(policy.unneeded);
+    let unneeded = problem.unneeded_for(machine, sim.foreign(machine).next().is_none());
     let (since, wanted): (Timestamp, _) = match problem.node(machine).filter(|node| !node.ready) {
         Some(_) => (record.unready_since.unwrap_or(problem.now), policy.unready),
         None => (unneeded_since(sim, machine), unneeded),

@@ -6,6 +6,7 @@
 //! nothing else is there. Pods that are leaving and those that may be lost are left out too.
 
 use crate::fleet::MachineIx;
+use crate::pods::problem::Keep;
 use crate::pods::simulation::Simulation;
 
 /// Parts of a whole: a thousandth of a percent, so that "strictly less" is exact where it matters.
@@ -39,6 +40,11 @@ pub(in crate::pods) fn share(sim: &Simulation<'_>, machine: MachineIx) -> u32 {
     };
     let most = (0..used.len()).filter(|&column| counts(column)).map(part).max().unwrap_or(0);
     u32::try_from(most).unwrap_or(u32::MAX)
+}
+
+/// The reason of a machine that stays because it is in use.
+pub(in crate::pods) fn reason(sim: &Simulation<'_>, machine: MachineIx) -> Keep {
+    Keep::Used { percent: share(sim, machine).div_ceil(1000) }
 }
 
 /// Is the share strictly under so many percent?

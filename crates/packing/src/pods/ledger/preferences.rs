@@ -34,6 +34,12 @@ impl Ledger<'_> {
         rules.filter(|(_, counted)| *counted).map(|&(group, _)| group)
     }
 
+    /// The same for all of its spread rules.
+    pub(crate) fn spreads(&self, spec: u32) -> impl Iterator<Item = u32> + '_ {
+        let hard = self.kind(spec).into_iter().flat_map(|kind| &kind.spread);
+        hard.filter(|(_, counted)| *counted).map(|&(group, _)| group).chain(self.soft_spreads(spec))
+    }
+
     /// How many domains have replicas of this count.
     pub(crate) fn domains(&self, group: u32) -> usize {
         self.spread(group).0.occupied()

@@ -3,20 +3,13 @@
 
 use super::Going;
 use crate::decision::Removal;
-use crate::fleet::MachineIx;
 use crate::pods::keep;
-use crate::pods::problem::{Decision, Keep};
+use crate::pods::problem::Decision;
 use crate::pods::simulation::Simulation;
-use alloc::collections::BTreeMap;
 use ostler_model::{EndCause, LaunchCause};
 
 /// Withdraws them once nothing has needed them for long enough.
-pub(super) fn unneeded<'a>(
-    sim: &Simulation<'a>,
-    decision: &Decision,
-    kept: &mut BTreeMap<MachineIx, Keep>,
-    go: &mut Going<'a>,
-) {
+pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, go: &mut Going<'a, '_>) {
     let grows = decision.launches.iter().any(|launch| launch.cause != LaunchCause::Min);
     for &machine in &sim.order {
         let record = sim.machine(machine);
@@ -28,11 +21,11 @@ pub(super) fn unneeded<'a>(
             continue;
         }
         if let Some(keep) = go.sizes.keep_coming(pool) {
-            kept.insert(machine, keep);
+            go.kept.insert(machine, keep);
             continue;
         }
         go.unneeded.push(machine);
-        if go.holds.gate.is_some() || !go.holds.useful.is_empty() || !keep::long_enough(sim, machine) {
+        if go.gate.is_some() || !go.useful.is_empty() || !keep::long_enough(sim, machine) {
             continue;
         }
         go.sizes.take_coming(pool);

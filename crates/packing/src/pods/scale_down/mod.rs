@@ -1,22 +1,24 @@
 //! Removes machines whose pods all fit elsewhere, and replaces others by cheaper ones.
 //!
-//! [`keep`](super::keep) says which machines are no candidates. The others are looked at in an order that
-//! does not change from one plan to the next ([`order`]): those that were found unneeded before, the empty
-//! ones, then the dearest for what they give. Each is taken out of the ledger and its pods are placed on
-//! nodes that stay ([`moving`]); what was promised to one is gone for the next. Whether a machine that could
-//! go does go now is for the timers, the drain budgets and the gate. Only when nothing can go any more are
-//! cheaper machines looked for ([`replace`]).
+//! [`keep`](super::keep) says which machines are no candidates. [`spare`] finds those of the others that the cluster could
+//! do without if pods were packed tightly. Then their pods are placed once more, as kube-scheduler would place them with
+//! these nodes closed, and a machine stays if that leaves a pod over. Whether one that could go does go now is for the
+//! timers, the drain budgets and the gate. Finally, [`replace`] looks for cheaper machines for those that stay.
 
-mod bounds;
+mod choice;
+mod closing;
 mod coming;
+mod exchange;
 mod moving;
 mod order;
 mod replace;
+mod spare;
 mod spread;
 
 use super::keep::{self, Facts, Sizes, drains::Drains};
 use super::problem::{Decision, Keep, Machine, Turn};
 use super::scale_up::Grown;
+use super::scale_up::probe::Probes;
 use super::simulation::Simulation;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
@@ -32,109 +34,43 @@ pub(super) fn shrink(sim: &mut Simulation<'_>, grown: &Grown, decision: &mut Dec
         decision.kept = problem.each_machine().map(|machine| (machine, Keep::Off)).collect();
         return;
     }
-    let facts = Facts::of(sim, keep::awaited(sim, &decision.placed));
-    let mut kept: BTreeMap<MachineIx, Keep> =
-        problem.each_machine().filter_map(|machine| Some((machine, facts.keep(machine)?))).collect();
-    let waits = problem
-        .each_machine()
-        .filter(|machine| !kept.contains_key(machine))
-        .filter_map(|machine| Some((machine, facts.waits(machine)?)))
-        .collect();
-    let (gate, useful) = (keep::gate(problem), keep::useful(sim, &decision.placed));
-    // Machines that were to leave and stay after all are in use.
-    for &machine in &decision.stays {
-        kept.insert(machine, Keep::NeededByPending);
-    }
-    let values = order::Values::of(sim);
-    let holds = Holds { gate, waits, useful };
-    let window = best_window(sim, &values, &kept, &holds, grown);
-    let mut go = Going::of(sim, holds);
-    let mut mover = Mover::of(sim, &values, &kept, grown, window);
-    let before = kept.clone();
-    machines_that_go(sim, &values, &mut mover, &mut kept, &mut go);
-    coming::unneeded(sim, decision, &mut kept, &mut go);
-    decision.replacements = replace::cheaper(sim, &values, grown, (&before, &mut kept), &mut go, decision);
-    decision.turn = go.turn;
-    decision.removals = go.removals;
-    decision.unneeded = go.unneeded;
-    decision.unneeded.sort_unstable();
-    decision.unneeded.dedup();
-    let used = |machine: &MachineIx| !keep::is_little_used(sim, *machine);
-    decision.used = decision.unneeded.iter().copied().filter(used).collect();
-    decision.moved = go.moved;
-    decision.moved.sort_unstable();
-    let leaves: BTreeSet<MachineIx> = decision.removals.iter().map(|removal| removal.machine).collect();
-    decision.kept = kept.into_iter().filter(|(machine, _)| !leaves.contains(machine)).collect();
+    let mut go = Going::of(sim, grown, decision);
+    let start = sim.ledger.mark();
+    let spare = spare::machines(sim, &mut go);
+    sim.ledger.back_to(start);
+    go.as_scheduled(sim, &spare);
+    coming::unneeded(sim, decision, &mut go);
+    let mut probes = Probes::of(sim);
+    decision.replacements = replace::cheaper(sim, &mut probes, &mut go, decision);
+    go.unneeded.sort_unstable();
+    go.unneeded.dedup();
+    let leaves: BTreeSet<MachineIx> = go.removals.iter().map(|removal| removal.machine).collect();
+    go.kept.retain(|machine, _| !leaves.contains(machine));
+    decision.closed = closing::machines(sim, &mut probes, &go, decision);
+    decision.used =
+        go.unneeded.iter().copied().filter(|&machine| !keep::is_little_used(sim, machine)).collect();
+    go.moved.sort_unstable();
+    (decision.turn, decision.removals, decision.unneeded) = (go.turn, go.removals, go.unneeded);
+    (decision.moved, decision.kept) = (go.moved, go.kept.into_iter().collect());
 }
 
-/// How many targets are compared for each pod that moves.
-const WINDOWS: [usize; 3] = [1, 32, 100];
-/// With more pods than this the ways are not tried against each other: each try takes some tenths of a
-/// second.
-const MANY_PODS: usize = 40_000;
-
-/// The way of choosing targets by which the dearest machines can go; the first of equals.
-fn best_window(
-    sim: &mut Simulation<'_>,
-    values: &order::Values,
-    kept: &BTreeMap<MachineIx, Keep>,
-    holds: &Holds,
-    grown: &Grown,
-) -> usize {
-    let pods: usize = sim.pods.iter().map(Vec::len).sum();
-    if sim.problem.machines.len() < kept.len() + 2 || pods == 0 {
-        return WINDOWS[0];
-    }
-    if pods > MANY_PODS {
-        return WINDOWS[1];
-    }
-    let mark = sim.ledger.mark();
-    let mut best = (0, WINDOWS[0]);
-    for window in WINDOWS {
-        let mut go = Going::of(sim, holds.clone());
-        let mut mover = Mover::of(sim, values, kept, grown, window);
-        machines_that_go(sim, values, &mut mover, &mut kept.clone(), &mut go);
-        sim.ledger.back_to(mark);
-        let saved: u128 = go.unneeded.iter().map(|&machine| u128::from(sim.machine(machine).price.0)).sum();
-        if saved > best.0 {
-            best = (saved, window);
-        }
-        if go.unneeded.len() < 2 || go.turn.empty.is_some() {
-            // Nothing to choose between, or hardly so: the next plan sees what is left. Or more than enough to do once.
-            break;
-        }
-    }
-    best.1
-}
-
-fn machines_that_go<'a>(
-    sim: &mut Simulation<'a>,
-    values: &order::Values,
-    mover: &mut Mover,
-    kept: &mut BTreeMap<MachineIx, Keep>,
-    go: &mut Going<'a>,
-) {
-    bounds::outdated(sim, mover, kept, go);
-    bounds::above(sim, values, mover, kept, go);
-    candidates(sim, values, mover, kept, go);
-}
-
-/// What holds machines that could go.
-#[derive(Clone)]
-struct Holds {
-    /// All of them.
+/// What goes, and why the others stay.
+struct Going<'a, 'g> {
+    grown: &'g Grown,
+    values: order::Values,
+    /// Machines that are no candidates, whatever the others do.
+    fixed: BTreeSet<MachineIx>,
+    kept: BTreeMap<MachineIx, Keep>,
+    /// Machines that must go, whatever they cost.
+    due: BTreeMap<MachineIx, EndCause>,
+    /// Holds all machines that could go.
     gate: Option<Keep>,
-    /// One of them: something on it is let finish.
+    /// Machines on which something is let finish.
     waits: BTreeMap<MachineIx, Keep>,
-    /// Those that a waiting pod could use.
+    /// Machines that a pending pod could use.
     useful: BTreeMap<MachineIx, Keep>,
-}
-
-/// What goes, and what still holds it.
-struct Going<'a> {
     sizes: Sizes,
     drains: Drains<'a>,
-    holds: Holds,
     removals: Vec<Removal>,
     unneeded: Vec<MachineIx>,
     /// Pods of machines that go, and the machine that each goes to.
@@ -142,16 +78,58 @@ struct Going<'a> {
     turn: Turn,
 }
 
-impl<'a> Going<'a> {
-    fn of(sim: &Simulation<'a>, holds: Holds) -> Self {
+impl<'a, 'g> Going<'a, 'g> {
+    fn of(sim: &Simulation<'a>, grown: &'g Grown, decision: &Decision) -> Self {
+        let facts = Facts::of(sim, keep::awaited(sim, &decision.placed));
+        let machines = || sim.problem.each_machine();
+        let mut kept: BTreeMap<_, _> = machines().filter_map(|n| Some((n, facts.keep(n)?))).collect();
+        let waits =
+            machines().filter(|n| !kept.contains_key(n)).filter_map(|n| Some((n, facts.waits(n)?))).collect();
+        // Machines that were to leave and stay after all are in use.
+        kept.extend(decision.stays.iter().map(|&machine| (machine, Keep::NeededByPending)));
         Self {
+            grown,
+            values: order::Values::of(sim),
+            fixed: kept.keys().copied().collect(),
+            kept,
+            due: BTreeMap::new(),
+            gate: keep::gate(sim.problem),
+            waits,
+            useful: keep::useful(sim, &decision.placed),
             sizes: Sizes::of(sim),
             drains: Drains::of(sim),
-            holds,
             removals: Vec::new(),
             unneeded: Vec::new(),
             moved: Vec::new(),
             turn: Turn { empty: None, ..sim.problem.turn.clone() },
+        }
+    }
+
+    fn mover(&self, sim: &Simulation<'_>, choice: moving::Choice) -> Mover {
+        Mover::of(sim, &self.values, &self.fixed, self.grown, choice)
+    }
+
+    /// Lets those of the spare machines go, or wait for their time, whose pods the scheduler would find a place for.
+    fn as_scheduled(&mut self, sim: &mut Simulation<'a>, spare: &[Removal]) {
+        let mut mover = self.mover(sim, choice::scheduler);
+        mover.replace(sim, spare.iter().map(|one| one.machine), &[]);
+        for &Removal { machine, cause } in spare {
+            let is_a_try = matches!(cause, EndCause::Underused | EndCause::Consolidated)
+                && !sim.machine(machine).replaced
+                && !self.waits.contains_key(&machine);
+            let moves =
+                if is_a_try && sim.problem.stalled { Err(Stuck::Stalled) } else { mover.empty(sim, machine) };
+            match moves {
+                Ok(moves) => {
+                    let keep = self.ask(sim, machine, cause, &moves);
+                    self.kept.extend(keep.map(|keep| (machine, keep)));
+                    sim.takes[machine] = false;
+                }
+                Err(stuck) => {
+                    sim.nodes[machine].into_iter().for_each(|node| mover.reopen(node));
+                    self.stays(sim, machine, &stuck);
+                }
+            }
         }
     }
 
@@ -166,133 +144,60 @@ impl<'a> Going<'a> {
         self.unneeded.push(machine);
         let is_starting = |new: &Machine| new.replaces && new.stage.is_coming();
         let is_early = sim.machine(machine).replaced && sim.problem.machines.iter().any(is_starting);
-        if is_early || waits_for_machine(sim, moves) {
+        if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
             return Some(Keep::ReplacementComing);
         }
-        // That its successor has just come is no reason to wait.
-        let gate = self.holds.gate.as_ref();
-        let gate = gate.filter(|keep| !(sim.machine(machine).replaced && **keep == Keep::Quiet));
-        let held = self.holds.waits.get(&machine).or(gate).or_else(|| self.holds.useful.get(&machine));
-        if let Some(keep) = held {
+        if let Some(keep) = self.waits.get(&machine) {
             return Some(keep.clone());
         }
-        if !keep::long_enough(sim, machine) {
-            return Some(Keep::NotLongEnough);
+        if !self.due.contains_key(&machine) {
+            // Its timer had run out before its successor was launched, and that one has just come is no reason to wait.
+            let replaced = sim.machine(machine).replaced;
+            let gate = self.gate.as_ref().filter(|keep| !(replaced && **keep == Keep::Quiet));
+            if let Some(keep) = gate.or_else(|| self.useful.get(&machine)) {
+                return Some(keep.clone());
+            }
+            if !replaced && !keep::long_enough(sim, machine) {
+                return Some(Keep::NotLongEnough);
+            }
         }
-        self.force(sim, machine, cause, moves)
+        let keep = self.drain(sim, machine, cause);
+        self.moved.extend(moves.iter().filter(|_| keep.is_none()).map(|&(pod, to)| (pod as usize, to)));
+        keep
     }
 
-    /// The same without gate and timer.
-    fn force(
-        &mut self,
-        sim: &Simulation<'a>,
-        machine: MachineIx,
-        cause: EndCause,
-        moves: &[(u32, MachineIx)],
-    ) -> Option<Keep> {
-        if waits_for_machine(sim, moves) {
-            return Some(Keep::ReplacementComing);
-        }
-        if let Some(keep) = self.holds.waits.get(&machine) {
-            return Some(keep.clone());
-        }
+    fn drain(&mut self, sim: &Simulation<'a>, machine: MachineIx, cause: EndCause) -> Option<Keep> {
         if !self.drains.take(sim, machine, cause) {
             return Some(Keep::DrainBudget);
         }
         self.removals.push(Removal { machine, cause });
-        self.moved.extend(moves.iter().map(|&(pod, target)| (pod as usize, target)));
         None
     }
 
-    /// Why a machine stays that is due to go, and has a pod without a place elsewhere.
-    fn due(&self, sim: &Simulation<'_>, machine: MachineIx, cause: EndCause, pod: u32) -> Keep {
-        let pod = sim.problem.cluster.pods[pod as usize].name.clone();
-        self.holds.waits.get(&machine).cloned().unwrap_or(Keep::Due { cause, pod })
-    }
-
-    /// There was no work left for the machine: the next plan begins with the first such, but for one that had its turn
-    /// and is too much for any plan.
-    fn miss(&mut self, sim: &Simulation<'_>, machine: MachineIx) {
-        let name = &sim.machine(machine).name;
-        if self.turn.empty.is_none() && sim.problem.turn.empty.as_ref() != Some(name) {
-            self.turn.empty = Some(name.clone());
-        }
-    }
-}
-
-/// Is something to move to a machine that is not up yet?
-fn waits_for_machine(sim: &Simulation<'_>, moves: &[(u32, MachineIx)]) -> bool {
-    moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming())
-}
-
-/// Every machine that nothing keeps, in order: does all on it have a place elsewhere? If the work is used up before
-/// all were looked at, the next plan begins with the first that was not.
-fn candidates<'a>(
-    sim: &mut Simulation<'a>,
-    values: &order::Values,
-    mover: &mut Mover,
-    kept: &mut BTreeMap<MachineIx, Keep>,
-    go: &mut Going<'a>,
-) {
-    for machine in order::in_turn(sim, order::candidates(sim, values, kept, &go.removals)) {
-        let Some(pool) = sim.machine(machine).pool else { continue };
-        let share = keep::used::share(sim, machine);
-        let under = keep::used::is_under(share, sim.problem.threshold(machine));
-        let used = || Keep::Used { percent: share.div_ceil(1000) };
-        let ready = is_ready(sim, machine);
-        let in_use = ready && !under && sim.foreign(machine).next().is_some();
-        if mover.is_target_of_moves(machine) || (in_use && !sim.problem.consolidates(machine)) {
-            kept.insert(machine, used());
-            continue;
-        }
-        let lost = sim.lost[machine];
-        if let Some(keep) = go.sizes.keep(pool).filter(|_| !lost) {
-            kept.insert(machine, keep);
-            continue;
-        }
-        let record = sim.machine(machine);
-        let is_optional = ready && !record.replaced && !record.price.is_zero();
-        if is_optional && sim.problem.policy.cost.of_moves(sim.movable(machine).count()) >= record.price {
-            kept.insert(machine, Keep::MovesCostMore);
-            continue;
-        }
-        match mover.empty(sim, machine) {
-            Ok(moves) => {
-                if !lost {
-                    go.sizes.take(pool);
-                }
-                let cause = match () {
-                    () if !ready => EndCause::Unready,
-                    () if sim.foreign(machine).next().is_none() => EndCause::Idle,
-                    () if under => EndCause::Underused,
-                    () => EndCause::Consolidated,
-                };
-                if let Some(keep) = go.ask(sim, machine, cause, &moves) {
-                    kept.insert(machine, keep);
-                }
+    /// Says why a machine stays that could not be emptied.
+    fn stays(&mut self, sim: &Simulation<'a>, machine: MachineIx, stuck: &Stuck) {
+        let name = |pod: u32| sim.problem.cluster.pods[pod as usize].name.clone();
+        let keep = match (stuck, self.due.get(&machine)) {
+            // A replacement would stand idle until the budget allows the drain.
+            (Stuck::Pod(_), Some(&cause)) if !self.drains.allow(sim, machine, cause) => Keep::DrainBudget,
+            (&Stuck::Pod(pod), Some(&cause)) => Keep::Due { cause, pod: name(pod) },
+            (&Stuck::Pod(pod), None) if keep::is_little_used(sim, machine) => {
+                Keep::NoPlace { pod: name(pod) }
             }
-            Err(stuck) => {
-                if matches!(stuck, Stuck::Work) {
-                    go.miss(sim, machine);
-                }
-                let waits = go.holds.waits.get(&machine).cloned();
-                let keep = waits.unwrap_or_else(|| match stuck {
-                    Stuck::Pod(pod) if under => {
-                        Keep::NoPlace { pod: sim.problem.cluster.pods[pod as usize].name.clone() }
-                    }
-                    Stuck::Spread(pod) => {
-                        Keep::Spread { pod: sim.problem.cluster.pods[pod as usize].name.clone() }
-                    }
-                    Stuck::Pod(_) => used(),
-                    Stuck::Headroom => Keep::Headroom,
-                    Stuck::Work => Keep::NotLookedAt,
-                });
-                kept.insert(machine, keep);
-            }
+            (Stuck::Pod(_), None) => keep::used::reason(sim, machine),
+            (&Stuck::Spread(pod), _) => Keep::Spread { pod: name(pod) },
+            (Stuck::Headroom, _) => Keep::Headroom,
+            (Stuck::Stalled, _) => Keep::Bounced,
+            (Stuck::Work, _) => Keep::NotLookedAt,
+        };
+        self.kept.insert(machine, self.waits.get(&machine).cloned().unwrap_or(keep));
+        // The next plan begins with the first that there was no time for, unless it had its turn and is too much for any.
+        let name = Some(&sim.machine(machine).name);
+        if matches!(stuck, Stuck::Work)
+            && self.turn.empty.is_none()
+            && sim.problem.turn.empty.as_ref() != name
+        {
+            self.turn.empty = name.cloned();
         }
     }
-}
-
-fn is_ready(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    sim.problem.node(machine).is_some_and(|node| node.ready)
 }

@@ -1,15 +1,15 @@
 //! Takes a machine out of the simulation and finds a place for each of its pods.
 
 use super::order::Values;
-use super::spread::SpreadOut;
+use super::spread::{self, SpreadOut};
 use crate::fleet::MachineIx;
-use crate::pods::ledger::NodeIx;
-use crate::pods::problem::Keep;
+use crate::pods::ledger::{Ledger, NodeIx};
 use crate::pods::scale_up::Grown;
 use crate::pods::simulation::{Simulation, What};
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::kube::{Hindrance, Pod};
+use core::cmp::Reverse;
+use ostler_model::kube::{Hindrance, Pod, PodSpec};
 
 /// What a machine cannot go for.
 pub(super) enum Stuck {
@@ -21,6 +21,8 @@ pub(super) enum Stuck {
     Headroom,
     /// The work of this plan is used up.
     Work,
+    /// The last attempt saved nothing.
+    Stalled,
 }
 
 /// Where pods of machines that go may be placed, and what was placed there.
@@ -45,8 +47,7 @@ pub(super) struct Mover {
     reserves: bool,
     /// The machine that is being emptied is one of those that they are reserved for.
     replaced: bool,
-    /// Of so many targets that would do the one is taken whose room is the most like the pod.
-    window: usize,
+    choice: Choice,
     spread_out: SpreadOut,
 }
 
@@ -60,52 +61,31 @@ enum Shut {
     Reserved,
 }
 
-/// How much the request is of the proportions of what is free: the square of the cosine, in 2^-20.
-fn likeness(ask: &[i64], free: &[i64], has: &[i64]) -> i64 {
-    let part = |amount: i64, c: usize| (i128::from(amount.max(0)) << 20) / i128::from(has[c].max(1));
-    let (mut dot, mut length) = (0_i128, 0_i128);
-    let mut own = 0_i128;
-    for c in 0..2.min(ask.len()) {
-        let (ask, free) = (part(ask[c], c), part(free[c], c));
-        dot += ask * free;
-        length += free * free;
-        own += ask * ask;
-    }
-    if length == 0 || own == 0 {
-        return 0;
-    }
-    i64::try_from(((dot * dot / length.max(1)) << 20) / own.max(1)).unwrap_or(0)
-}
+/// How good a node is for a pod; the highest wins.
+pub(super) type Choice = fn(&Ledger<'_>, u32, NodeIx) -> i64;
 
-/// Pods of a machine that have to go elsewhere if it goes, with their specs: by size, then by name. Those that are let
-/// finish do not move.
-fn moving(sim: &Simulation<'_>, machine: MachineIx) -> Vec<(u32, u32)> {
+/// How many nodes with room are compared for a pod. kube-scheduler also stops early in a large cluster.
+const WINDOW: usize = 32;
+
+/// Pods of a machine that have to go elsewhere if it goes, with their specs: in the order of their eviction. Those that are
+/// let finish do not move.
+pub(super) fn moving(sim: &Simulation<'_>, machine: MachineIx) -> Vec<(u32, u32)> {
     let problem = sim.problem;
     let ends = |pod: &Pod| pod.hindrance(&problem.policy.drain, problem.now) == Some(Hindrance::MustComplete);
     let pods = sim.movable(machine).map(|n| (n, &problem.cluster.pods[n as usize]));
     let mut pods: Vec<(u32, u32)> =
         pods.filter(|(_, pod)| !ends(pod)).map(|(n, pod)| (n, pod.spec)).collect();
-    pods.sort_by(|&(_, a), &(_, b)| sim.ledger.request(b).cmp(sim.ledger.request(a)));
+    pods.sort_by_cached_key(|&(_, spec)| sim.ledger.spec(spec).map(PodSpec::eviction_order));
     pods
-}
-
-/// May everything on the machine be evicted without waiting for one another?
-pub(super) fn leaves_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let cluster = sim.problem.cluster;
-    cluster.budgets.iter().all(|budget| {
-        let pods = sim.movable(machine).map(|pod| cluster.pods[pod as usize].spec);
-        let covered = pods.filter_map(|spec| sim.ledger.spec(spec)).filter(|spec| budget.covers(spec));
-        covered.count() <= budget.allowed as usize
-    })
 }
 
 impl Mover {
     pub(super) fn of(
         sim: &Simulation<'_>,
         values: &Values,
-        kept: &BTreeMap<MachineIx, Keep>,
+        fixed: &BTreeSet<MachineIx>,
         grown: &Grown,
-        window: usize,
+        choice: Choice,
     ) -> Self {
         let mut targets: Vec<_> = sim
             .order
@@ -118,7 +98,7 @@ impl Mover {
                 let there = !record.stage.is_coming() && !record.replaced;
                 // What was bought for this comes first, what is to go itself last. Those that stay whatever happens
                 // cost nothing more; the others are filled from the best on.
-                let stays = kept.contains_key(&machine);
+                let stays = fixed.contains(&machine);
                 let key = (!record.replaces, record.outdated, !stays, -values.gives(machine), rank);
                 (there || stands_in).then_some((key, node))
             })
@@ -151,7 +131,7 @@ impl Mover {
             reserves: shut.contains(&Shut::Reserved),
             shut,
             replaced: false,
-            window,
+            choice,
             spread_out: SpreadOut::default(),
         }
     }
@@ -163,9 +143,6 @@ impl Mover {
 
     /// Takes the machine out; where each of its pods goes, the largest first. If one has no place, nothing is
     /// changed.
-    ///
-    /// Until the machine is gone its node is a place over which pods must lie evenly, an empty one. Those that fit
-    /// elsewhere only without it wait for its end; that is well if nothing can hold it up.
     pub(super) fn empty(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -177,7 +154,7 @@ impl Mover {
         };
         if sim.movable(machine).any(|pod| spreads(&pod)) {
             match self.empty_with(sim, machine, true) {
-                Err(Stuck::Pod(pod)) if !leaves_at_once(sim, machine) => return Err(Stuck::Pod(pod)),
+                Err(Stuck::Pod(pod)) if !spread::may_vanish(sim, machine) => return Err(Stuck::Pod(pod)),
                 Err(Stuck::Pod(_)) => {}
                 other => return other,
             }
@@ -259,44 +236,59 @@ impl Mover {
         Ok(moves)
     }
 
-    /// Takes these machines out, and places of their pods what has a place; what each of the others asks for.
-    pub(super) fn rest(&mut self, sim: &mut Simulation<'_>, machines: &[MachineIx]) -> Option<Vec<u32>> {
+    /// Takes the pods and the headroom off these machines, and places what has room. Returns the specs of the rest, each
+    /// with the pool that it needs.
+    pub(super) fn rest(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        machines: &[MachineIx],
+        vanish: bool,
+    ) -> Option<Vec<(u32, Option<usize>)>> {
         let cluster = sim.problem.cluster;
         self.spread_out = SpreadOut::of(sim, machines);
-        let mut specs: Vec<u32> = Vec::new();
+        let (mut specs, shut) = (Vec::new(), self.shut.clone());
         for &machine in machines {
-            specs.extend(sim.movable(machine).map(|pod| cluster.pods[pod as usize].spec));
             let node = sim.nodes[machine]?;
-            if self.headroom.contains_key(&node) {
-                return None;
+            let pods = sim.movable(machine).map(|pod| (cluster.pods[pod as usize].spec, None));
+            let load: Vec<_> = pods.chain(self.headroom.get(&node).into_iter().flatten().copied()).collect();
+            for &(spec, _) in &load {
+                sim.ledger.unplace(spec, node);
             }
-            sim.ledger.remove_node(node);
+            if vanish {
+                sim.ledger.remove_node(node);
+            }
+            specs.extend(load);
+            self.shut[node.0 as usize] = Shut::Emptied;
         }
-        specs.sort_by(|&a, &b| {
-            let key = |spec: u32| (sim.ledger.request(spec), sim.rank[spec as usize]);
-            key(b).cmp(&key(a))
+        specs.sort_by_key(|&(spec, _)| Reverse((sim.ledger.request(spec), sim.rank[spec as usize])));
+        let (mut fresh, mut has_time) = (Vec::new(), true);
+        specs.retain(|&(spec, only)| {
+            let to = self.find(sim, spec, only, 0, &mut fresh).inspect_err(|()| has_time = false);
+            !to.is_ok_and(|to| to.is_some_and(|to| sim.ledger.place(spec, to)))
         });
-        let mut fresh = Vec::new();
-        let mut rest = Vec::new();
-        for spec in specs {
-            match self.find(sim, spec, None, 0, &mut fresh).ok()? {
-                Some(to) => {
-                    sim.ledger.place(spec, to);
-                }
-                None => rest.push(spec),
-            }
-        }
-        Some(rest)
+        self.shut = shut;
+        has_time.then_some(specs)
     }
 
-    /// The old nodes take no pods, and the new ones come before all others.
-    pub(super) fn replace(&mut self, old: impl Iterator<Item = NodeIx>, new: &[NodeIx]) {
-        old.for_each(|node| self.shut[node.0 as usize] = Shut::Emptied);
+    /// These machines take no pods, and the new nodes come before all others.
+    pub(super) fn replace(
+        &mut self,
+        sim: &Simulation<'_>,
+        old: impl Iterator<Item = MachineIx>,
+        new: &[NodeIx],
+    ) {
+        old.filter_map(|machine| sim.nodes[machine])
+            .for_each(|node| self.shut[node.0 as usize] = Shut::Emptied);
         self.targets.splice(0..0, new.iter().copied());
-        self.first.iter_mut().for_each(|first| *first = 0);
     }
 
-    /// The first target that takes such a pod. `fresh`: where plain specs were found not to fit in this
+    /// A machine that could not be emptied takes pods again.
+    pub(super) fn reopen(&mut self, node: NodeIx) {
+        self.shut[node.0 as usize] = Shut::No;
+        self.first.fill(0);
+    }
+
+    /// The best target for such a pod. `fresh`: where plain specs were found not to fit in this
     /// trial.
     fn find(
         &mut self,
@@ -317,6 +309,12 @@ impl Mover {
         let (mut best, mut seen) = (None::<(i64, NodeIx)>, 0);
         for at in start..self.targets.len() {
             let node = self.targets[at];
+            // Outdated machines come last, and take only what no other does.
+            if best.is_some()
+                && matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).outdated)
+            {
+                break;
+            }
             self.charge(pool, 1)?;
             let free = sim.ledger.free(node);
             // A node that is gone has no columns.
@@ -337,12 +335,12 @@ impl Mover {
                 if in_order && best.is_none() {
                     fresh.push((sort, at));
                 }
-                let likeness = likeness(ask, free, sim.ledger.capacity(node));
-                if best.is_none_or(|(most, _)| likeness > most) {
-                    best = Some((likeness, node));
+                let score = (self.choice)(&sim.ledger, spec, node);
+                if best.is_none_or(|(most, _)| score > most) {
+                    best = Some((score, node));
                 }
                 seen += 1;
-                if seen >= self.window {
+                if seen >= WINDOW {
                     break;
                 }
             }

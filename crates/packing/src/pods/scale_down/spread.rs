@@ -1,9 +1,11 @@
-//! Saving money never gathers all replicas with a soft topology spread in one domain.
+//! Saving money never gathers all replicas with a topology spread in one domain, and never gives up a zone that a hard one
+//! needs.
 
 use crate::fleet::MachineIx;
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use ostler_model::kube::HOSTNAME;
 
 /// The ledger's counts of replicas that are in several domains, and are to stay so.
 #[derive(Default)]
@@ -12,20 +14,43 @@ pub(super) struct SpreadOut(BTreeSet<u32>);
 impl SpreadOut {
     /// Before these machines are emptied. No preference holds a machine that must go.
     pub(super) fn of(sim: &Simulation<'_>, machines: &[MachineIx]) -> Self {
-        let may_stay = |&machine: &MachineIx| {
-            let record = sim.machine(machine);
-            let surplus = record.pool.is_some_and(|pool| sim.supply.exceeded(pool).is_some());
-            sim.takes[machine] && !record.outdated && !surplus
-        };
-        let pods = machines.iter().copied().filter(may_stay).flat_map(|machine| sim.movable(machine));
-        let groups =
-            pods.flat_map(|pod| sim.ledger.soft_spreads(sim.problem.cluster.pods[pod as usize].spec));
+        let optional = machines.iter().copied().filter(|&machine| !must_go(sim, machine));
+        let pods = optional.flat_map(|machine| sim.movable(machine));
+        let groups = pods.flat_map(|pod| sim.ledger.spreads(sim.problem.cluster.pods[pod as usize].spec));
         Self(groups.filter(|&group| sim.ledger.domains(group) > 1).collect())
     }
 
     /// Those that need such a pod to go to a second domain.
     pub(super) fn at_risk(&self, sim: &Simulation<'_>, spec: u32) -> Vec<u32> {
-        let groups = sim.ledger.soft_spreads(spec);
+        let groups = sim.ledger.spreads(spec);
         groups.filter(|group| self.0.contains(group) && sim.ledger.domains(*group) == 1).collect()
     }
+}
+
+fn must_go(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let record = sim.machine(machine);
+    let surplus = record.pool.is_some_and(|pool| sim.supply.exceeded(pool).is_some());
+    record.outdated || surplus || !sim.problem.node(machine).is_some_and(|node| node.ready)
+}
+
+/// Does a pod on it have a hard spread over something larger than hosts?
+pub(super) fn holds_a_zone(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let cluster = sim.problem.cluster;
+    let specs = sim.movable(machine).filter_map(|pod| sim.ledger.spec(cluster.pods[pod as usize].spec));
+    specs.flat_map(|spec| &spec.spread).any(|rule| &*rule.topology != HOSTNAME)
+}
+
+/// Until a node is gone it is an empty domain, which keeps spread pods from going elsewhere. May they wait for its end?
+pub(super) fn may_vanish(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    (must_go(sim, machine) || !holds_a_zone(sim, machine)) && leaves_at_once(sim, machine)
+}
+
+/// May everything on the machine be evicted without waiting for one another?
+pub(super) fn leaves_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let cluster = sim.problem.cluster;
+    cluster.budgets.iter().all(|budget| {
+        let pods = sim.movable(machine).map(|pod| cluster.pods[pod as usize].spec);
+        let covered = pods.filter_map(|spec| sim.ledger.spec(spec)).filter(|spec| budget.covers(spec));
+        covered.count() <= budget.allowed as usize
+    })
 }

@@ -140,12 +140,12 @@ impl Attempts {
         let mut left = Vec::new();
         for step in &steps {
             let mut pending = step.clone();
-            new_nodes::open(sim, probes, &mut pending, self.cause, self.search);
+            new_nodes::open(sim, probes, &mut pending, self.cause, Some(self.search));
             left.extend(pending.into_iter().filter(|group| group.left() > 0));
         }
         if !maximums.is_empty() {
             maximums.into_iter().for_each(|(pool, max)| sim.supply.uncap(pool, max));
-            new_nodes::open(sim, probes, &mut left, self.cause, Millis(0));
+            new_nodes::open(sim, probes, &mut left, self.cause, Some(Millis(0)));
         }
         self.follow(sim, probes, &mut left);
         let score = self.score(sim, &left);

@@ -2,6 +2,7 @@
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
+use super::seats::FreeSeats;
 use super::{attempts, existing_nodes};
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Problem;
@@ -32,13 +33,19 @@ pub(in crate::pods) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
 }
 
 /// Finds the room, opens machines for what is missing, and says what cannot be had.
-pub(super) fn keep(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>, Vec<(usize, u32)>) {
+pub(super) fn keep(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    seats: &mut FreeSeats,
+) -> (Vec<Kept>, Vec<(usize, u32)>) {
     let problem = sim.problem;
     let cluster = problem.cluster;
     let mut pending: Vec<(usize, PendingGroup)> = Vec::new();
     // That of a pool has less choice, so it comes first.
     for (n, headroom) in problem.policy.headroom.iter().enumerate() {
-        let Some(pool) = problem.pools.iter().position(|pool| pool.id == headroom.pool) else { continue };
+        let Some(pool) = problem.pools.iter().position(|pool| pool.id == headroom.pool && !pool.gone) else {
+            continue;
+        };
         let mut group = PendingGroup::of_others((cluster.specs.len() + n) as u32, headroom.count.into());
         group.only = Some(pool);
         pending.push((cluster.headroom.len() + n, group));
@@ -56,6 +63,7 @@ pub(super) fn keep(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>,
         let before = counts(sim, spec);
         let mut list = [group];
         place_on_up(sim, &mut list);
+        seats.take(sim, &mut list);
         let [group] = list;
         let left = attempts::bring(sim, probes, &[alloc::vec![group]], LaunchCause::Headroom);
         let left: u64 = left.iter().map(PendingGroup::left).sum();
@@ -68,10 +76,10 @@ pub(super) fn keep(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>,
     (kept, short)
 }
 
-/// Places what fits on nodes that are up. Those that replace others are left for the pods of these.
+/// Places what fits on nodes that are up. Those that replace others come last: their room is for the pods of these.
 pub(super) fn place_on_up(sim: &mut Simulation<'_>, pending: &mut [PendingGroup]) {
     let mut up = existing_nodes::up(sim);
-    up.retain(|&node| !matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces));
+    up.sort_by_key(|&node| matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces));
     existing_nodes::place(sim, pending, &up);
 }
 

@@ -10,6 +10,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::EndCause;
+use ostler_model::kube::Pod;
 
 /// Machines that are leaving, and where their pods go.
 #[derive(Debug, Default)]
@@ -26,7 +27,7 @@ impl Moved {
         let mark = sim.ledger.mark();
         let mut without = self.in_turn(sim);
         if !self.stays.is_empty() && without.is_empty() {
-            // The plan that began these drains may have packed the pods more tightly.
+            // The scheduler has not done as predicted, but the rest may still fit.
             sim.ledger.back_to(mark);
             core::mem::take(self).stays.into_iter().for_each(|machine| sim.takes[machine] = false);
             *self = Self::at_once(sim).unwrap_or_default();
@@ -73,13 +74,14 @@ impl Moved {
             let mark = sim.ledger.mark();
             // Gone to all that must lie evenly too: it soon will be.
             sim.ledger.remove_node(from);
-            let mut specs: Vec<u32> =
-                sim.movable(machine).map(|pod| sim.problem.cluster.pods[pod as usize].spec).collect();
-            specs.sort_by_key(|&spec| Reverse((sim.ledger.request(spec), sim.rank[spec as usize])));
+            let mut pods: Vec<&Pod> =
+                sim.movable(machine).map(|pod| &sim.problem.cluster.pods[pod as usize]).collect();
+            pods.sort_by_key(|pod| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec as usize])));
             let mut moved = Vec::new();
             let mut without = Vec::new();
-            for spec in specs {
-                match find(sim, spec) {
+            for pod in pods {
+                let spec = pod.spec;
+                match as_planned(sim, pod).or_else(|| find(sim, spec)) {
                     Some(to) => {
                         sim.ledger.place(spec, to);
                         moved.push((spec, to));
@@ -152,11 +154,21 @@ impl Moved {
 
 /// Its end can be taken back, and was not asked for by a bound or a change of the configuration.
 fn can_stay(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let cause = sim.machine(machine).leaving_for;
+    let record = sim.machine(machine);
+    let drains_first = sim.problem.rules(machine).is_some_and(|rules| rules.drain_first);
+    let makes_room = drains_first && record.pool.is_some_and(|pool| sim.supply.left(pool) == 0);
+    let cause = record.leaving_for.filter(|&cause| !(makes_room && cause == EndCause::Consolidated));
     cause.is_some_and(|cause| {
         use EndCause::{MaxPerPool, MaxTotal, Outdated, PoolGone};
         !matches!(cause, MaxPerPool | MaxTotal | Outdated | PoolGone)
     })
+}
+
+/// The node that the plan which began the drain had for the pod, if it still fits there.
+fn as_planned(sim: &Simulation<'_>, pod: &Pod) -> Option<NodeIx> {
+    let node = sim.ledger.node(sim.problem.moves.get(&pod.uid)?)?;
+    let takes = matches!(sim.what(node), What::Machine(machine) if sim.takes[machine]);
+    (takes && sim.ledger.fits(pod.spec, node)).then_some(node)
 }
 
 /// A node that takes the pod, up before coming; the first by name. Those that are to go next come after the others.

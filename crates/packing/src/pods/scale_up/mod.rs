@@ -2,11 +2,12 @@
 //!
 //! In this order: pods that the scheduler has nominated keep their node; pods of machines that are leaving
 //! find a place, or the machine stays; minimums are filled up; then, the higher priority first, waiting pods
-//! go to what is up and take the place of pods of a lower priority if the scheduler would do so; what is
+//! take their [`seats`], go to what is up and take the place of pods of a lower priority if the scheduler would do so; what is
 //! left goes to machines that are coming, and brings new ones; and room that is to be kept free is found last.
 //! All of it is placed in the ledger, so that each step sees what the earlier ones took, and so does the
 //! shrinking afterwards.
 
+mod ahead;
 mod attempts;
 mod constrained;
 mod existing_nodes;
@@ -16,11 +17,12 @@ mod headroom;
 mod impossible;
 mod leaving;
 pub(super) mod new_nodes;
-mod pending;
+pub(super) mod pending;
 mod preempt;
 mod preferred;
 pub(super) mod probe;
 mod requests;
+pub(super) mod seats;
 
 pub(super) use gangs::grow_whole;
 pub(super) use headroom::shapes;
@@ -35,6 +37,7 @@ use leaving::Moved;
 use ostler_model::LaunchCause;
 use ostler_model::kube::Provisioning;
 use pending::{Levels, PendingGroup, Waiting, waiting};
+use seats::FreeSeats;
 
 /// What growth found, beside what it placed in the simulation.
 pub(super) struct Grown {
@@ -62,9 +65,13 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
     new_nodes::minimums(sim);
     let mut bring: Vec<Vec<PendingGroup>> = Vec::new();
     let mut young: Vec<Vec<PendingGroup>> = Vec::new();
+    let mut seats = FreeSeats::of(sim);
+    seats.take(sim, &mut levels.all());
     while let Some(mut pending) = levels.next() {
         let up = existing_nodes::up(sim);
         existing_nodes::place(sim, &mut pending, &up);
+        // A topology spread may allow the other seats only now.
+        seats.take(sim, &mut pending);
         moved.back(sim, &mut pending);
         preempt::lower(sim, &mut pending, &mut levels);
         let (old, new) = pending.into_iter().filter(|group| group.left() > 0).partition(|group| group.brings);
@@ -83,8 +90,8 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
             hopeless = attempts::bring(sim, &mut probes, &[hopeless], LaunchCause::Demand);
         }
     }
-    let (booked, requests) = requests::serve(sim, &mut probes);
-    let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes);
+    let (booked, requests) = requests::serve(sim, &mut probes, &mut seats);
+    let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes, &mut seats);
     headroom.extend(booked);
     let unplaced = explain::all(sim, &hopeless);
     let displaced = hopeless.iter().any(|group| group.left() > group.waiting());

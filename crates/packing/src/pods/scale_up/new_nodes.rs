@@ -2,7 +2,7 @@
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
-use super::{constrained, existing_nodes, preferred};
+use super::{ahead, constrained, existing_nodes, preferred};
 use crate::pods::binpack::{self, Ask, Choice, Kind};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
@@ -22,12 +22,12 @@ pub(super) fn minimums(sim: &mut Simulation<'_>) {
 }
 
 /// Opens machines for these groups. What finds no place stays pending.
-pub(super) fn open(
+pub(in crate::pods) fn open(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     pending: &mut [PendingGroup],
     cause: LaunchCause,
-    search: Millis,
+    search: Option<Millis>,
 ) {
     let order = existing_nodes::hardest_first(sim, pending);
     for &n in &order {
@@ -42,7 +42,7 @@ fn open_for_plain(
     probes: &mut Probes,
     pending: &mut [PendingGroup],
     cause: LaunchCause,
-    search: Millis,
+    search: Option<Millis>,
 ) {
     let to_be = existing_nodes::to_be(sim);
     existing_nodes::place_plain(sim, pending, &to_be);
@@ -64,7 +64,11 @@ fn open_for_plain(
         choice: Choice::from(sim.problem.policy.expander),
         search,
     };
-    preferred::open(sim, &binpack::pack(&ask).batches, &kinds, &merged, pending, cause);
+    let mut batches = binpack::pack(&ask).batches;
+    if cause == LaunchCause::Demand && pending.iter().all(|group| group.is_movable(sim.problem)) {
+        ahead::enlarge(sim, &ask, pending[merged[0].members[0]].spec, &mut batches);
+    }
+    preferred::open(sim, &batches, &kinds, &merged, pending, cause);
 }
 
 /// The pools as kinds of machines, in their order.

@@ -24,13 +24,19 @@ pub(in crate::pods) struct PendingGroup {
 }
 
 impl PendingGroup {
-    pub(super) const fn of_others(spec: u32, others: u64) -> Self {
+    pub(in crate::pods) const fn of_others(spec: u32, others: u64) -> Self {
         Self { spec, pods: Vec::new(), at: 0, others, brings: true, only: None }
     }
 
     /// How many have no place yet.
     pub(in crate::pods) fn left(&self) -> u64 {
         (self.pods.len() - self.at) as u64 + self.others
+    }
+
+    /// Can its pods be moved once they run?
+    pub(super) fn is_movable(&self, problem: &Problem<'_>) -> bool {
+        let pod = self.pods.first().map(|&pod| &problem.cluster.pods[pod as usize]);
+        pod.is_none_or(|pod| pod.hindrance(&problem.policy.drain, problem.now).is_none())
     }
 
     /// How many of those that wait have no place yet.
@@ -126,6 +132,10 @@ impl Levels {
         level
             .entry((sim.rank[spec as usize], brings))
             .or_insert_with(|| PendingGroup { brings, ..PendingGroup::of_others(spec, 0) })
+    }
+
+    pub(super) fn all(&mut self) -> Vec<&mut PendingGroup> {
+        self.0.values_mut().flat_map(BTreeMap::values_mut).collect()
     }
 
     /// The remaining groups of the highest priority.

@@ -5,6 +5,7 @@ use super::headroom::{Kept, counts, place_on_up, placed_since};
 use super::impossible::is_impossible;
 use super::pending::PendingGroup;
 use super::probe::Probes;
+use super::seats::FreeSeats;
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,7 +13,11 @@ use ostler_model::LaunchCause;
 use ostler_model::kube::{Provisioning, RequestStage};
 
 /// The room that is kept for requests, and the answer to each.
-pub(super) fn serve(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>, Vec<Provisioning>) {
+pub(super) fn serve(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    seats: &mut FreeSeats,
+) -> (Vec<Kept>, Vec<Provisioning>) {
     let cluster = sim.problem.cluster;
     let (mut kept, mut answers) = (Vec::new(), Vec::new());
     for request in &cluster.requests {
@@ -20,7 +25,7 @@ pub(super) fn serve(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>
         let before = sets.clone().map(|&(spec, _)| (sim.rank[spec as usize], (spec, counts(sim, spec))));
         let before: BTreeMap<_, _> = before.collect();
         let pending = sets.map(|&(spec, count)| PendingGroup::of_others(spec, count.into())).collect();
-        answers.push(match answer(sim, probes, request.stage, pending) {
+        answers.push(match answer(sim, probes, seats, request.stage, pending) {
             Provisioning::NoCapacity if is_impossible(sim, probes, &request.pod_sets) => {
                 Provisioning::Impossible
             }
@@ -34,6 +39,7 @@ pub(super) fn serve(sim: &mut Simulation<'_>, probes: &mut Probes) -> (Vec<Kept>
 fn answer(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
+    seats: &mut FreeSeats,
     stage: RequestStage,
     mut pending: Vec<PendingGroup>,
 ) -> Provisioning {
@@ -46,6 +52,7 @@ fn answer(
     if pending.is_empty() || stage == RequestStage::Booked {
         return Provisioning::Provisioned;
     }
+    seats.take(sim, &mut pending);
     if stage == RequestStage::ScaleUp
         && attempts::bring(sim, probes, &[pending], LaunchCause::Headroom).is_empty()
     {

@@ -107,6 +107,13 @@ pub(crate) fn apply(world: &World, decision: &Decision) -> World {
             Place::New(pool, nth) => node(&next, new[&(pool, nth)]),
         };
     }
+    for (place, seats) in &decision.seats {
+        let machine = match *place {
+            Place::Machine(machine) => machine,
+            Place::New(pool, nth) => new[&(pool, nth)],
+        };
+        next.machines[machine].seats.clone_from(seats);
+    }
     for &(pod, machine) in &decision.moved {
         next.cluster.pods[pod].node = node(&next, machine);
     }
@@ -149,6 +156,7 @@ fn bring(world: &mut World, pool: usize, replaces: bool) -> usize {
         outdated: false,
         keep: None,
         unneeded_since: None,
+        seats: Vec::new(),
         was_used: false,
         unready_since: None,
         replaces,

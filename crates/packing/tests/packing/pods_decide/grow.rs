@@ -407,7 +407,7 @@ fn a_node_that_is_booting_may_carry_pods_already() {
          pods 4 web cpu=1 mem=1",
         &expect![[r#"
             launch n x1 for demand
-            keep c1: coming
+            keep c1: node_not_ready node c1
             1 pods to c1
             3 pods to new n 0
         "#]],
@@ -419,7 +419,7 @@ fn a_node_that_is_booting_may_carry_pods_already() {
          pods 2 web cpu=1 mem=1",
         &expect![[r#"
             launch n x1 for demand
-            keep c1: coming
+            keep c1: node_not_ready node c1
             2 pods to c1
             1 pods to new n 0
         "#]],

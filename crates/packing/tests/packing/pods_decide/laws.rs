@@ -179,7 +179,8 @@ fn nothing_is_bought_twice(world: &World, decision: &Decision) {
         return;
     }
     // The scheduler places at once what has a place on nodes that are up.
-    let up = apply(world, &Decision { launches: decision.launches.clone(), ..only_up(world, decision) });
+    let (launches, seats) = (decision.launches.clone(), decision.seats.clone());
+    let up = apply(world, &Decision { launches, seats, ..only_up(world, decision) });
     let bought: u64 = decision.launches.iter().map(|launch| launch.count).sum();
     let first = up.machines.len() - bought as usize;
     let nodes = up.cluster.nodes.len() - bought as usize;
@@ -225,6 +226,10 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
         new @ Place::New(..) => new,
     };
     expected.placed = expected.placed.iter().map(|&(pod, at)| (pods - 1 - pod, place(at))).collect();
+    expected.seats.iter_mut().for_each(|one| one.0 = place(one.0));
+    expected.closed.iter_mut().for_each(|one| one.0 = machine(one.0));
+    expected.seats.sort();
+    expected.closed.sort();
     expected.moved = expected.moved.iter().map(|&(pod, at)| (pods - 1 - pod, machine(at))).collect();
     for one in &mut expected.replacements {
         one.old.iter_mut().for_each(|old| *old = machine(*old));

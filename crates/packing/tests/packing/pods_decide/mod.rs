@@ -2,6 +2,7 @@
 
 mod apply;
 mod brute;
+mod closing;
 mod cost;
 mod due;
 mod grow;

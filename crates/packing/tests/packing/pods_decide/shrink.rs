@@ -267,7 +267,7 @@ fn a_budget_may_be_for_some_reasons_only() {
          pods 1 x cpu=3 mem=1 on=n3",
         &expect![[r#"
             remove n2 as idle
-            keep n1: drain_budget
+            keep n1: drain_budget, unneeded
             keep n3: used percent 75
         "#]],
     );
@@ -482,14 +482,17 @@ fn a_node_is_not_drained_if_its_pods_fit_only_after_it_is_gone() {
     let text = "pool n cpu=4 mem=16
          node n1 n
          node n2 n
+         node n3 n
          pods 2 web cpu=1 mem=1 spread=host:1 on=n1
          pods 2 web cpu=1 mem=1 spread=host:1 on=n2
+         pods 2 web cpu=1 mem=1 spread=host:1 on=n3
          budget web allowed=1";
     check(
         text,
         &expect![[r#"
         keep n1: used percent 50
         keep n2: used percent 50
+        keep n3: used percent 50
     "#]],
     );
     check(
@@ -497,6 +500,7 @@ fn a_node_is_not_drained_if_its_pods_fit_only_after_it_is_gone() {
         &expect![[r#"
         remove n1 as consolidated
         keep n2: used percent 50
+        keep n3: used percent 50
     "#]],
     );
 }

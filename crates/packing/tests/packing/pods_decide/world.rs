@@ -51,6 +51,9 @@ impl World {
             max_machines: self.max_machines,
             allowances: Vec::new(),
             quiet_until: self.quiet_until,
+            moves: Default::default(),
+            stalled: false,
+            growth: Price::ZERO,
             disruptions: Vec::new(),
             work: self.work.unwrap_or(WORK),
             turn: self.turn.clone(),
@@ -60,7 +63,7 @@ impl World {
     /// Reads a world. Every mistake is a panic with the line.
     pub(crate) fn of(text: &str) -> Self {
         // Timers are off unless a test is about them.
-        let policy = KubePolicy { unneeded: Millis(0), ..KubePolicy::default() };
+        let policy = KubePolicy { unneeded: Millis(0), empty: None, ..KubePolicy::default() };
         let mut world = Self { policy, ..Self::default() };
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let mut words = line.split_whitespace();
@@ -283,6 +286,7 @@ fn machine(name: &str, pool: Option<usize>, stage: Stage, price: Price) -> Machi
         outdated: false,
         keep: None,
         unneeded_since: None,
+        seats: Vec::new(),
         was_used: false,
         unready_since: None,
         replaces: false,

@@ -33,7 +33,15 @@ impl Steps {
     /// Little can be saved on few requests, so each gets 2 ms at most.
     pub(super) fn of(ask: &Ask<'_>) -> Self {
         let requests = ask.groups.iter().map(|group| group.count).fold(0, u64::saturating_add);
-        Self { used: 0, most: ask.search.0.min(requests.saturating_mul(2)).saturating_mul(STEPS_PER_MS) }
+        Self {
+            used: 0,
+            most: ask
+                .search
+                .unwrap_or_default()
+                .0
+                .min(requests.saturating_mul(2))
+                .saturating_mul(STEPS_PER_MS),
+        }
     }
 
     fn spend(&mut self, steps: usize) {

@@ -1,17 +1,22 @@
 //! The answer carried out: drains taken back, new records, drains.
 
 use super::problem::Question;
-use super::rules;
+use super::{outcome, rules};
 use crate::draft::Draft;
 use crate::memory::Replacing;
 use crate::reason::Reason;
 use crate::steps::scale::carry_out::{launch, remove};
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
-use ostler_model::{LaunchCause, NodeId, Timestamp};
+use ostler_model::{EndCause, InstanceId, LaunchCause, NodeId, Timestamp};
 use ostler_packing::decision::Launch;
 use ostler_packing::fleet::MachineIx;
-use ostler_packing::pods::problem::Decision;
+use ostler_packing::pods::problem::{Decision, Place};
+
+/// These bound what the store holds for a very large plan, to about a megabyte each.
+const SEATS_MAX: usize = 50_000;
+const MOVES_MAX: usize = 10_000;
 
 /// Cancels drains, then launches, then removes.
 pub(super) fn carry_out(
@@ -26,9 +31,12 @@ pub(super) fn carry_out(
             draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
         }
     }
+    let mut launched: BTreeMap<usize, Vec<InstanceId>> = BTreeMap::new();
     for one in &decision.launches {
-        launch(draft, one);
+        launched.entry(one.pool).or_default().extend(launch(draft, one));
     }
+    remember_places(draft, question, decision, &launched);
+    let mut consolidates = !decision.replacements.is_empty();
     for removal in &decision.removals {
         if let Some(serial) = question.serials[removal.machine] {
             let runs = |draft: &Draft<'_>| draft.instances[&serial].state().name() == StateName::Running;
@@ -36,11 +44,16 @@ pub(super) fn carry_out(
             remove(draft, serial, removal.cause, seen_at);
             if ran && !runs(draft) {
                 rules::count_drain(draft, &question.problem, removal);
+                consolidates |= matches!(removal.cause, EndCause::Underused | EndCause::Consolidated)
+                    && !question.problem.machines[removal.machine].replaced;
                 let node = NodeId::new(&*question.problem.machines[removal.machine].name);
                 draft.memory.kube.unneeded_since.remove(&node);
                 draft.memory.kube.used.remove(&node);
             }
         }
+    }
+    if consolidates {
+        outcome::begin(draft, &question.problem);
     }
     for replacement in &decision.replacements {
         let node = |machine: &MachineIx| {
@@ -54,4 +67,35 @@ pub(super) fn carry_out(
         }
         draft.memory.kube.replacing.push(Replacing { old, new, since: draft.snapshot.now });
     }
+}
+
+/// The next plan starts from the places that this one has found for pods.
+fn remember_places(
+    draft: &mut Draft<'_>,
+    question: &Question<'_>,
+    decision: &Decision,
+    launched: &BTreeMap<usize, Vec<InstanceId>>,
+) {
+    let record = |place: &Place| match *place {
+        Place::Machine(machine) => Some(draft.instances[&question.serials[machine]?].id().clone()),
+        Place::New(pool, nth) => launched.get(&pool)?.get(nth).cloned(),
+    };
+    let seats = decision.seats.iter().filter_map(|(place, seats)| Some((record(place)?, seats.clone())));
+    let mut left = SEATS_MAX;
+    let has_room = |(_, seats): &(_, Vec<_>)| left.checked_sub(seats.len()).map(|rest| left = rest).is_some();
+    draft.memory.kube.seats = seats.take_while(has_room).collect();
+    let (problem, moves) = (&question.problem, &mut draft.memory.kube.moves);
+    if !problem.machines.iter().any(|machine| machine.stage.is_leaving()) {
+        moves.clear();
+    }
+    let new = decision
+        .moved
+        .iter()
+        .map(|&(pod, to)| (problem.cluster.pods[pod].uid.clone(), problem.machines[to].name.clone()));
+    if !moves.is_empty() {
+        let pods: BTreeSet<_> = problem.cluster.pods.iter().map(|pod| &pod.uid).collect();
+        moves.retain(|pod, _| pods.contains(pod));
+    }
+    let room = MOVES_MAX.saturating_sub(moves.len());
+    moves.extend(new.take(room));
 }

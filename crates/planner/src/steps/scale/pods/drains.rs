@@ -38,5 +38,7 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
     let node = draft.instances[&serial].state().node().cloned();
     if let (Some(node), Some(_)) = (node, draft.snapshot.policy.kubernetes()) {
         draft.memory.kube.drain_failed.insert(node, draft.snapshot.now);
+        // It says nothing about whether the pods would have fitted.
+        draft.memory.kube.consolidation = None;
     }
 }

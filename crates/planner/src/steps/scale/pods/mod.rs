@@ -5,9 +5,9 @@
 //! why.
 
 mod answer;
-mod bounced;
 mod drains;
 mod not_taken;
+mod outcome;
 mod overhead;
 mod pools;
 mod problem;
@@ -66,6 +66,7 @@ fn decided(
     words::report(draft, question, decision);
     rules::say_drained_first(draft, question, decision);
     problem::remember(draft, question, decision);
+    outcome::forget(draft, &question.problem);
     if policy.shadow {
         words::shadow(draft, question, decision);
         draft.report.hold = Some(HoldReason::Shadow);
@@ -75,6 +76,7 @@ fn decided(
     if hold_if_paused(draft) {
         return;
     }
+    words::closed(draft, question, decision);
     answer::carry_out(draft, question, decision, seen_at);
 }
 

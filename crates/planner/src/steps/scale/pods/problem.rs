@@ -1,6 +1,6 @@
 //! Describes records, nodes and pools as a question for `packing::pods`.
 
-use super::{bounced, pools, rules};
+use super::{outcome, pools, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::TakenTurn;
@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
-use ostler_model::{EndCause, InstanceId, NodeId, PoolId, Price, Timestamp};
+use ostler_model::{EndCause, InstanceId, LaunchCause, NodeId, PoolId, Price, Timestamp};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Decision, Keep, Machine, PoolOption, Problem, Turn, WORK};
 
@@ -27,6 +27,13 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
     let (machines, serials) = machines(draft, policy, cluster, &pools);
     let ours = machines.iter().filter(|machine| machine.pool.is_some()).filter_map(|machine| machine.node);
     let newest = ours.filter_map(|node| cluster.nodes.get(node)).map(|node| node.created_at).max();
+    let is_recent = |i: &Instance| {
+        let age = i.history().first().map(|born| snapshot.now.since(born.at));
+        i.launched_for() == Some(LaunchCause::Demand) && age.is_some_and(|age| age < policy.cost.lifetime)
+    };
+    let records =
+        machines.iter().zip(&serials).filter_map(|(one, serial)| Some((one, &draft.instances[&(*serial)?])));
+    let growth = records.filter(|(_, record)| is_recent(record)).map(|(one, _)| one.price).sum();
     let mut problem = Problem {
         now: snapshot.now,
         cluster,
@@ -36,16 +43,15 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         max_machines: snapshot.policy.max_workers.map(u64::from),
         allowances: draft.allowances(|_| true),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
+        stalled: false,
+        moves: draft.memory.kube.moves.clone(),
+        growth,
         disruptions: draft.memory.kube.disruptions.clone(),
         work: WORK,
         turn: turn(draft),
     };
     rules::apply(&mut problem);
-    let bounced = bounced::nodes(draft, cluster);
-    for machine in problem.machines.iter_mut().filter(|machine| !machine.outdated && machine.keep.is_none()) {
-        let node = machine.node.map(|node| &cluster.nodes[node]);
-        machine.keep = node.filter(|node| node.ready && bounced.contains(&node.id)).map(|_| Keep::Bounced);
-    }
+    problem.stalled = outcome::is_stalled(draft, &problem);
     Question { problem, serials }
 }
 
@@ -104,6 +110,7 @@ fn machines(
             replaces: replacing.contains(instance.id()),
             replaced: instance.state().node().is_some_and(|node| replaced.contains(node)),
             leaving_for: leaving_for(instance).filter(|_| draft.notices.get(instance).is_none()),
+            seats: draft.memory.kube.seats.get(instance.id()).cloned().unwrap_or_default(),
         });
         serials.push(Some(instance.serial()));
     }
@@ -196,6 +203,7 @@ fn not_ours(n: usize, node: &KubeNode) -> Machine {
         replaces: false,
         replaced: false,
         leaving_for: None,
+        seats: Vec::new(),
     }
 }
 
@@ -233,17 +241,14 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
     draft.memory.kube.drain_failed.retain(|node, at| nodes.contains(node) && now.since(*at) < wait);
-    // Nodes that make up a minimum will not be replaced after all.
-    let minimum = decision
-        .kept
+    // Nodes that make up a minimum, or whose pods have no place any more, will not be replaced after all.
+    let going = decision
+        .unneeded
         .iter()
-        .filter(|(_, keep)| *keep == Keep::Min)
-        .filter_map(|(machine, _)| node_of(machine));
+        .chain(decision.kept.iter().filter(|(_, keep)| *keep == Keep::Leaving).map(|(n, _)| n));
+    let going: BTreeSet<NodeId> = going.filter_map(node_of).collect();
     let is_starting = question.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
-    draft.memory.kube.replacing.retain(|one| {
-        is_starting
-            || one.old.iter().any(|old| nodes.contains(old) && minimum.clone().all(|node| node != *old))
-    });
+    draft.memory.kube.replacing.retain(|one| is_starting || !one.old.is_disjoint(&going));
     let budgets = &question.problem.policy.budgets;
     draft.memory.kube.disruptions.retain(|drain| budgets.iter().any(|budget| budget.counts(drain, now)));
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());
@@ -256,8 +261,10 @@ pub(super) fn forget_replacements(draft: &mut Draft<'_>, cluster: &Cluster, poli
     if draft.memory.kube.replacing.is_empty() {
         return;
     }
-    let nodes: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
     let alive = draft.instances.values().filter(|i| !i.state().name().is_final());
+    let there = alive.clone().filter(|i| draft.notices.stage(i) != Stage::Ending);
+    let mut nodes: BTreeSet<NodeId> = there.filter_map(|i| i.state().node().cloned()).collect();
+    nodes = cluster.nodes.iter().filter_map(|node| nodes.take(&node.id)).collect();
     let alive: BTreeSet<InstanceId> = alive.map(|i| i.id().clone()).collect();
     let timeouts = &draft.snapshot.policy.timeouts;
     let longest = timeouts.request.0 + timeouts.allocate.0 + draft.snapshot.policy.drain_grace.0;

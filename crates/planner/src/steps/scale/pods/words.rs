@@ -52,6 +52,13 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     draft.report.pods = Some(pods(question, decision));
 }
 
+/// The workload taints the nodes that the report calls closed.
+pub(super) fn closed(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) {
+    for &(machine, why) in &decision.closed {
+        question.serials[machine].into_iter().for_each(|serial| draft.close(serial, why));
+    }
+}
+
 fn in_our_words(mut left: Unplaced) -> Unplaced {
     for (_, why) in &mut left.why {
         if matches!(why, Unfit::NodeSelector { label } if is_not_taken(label)) {
@@ -93,6 +100,9 @@ fn pods(question: &Question<'_>, decision: &Decision) -> PodsReport {
 fn why_ignored(problem: &Problem<'_>, pod: &Pod) -> Option<String> {
     if let Some(why) = &pod.ignored {
         return Some(why.to_string());
+    }
+    if pod.is_of_node() {
+        return Some("it belongs to a DaemonSet, so it waits for room on its own node".to_string());
     }
     let (policy, spec) = (problem.policy, problem.cluster.specs.get(pod.spec as usize)?);
     if policy.is_expendable(spec) {

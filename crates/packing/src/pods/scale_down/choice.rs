@@ -1,0 +1,27 @@
+//! Two ways to choose the node for a pod that moves.
+
+use crate::pods::ledger::{Ledger, NodeIx};
+
+/// CPU and memory, in 2^-20 of the node.
+fn parts(amounts: &[i64], has: &[i64]) -> [i64; 2] {
+    [0, 1]
+        .map(|c| ((i128::from(amounts[c].clamp(0, has[c].max(0))) << 20) / i128::from(has[c].max(1))) as i64)
+}
+
+/// The best that could happen: the room has the proportions of the pod. This is the square of the cosine between them.
+pub(super) fn tightest(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+    let [ask, free] = [ledger.request(spec), ledger.free(node)].map(|one| parts(one, ledger.capacity(node)));
+    let dot = |a: [i64; 2], b: [i64; 2]| i128::from(a[0] * b[0] + a[1] * b[1]);
+    (((dot(ask, free).pow(2) / dot(free, free).max(1)) << 20) / dot(ask, ask).max(1)) as i64
+}
+
+/// What kube-scheduler does by default: it takes the node with the fewest replicas, and of those the emptiest, with a
+/// bonus if the pod evens out CPU and memory.
+pub(super) fn scheduler(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+    let [ask, before] =
+        [ledger.request(spec), ledger.free(node)].map(|one| parts(one, ledger.capacity(node)));
+    let after = [before[0] - ask[0], before[1] - ask[1]];
+    let evens_out = (before[0] - before[1]).abs() - (after[0] - after[1]).abs();
+    let replicas = ledger.pods_on(node).filter(|&(other, _)| other == spec).count() as i64;
+    (after[0] + after[1]) / 2 + evens_out / 4 - (replicas << 20)
+}

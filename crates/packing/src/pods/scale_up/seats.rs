@@ -1,0 +1,81 @@
+//! Pending pods keep the new machines that were planned for them. Placed anew in each plan, they would often be packed
+//! less tightly, and machines would be bought twice.
+
+use super::pending::PendingGroup;
+use crate::pods::ledger::NodeIx;
+use crate::pods::problem::{Place, Seats};
+use crate::pods::simulation::Simulation;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::borrow::BorrowMut;
+use ostler_model::fingerprint;
+
+/// The seats that are not taken yet, by the hash of their pods.
+pub(super) struct FreeSeats(BTreeMap<u64, Vec<(NodeIx, u32)>>);
+
+impl FreeSeats {
+    /// Those of the machines that have no pods yet.
+    pub(super) fn of(sim: &Simulation<'_>) -> Self {
+        let mut free = Self(BTreeMap::new());
+        for &n in sim.order.iter().filter(|&&n| sim.takes[n]) {
+            let Some(node) = sim.nodes[n].filter(|_| sim.foreign(n).next().is_none()) else { continue };
+            sim.machine(n)
+                .seats
+                .iter()
+                .for_each(|&(key, count)| free.0.entry(key).or_default().push((node, count)));
+        }
+        free
+    }
+
+    /// One pod for each node in turn, as a topology spread demands.
+    pub(super) fn take(&mut self, sim: &mut Simulation<'_>, pending: &mut [impl BorrowMut<PendingGroup>]) {
+        let mut goes_on = !self.0.is_empty();
+        while core::mem::take(&mut goes_on) {
+            for group in pending.iter_mut().map(BorrowMut::borrow_mut).filter(|group| group.left() > 0) {
+                let Some(seats) = self.0.get_mut(&key(sim, group.spec)) else { continue };
+                for (node, count) in seats.iter_mut() {
+                    if group.left() > 0
+                        && sim.is_of(sim.pool_of(*node), group.only)
+                        && sim.ledger.fits(group.spec, *node)
+                    {
+                        group.seat(sim, *node, 1);
+                        (*count, goes_on) = (count.saturating_sub(1), true);
+                    }
+                }
+                seats.retain(|(_, count)| *count > 0);
+            }
+        }
+    }
+}
+
+/// What this plan has placed on machines that are launched, coming, or up and still waiting for their pods.
+pub(in crate::pods) fn of_new_machines(sim: &Simulation<'_>) -> Vec<(Place, Seats)> {
+    let awaited: BTreeSet<Place> = sim.placed.iter().map(|&(_, place)| place).collect();
+    let is_new = |&n: &_| {
+        let is_awaited = !sim.machine(n).seats.is_empty() && awaited.contains(&Place::Machine(n));
+        (sim.machine(n).stage.is_coming() || is_awaited) && sim.foreign(n).next().is_none()
+    };
+    let machines = sim.problem.each_machine().filter(is_new).filter_map(|n| sim.nodes[n]);
+    let daemons: BTreeSet<u32> = sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
+    let mut keys = BTreeMap::new();
+    let seats = |node: NodeIx| {
+        let mut counts: BTreeMap<u64, u32> = BTreeMap::new();
+        for (spec, _) in sim.ledger.pods_on(node).filter(|(spec, _)| !daemons.contains(spec)) {
+            *counts.entry(*keys.entry(spec).or_insert_with(|| key(sim, spec))).or_default() += 1;
+        }
+        Some((sim.place(node).filter(|_| !counts.is_empty())?, counts.into_iter().collect()))
+    };
+    let mut all: Vec<_> = machines.chain(sim.opened.iter().map(|one| one.node)).filter_map(seats).collect();
+    all.sort_unstable();
+    all
+}
+
+/// Pods that differ only in their labels share their seats, unless others look at those.
+fn key(sim: &Simulation<'_>, spec: u32) -> u64 {
+    match sim.ledger.spec(spec) {
+        Some(one) if sim.is_plain(spec) => {
+            fingerprint(&(&one.requests, &one.node_selector, &one.node_affinity, &one.tolerations))
+        }
+        other => fingerprint(&other),
+    }
+}

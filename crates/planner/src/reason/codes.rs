@@ -1,0 +1,152 @@
+//! The stable code of each reason, what it means, and what to do about it.
+
+use super::{HoldReason, Reason};
+use ostler_model::{EndCause, LaunchCause};
+
+/// What a code means, for the reference page and for `explain`.
+#[derive(Debug, Clone, Copy)]
+pub struct ReasonDoc {
+    /// The stable code.
+    pub code: &'static str,
+    /// What it means.
+    pub meaning: &'static str,
+    /// What to do about it; empty if nothing needs doing.
+    pub advice: &'static str,
+}
+
+macro_rules! reasons {
+    ($($pattern:pat => $code:literal, $meaning:literal, $advice:literal;)*) => {
+        /// Every code with its meaning, in the order of a life.
+        pub const REASONS: &[ReasonDoc] =
+            &[$(ReasonDoc { code: $code, meaning: $meaning, advice: $advice }),*];
+
+        impl Reason {
+            /// The stable code.
+            pub const fn code(&self) -> &'static str {
+                use LaunchCause as L;
+                use EndCause as E;
+                use HoldReason as H;
+                match self { $($pattern => $code),* }
+            }
+        }
+    };
+}
+
+reasons! {
+    Self::Wanted { cause: L::Min } => "launch_min", "A new node brings its pool to its minimum.", "";
+    Self::Wanted { cause: L::Floor } => "launch_floor", "A new node provides the capacity that `request_resources` asks for.", "";
+    Self::Wanted { cause: L::Gang } => "launch_gang", "A new node is needed to place a placement group.", "";
+    Self::Wanted { cause: L::Demand } => "launch_demand", "A new node is needed for pending tasks, actors or pods.", "";
+    Self::Wanted { cause: L::Target } => "launch_target", "A new worker brings the Polars cluster to the size that its scheduler requested.", "";
+    Self::Wanted { cause: L::Headroom } => "launch_headroom", "A new node provides the configured headroom.", "";
+    Self::Wanted { cause: L::Replacement } => "launch_replacement", "A new node replaces more expensive or outdated ones, which are drained once it is up.", "";
+    Self::LaunchTurn => "launch_turn", "The provider was asked for the machine.", "";
+    Self::LaunchHeld { why: H::ConcurrentLaunches { .. } } => "held_concurrent", "A launch waits because the limit of concurrent launches is reached.", "Raise `max_concurrent_launches` if the provider can handle more.";
+    Self::LaunchHeld { why: H::UpscalingSpeed { .. } } => "held_speed", "A launch waits because `upscaling_speed` limits how fast the pool grows.", "Raise `upscaling_speed` to grow faster.";
+    Self::LaunchHeld { why: H::RoomTaken } => "held_room", "A launch waits until other nodes are terminated: they count toward the maximum until they are gone.", "";
+    Self::LaunchHeld { why: H::BackingOff { .. } } => "held_backoff", "A launch waits because its pool is backing off after a failure.", "`ostler explain pool:NAME` shows the failure.";
+    Self::LaunchHeld { why: H::AtLimit { .. } } => "held_limit",
+        "A launch waits because the machine would exceed one of the `limits`.", "Raise the limit that the message names.";
+    Self::LaunchHeld { why: H::Probing } => "held_probe", "A launch waits for another one, which shows whether the provider has machines again after it refused some.", "";
+    Self::LaunchHeld { .. } => "held_provider", "A launch waits because its provider cannot be reached.", "`ostler status` shows the provider's error.";
+    Self::LaunchUnanswered { .. } => "launch_unanswered", "The provider showed no machine in time. Ostler tries again.", "";
+    Self::LaunchVanished { .. } => "launch_vanished", "The provider accepted the launch but does not list the machine. It may have ended right away. Ostler tries again.", "Check the provider's log, or whether somebody deletes new machines.";
+    Self::LaunchGivenUp { .. } => "launch_given_up", "The provider showed no machine after the last attempt. Ostler gave up.", "Check the provider. A machine that still appears later is adopted.";
+    Self::LaunchRefused { .. } => "launch_refused", "The provider refused the launch. The pool backs off, and other pools take over its demand.", "The provider's message names the cause: capacity, quota or permissions.";
+    Self::PoolRests { .. } => "pool_rests", "Nodes of this pool fail during startup. The pool backs off, twice as long after each failure, and other pools take over its demand.", "Run `ostler explain` on one of the failed nodes, and read its log: wrong command, wrong version, not enough memory?";
+    Self::PoolLosesMachines { .. } => "pool_loses_machines", "Three times in a row, machines of this pool were taken away within half an hour of their start. Other pools come first for `availability_recovery`, and twice as long after each further loss, up to two hours.", "Offer more instance types or zones, or an on-demand pool.";
+    Self::MachineAppeared => "machine_appeared", "The provider created the machine.", "";
+    Self::MachineAppearedLate => "machine_appeared_late", "The provider created a machine for an earlier attempt. Ostler uses it.", "";
+    Self::MachineRenamed => "machine_renamed", "The provider gave the machine another id, as some do while it starts.", "";
+    Self::MachineAdopted => "machine_adopted", "The provider lists a machine of this cluster that has no record. Ostler adopted it.", "";
+    Self::OwnerUnknown { .. } => "owner_unknown", "Machines have this workload's tags, but nothing proves that they belong to this cluster. Ostler leaves them alone.", "If they are this cluster's, run the `ostler adopt` command that `ostler status` shows. If they are another's, give each cluster its own `site`.";
+    Self::StoreOutdated => "store_outdated", "There are machines that were launched after the newest record in the store: it is an old copy. Ostler adopts them, and removes no Polars workers until the scheduler asks again.", "Somebody restored a backup of the store.";
+    Self::MachineVanished => "machine_vanished", "The machine is gone, and Ostler did not terminate it.", "It crashed, was reclaimed by the provider, or somebody deleted it.";
+    Self::InstallBegins => "install_begins", "The machine is up and is being set up.", "";
+    Self::InstallRefused { .. } => "install_failed", "The machine could not be set up and is terminated.", "The message names the cause.";
+    Self::InstallOverdue { .. } => "install_overdue", "Setup took too long. The machine is terminated.", "Raise the `install` timeout, or shorten the setup.";
+    Self::NodeJoined => "node_joined", "The node joined the cluster.", "";
+    Self::NodeReplaced => "node_replaced", "Another node runs on the same machine now. It has its own record.", "";
+    Self::NodeNeverJoined { .. } => "node_never_joined", "The machine was created, but its node did not join the cluster in time. The machine is terminated.", "Read the machine's log: wrong address, wrong version, or a crash at startup?";
+    Self::NodeUnmatched { .. } => "node_unmatched", "No node names this machine, but a live node has its address and may run on it. The machine is not terminated.", "Start Ray nodes with `RAY_CLOUD_INSTANCE_ID`, and kubelets with `--provider-id`. If the machine is unused, terminate it at its provider.";
+    Self::NodeDraining => "node_draining", "The node accepts no new work.", "";
+    Self::NodeDrained => "node_drained", "All work has left the node. Its machine is terminated.", "";
+    Self::NodeBack => "node_back", "The drain was cancelled: something on the node could not be moved in time, or must not be moved.", "The cluster's events name the pod or the PodDisruptionBudget.";
+    Self::DrainTakenBack => "drain_taken_back", "The drain was cancelled because the node is needed again, or its pods no longer fit on other nodes.", "";
+    Self::DrainLeftOver => "drain_left_over", "The node was marked for a drain that is no longer wanted. The mark is removed.", "";
+    Self::NodeDead => "node_dead", "The cluster reports the node as dead. Its machine is terminated.", "";
+    Self::NodeLost { .. } => "node_lost", "The cluster no longer lists the node. Its machine is terminated.", "";
+    Self::EndAnnounced { .. } => "end_announced", "The provider announced that it will take the machine away. Nothing new is planned on it, and what needs it gets another node. The node is drained once that is up, or when `drain_grace` is left.", "";
+    Self::Removed { cause: E::Idle } => "removed_idle", "Nothing needs the node. It was idle for longer than the idle timeout, or work that waits at a limit needs its place.", "";
+    Self::Removed { cause: E::MaxPerPool } => "removed_max_per_pool", "The pool has more nodes than its maximum allows.", "";
+    Self::Removed { cause: E::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
+    Self::Removed { cause: E::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";
+    Self::Removed { cause: E::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
+    Self::Removed { cause: E::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
+    Self::Removed { cause: E::PendingIdle } => "removed_pending_idle", "The node was still starting, and nothing needs it any longer.", "";
+    Self::Removed { cause: E::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
+    Self::Removed { cause: E::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
+    Self::Removed { cause: E::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
+    Self::Removed { cause: E::Underused } => "removed_underused", "The node was underutilized, and its pods fit on other nodes.", "";
+    Self::Removed { cause: E::Consolidated } => "removed_consolidated", "Its pods can run for less: on the other nodes, or on cheaper ones that replace it.", "";
+    Self::Removed { cause: E::Unready } => "removed_unready", "The node was not ready for too long.", "";
+    Self::Removed { cause: E::Reclaimed } => "removed_reclaimed", "The provider announced that it will take the machine away: a spot interruption, maintenance or a time limit.", "";
+    Self::Removed { cause: E::Shutdown } => "removed_shutdown", "`ostler down` removes all nodes that Ostler launched.", "";
+    Self::Removed { .. } => "removed", "The node is removed.", "";
+    Self::DrainRejected { .. } => "drain_rejected", "The cluster rejected the drain because the node is in use again. The node stays.", "";
+    Self::DrainFailed { .. } => "drain_failed", "The drain could not be started. The node stays.", "";
+    Self::DrainOverdue { .. } => "drain_overdue", "The cluster did not start the drain in time. The node stays.", "";
+    Self::MachineLeftOver => "machine_left_over", "The node is gone. Its machine is terminated.", "";
+    Self::MachineOwnedByOther => "machine_owned_by_other", "The record is closed because its machine belongs to another record now.", "";
+    Self::TerminationRefused { .. } => "termination_refused", "The provider could not terminate the machine. Ostler keeps trying, less and less often.", "The machine may still cost money: check the provider.";
+    Self::TerminationOverdue { .. } => "termination_overdue", "The provider has not terminated the machine in time. Ostler tries again.", "The machine may still cost money: check the provider.";
+    Self::Stuck { .. } => "stuck", "The node has been in the same state for too long.", "Check the provider and the cluster.";
+    Self::BadRecord { .. } => "bad_record", "Something is inconsistent. It was corrected or ignored, and everything else was planned as usual.", "The message names the node, pool or request.";
+    Self::Unreadable { .. } => "unreadable", "Part of what the cluster reported could not be understood and was skipped.", "";
+    Self::UnknownNodeStatus { .. } => "unknown_node_status", "A node has a status that this version of Ostler does not know. The node is left alone.", "Is the cluster newer than Ostler?";
+    Self::Infeasible { .. } => "infeasible", "No pool can take this demand at the moment.", "The message names the reason for each pool: raise a maximum, add a pool, or request less.";
+    Self::PodIgnored { .. } => "pod_ignored", "Ostler launches no node for this pod.", "";
+    Self::Kept { .. } => "kept", "The node stays.", "";
+    Self::NodeKept { .. } => "node_kept", "The node stays.", "";
+    Self::NodeClosed { .. } => "node_closed", "The node should go, or is kept for large pending pods, so it has the taint `ostler.dev/closed:PreferNoSchedule`. The scheduler places a pod there only if no open node has room.", "`scale_down.close: false` turns this off.";
+    Self::NotTaken { .. } => "not_taken", "A pod should fit on a node, but the scheduler has not placed it there for a long time. Ostler no longer keeps the node for it, and launches no more nodes of that pool for pods like it.", "`kubectl describe pod` shows the scheduler's reason. Ostler tries again when the pool changes, when such a pod runs there, or after `not_taken_retry`.";
+    Self::TasksNotTaken { .. } => "tasks_not_taken", "A pending task or actor fits on a free node, but Ray has not started it there for `not_taken_after`. Ostler no longer counts on that node. If another node does not take the task either, Ostler launches no more nodes for it, and tries again after an hour.", "Must the task run on one particular node (`NodeAffinitySchedulingStrategy`)? If not, read the raylet's log on the node.";
+    Self::NodesSmaller { .. } => "nodes_smaller", "Nodes have less than their node type declares. Ostler plans with what they have.", "Correct `resources`, or pass them on to `ray start`. If a GPU is missing, check its driver.";
+    Self::SizeUnknown => "size_unknown", "Work waits, and the size of a node type is not known: it has no `resources`, its provider has not told them, and none of its nodes has run. No work counts as impossible meanwhile.", "`ostler status` shows the provider's error, if there is one. Setting `resources` always helps.";
+    Self::DemandCut => "demand_cut", "Ray reports exactly 100 different shapes of demand, the limit of a node. Others may be hidden.", "Start the head node with `RAY_max_resource_shapes_per_load_report=-1`.";
+    Self::OtherAutoscaler { .. } => "other_autoscaler", "Ray's own autoscaler runs on the head node. It cannot launch nodes, but disagrees with Ostler about what to report.", "Start the head node with `--no-monitor`.";
+    Self::NodesDiffer { .. } => "nodes_differ", "Nodes have taints that their pool does not declare, or lack labels that it does. Ostler plans with what they have.", "Correct the pool's `taints` and `labels`.";
+    Self::TooManyUnready { .. } => "too_many_unready", "Many nodes stopped being ready at once. None of them is removed or replaced until most are ready again.", "Check the API server and the network before the nodes. `scale_down.max_unready` sets the limit.";
+    Self::Scheduled { .. } => "scheduled_min", "The pool's `schedule` raises its minimum at this time.", "";
+    Self::LimitReached { .. } => "limit_reached",
+        "The pool cannot grow: another machine would exceed one of the `limits`. Machines count from their launch until they are gone.",
+        "Raise the limit that the message names.";
+    Self::DrainedFirst { .. } => "drained_first",
+        "The pool has no room for the replacement of a node, so the node goes first (`drain_first`). Its pods wait for the new one.", "";
+    Self::IdleWarning { .. } => "idle_warning",
+        "Nothing runs or waits in the cluster. It will soon be stopped (`idle_stop`).", "To keep the cluster, run any task.";
+    Self::IdleStop { .. } => "idle_stop",
+        "The cluster has been idle for `idle_stop.after`. Ostler runs the command or calls the webhook.",
+        "If the cluster keeps running, read Ostler's log.";
+    Self::PoolGone => "pool_gone", "A pool that still has nodes is no longer configured. Its nodes go once their pods fit on other nodes.", "To keep them, put the pool back into the configuration.";
+    Self::Acted { .. } => "action", "An operator paused or resumed scaling, drained or protected a node, capped a pool, or adopted a machine.", "";
+    Self::Protected => "protected", "The node is not scaled down, even if it is idle, outdated or above a maximum.", "Remove its protection in the console.";
+    Self::WorkloadHeld { why: H::Paused } => "paused", "Nothing is launched or removed because an operator paused scaling.", "Resume scaling in the console.";
+    Self::Would { .. } => "would", "What Ostler would do if it were not in shadow mode.", "";
+    Self::WorkloadHeld { why: H::Shadow } => "shadow", "Ostler is in shadow mode: it reports what it would do, and changes nothing.", "Remove `shadow` from the configuration, or `--shadow` from the command line.";
+    Self::WorkloadHeld { why: H::NoHead } => "held_no_head", "Nothing is launched or removed because the cluster has no running head node.", "Start the head node.";
+    Self::WorkloadHeld { why: H::OtherAutoscaler { .. } } => "held_other_autoscaler", "Nothing is launched or removed because another autoscaler launches nodes for the same cluster.", "Stop one of the two. Ray's own autoscaler stops when the head node is started with `--no-monitor`.";
+    Self::WorkloadHeld { .. } => "held_unobserved", "Nothing is launched or removed because the cluster cannot be observed.", "Is it running? Are the address and the token right?";
+    Self::ProviderHeld { .. } => "held_provider_failure", "Nothing is launched or removed in the provider's pools because it cannot list its machines.", "The message names the cause.";
+    Self::SessionChanged { .. } => "session_changed", "The cluster's control plane was restarted or replaced.", "";
+    Self::TargetAccepted { .. } => "target_accepted", "The scheduler requested a number of workers. It applies until the next request.", "";
+    Self::TargetClamped { .. } => "target_clamped", "The scheduler requested a number of workers outside the configured limits. The nearest limit applies.", "Change `min` or `max` of the pools to allow it.";
+    Self::KeepWins { .. } => "target_keep_wins", "The scheduler wants to keep more workers than it requested. All of them stay.", "";
+    Self::NamesUnknown { .. } => "target_names_unknown", "The scheduler named workers that do not exist (any longer). These names are ignored.", "";
+    Self::TargetRefused { .. } => "target_refused", "The request was refused: it needs fewer workers and names some to keep, but the provider cannot choose which machines it terminates. Nothing changed.", "Use a provider that can choose, or wait until no query runs.";
+    Self::TargetNameUnknown { .. } => "target_name_unknown", "The request was refused: it needs fewer workers and names one to keep that Ostler does not know, so it could be any of them.", "Start workers with the name in `OSTLER_INSTANCE_ID`, or with the id of their machine.";
+    Self::TargetShort { .. } => "target_short", "Some requested workers cannot be launched at the moment.", "`ostler status` shows what is wrong with the pools.";
+    Self::TargetHeld { .. } => "target_held", "There are more workers than requested, but they are protected or their provider cannot be reached.", "";
+    Self::KeptUnready { .. } => "kept_unready", "A node does not respond or is not ready, but stays because the scheduler protects it or pods run on it.", "Is the readiness probe right?";
+    Self::Illegal { .. } => "illegal", "Ostler tried an impossible state change. The record was left as it is. This is a bug in Ostler.", "Please report it, with a recording (`ostler run --record DIR`).";
+}
