@@ -239,6 +239,13 @@ impl Connections {
         self.lock().workloads.iter().map(|(id, connected)| (id.clone(), connected.clone())).collect()
     }
 
+    /// Tells the workloads that Ostler stops. A cluster that does not answer must not hold that up.
+    pub(crate) async fn leave(&self) {
+        for (_, connected) in self.workloads() {
+            let _ = tokio::time::timeout(std::time::Duration::from_secs(3), connected.workload.leave()).await;
+        }
+    }
+
     /// What is looked at.
     pub(crate) fn sources(&self) -> Vec<(Source, Arc<Notify>)> {
         self.lock().pokes.iter().map(|(source, poke)| (source.clone(), poke.clone())).collect()

@@ -4,7 +4,7 @@ use ostler_lifecycle::StateName;
 use ostler_model::WorkloadState;
 use ostler_model::kube::{Cluster, Pod};
 use ostler_planner::{NodeStays as Keep, Reason, Report, Vocabulary};
-use ostler_workload::{NodeNews, NodeNotice, PodNews, PodNotice};
+use ostler_workload::{Closing, NodeNews, NodeNotice, PodNews, PodNotice};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -56,6 +56,15 @@ pub(crate) fn nodes(report: &Report) -> Vec<NodeNotice> {
         Some(NodeNotice { node, news, text })
     };
     report.instances.iter().filter_map(notice).collect()
+}
+
+/// Which nodes are open, and which are closed.
+pub(crate) fn closing(report: &Report) -> Vec<Closing> {
+    let ours = report.instances.iter().filter(|_| report.pods.is_some());
+    ours.filter_map(|one| {
+        Some(Closing { cloud: one.cloud.clone()?, node: one.node.clone(), taints: one.taints() })
+    })
+    .collect()
 }
 
 /// The status as text, without anything that changes with time alone.

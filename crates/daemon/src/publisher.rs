@@ -118,6 +118,7 @@ pub(crate) fn published<'i>(
         events,
         pods: notices::pods(state, report),
         nodes: notices::nodes(report),
+        closing: notices::closing(report),
         requests: report.pods.iter().flat_map(|pods| pods.requests.clone()).collect(),
         status: notices::status(report),
         ..Published::default()

@@ -143,7 +143,11 @@ pub async fn run(
         }
     };
     inputs.close();
+    let connections = shell.connections.clone();
     let store_writer = shell.stop();
+    if ended.is_ok() {
+        connections.leave().await;
+    }
     let _ = tokio::task::spawn_blocking(move || store_writer.stop()).await;
     ended
 }

@@ -28,6 +28,8 @@ pub(crate) struct Cache {
     pub(crate) changed: Notify,
     /// The same, for the evictor.
     pub(crate) for_evictor: Notify,
+    /// The same, for the taints of closed nodes.
+    pub(crate) for_closer: Notify,
     /// CapacityBuffers have changed.
     pub(crate) for_scalables: Notify,
     synced: Notify,
@@ -74,6 +76,7 @@ impl Cache {
             outage,
             changed: Notify::new(),
             for_evictor: Notify::new(),
+            for_closer: Notify::new(),
             for_scalables: Notify::new(),
             synced: Notify::new(),
             changes: Arc::default(),
@@ -98,6 +101,10 @@ impl Cache {
         self.lock().facts.requests.good.clone()
     }
 
+    pub(crate) fn nodes(&self) -> Vec<Arc<NodeFacts>> {
+        self.lock().facts.nodes.good.values().cloned().collect()
+    }
+
     /// Changes the facts; says whether anything that matters is other than before.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Facts) -> bool) {
         let mut state = self.lock();
@@ -107,6 +114,7 @@ impl Cache {
         if changed {
             self.changed.notify_one();
             self.for_evictor.notify_one();
+            self.for_closer.notify_one();
         }
     }
 

@@ -24,7 +24,7 @@ use k8s_openapi::jiff;
 use kube::Client;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use ostler_kube_client::status;
-use ostler_model::kube::{DrainRules, Pod};
+use ostler_model::kube::{CLOSED_TAINTS, DrainRules, Pod};
 use ostler_model::{NodeId, Timestamp};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use serde_json::{Map, Value, json};
@@ -101,7 +101,18 @@ impl Marks {
         Ok(self.edit(node, change).await?.map(|object| is_tainted(&object)))
     }
 
-    /// Takes all our marks away.
+    /// Gives it exactly these of the taints of a closed node.
+    pub(crate) async fn close(&self, node: &NodeId, keys: &[&str]) -> Result<(), kube::Error> {
+        let change = |object: &Object| {
+            let mut all = taints(object);
+            all.retain(|taint| !CLOSED_TAINTS.iter().any(|key| taint["key"] == *key));
+            all.extend(keys.iter().map(|key| json!({"key": key, "effect": "PreferNoSchedule"})));
+            (all != taints(object)).then(|| json!({"spec": {"taints": all}}))
+        };
+        self.edit(node, change).await.map(drop)
+    }
+
+    /// Takes all marks of a drain away.
     pub(crate) async fn clear(&self, node: &NodeId) -> Result<(), kube::Error> {
         let change = |object: &Object| {
             let marks = [EVICT_UNTIL, DRAIN_BEGAN, DRAIN_REASON];

@@ -1,6 +1,7 @@
 //! The evictor: empties every node that has our taint and our go-mark, whoever set them and when.
 //!
-//! Pods of the lowest priority go first, the next ones once these have gone. A budget that allows no more
+//! Pods of the lowest priority go first, the next ones once these have gone. Of the same priority, those with the
+//! fewest places to go to are first, because the scheduler takes them in that order and the plan counts on it. A budget that allows no more
 //! is waited for until the mark's time; then, or when a pod comes that may not be moved, the node goes back
 //! to work and an event says why. What belongs to the node (mirror pods, DaemonSets) stays, except for pods of DaemonSets that are
 //! annotated to be evicted: they go last.
@@ -30,6 +31,9 @@ use tokio::time::Instant;
 const NODES_AT_ONCE: usize = 20;
 /// Evictions under way at one time.
 const CALLS_AT_ONCE: usize = 32;
+/// Each round evicts this part of the pods that are due, or all that are equal to the first. Calls of one round arrive in any
+/// order.
+const ROUNDS: usize = 16;
 /// Between two looks while something is being emptied; times and budgets change without a word.
 const TICK: Duration = Duration::from_millis(500);
 /// Between two looks at the cluster at the least.
@@ -115,12 +119,19 @@ impl Evictor {
         let there: BTreeSet<&Arc<str>> =
             drains.iter().flat_map(|drain| &drain.pods).map(|pod| &pod.uid).collect();
         self.tries.retain(|uid, _| there.contains(uid));
+        let mut due = Vec::new();
         for drain in &drains {
             match self.verdict(drain, now()) {
                 Some(why) => self.give_back(&drain.node.node.id, &why),
-                None => self.evict(drain),
+                None if drain.node.reclaimed => self.due(drain).into_iter().for_each(|pod| self.evict(pod)),
+                None => due.extend(self.due(drain)),
             }
         }
+        due.sort_by_cached_key(|pod| pod.spec.eviction_order());
+        let last = due.get(due.len() / ROUNDS).map(|pod| pod.spec.eviction_order());
+        due.into_iter()
+            .take_while(|pod| Some(pod.spec.eviction_order()) <= last)
+            .for_each(|pod| self.evict(pod));
         !drains.is_empty() || !self.calls.is_empty()
     }
 
@@ -164,28 +175,29 @@ impl Evictor {
         });
     }
 
-    /// Evicts what is next.
-    fn evict(&mut self, drain: &DrainFacts) {
+    /// The pods of a node that may be evicted now, including those whose call is under way.
+    fn due<'d>(&self, drain: &'d DrainFacts) -> Vec<&'d PodFacts> {
         // Pods that are leaving hold the next wave up, those of a higher priority do not.
-        let Some(wave) = drain.pods.iter().map(|pod| pod.spec.priority).min() else { return };
-        let at = Instant::now();
-        for pod in drain.pods.iter().filter(|pod| pod.spec.priority == wave && pod.gone_by.is_none()) {
-            if self.calls.len() >= CALLS_AT_ONCE {
-                return;
-            }
-            let new = || Try { under_way: false, next: at, refusals: 0, why: None };
-            let state = self.tries.entry(pod.uid.clone()).or_insert_with(new);
-            if state.under_way || at < state.next {
-                continue;
-            }
-            state.under_way = true;
-            let pods: Api<core::Pod> = Api::namespaced(self.client.clone(), &pod.spec.namespace);
-            let (name, uid) = (pod.name.clone(), pod.uid.clone());
-            self.calls.spawn(async move {
-                let result = evict(&pods, &name, &uid).await;
-                Done::Evicted { uid, result }
-            });
+        let (wave, at) = (drain.pods.iter().map(|pod| pod.spec.priority).min(), Instant::now());
+        let pods = drain.pods.iter().filter(|pod| Some(pod.spec.priority) == wave && pod.gone_by.is_none());
+        pods.filter(|pod| self.tries.get(&pod.uid).is_none_or(|state| state.next <= at))
+            .map(|pod| &**pod)
+            .collect()
+    }
+
+    fn evict(&mut self, pod: &PodFacts) {
+        let new = || Try { under_way: false, next: Instant::now(), refusals: 0, why: None };
+        let state = self.tries.entry(pod.uid.clone()).or_insert_with(new);
+        if state.under_way || self.calls.len() >= CALLS_AT_ONCE {
+            return;
         }
+        state.under_way = true;
+        let pods: Api<core::Pod> = Api::namespaced(self.client.clone(), &pod.spec.namespace);
+        let (name, uid) = (pod.name.clone(), pod.uid.clone());
+        self.calls.spawn(async move {
+            let result = evict(&pods, &name, &uid).await;
+            Done::Evicted { uid, result }
+        });
     }
 
     fn note(&mut self, done: Done) {

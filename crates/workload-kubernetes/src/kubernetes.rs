@@ -1,8 +1,9 @@
 //! The contract, kept by a Kubernetes cluster.
 
 use crate::cache::Cache;
+use crate::close::Closer;
 use crate::config::Config;
-use crate::drain::Drains;
+use crate::drain::{Drains, Marks};
 use crate::error::translate;
 use crate::look::Looks;
 use crate::publish::Publisher;
@@ -23,6 +24,8 @@ pub struct KubernetesWorkload {
     cache: Arc<Cache>,
     looks: Looks,
     drains: Drains,
+    /// `None` in shadow mode.
+    closer: Option<Arc<Closer>>,
     publisher: Publisher,
     _tasks: watch::Tasks,
 }
@@ -48,12 +51,15 @@ impl KubernetesWorkload {
         let cache = Arc::new(Cache::new(watch::kinds(), config.outage));
         let publisher = Publisher::new(client.clone(), &config);
         let mut tasks = watch::start(&client, &cache, &config);
-        if !config.shadow {
+        let closer =
+            (!config.shadow).then(|| Arc::new(Closer::new(Marks::new(client.clone()), cache.clone())));
+        if let Some(closer) = &closer {
+            tasks.spawn(closer.clone().run());
             tasks.spawn(evict::run(client.clone(), cache.clone(), publisher.events(), config.rules));
         }
         let drains = Drains::new(client.clone(), cache.clone(), &config);
         let looks = Looks::new(config.farewell);
-        Self { client, cache, looks, drains, publisher, _tasks: tasks }
+        Self { client, cache, looks, drains, closer, publisher, _tasks: tasks }
     }
 }
 
@@ -76,8 +82,15 @@ impl Workload for KubernetesWorkload {
     }
 
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
+        self.closer.iter().for_each(|closer| closer.want(&status.closing));
         let answered = requests::answer(&self.client, &self.cache, &status.requests).await;
         self.publisher.publish(status).await.and(answered)
+    }
+
+    async fn leave(&self) {
+        if let Some(closer) = &self.closer {
+            closer.leave().await;
+        }
     }
 
     fn pod_counts(&self) -> Option<PodCounts> {

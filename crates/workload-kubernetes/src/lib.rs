@@ -6,7 +6,8 @@
 //! the cluster is in `deploy/rbac.yaml`.
 
 mod cache;
-pub mod config;
+pub mod close;
+mod config;
 mod counts;
 mod drain;
 mod error;

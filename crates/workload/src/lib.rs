@@ -18,8 +18,8 @@ pub use change_signal::ChangeSignal;
 pub use drain::{DrainAnswer, DrainCause, DrainRequest};
 pub use error::WorkloadError;
 pub use publish::{
-    Event, FailedLaunch, NodeNews, NodeNotice, PendingInstance, PendingLaunch, PodNews, PodNotice, Published,
-    Severity,
+    Closing, Event, FailedLaunch, NodeNews, NodeNotice, PendingInstance, PendingLaunch, PodNews, PodNotice,
+    Published, Severity,
 };
 pub use scale_requests::{Asked, Inbox, Outcome, ScaleRequests};
 
@@ -67,6 +67,9 @@ pub trait Workload: Send + Sync + Debug {
     /// again in the next pass. A generation below one that was told already is ignored. After an `Err` the
     /// state was perhaps told; events of a failed call may be given again and then show twice.
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError>;
+
+    /// Ostler stops. Takes back what only a running Ostler would take back later, as far as that works.
+    async fn leave(&self) {}
 
     /// Tells what one provider lists of this workload's machines, after each look; `None`: the look failed, and
     /// what was told before stands. For workloads that must go and see themselves which of their machines are

@@ -1,7 +1,7 @@
 //! What a workload is told of the plan, for its own users to see.
 
 use ostler_model::kube::Provisioning;
-use ostler_model::{Demand, InstanceId, NodeId, PoolId, Timestamp};
+use ostler_model::{CloudId, Demand, InstanceId, NodeId, PoolId, Timestamp};
 use std::sync::Arc;
 
 /// The plan in the words of the workload's users.
@@ -26,10 +26,23 @@ pub struct Published {
     pub pods: Vec<PodNotice>,
     /// What is planned for nodes, likewise.
     pub nodes: Vec<NodeNotice>,
+    /// Ostler's machines in a Kubernetes cluster, each with the taints of a closed node that it should have.
+    pub closing: Vec<Closing>,
     /// The answer to each ProvisioningRequest, by its unique id.
     pub requests: Vec<(String, Provisioning)>,
     /// The whole status as text, for people; empty: nothing to say.
     pub status: String,
+}
+
+/// Whether the node of a machine is open or closed. It may be closed before it has joined.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Closing {
+    /// The provider's id of the machine.
+    pub cloud: CloudId,
+    /// Its node, once that is known.
+    pub node: Option<NodeId>,
+    /// The keys of its taints; none if it is open.
+    pub taints: &'static [&'static str],
 }
 
 /// What is planned for a pod that waits.

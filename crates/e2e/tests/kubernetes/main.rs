@@ -21,6 +21,7 @@ mod provisioning;
 mod removal;
 mod rights;
 mod savings;
+mod settling;
 mod shadow;
 mod told;
 mod upgrade;

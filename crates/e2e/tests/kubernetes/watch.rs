@@ -273,10 +273,10 @@ pub(crate) fn node_is_ready(node: &Node) -> bool {
     conditions(all.map(|all| all.iter().map(|one| (one.type_.as_str(), one.status.as_str())).collect()))
 }
 
-/// Has Ostler marked it? Other controllers have marks of their own: a node may be told not to be ready for a while after
+/// Has Ostler marked it for a drain? Other controllers have marks of their own: a node may be told not to be ready for a while after
 /// it is, and has its pods.
 pub(crate) fn is_marked(node: &Node) -> bool {
-    taints(node).iter().any(|key| key.contains("ostler"))
+    taints(node).contains(&"ostler.dev/drain")
 }
 
 /// Keys of the taints of a node.

@@ -2,7 +2,7 @@
 
 use crate::make::{Deployment, Pool, autoscaling_kind};
 use crate::ostler::Ostler;
-use crate::watch::{Seen, Watch, taints};
+use crate::watch::{Seen, Watch, is_marked};
 use k8s_openapi::api::core::v1::{Event, Namespace, Node, Pod, ServiceAccount};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
@@ -284,8 +284,7 @@ impl World {
         crushed.retain(|line| !self.dead.iter().any(|node| line.contains(node)));
         assert_eq!(crushed, [""; 0], "no node ends with pods on it\n{}", self.report());
         let marked = self.see(|seen| {
-            let ours = |node: &&Node| taints(node).iter().any(|key| key.contains("ostler"));
-            seen.nodes.values().filter(ours).map(ResourceExt::name_any).collect::<Vec<_>>()
+            seen.nodes.values().filter(|node| is_marked(node)).map(ResourceExt::name_any).collect::<Vec<_>>()
         });
         assert_eq!(marked, [""; 0], "no mark of a drain is left\n{}", self.report());
         self.kill();

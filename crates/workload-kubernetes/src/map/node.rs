@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff;
 use ostler_kube_client::MACHINE;
-use ostler_model::kube::{INSTANCE_TYPE, KubeNode, Taint};
+use ostler_model::kube::{CLOSED_TAINTS, INSTANCE_TYPE, KubeNode, Taint};
 use ostler_model::{CloudId, NodeId, PoolId, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -42,6 +42,8 @@ pub struct NodeFacts {
     pub drain_began: Option<Timestamp>,
     /// It is drained because its machine will be taken away.
     pub reclaimed: bool,
+    /// Which of the taints of a closed node it has. They are not among those of `node`.
+    pub closed: Vec<&'static str>,
 }
 
 /// Reads a node. What its pool promises of it is not known here: whose machine it is says its provider's id.
@@ -56,7 +58,10 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     let drain = all.iter().find(|taint| &*taint.key == DRAIN_TAINT);
     let (draining, reclaimed) =
         (drain.is_some(), drain.is_some_and(|taint| &*taint.value == DRAIN_RECLAIMED));
-    let mut taints: Vec<Taint> = all.into_iter().filter(|taint| &*taint.key != DRAIN_TAINT).collect();
+    let closed =
+        CLOSED_TAINTS.into_iter().filter(|key| all.iter().any(|taint| *taint.key == **key)).collect();
+    let is_ours = |taint: &Taint| &*taint.key == DRAIN_TAINT || CLOSED_TAINTS.contains(&&*taint.key);
+    let mut taints: Vec<Taint> = all.into_iter().filter(|taint| !is_ours(taint)).collect();
     taints.sort();
     let allocatable = counted(&amounts(status.allocatable.as_ref())?);
     let (up, silent, since) = readiness(status.conditions.as_deref().unwrap_or_default());
@@ -85,6 +90,7 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
         evict_until,
         drain_began,
         reclaimed,
+        closed,
         pool,
         silent,
         starting,

@@ -1,0 +1,70 @@
+//! The real scheduler places pods as Ostler has planned, and the cluster comes to rest.
+
+use crate::make::{Deployment, Pool};
+use crate::watch::{Seen, node_of, taints};
+use crate::world::World;
+use kube::ResourceExt;
+use serde_json::json;
+use std::time::Duration;
+
+/// They fit on two nodes only if the scheduler pairs them in the right way.
+#[tokio::test(flavor = "multi_thread")]
+async fn four_steady_pods_stop_moving() {
+    let mut world = World::new(&[Pool::of("general", 10)]).await;
+    for (name, replicas, cpu) in [("api", 1, "1"), ("db", 2, "2"), ("search", 1, "3")] {
+        world.deploy(Deployment::of(name, replicas, cpu)).await;
+    }
+    let runs = |seen: &Seen| (seen.running("api"), seen.running("db"), seen.running("search")) == (1, 2, 1);
+    // A node goes after two seconds.
+    let rests = |seen: &Seen| seen.nodes_changed.is_some_and(|at| at.elapsed() > Duration::from_secs(10));
+    world.until("all run, and no node changes", |seen| runs(seen) && rests(seen)).await;
+    assert!(world.see(|seen| seen.pool("general").len()) <= 3, "{}", world.report());
+    world.finish(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_closed_node_takes_only_pods_that_fit_nowhere_else() {
+    let large = Pool::of("large", 1)
+        .with("resources", json!({"cpu": 64, "memory": "256Gi", "pods": 110}))
+        .with("price", json!(3.2));
+    let mut world = World::new(&[large, Pool::of("small", 1).with("min", json!(1))]).await;
+    let is_closed =
+        |seen: &Seen| seen.pool("large").iter().any(|node| taints(node).contains(&"ostler.dev/closed"));
+    let runs_on = |seen: &Seen, app: &str, pool: &str| {
+        let node = seen.pool(pool).first().map(|node| node.name_any());
+        seen.running(app) == 1 && node_of(seen.app(app)[0]) == node.as_deref()
+    };
+    let pinned = Deployment::of("pinned", 1, "1").annotated("ostler.dev/do-not-disrupt", "true");
+    let steps = [
+        (Deployment::of("ballast", 1, "3500m"), "small"),
+        (Deployment::of("peak", 1, "60"), "large"),
+        (pinned, "large"),
+    ];
+    for (deployment, pool) in steps {
+        let name = deployment.name.clone();
+        world.deploy(deployment).await;
+        world.until(&format!("{name} runs on {pool}"), |seen| runs_on(seen, &name, pool)).await;
+    }
+    world.scale("peak", 0).await;
+    world.scale("ballast", 0).await;
+    world.until("the large node is closed", |seen| is_closed(seen) && seen.app("ballast").is_empty()).await;
+    world.until_ostler_says("status", "closed to new pods").await;
+    world.deploy(Deployment::of("next", 1, "1")).await;
+    world.until("a new pod avoids the emptiest node", |seen| runs_on(seen, "next", "small")).await;
+
+    world.ostler.stop();
+    world.until("Ostler has opened it as it stopped", |seen| !is_closed(seen)).await;
+    world.start();
+    world.until("it is closed again", is_closed).await;
+    world.kill();
+    world.deploy(Deployment::of("wide", 1, "10")).await;
+    world
+        .until("a pod that needs it runs there, without Ostler", |seen| runs_on(seen, "wide", "large"))
+        .await;
+
+    world.start();
+    world.scale("wide", 0).await;
+    world.scale("pinned", 0).await;
+    world.until("the large node goes", |seen| seen.pool("large").is_empty()).await;
+    world.finish(&[]).await;
+}

@@ -1,0 +1,80 @@
+//! Keeps the taints of closed nodes as the last plan wants them. It follows the watch of the nodes, so a new node is closed
+//! as soon as it registers, before it is ready for pods.
+
+use crate::cache::Cache;
+use crate::drain::Marks;
+use ostler_model::{CloudId, NodeId};
+use ostler_workload::Closing;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// Changes that happen together are seen together.
+const BREATH: Duration = Duration::from_millis(100);
+const RETRY: Duration = Duration::from_secs(5);
+
+/// Only nodes of Ostler's own machines are touched, and none before the first plan.
+#[derive(Debug)]
+pub(crate) struct Closer {
+    marks: Marks,
+    cache: Arc<Cache>,
+    wanted: tokio::sync::watch::Sender<Vec<Closing>>,
+    /// Held while nodes are changed. Set once Ostler stops.
+    has_left: Mutex<bool>,
+}
+
+impl Closer {
+    pub(crate) fn new(marks: Marks, cache: Arc<Cache>) -> Self {
+        Self { marks, cache, wanted: tokio::sync::watch::Sender::default(), has_left: Mutex::new(false) }
+    }
+
+    pub(crate) fn want(&self, closing: &[Closing]) {
+        if *self.wanted.borrow() != closing {
+            self.wanted.send_replace(closing.to_vec());
+            self.cache.for_closer.notify_one();
+        }
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn run(self: Arc<Self>) {
+        loop {
+            self.cache.for_closer.notified().await;
+            while !self.reconcile().await {
+                tokio::time::sleep(RETRY).await;
+            }
+            tokio::time::sleep(BREATH).await;
+        }
+    }
+
+    /// Opens all nodes, for good.
+    pub(crate) async fn leave(&self) {
+        *self.has_left.lock().await = true;
+        self.reconcile().await;
+    }
+
+    /// Returns whether all changes went through.
+    async fn reconcile(&self) -> bool {
+        let has_left = self.has_left.lock().await;
+        for (node, taints) in self.differences(*has_left) {
+            if let Err(error) = self.marks.close(&node, taints).await {
+                tracing::warn!(%node, %error, "cannot close or open the node, trying again");
+                return false;
+            }
+        }
+        true
+    }
+
+    fn differences(&self, open_all: bool) -> Vec<(NodeId, &'static [&'static str])> {
+        let wanted = self.wanted.borrow();
+        let by_node: BTreeMap<&NodeId, &Closing> =
+            wanted.iter().filter_map(|one| Some((one.node.as_ref()?, one))).collect();
+        let by_cloud: BTreeMap<&CloudId, &Closing> = wanted.iter().map(|one| (&one.cloud, one)).collect();
+        let differs = |facts: Arc<crate::map::NodeFacts>| {
+            let one = by_node.get(&facts.node.id).or_else(|| by_cloud.get(facts.cloud.as_ref()?))?;
+            let taints = if open_all { &[] } else { one.taints };
+            (facts.closed != taints).then(|| (facts.node.id.clone(), taints))
+        };
+        self.cache.nodes().into_iter().filter_map(differs).collect()
+    }
+}
