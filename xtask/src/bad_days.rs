@@ -1,7 +1,7 @@
 //! Plays scenarios: one from a file, or days on which many things break at once.
 
 use clap::Args;
-use ostler_sim::bad_days::{play, scenario, shorten};
+use ostler_sim::bad_days::{play, scenario, shorten, steady};
 use ostler_sim::{Score, Simulation, load_scenario};
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -22,6 +22,9 @@ pub(crate) struct BadDays {
     /// How many to play at a time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
+    /// Play small Kubernetes clusters without faults instead, which must settle.
+    #[arg(long)]
+    steady: bool,
     /// Print everything that happens, not only the scenario.
     #[arg(long)]
     trace: bool,
@@ -37,7 +40,12 @@ pub(crate) fn run(args: &BadDays) -> Result<bool, String> {
                     if seed >= args.from + args.seeds {
                         return;
                     }
-                    if let Err(broken) = play(&scenario(seed), false).0 {
+                    let (result, _) = if args.steady {
+                        steady::play(&steady::scenario(seed), false)
+                    } else {
+                        play(&scenario(seed), false)
+                    };
+                    if let Err(broken) = result {
                         println!("seed {seed} {broken}");
                         failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(seed);
                     }
@@ -48,7 +56,12 @@ pub(crate) fn run(args: &BadDays) -> Result<bool, String> {
     let took = began.elapsed().as_secs_f64();
     let failed = failed.into_inner().unwrap_or_default();
     for seed in failed.iter().take(SHORTENED) {
-        show(*seed, args.trace);
+        if args.steady {
+            let text = steady::scenario(*seed);
+            println!("\nseed {seed}\n{text}{}", steady::play(&text, args.trace).1.trace);
+        } else {
+            show(*seed, args.trace);
+        }
     }
     println!("{:.1} ms for each seed", took * 1000.0 / args.seeds.max(1) as f64);
     println!("{} passed, {} failed", args.seeds - failed.len() as u64, failed.len());

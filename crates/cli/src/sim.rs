@@ -145,6 +145,12 @@ fn show(played: &Played, only: bool, out: &mut Out) -> std::io::Result<()> {
     }
     out.line("")?;
     out.lines(score.to_string().lines())?;
+    if score.timed_out > 0 {
+        out.line(&format!(
+            "timed out  {} of the served queries waited longer than Polars does by default (5 min)",
+            score.timed_out
+        ))?;
+    }
     out.line(&format!("in use     {} %", score.utilization))?;
     out.line("")?;
     out.lines(problems().map(|line| format!("FAILED     {line}")))

@@ -3,7 +3,7 @@
 use crate::kube::VirtualKube;
 use crate::polars::VirtualPolars;
 use crate::ray::VirtualRay;
-use ostler_config::scenario::{Event, Habits, Speed};
+use ostler_config::scenario::{Event, Habits, Scenario};
 use ostler_engine::Setup;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Pool, PoolId, Quantity, Resources,
@@ -144,19 +144,18 @@ pub enum AnyCluster {
 
 impl AnyCluster {
     /// An empty cluster of the kind that a policy is for.
-    pub(crate) fn new(setup: &Setup, speed: &Speed) -> Self {
+    pub(crate) fn new(setup: &Setup, scenario: &Scenario) -> Self {
         match setup.policy.workload {
-            WorkloadPolicy::Ray(_) => Self::Ray(VirtualRay::new(speed)),
-            WorkloadPolicy::Kubernetes(_) => Self::Kube(VirtualKube::default()),
+            WorkloadPolicy::Ray(_) => Self::Ray(VirtualRay::new(&scenario.speed)),
+            WorkloadPolicy::Kubernetes(_) => Self::Kube(VirtualKube::new(scenario.scoring)),
             WorkloadPolicy::Polars(_) => Self::Polars(VirtualPolars::default()),
         }
     }
 }
 
 impl AnyCluster {
-    /// The fewest pods of an app that ran since all of them did for the first time.
-    pub(crate) fn fewest(&self, app: &str) -> Option<usize> {
-        if let Self::Kube(cluster) = self { cluster.fewest.get(app).copied() } else { None }
+    pub(crate) const fn kube(&self) -> Option<&VirtualKube> {
+        if let Self::Kube(cluster) = self { Some(cluster) } else { None }
     }
 }
 

@@ -13,8 +13,18 @@ impl Simulation {
     /// What is not as the scenario's `expect` says, a line each.
     pub fn unmet(&self) -> Vec<String> {
         let (score, end) = (Score::of(&self.world), End::of(&self.world));
-        let Expect { machines, waiting, failed, launched, attempts, wait, cost, available, reasons } =
-            &self.scenario.expect;
+        let Expect {
+            machines,
+            waiting,
+            failed,
+            launched,
+            attempts,
+            wait,
+            cost,
+            evictions,
+            available,
+            reasons,
+        } = &self.scenario.expect;
         let mut unmet = Vec::new();
         for (pool, expected) in machines {
             let found = end.machines.get(pool).copied().unwrap_or(0);
@@ -34,9 +44,10 @@ impl Simulation {
         unmet.extend(above("attempts to launch", asked, all(*attempts)));
         unmet.extend(above("longest wait", score.wait_max, *wait));
         unmet.extend(above("cost", score.cost, *cost));
+        unmet.extend(above("evictions", score.evictions, all(*evictions)));
         for (app, least) in available {
-            let fewest =
-                self.world.sites.values().filter_map(|site| site.cluster.fewest(app)).min().unwrap_or(0);
+            let clusters = self.world.sites.values().filter_map(|site| site.cluster.kube());
+            let fewest = clusters.filter_map(|cluster| cluster.fewest.get(&**app)).min().map_or(0, |n| *n);
             if fewest < *least as usize {
                 unmet.push(format!("at times only {fewest} pods of {app} ran, expected at least {least}"));
             }

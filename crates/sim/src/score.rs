@@ -1,6 +1,6 @@
 //! What a scenario came to, in numbers.
 
-use crate::cluster::{Progress, Request};
+use crate::cluster::{AnyCluster, Progress, Request};
 use crate::world::{START, World};
 use ostler_model::{Millis, Price};
 use serde::Serialize;
@@ -15,6 +15,8 @@ pub struct Score {
     pub served: u64,
     /// Requests that still wait.
     pub waiting: u64,
+    /// Polars queries among the served ones that a real scheduler would have given up by then.
+    pub timed_out: u64,
     /// Half of the requests waited for less than this; those that still wait count until the end.
     pub wait_p50: Millis,
     /// 95 of 100 did.
@@ -27,6 +29,12 @@ pub struct Score {
     pub machine_seconds: u64,
     /// What they cost.
     pub cost: Price,
+    /// What the cheapest fractions of machines would have cost that have the resources of the running pods. No autoscaler
+    /// can reach it. `None` unless all workloads are Kubernetes clusters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub floor: Option<Price>,
+    /// Pods that Ostler evicted.
+    pub evictions: u64,
     /// How much of the machines was in use, in percent; zero unless [`World::measure_use`] is set.
     pub utilization: u64,
     /// Requests that failed since Ostler ended their machine.
@@ -48,16 +56,27 @@ impl Score {
         let failures =
             |by_us: bool| killed().filter(|one| one.by_us.is_some() == by_us).map(|one| one.work).sum();
         let waiting = requests.iter().filter(|request| request.progress == Progress::Waiting).count() as u64;
+        let clusters = || sites().filter_map(|site| site.cluster.kube());
+        let spent = |price_ms: u128| Price(u64::try_from(price_ms / HOUR).unwrap_or(u64::MAX));
         Self {
             simulated: world.now.since(START),
             served: requests.len() as u64 - waiting,
             waiting,
+            timed_out: sites()
+                .map(
+                    |site| {
+                        if let AnyCluster::Polars(polars) = &site.cluster { polars.timed_out() } else { 0 }
+                    },
+                )
+                .sum(),
             wait_p50: percentile(&waits, 50),
             wait_p95: percentile(&waits, 95),
             wait_max: percentile(&waits, 100),
             machines: world.tally.machines,
             machine_seconds: world.tally.machine_ms / 1000,
-            cost: Price(u64::try_from(world.tally.cost_ms / HOUR).unwrap_or(u64::MAX)),
+            cost: spent(world.tally.cost_ms),
+            floor: (clusters().count() == world.sites.len()).then(|| spent(world.tally.floor_ms)),
+            evictions: clusters().map(|cluster| cluster.evictions as u64).sum(),
             utilization: world.tally.used / world.tally.machine_ms.max(1) / 10,
             failures_by_us: failures(true),
             failures_by_world: failures(false),
@@ -66,9 +85,13 @@ impl Score {
 
     /// With enough digits for a short scenario.
     pub fn rounded_cost(&self) -> String {
-        let cost = self.cost.0 as f64 / 1e6;
-        if cost < 1.0 { format!("{cost:.4}") } else { format!("{cost:.2}") }
+        rounded(self.cost)
     }
+}
+
+fn rounded(price: Price) -> String {
+    let price = price.0 as f64 / 1e6;
+    if price < 1.0 { format!("{price:.4}") } else { format!("{price:.2}") }
 }
 
 /// The smallest value that `percent` of all are not above; zero of none.
@@ -89,6 +112,13 @@ impl fmt::Display for Score {
             self.machine_seconds,
             self.rounded_cost()
         )?;
+        if let Some(floor) = self.floor {
+            if !floor.is_zero() {
+                let times = self.cost.0 as f64 / floor.0 as f64;
+                writeln!(f, "floor      {}, which the machines cost {times:.2} times", rounded(floor))?;
+            }
+            writeln!(f, "evictions  {}", self.evictions)?;
+        }
         writeln!(f, "failures   {} by Ostler, {} by others", self.failures_by_us, self.failures_by_world)
     }
 }

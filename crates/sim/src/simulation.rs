@@ -406,6 +406,9 @@ impl Simulation {
                     if let Some(site) = self.world.sites.get(&workload) {
                         self.trace.decided(now, &workload, &plan, Vocabulary::of(&site.setup.policy));
                     }
+                    if let Some(AnyCluster::Kube(cluster)) = self.cluster(&workload) {
+                        cluster.close(now, &plan.report);
+                    }
                     if let Some(notes) = &mut self.notes {
                         notes.extend(plan.notes.iter().cloned());
                     }

@@ -2,6 +2,7 @@
 //! configuration. Nothing in here knows how Ostler decides.
 
 use crate::cluster::AnyCluster;
+use crate::kube::VirtualKube;
 use crate::store::Stores;
 use ostler_config::scenario::{Habits, Scenario};
 use ostler_engine::Setup;
@@ -70,7 +71,7 @@ pub struct Site {
     /// When its configuration last changed.
     pub reconfigured_at: Timestamp,
     /// What its machines cost for an hour.
-    price: Price,
+    pub(crate) price: Price,
     /// How much of them is in use, in thousandths of a machine.
     in_use: u64,
     /// The record of each machine, as far as it is known: [`record_of`](crate::check) looks here first.
@@ -84,6 +85,8 @@ pub struct Tally {
     pub machine_ms: u64,
     /// What they cost, in millionths for an hour times milliseconds.
     pub cost_ms: u128,
+    /// The floor of the Kubernetes clusters, in the same unit.
+    pub floor_ms: u128,
     /// Machines that were made.
     pub machines: u64,
     /// Thousandths of machines that were in use, times milliseconds.
@@ -185,6 +188,8 @@ impl World {
             for site in self.sites.values() {
                 self.tally.machine_ms += span * site.machines.len() as u64;
                 self.tally.cost_ms += u128::from(site.price.0) * u128::from(span);
+                let floor = site.cluster.kube().map_or(Price::ZERO, VirtualKube::floor);
+                self.tally.floor_ms += u128::from(floor.0) * u128::from(span);
                 self.tally.used += span * site.in_use;
             }
         }
@@ -235,7 +240,7 @@ fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
     let habits = scenario.habits.iter().filter(|((workload, _), _)| *workload == config.id);
     let setup = Setup { workload: config.id.clone(), policy, pools };
     Site {
-        cluster: AnyCluster::new(&setup, &scenario.speed),
+        cluster: AnyCluster::new(&setup, scenario),
         setup,
         habits: habits.map(|((_, pool), habits)| (pool.clone(), habits.clone())).collect(),
         records: BTreeMap::new(),

@@ -152,8 +152,17 @@ fn show(
             continue;
         }
         out.heading(&comparison.scenario)?;
-        let heads =
-            ["SETTINGS", "COST", "WAIT (MEDIAN)", "WAIT (95 %)", "UNSERVED", "LAUNCHED", "REMOVED", "IN USE"];
+        let heads = [
+            "SETTINGS",
+            "COST",
+            "WAIT (MEDIAN)",
+            "WAIT (95 %)",
+            "UNSERVED",
+            "LAUNCHED",
+            "REMOVED",
+            "IN USE",
+            "EVICTIONS",
+        ];
         out.lines(table(2, &heads, &comparison.rows.iter().map(cells).collect::<Vec<_>>()))?;
         out.line("")?;
     }
@@ -170,9 +179,10 @@ fn cells(row: &Row) -> Vec<String> {
         score.rounded_cost(),
         score.wait_p50.to_string(),
         score.wait_p95.to_string(),
-        score.waiting.to_string(),
+        (score.waiting + score.timed_out).to_string(),
         score.machines.to_string(),
         removed.to_string(),
         format!("{} %", score.utilization),
+        score.evictions.to_string(),
     ]
 }

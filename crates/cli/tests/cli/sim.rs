@@ -103,7 +103,7 @@ fn a_directory() {
         "#]],
     );
     world.check("sim s/good.yaml --format json", expect![[r#"
-        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"wait_p50":34400,"wait_p95":36400,"wait_max":36400,"machines":3,"machine_seconds":669,"cost":37210,"utilization":44,"failures_by_us":0,"failures_by_world":0}}
+        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"timed_out":0,"wait_p50":34400,"wait_p95":36400,"wait_max":36400,"machines":3,"machine_seconds":669,"cost":37210,"utilization":44,"failures_by_us":0,"failures_by_world":0}}
         --- exit 0
     "#]]);
     world.check("sim missing.yaml", expect![[r#"
@@ -251,4 +251,49 @@ workloads:
           - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 3min}
         --- exit 0
     "#]]);
+}
+
+#[test]
+fn a_query_that_polars_would_give_up_is_unserved() {
+    let world = World::new();
+    let scenario =
+        "{end: 20min, providers: {c: {}}, timeline: [{at: 0s, event: query, workers: 1, lasts: 1min}],
+        workloads: {w: {kind: polars, pools: {p: {provider: c, max: 1, template: {boot: 6min}}}}}}";
+    std::fs::write(world.path().join("slow.yaml"), scenario).unwrap();
+    world.check(
+        "sim slow.yaml --compare pools.p.template.boot=1min,pools.p.template.boot=6min",
+        expect![[r#"
+            slow.yaml
+              SETTINGS                    COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
+              pools.p.template.boot=1min  0.0000  63.2 s         63.2 s       0         1         1        32 %
+              pools.p.template.boot=6min  0.0000  607.4 s        607.4 s      1         2         2        8 %
+
+            --- exit 0
+        "#]],
+    );
+}
+
+#[test]
+fn more_tasks_than_memory_holds_are_refused() {
+    let world = World::new();
+    let scenario = "end: 10min
+providers: {c: {}}
+workloads: {w: {kind: ray, pools: {p: {provider: c, resources: {CPU: 4}, max: 10}}}}
+timeline: [{at: 0s, event: tasks, count: 1000000, shape: {CPU: 1}, every: 1s}]";
+    std::fs::write(world.path().join("many.yaml"), scenario).unwrap();
+    world.check(
+        "sim many.yaml",
+        expect![[r#"
+        FAILED  many.yaml
+                error: `timeline` has more than 8000000 tasks in all [OSTLER-C014]
+                 --> many.yaml:4:11
+                4 | timeline: [{at: 0s, event: tasks, count: 1000000, shape: {CPU: 1}, every: 1s}]
+                  |           ^
+                 hint: use fewer and longer tasks, or an earlier `end`
+
+                1 error
+        0 passed, 1 failed
+        --- exit 1
+    "#]],
+    );
 }

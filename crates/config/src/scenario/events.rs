@@ -23,6 +23,8 @@ settings! {
         providers: Named<Cloud> = required;
         /// How fast things are.
         speed: Speed = ("defaults");
+        /// How kube-scheduler chooses between nodes: `LeastAllocated` prefers the emptiest, `MostAllocated` the fullest.
+        scoring: Scoring = "LeastAllocated";
         /// What happens, in any order.
         timeline: Timeline = ("nothing");
         /// What must be true at the end.
@@ -76,6 +78,8 @@ settings! {
         wait: Option<Millis> = ("not checked");
         /// Maximum total cost, in the currency of `price`.
         cost: Option<Price> = ("not checked");
+        /// Maximum number of pods that Ostler evicts.
+        evictions: Option<u32> = ("not checked");
         /// For apps in a Kubernetes cluster: how many pods of each always run, once all of them have.
         available: BTreeMap<String, u32> = ("not checked");
         /// Reasons that Ostler gives at some time, by their codes, such as `launch_refused`. `docs/reference/reasons.md` lists
@@ -157,10 +161,31 @@ settings! {
         anti_affinity: Option<String> = ("as before");
         /// The pods are spread evenly over the values of this node label, such as `topology.kubernetes.io/zone`.
         spread: Option<String> = ("as before");
+        /// For `spread`: over at least so many values, also if no node has them yet (`minDomains`).
+        min_domains: u32 = 0;
         /// The pods form a PodGroup: the scheduler places all of them or none.
         gang: bool = false;
         /// The pods have a scheduling gate, like those over a quota: they wait for something other than a node.
         gated: bool = false;
+        /// Their priority. Pods with a higher one are scheduled first, and preempt others.
+        priority: Option<i32> = ("as before");
+        /// Time from the placement of a pod until it is available.
+        startup: Option<Millis> [0..=DAY] = ("as before");
+        /// Replace the pods by a rolling update, with `maxSurge` and `maxUnavailable` of 25 %. Without it, the other
+        /// settings change the pods in place.
+        rollout: bool = false;
+    }
+
+    /// A DaemonSet of a Kubernetes cluster: one pod on each node that suits it and has room.
+    struct DaemonSet("event: daemon_set") {
+        /// When.
+        when: When = flat;
+        /// What each pod requests.
+        requests: NodeResources = required;
+        /// Labels that the node must have (`nodeSelector`).
+        node_selector: Labels = ("none");
+        /// Taints that the pods tolerate, written as for `kubectl taint`.
+        tolerations: Vec<Taint> = ("none");
     }
 
     /// A query of a Polars cluster.
@@ -384,6 +409,7 @@ one_of! {
         PlacementGroup(PlacementGroup) = "placement_group";
         RequestResources(RequestResources) = "request_resources";
         Pods(Pods) = "pods";
+        DaemonSet(DaemonSet) = "daemon_set";
         Query(Query) = "query";
         Refuse(Refuse) = "refuse";
         Calls(Calls) = "calls";
@@ -406,6 +432,15 @@ one_of! {
         Clock(Clock) = "clock";
         Operate(Operate) = "operator";
     }
+}
+
+/// The scoring strategy of kube-scheduler's plug-in `NodeResourcesFit`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[allow(missing_docs, reason = "each is the strategy of that name")]
+pub enum Scoring {
+    #[default]
+    LeastAllocated,
+    MostAllocated,
 }
 
 /// What an operator does.
@@ -478,6 +513,7 @@ pub enum Found {
 }
 
 choices! {
+    Scoring: [("LeastAllocated", Scoring::LeastAllocated), ("MostAllocated", Scoring::MostAllocated)];
     Strategy: [
         ("PACK", Strategy::Pack),
         ("SPREAD", Strategy::Spread),

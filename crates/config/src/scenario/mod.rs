@@ -9,10 +9,10 @@ mod write;
 
 pub use change::Change;
 pub use events::{
-    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, Event, Expect, Found, Hang, Kill, NeverJoin,
-    NotReady, Operate, Operation, Outage, Outdate, Pause, PlacementGroup, Pods, ProviderCall, Query, Reclaim,
-    Refuse, RejectDrains, Rejoin, RemovePool, ReplaceHead, RequestResources, Restart, Silence, Speed,
-    StoreFault, StoreTrouble, Tasks, When,
+    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, DaemonSet, Event, Expect, Found, Hang, Kill,
+    NeverJoin, NotReady, Operate, Operation, Outage, Outdate, Pause, PlacementGroup, Pods, ProviderCall,
+    Query, Reclaim, Refuse, RejectDrains, Rejoin, RemovePool, ReplaceHead, RequestResources, Restart,
+    Scoring, Silence, Speed, StoreFault, StoreTrouble, Tasks, When,
 };
 pub use flow::flow;
 pub use habits::Habits;
@@ -41,6 +41,8 @@ use timeline::Timeline;
 
 /// Events of one scenario, repeated ones counted as often as they happen.
 const EVENTS_MAX: usize = 100_000;
+/// The simulator keeps every task, in 56 bytes.
+const TASKS_MAX: u64 = 8_000_000;
 /// Looks in a long scenario that does not say how often there are any, and the longest time between two of them.
 const LOOKS: u64 = 3600;
 const LOOK_AT_LEAST_EVERY: Millis = Millis::secs(30);
@@ -60,6 +62,8 @@ pub struct Scenario {
     pub providers: BTreeMap<ProviderId, Cloud>,
     /// How fast things are.
     pub speed: Speed,
+    /// How kube-scheduler chooses between nodes.
+    pub scoring: Scoring,
     /// What happens, in order of time.
     pub timeline: Vec<Happening>,
     /// What must be true at the end.
@@ -102,7 +106,8 @@ pub fn load_changed_scenario(text: &str, path: &Path, changes: &[Change]) -> Res
 }
 
 fn read(root: &Cursor<'_>) -> Option<Scenario> {
-    let World { seed, end, workloads, providers, mut speed, timeline, expect } = root.section(None)?;
+    let World { seed, end, workloads, providers, mut speed, scoring, timeline, expect } =
+        root.section(None)?;
     set_speed(&mut speed, &root.key("speed"), end);
     let simulated = || {
         ProviderConfig::Kwok(KwokConfig { connection: KubeConnection { kubeconfig: None, context: None } })
@@ -142,10 +147,22 @@ fn read(root: &Cursor<'_>) -> Option<Scenario> {
             return None;
         }
     }
+    let tasks = happenings
+        .iter()
+        .map(|one| if let Event::Tasks(tasks) = &one.event { tasks.count.into() } else { 0 });
+    if tasks.sum::<u64>() > TASKS_MAX {
+        let hint = "use fewer and longer tasks, or an earlier `end`";
+        timeline_at.error(
+            Code::OutOfRange,
+            format!("{timeline_at} has more than {TASKS_MAX} tasks in all"),
+            hint,
+        );
+        return None;
+    }
     happenings.sort_by_key(|happening| happening.at);
     let providers = providers.0.into_iter().map(|(name, cloud)| (name.into(), cloud)).collect();
     let seed = seed.into();
-    Some(Scenario { seed, end, workloads, habits, providers, speed, timeline: happenings, expect })
+    Some(Scenario { seed, end, workloads, habits, providers, speed, scoring, timeline: happenings, expect })
 }
 
 /// In a long scenario, the default is fewer looks.
@@ -205,7 +222,9 @@ impl Targets<'_> {
             | Event::PlacementGroup(_)
             | Event::RequestResources(_)
             | Event::ReplaceHead(_) => |kind| matches!(kind, WorkloadKind::Ray(_)),
-            Event::Pods(_) | Event::NotReady(_) => |kind| matches!(kind, WorkloadKind::Kubernetes(_)),
+            Event::Pods(_) | Event::DaemonSet(_) | Event::NotReady(_) => {
+                |kind| matches!(kind, WorkloadKind::Kubernetes(_))
+            }
             Event::Query(_) => |kind| matches!(kind, WorkloadKind::Polars(..)),
             _ => |_| true,
         };

@@ -124,6 +124,8 @@ fn kubernetes(policy: &Policy, kube: &KubePolicy) -> Json {
             "enabled": kube.scale_down,
             "utilization_threshold": kube.utilization_threshold_percent,
             "unneeded": write_span(kube.unneeded),
+            "empty": kube.empty.map(write_span),
+            "close": kube.close,
             "unready": write_span(kube.unready),
             "max_unready": kube.max_unready_percent,
             "ok_unready": kube.ok_unready,

@@ -70,7 +70,7 @@ impl Features {
     }
 
     /// Settings of a pool, each after a comma. A pool with offerings is known by its first one from here on.
-    pub(super) fn pool(&mut self, pool: &mut PoolFacts, number: u64, pools: u64) -> String {
+    pub(super) fn pool(&mut self, pool: &mut PoolFacts, number: u64) -> String {
         let mut text = String::new();
         let zone = ["a", "b"][number as usize % 2];
         if pool.workload == "kubernetes" {
@@ -84,11 +84,7 @@ impl Features {
             text += &offerings;
             text += &format!(", labels: {{zone: {zone}}}").repeat(self.has(Placement).into());
             text += &self.sometimes(MaxAge, |random| format!(", max_age: {}s", random.between(400, 600)));
-            // With several pools, pods can take the node that was launched for headroom, and the next plan adds another.
-            if pools == 1 && offerings.is_empty() {
-                text +=
-                    &self.sometimes(Headroom, |_| ", headroom: {count: 1, shape: {cpu: 500m}}".to_owned());
-            }
+            text += &self.sometimes(Headroom, |_| ", headroom: {count: 1, shape: {cpu: 500m}}".to_owned());
         } else if self.has(Prices) || self.has(Limits) {
             text += &format!(", price: 0.{}", self.random.between(10, 49));
         }

@@ -6,6 +6,7 @@ mod faults;
 mod features;
 mod neighbour;
 mod shorten;
+pub mod steady;
 mod world;
 
 pub use shorten::shorten;

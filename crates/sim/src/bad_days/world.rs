@@ -32,7 +32,7 @@ pub(super) fn write(text: &mut String, random: &mut Random, features: &mut Featu
     for (n, (kind, settings)) in kinds.into_iter().enumerate().filter(|(n, _)| chosen >> n & 1 == 1) {
         let count = random.between(1, 3);
         let pools: Vec<String> =
-            (1..=count).map(|m| pool(random, features, &mut facts, kind, n, (m, count))).collect();
+            (1..=count).map(|m| pool(random, features, &mut facts, kind, n, m)).collect();
         let (settings, pools) =
             (settings(random, features) + &features.limits(&facts.of(kind)), pools.join(", "));
         line(text, format_args!("  {kind}: {{kind: {kind}, {settings}, pools: {{{pools}}}}}"));
@@ -46,7 +46,7 @@ fn pool(
     facts: &mut Facts,
     workload: &'static str,
     n: usize,
-    (m, count): (u64, u64),
+    m: u64,
 ) -> String {
     let name = format!("{}{m}", ["r", "k", "p"][n]);
     let cpus = *random.pick(&[1, 2, 4]);
@@ -63,7 +63,7 @@ fn pool(
     };
     let boot = random.between(1, 10);
     let mut pool = PoolFacts { name: name.clone(), workload, cpus, gpu, min, max };
-    let more = features.pool(&mut pool, m, count);
+    let more = features.pool(&mut pool, m);
     facts.pools.push(pool);
     format!(
         "{name}: {{provider: {provider}, {resources}min: {min}, max: {max}, template: {{boot: {boot}s}}{more}}}"

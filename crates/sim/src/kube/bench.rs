@@ -39,6 +39,7 @@ impl KubeWorld {
     pub fn new() -> Self {
         let kube = KubePolicy {
             unneeded: Millis::secs(60),
+            empty: None,
             unready: Millis::secs(120),
             delay_after_add: Millis::secs(30),
             delay_after_failure: Millis::secs(60),
@@ -193,7 +194,10 @@ impl KubeWorld {
     /// The same, to change it.
     pub fn cluster_mut(&mut self) -> &mut VirtualKube {
         match &mut self.site_mut().cluster {
-            AnyCluster::Kube(cluster) => cluster,
+            AnyCluster::Kube(cluster) => {
+                cluster.touch();
+                cluster
+            }
             other => panic!("{other:?}"),
         }
     }

@@ -1,17 +1,18 @@
 //! The cluster as Ostler sees it.
 
 use super::nodes::Member;
-use super::{PodState, VirtualKube};
+use super::{App, PodState, VirtualKube};
 use ostler_model::kube::{
-    Budget, Cluster, Daemon, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
+    Budget, Cluster, Daemon, Eviction, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
 };
-use ostler_model::{Millis, Node, NodeStatus, Resources, Timestamp, WorkloadState};
+use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl VirtualKube {
     pub(super) fn look(&self, now: Timestamp) -> WorkloadState {
-        let mut cluster = Cluster::default();
+        let mut cluster = self.view.clone().unwrap_or_else(|| self.pods_and_specs());
+        let hosts: BTreeSet<&NodeId> = self.pods.values().filter_map(|pod| pod.node.as_ref()).collect();
         let mut nodes = Vec::new();
         for (id, member) in &self.members {
             let kube = self.node(now, member);
@@ -21,7 +22,7 @@ impl VirtualKube {
                 // Providers do not label nodes as we would.
                 pool: None,
                 head: false,
-                status: self.status(now, &kube),
+                status: self.status(now, &kube, !hosts.contains(&kube.id)),
                 idle: Millis(0),
                 total: kube.allocatable.clone(),
                 available: Resources::default(),
@@ -33,12 +34,11 @@ impl VirtualKube {
             cluster.nodes.push(kube);
         }
         cluster.nodes.extend(self.foreign.iter().cloned());
-        self.write_pods(&mut cluster);
+        cluster.budgets = self.budgets(now);
         WorkloadState { nodes: nodes.into(), cluster: Some(Arc::new(cluster)), ..WorkloadState::default() }
     }
 
-    fn status(&self, now: Timestamp, node: &KubeNode) -> NodeStatus {
-        let empty = !self.pods.values().any(|pod| pod.node.as_ref() == Some(&node.id));
+    fn status(&self, now: Timestamp, node: &KubeNode, empty: bool) -> NodeStatus {
         match self.draining.get(&node.id) {
             Some(drain) if drain.from <= now && empty => NodeStatus::Drained,
             Some(drain) if drain.from <= now => NodeStatus::Draining,
@@ -93,18 +93,27 @@ impl VirtualKube {
         }
     }
 
-    fn write_pods(&self, cluster: &mut Cluster) {
+    /// The part of the cluster that does not depend on the time.
+    pub(super) fn pods_and_specs(&self) -> Cluster {
+        let mut cluster = Cluster::default();
         let mut specs: BTreeMap<&PodSpec, u32> = BTreeMap::new();
         let mut place = |spec| {
             let next = specs.len() as u32;
             *specs.entry(spec).or_insert(next)
         };
+        // The pods of an app follow each other, and comparing specs takes time.
+        let mut last: Option<(&PodSpec, u32)> = None;
         for (name, state) in &self.pods {
-            let app = &self.apps[&state.app];
-            cluster.pods.push(self.pod(name, state, place(&app.spec)));
+            let spec = self.spec_of(state);
+            let known = last.filter(|(last, _)| std::ptr::eq(*last, spec));
+            let (_, at) = *last.insert(known.unwrap_or_else(|| (spec, place(spec))));
+            cluster.pods.push(self.pod(name, state, at));
         }
         for (n, spec) in self.daemons.iter().enumerate() {
             cluster.daemons.push(Daemon { name: format!("daemon-{n}").into(), spec: place(spec) });
+        }
+        for member in self.members.values() {
+            cluster.pods.extend(member.daemons.iter().map(|&n| daemon_pod(&cluster.daemons[n], member)));
         }
         for (n, (spec, count)) in self.headroom.iter().enumerate() {
             let name = format!("buffer-{n}").into();
@@ -113,17 +122,37 @@ impl VirtualKube {
         let mut ordered: Vec<(&PodSpec, u32)> = specs.into_iter().collect();
         ordered.sort_by_key(|(_, n)| *n);
         cluster.specs = ordered.into_iter().map(|(spec, _)| spec.clone()).collect();
-        for (name, app) in &self.apps {
-            let Some(least) = app.min_available else { continue };
-            cluster.budgets.push(Budget {
+        cluster
+    }
+
+    fn budgets(&self, now: Timestamp) -> Vec<Budget> {
+        let budget = |(name, app): (&Arc<str>, &App)| {
+            let least = app.min_available?;
+            let labels = [("app".into(), name.clone())].into();
+            Some(Budget {
                 namespace: "default".into(),
                 name: name.clone(),
-                selector: Some(LabelSelector {
-                    labels: [("app".into(), name.clone())].into(),
-                    ..LabelSelector::default()
-                }),
-                allowed: u32::try_from(self.placed(name).saturating_sub(least)).unwrap_or(u32::MAX),
-            });
-        }
+                selector: Some(LabelSelector { labels, ..LabelSelector::default() }),
+                allowed: u32::try_from(self.available(name, now).saturating_sub(least)).unwrap_or(u32::MAX),
+            })
+        };
+        self.apps.iter().filter_map(budget).collect()
+    }
+}
+
+fn daemon_pod(daemon: &Daemon, member: &Member) -> Pod {
+    let name: Arc<str> = format!("{}-{}", daemon.name, member.node).into();
+    let owner = Owner { kind: "DaemonSet".into(), name: daemon.name.clone(), uid: daemon.name.clone() };
+    Pod {
+        name: name.clone(),
+        uid: name,
+        spec: daemon.spec,
+        node: Some(member.node.clone()),
+        nominated: None,
+        created_at: Timestamp(0),
+        terminating: false,
+        ignored: None,
+        owner: Some(Arc::new(owner)),
+        eviction: Eviction::default(),
     }
 }

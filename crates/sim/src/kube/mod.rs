@@ -1,24 +1,27 @@
-//! A small model of a Kubernetes cluster: controllers that make pods again, a scheduler that places them by the
-//! filters, nodes that boot, and drains that evict as `workload-kubernetes` does.
+//! A small model of a Kubernetes cluster: controllers that make pods again, a scheduler that places them as
+//! kube-scheduler does, nodes that boot, and drains that evict as `workload-kubernetes` does.
 
 mod app;
 mod bench;
 mod look;
 mod nodes;
+mod scheduler;
+mod scoring;
 
 pub use app::{App, PodState};
 pub use bench::KubeWorld;
 
 use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
 use nodes::{Drain, Member};
-use ostler_config::scenario::{Event, Habits, NotReady, Pods, Silence};
+use ostler_config::scenario::{Event, Habits, NotReady, Scoring, Silence};
 use ostler_engine::Setup;
 use ostler_model::kube::{KubeNode, KubePolicy, PODS, PodSpec};
 use ostler_model::{
-    CloudId, CloudInstance, EndCause, Failure, FailureClass, Millis, NodeId, Pool, PoolId, Resources,
+    CloudId, CloudInstance, EndCause, Failure, FailureClass, Millis, NodeId, Pool, PoolId, Price, Resources,
     Timestamp, WorkloadState,
 };
-use ostler_packing::pods::ledger::Ledger;
+use ostler_packing::pods::{self, ledger::Ledger};
+use ostler_planner::Report;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,7 +47,9 @@ pub struct VirtualKube {
     pub scheduler_rests_until: Option<Timestamp>,
     /// Evictions so far.
     pub evictions: usize,
-    /// The fewest pods of each app that were ever placed since it was complete for the first time.
+    /// The taints of the nodes that Ostler has closed, also of those that have yet to join.
+    pub closed: BTreeMap<NodeId, &'static [&'static str]>,
+    /// The fewest pods of each app that were ever available since it was complete for the first time.
     pub fewest: BTreeMap<Arc<str>, usize>,
     /// How long pods waited for their node: the app of each, in the order in which they were placed.
     pub waits: Vec<(Arc<str>, Millis)>,
@@ -61,6 +66,13 @@ pub struct VirtualKube {
     killed: Vec<Killed>,
     worked: BTreeSet<CloudId>,
     made: usize,
+    scoring: Scoring,
+    /// The pods as Ostler sees them, until one changes. A long scenario is mostly waiting.
+    view: Option<ostler_model::kube::Cluster>,
+    /// Controllers and the scheduler have nothing to do before this time, unless something changes.
+    idle_until: Timestamp,
+    floor: Price,
+    in_use: u64,
 }
 
 /// How long a drain may take if nobody says (`drain.timeout`).
@@ -73,6 +85,7 @@ impl Cluster for VirtualKube {
             let habits = habits.get(&pool.id).cloned().unwrap_or_default();
             self.pools.insert(pool.id.clone(), (pool.clone(), habits));
         }
+        self.touch();
     }
 
     fn advance(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>) {
@@ -80,16 +93,27 @@ impl Cluster for VirtualKube {
         if !running(machines).eq(self.members.keys()) {
             self.lose_nodes(now, machines, ended);
             self.meet_nodes(now, machines);
+            self.touch();
         }
+        if now < self.idle_until && self.draining.is_empty() && self.lost.is_empty() {
+            return;
+        }
+        // Whatever changes below calls for another round.
+        self.idle_until = Timestamp(u64::MAX);
         self.evict(now);
         self.reconcile(now);
         self.schedule(now);
-        self.count();
+        self.count(now);
+        self.measure();
+        self.idle_until = self.idle_until.min(self.next_change(now));
     }
 
     fn observe(&mut self, now: Timestamp) -> Result<WorkloadState, Failure> {
         if now < self.silent_until {
             return Err(Failure::new(FailureClass::Transient, "the API server does not answer"));
+        }
+        if self.view.is_none() {
+            self.view = Some(self.pods_and_specs());
         }
         Ok(self.look(now))
     }
@@ -121,12 +145,15 @@ impl Cluster for VirtualKube {
     fn undrain(&mut self, now: Timestamp, node: &NodeId) -> Result<(), WorkloadError> {
         self.answers(now)?;
         self.draining.remove(node);
+        self.touch();
         Ok(())
     }
 
     fn happen(&mut self, now: Timestamp, event: &Event) -> Timestamp {
+        self.touch();
         match event {
             Event::Pods(pods) => self.scale(pods),
+            Event::DaemonSet(set) => self.daemons.push(app::daemon(set)),
             Event::Silence(Silence { lasts, .. }) => {
                 self.silent_until = self.silent_until.max(now + *lasts);
                 return now + *lasts;
@@ -152,11 +179,13 @@ impl Cluster for VirtualKube {
         (self.never_ready, self.reject_drains) = (0, 0);
         self.lost.clear();
         self.back_at.clear();
+        self.touch();
     }
 
     fn forget_demand(&mut self) {
         self.apps.clear();
         self.pods.clear();
+        self.touch();
     }
 
     fn killed(&self) -> &[Killed] {
@@ -209,18 +238,7 @@ impl Cluster for VirtualKube {
     }
 
     fn in_use(&self) -> u64 {
-        let mut requested: BTreeMap<&NodeId, Resources> = BTreeMap::new();
-        for pod in self.pods.values() {
-            if let (Some(node), Some(app)) = (&pod.node, self.apps.get(&pod.app)) {
-                requested.entry(node).or_default().add(&app.spec.requests);
-            }
-        }
-        let share = |member: &Member| {
-            let used =
-                requested.get(&member.node).map(|used| used_share(used, &member.made_of.resources, PODS));
-            used.unwrap_or_default()
-        };
-        self.members.values().map(share).sum()
+        self.in_use
     }
 
     fn workers(&self, now: Timestamp) -> BTreeMap<PoolId, u64> {
@@ -233,21 +251,60 @@ impl Cluster for VirtualKube {
 }
 
 impl VirtualKube {
+    pub(crate) fn new(scoring: Scoring) -> Self {
+        Self { scoring, ..Self::default() }
+    }
+
     fn answers(&self, now: Timestamp) -> Result<(), WorkloadError> {
         let silent =
             WorkloadError::new(FailureClass::Transient, "sim.away", "the API server does not answer");
         if now < self.silent_until { Err(silent) } else { Ok(()) }
     }
 
-    fn scale(&mut self, event: &Pods) {
-        let new = || App::new(&event.app, 0, 0, 0);
-        let app = self.apps.entry(event.app.as_str().into()).or_insert_with(new);
-        app.replicas = event.replicas as usize;
-        app.min_available = event.min_available.map(|least| least as usize).or(app.min_available);
-        app.owner = Some(if event.job { "Job" } else { "ReplicaSet" });
-        app.spec.requests.0.extend(event.requests.0.0.clone());
-        app.ignored = event.gated.then_some("it has a scheduling gate");
-        app.spec.group = event.gang.then(|| event.app.as_str().into());
-        app::constrain(&mut app.spec, event);
+    /// Something has changed that controllers or the scheduler may act on.
+    pub(super) fn touch(&mut self) {
+        (self.view, self.idle_until) = (None, Timestamp(0));
+    }
+
+    /// When a node or a pod next becomes ready, or the scheduler wakes up.
+    fn next_change(&self, now: Timestamp) -> Timestamp {
+        let ready =
+            self.members.values().filter_map(|member| Some((member.ready_at?, member.habits.startup)));
+        let pods = self.pods.values().filter_map(|pod| pod.available_at);
+        let times =
+            ready.flat_map(|(at, startup)| [at, at + startup]).chain(pods).chain(self.scheduler_rests_until);
+        times.filter(|at| *at > now).min().unwrap_or(Timestamp(u64::MAX))
+    }
+
+    /// Taints exactly the nodes that the report calls closed.
+    pub(crate) fn close(&mut self, now: Timestamp, report: &Report) {
+        if self.answers(now).is_ok() {
+            let closed = report
+                .instances
+                .iter()
+                .filter(|one| one.closed.is_some())
+                .filter_map(|one| Some((nodes::name(one.cloud.as_ref()?), one.taints())));
+            self.closed = closed.collect();
+        }
+    }
+
+    /// The hourly price of the cheapest fractions of machines that have the resources of the running pods.
+    pub(crate) const fn floor(&self) -> Price {
+        self.floor
+    }
+
+    fn measure(&mut self) {
+        let mut requested: BTreeMap<&NodeId, Resources> = BTreeMap::new();
+        for (node, pod) in self.pods.values().filter_map(|pod| Some((pod.node.as_ref()?, pod))) {
+            requested.entry(node).or_default().add(&self.spec_of(pod).requests);
+        }
+        let (mut in_use, mut total) = (0, Resources::default());
+        for member in self.members.values() {
+            let Some(used) = requested.get(&member.node) else { continue };
+            in_use += used_share(used, &member.made_of.resources, PODS);
+            total.add(used);
+        }
+        self.floor = pods::floor(self.pools.values().map(|(pool, _)| pool), &total);
+        self.in_use = in_use;
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Member {
     pub(super) allocatable: Resources,
     /// `None`: never.
     pub(super) ready_at: Option<Timestamp>,
+    /// The DaemonSets that have their pod here.
+    pub(super) daemons: Vec<usize>,
     /// The last time at which Ostler might give it up although pods are on it.
     may_go_at: Option<Timestamp>,
 }
@@ -90,6 +92,7 @@ impl VirtualKube {
         for node in back {
             self.back_at.remove(&node);
             self.lost.remove(&node);
+            self.touch();
         }
         if self.lost.values().all(|since| now.since(*since) < self.policy.unready) {
             return;
@@ -113,7 +116,7 @@ impl VirtualKube {
             }
             let never = habits.never_ready || self.never_ready > 0;
             self.never_ready -= u32::from(self.never_ready > 0 && !habits.never_ready);
-            let node = NodeId::new(format!("node-{}", machine.id.as_str().replace('/', "-")));
+            let node = name(&machine.id);
             let (mut labels, mut allocatable) =
                 (ostler_model::kube::node_labels(pool), pool.resources.clone());
             labels.insert(HOSTNAME.into(), node.as_str().into());
@@ -126,6 +129,7 @@ impl VirtualKube {
                 made_of: pool.clone(),
                 habits: habits.clone(),
                 ready_at: (!never).then(|| now + habits.boot),
+                daemons: Vec::new(),
                 may_go_at: None,
             };
             self.members.insert(machine.id.clone(), member);
@@ -145,30 +149,41 @@ impl VirtualKube {
         on_it.into_iter().find_map(why)
     }
 
-    /// Evicts what is on nodes that are being emptied, within the budgets. A node that cannot be emptied goes back to
-    /// work.
+    /// Evicts what is on nodes that are being emptied, within the budgets and in the order of `workload-kubernetes`. A node
+    /// that cannot be emptied goes back to work.
     pub(super) fn evict(&mut self, now: Timestamp) {
         let due: Vec<(NodeId, Drain)> =
             self.draining.iter().map(|(node, drain)| (node.clone(), *drain)).collect();
+        let mut names: Vec<Arc<str>> = Vec::new();
         for (node, drain) in due.into_iter().filter(|(_, drain)| drain.from <= now) {
-            let here = |pod: &super::PodState| pod.node.as_ref() == Some(&node);
-            let names: Vec<Arc<str>> =
-                self.pods.iter().filter(|(_, pod)| here(pod)).map(|(name, _)| name.clone()).collect();
-            if !names.is_empty() && (drain.until <= now || self.objection(now, &node, false).is_some()) {
+            let mut here = self.pods.iter().filter(|(_, pod)| pod.node.as_ref() == Some(&node)).peekable();
+            if here.peek().is_some() && (drain.until <= now || self.objection(now, &node, false).is_some()) {
                 self.draining.remove(&node);
-                continue;
+                self.touch();
+            } else {
+                names.extend(here.map(|(name, _)| name.clone()));
             }
-            for name in names {
-                let app = self.pods[&name].app.clone();
-                if self.placed(&app) > self.apps.get(&app).and_then(|app| app.min_available).unwrap_or(0) {
-                    self.pods.remove(&name);
-                    self.evictions += 1;
-                    let left = self.placed(&app);
-                    self.fewest.entry(app).and_modify(|fewest| *fewest = left.min(*fewest));
+        }
+        names.sort_by_key(|name| self.spec_of(&self.pods[name]).eviction_order());
+        for name in names {
+            let pod = self.pods[&name].clone();
+            let least = self.apps.get(&pod.app).and_then(|app| app.min_available).unwrap_or(0);
+            let left = self.available(&pod.app, now) - usize::from(pod.is_available(now));
+            if left >= least {
+                self.delete(&name);
+                self.evictions += 1;
+                self.fewest.entry(pod.app.clone()).and_modify(|fewest| *fewest = left.min(*fewest));
+                // Its controller is quicker than the next eviction.
+                if pod.old_spec.is_none() && self.apps.contains_key(&pod.app) {
+                    self.create(now, &pod.app);
                 }
             }
         }
     }
+}
+
+pub(super) fn name(machine: &CloudId) -> NodeId {
+    NodeId::new(format!("node-{}", machine.as_str().replace('/', "-")))
 }
 
 /// A new node as its pool declares it.

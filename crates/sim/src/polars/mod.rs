@@ -91,6 +91,12 @@ impl VirtualPolars {
             || self.fewer.as_ref().is_some_and(|(at, keep)| *at >= since && !keep.contains(worker))
     }
 
+    /// Queries that started later than the default `scale_up_timeout` allows.
+    pub(crate) fn timed_out(&self) -> u64 {
+        self.scheduler.waits.iter().filter(|waited| **waited > Settings::default().scale_up_timeout).count()
+            as u64
+    }
+
     /// Ostler has answered.
     pub fn answered(&mut self, now: Timestamp, answer: Answer) {
         if self.open.take().is_some() {

@@ -2,21 +2,31 @@
 
 use super::{Found, whole};
 use ostler_config::scenario::write_span;
+use ostler_model::Timestamp;
 use ostler_planner::Snapshot;
 
+/// The scheduler asks for the sum of its queries. So a larger request is a further query for the difference, and a
+/// smaller one ends the newest queries. One query for each request would overlap the next, and the two would add up.
 pub(super) fn demand(snapshots: &[&Snapshot], found: &mut Found<'_>) {
     let amount =
         |snapshot: &Snapshot| snapshot.memory.target.as_ref().map_or(0, |target| target.request.amount);
-    let mut looks = snapshots.iter().map(|snapshot| (snapshot.now, amount(snapshot))).peekable();
-    while let Some((since, workers)) = looks.next() {
-        let mut until = since;
-        while let Some((at, _)) = looks.next_if(|(_, next)| *next == workers) {
-            until = at;
+    let end = snapshots.last().map(|last| (last.now, 0));
+    let mut running: Vec<(Timestamp, u32)> = Vec::new();
+    let mut before = 0;
+    for (now, workers) in snapshots.iter().map(|snapshot| (snapshot.now, amount(snapshot))).chain(end) {
+        running.extend((workers > before).then(|| (now, workers - before)));
+        let mut fewer = before.saturating_sub(workers);
+        while fewer > 0
+            && let Some((since, size)) = running.pop()
+        {
+            let ended = size.min(fewer);
+            found.add(
+                since,
+                format!("query, workers: {ended}, lasts: {}", write_span(whole(now.since(since)))),
+            );
+            running.extend((ended < size).then_some((since, size - ended)));
+            fewer -= ended;
         }
-        until = looks.peek().map_or(until, |(at, _)| *at);
-        if workers > 0 {
-            let lasts = write_span(whole(until.since(since)));
-            found.add(since, format!("query, workers: {workers}, lasts: {lasts}"));
-        }
+        before = workers;
     }
 }

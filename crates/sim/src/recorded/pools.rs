@@ -15,7 +15,19 @@ pub(super) fn pools(snapshots: &[&Snapshot], names: &mut Names) -> Vec<(Pool, Mi
     let head = last.policy.head_pool();
     let workers = last.pools.iter().filter(|pool| pool.max > 0 || Some(&pool.id) != head);
     let boots = boots(snapshots);
-    workers.map(|pool| (renamed(pool, last, names), boots.get(&pool.id).copied().unwrap_or(BOOTS))).collect()
+    // A cap is an event, so the pool has the last maximum that was recorded without one.
+    let uncapped = |pool: &Pool| {
+        let free = snapshots.iter().rfind(|snapshot| !snapshot.memory.overrides.caps.contains_key(&pool.id));
+        free.and_then(|snapshot| snapshot.pools.iter().find(|one| one.id == pool.id))
+            .map_or(pool.max, |one| one.max.max(pool.min))
+    };
+    let each = |pool: &Pool| {
+        (
+            Pool { max: uncapped(pool), ..renamed(pool, last, names) },
+            boots.get(&pool.id).copied().unwrap_or(BOOTS),
+        )
+    };
+    workers.map(each).collect()
 }
 
 fn renamed(pool: &Pool, snapshot: &Snapshot, names: &mut Names) -> Pool {

@@ -1,4 +1,4 @@
-//! What went wrong: refused launches, machines that ended by themselves or were announced to, and a new head.
+//! What went wrong: refused launches, caps, machines that ended by themselves or were announced to, and a new head.
 
 use super::{Found, whole};
 use ostler_config::scenario::{flow, write_span};
@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 pub(super) fn find(snapshots: &[&Snapshot], found: &mut Found<'_>) {
     refusals(snapshots, found);
+    caps(snapshots, found);
     for pair in snapshots.windows(2) {
         ended(pair[0], pair[1], found);
         let session = |snapshot: &Snapshot| {
@@ -20,6 +21,22 @@ pub(super) fn find(snapshots: &[&Snapshot], found: &mut Found<'_>) {
             && session(pair[0]).zip(session(pair[1])).is_some_and(|(a, b)| a != b)
         {
             found.add(pair[1].now, "replace_head".to_owned());
+        }
+    }
+}
+
+/// Each cap, from when it was set until it was changed or the recordings end.
+fn caps(snapshots: &[&Snapshot], found: &mut Found<'_>) {
+    let none = BTreeMap::new();
+    let end = snapshots.last().map(|last| (last.now, &none));
+    let mut set: BTreeMap<&PoolId, (Timestamp, u32)> = BTreeMap::new();
+    for (now, caps) in snapshots.iter().map(|one| (one.now, &one.memory.overrides.caps)).chain(end) {
+        for (pool, (since, max)) in set.extract_if(.., |pool, (_, max)| caps.get(*pool) != Some(max)) {
+            let (pool, lasts) = (flow(&json!(found.names.pool(pool))), write_span(whole(now.since(since))));
+            found.add(since, format!("operator, action: cap, pool: {pool}, max: {max}, lasts: {lasts}"));
+        }
+        for (pool, max) in caps {
+            set.entry(pool).or_insert((now, *max));
         }
     }
 }

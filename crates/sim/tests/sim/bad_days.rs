@@ -1,6 +1,6 @@
 //! Days on which many things break at once. `cargo xtask bad-days --seeds N` plays more of them.
 
-use ostler_sim::bad_days::{plain_scenario, play, scenario};
+use ostler_sim::bad_days::{plain_scenario, play, scenario, steady};
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -54,4 +54,12 @@ fn what_once_went_wrong() {
     let days: Vec<_> = files.map(read).collect();
     assert!(!days.is_empty());
     check(&days);
+}
+
+/// `cargo xtask bad-days --steady --seeds N` plays more of them.
+#[test]
+fn clusters_with_steady_pods_settle() {
+    let broken =
+        |seed| Some(format!("seed {seed} {}", steady::play(&steady::scenario(seed), false).0.err()?));
+    assert_eq!((0..200).filter_map(broken).collect::<Vec<_>>(), [""; 0]);
 }

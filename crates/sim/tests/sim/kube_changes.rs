@@ -2,7 +2,7 @@
 
 use ostler_config::scenario::Habits;
 use ostler_model::kube::PODS;
-use ostler_model::{Millis, Quantity};
+use ostler_model::{FailureClass, Millis, Quantity};
 use ostler_sim::kube::{App, KubeWorld};
 
 fn minutes(n: u64) -> Millis {
@@ -183,4 +183,20 @@ fn nodes_that_show_less_than_is_declared_of_them_are_learnt_anew() {
     let made = world.made();
     world.run(minutes(30));
     assert_eq!(world.made(), made, "{}", world.picture());
+}
+
+/// The failed attempt did not lower the bill, but it says nothing about the scheduler.
+#[test]
+fn a_replacement_that_was_sold_out_is_tried_again() {
+    let mut world = KubeWorld::new();
+    world.pool("large", 16, 64, 800, 5);
+    world.pool("small", 2, 8, 100, 5);
+    world.habits("small", Habits { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() });
+    world.app("import", App::new("import", 1, 14_000, 512));
+    world.app("web", App::new("web", 1, 1000, 512));
+    world.until("both run", minutes(10), |world| world.cluster().placed("web") == 1);
+    world.scale("import", 0);
+    world.until("the small node is refused", minutes(10), |world| world.asked("small") > 0);
+    world.habits("small", KubeWorld::usual());
+    world.until("it has replaced the large one", minutes(60), |world| world.count("large") == 0);
 }

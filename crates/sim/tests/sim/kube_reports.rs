@@ -181,7 +181,7 @@ fn k59_the_minimum_is_of_nodes_that_work() {
 }
 
 /// Pods that must lie evenly over hosts wait for a host's end where they fit only then; the drain goes on, and nothing
-/// is bought for them.
+/// is bought for them. They keep two hosts.
 #[test]
 fn drains_of_pods_that_lie_evenly_come_to_an_end() {
     let mut world = small(10);
@@ -189,7 +189,7 @@ fn drains_of_pods_that_lie_evenly_come_to_an_end() {
     world.app("web", even(App::new("web", 4, 400, 128), ostler_model::kube::HOSTNAME));
     world.until("four nodes", minutes(5), |w| settled(w) && w.machines() == 4);
     world.scale("big", 0);
-    world.until("one is left", minutes(60), |w| settled(w) && w.machines() == 1);
+    world.until("two are left", minutes(60), |w| settled(w) && w.machines() == 2);
     let (made, evictions) = (world.made(), world.cluster().evictions);
     assert_eq!(made, 4, "{}", world.picture());
     world.run(minutes(60));

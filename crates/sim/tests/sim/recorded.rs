@@ -136,3 +136,37 @@ timeline: [{at: 10s, event: query, workers: 4, lasts: 1min}, {at: 4min, event: q
         "#]],
     );
 }
+
+#[test]
+fn growing_requests_do_not_add_up_and_a_cap_begins_when_it_was_set() {
+    check(
+        "
+end: 8min
+providers: {c: {boots: 5s}}
+workloads: {w: {kind: polars, pools: {p: {provider: c, max: 20}}}}
+timeline:
+  - {at: 10s, event: query, workers: 3, lasts: 2min}
+  - {at: 15s, event: query, workers: 2, lasts: 2min}
+  - {at: 20s, event: query, workers: 2, lasts: 2min}
+  - {at: 95s, event: operator, action: cap, pool: p, max: 2, lasts: 10min}
+",
+        expect![[r#"
+            # What recordings show, written by `ostler sim --from`.
+            end: 14min
+            providers:
+              provider-1: {}
+            workloads:
+              polars-1:
+                kind: polars
+                pools:
+                  pool-1: {max: 20, provider: provider-1, template: {boot: 5s}}
+            timeline:
+              - {at: 0s, event: query, workers: 3, lasts: 187s}
+              - {at: 5s, event: query, workers: 2, lasts: 182s}
+              - {at: 10s, event: query, workers: 2, lasts: 177s}
+              - {at: 85s, event: operator, action: cap, pool: pool-1, max: 2, lasts: 103s}
+            # first: 3 served, 7 launched
+            # again: 3 served, 7 launched
+        "#]],
+    );
+}

@@ -46,6 +46,11 @@ fn work_gets_the_machines_that_it_needs_and_no_others() {
     check("scaling", 20);
 }
 
+#[test]
+fn kubernetes_clusters_settle_on_cheap_nodes() {
+    check("consolidation", 20);
+}
+
 fn check(folder: &str, fewest: usize) {
     let (paths, next, failed) = (scenarios(folder), AtomicUsize::new(0), Mutex::new(Vec::new()));
     assert!(paths.len() > fewest, "only {} scenarios", paths.len());

@@ -1,0 +1,85 @@
+//! Small Kubernetes clusters whose pods stop changing. Their nodes must stop changing too, and end up no more expensive.
+
+use super::line;
+use crate::random::Random;
+use crate::simulation::{Broken, Simulation};
+use crate::world::START;
+use ostler_config::scenario::load_scenario;
+use ostler_model::Millis;
+use std::path::Path;
+
+/// The pods change only within so many minutes.
+const BUSY_MINUTES: u64 = 20;
+const HOUR: Millis = Millis::secs(3600);
+
+/// The scenario of a seed, with the default settings and without faults.
+pub fn scenario(seed: u64) -> String {
+    let random = &mut Random::stream(seed, "steady");
+    let mut text =
+        format!("seed: {seed}\nend: 3h\nspeed: {{poll: 30s}}\nproviders: {{cloud: {{boots: 60s}}}}\n");
+    text += "workloads:\n  prod:\n    kind: kubernetes\n    pools:\n";
+    let (mut largest, zones) = (0, random.between(1, 2));
+    for n in 0..random.between(1, 3) {
+        let (cpu, gib) = (*random.pick(&[2, 4, 8, 16]), *random.pick(&[2, 4, 8]));
+        let price = (cpu * (35 + 3 * gib) * random.between(85, 115)) as f64 / 1e5;
+        largest = largest.max(cpu);
+        for zone in 0..zones {
+            let size = format!("resources: {{cpu: {cpu}, memory: {}Gi}}, price: {price}", cpu * gib);
+            line(
+                &mut text,
+                format_args!(
+                    "      p{n}-{zone}: {{provider: cloud, max: 60, {size}, labels: {{zone: z{zone}}}}}"
+                ),
+            );
+        }
+    }
+    text += "timeline:\n";
+    for app in 0..random.between(2, 6) {
+        let cpu = (*random.pick(&[250, 500, 1000, 1500, 2000, 3000, 5000])).min(largest * 750);
+        let memory = (cpu * random.pick(&[1, 2, 4])).min(largest * 1500);
+        let rule = random.pick(&["", "", "", ", spread: zone", ", anti_affinity: kubernetes.io/hostname"]);
+        let pods = format!("event: pods, app: app{app}, requests: {{cpu: {cpu}m, memory: {memory}Mi}}{rule}");
+        for _ in 0..random.between(1, 2) {
+            let (at, replicas) = (random.between(0, BUSY_MINUTES), random.between(1, 6));
+            line(&mut text, format_args!("  - {{at: {at}min, {pods}, replicas: {replicas}}}"));
+        }
+    }
+    text
+}
+
+/// Plays it. Once all pods run, the cluster has an hour to settle, and is then watched until the end.
+///
+/// # Errors
+/// The first promise that did not hold.
+///
+/// # Panics
+/// If the text is no scenario.
+pub fn play(text: &str, trace: bool) -> (Result<(), Broken>, Simulation) {
+    let scenario =
+        load_scenario(text, Path::new("scenario")).unwrap_or_else(|problems| panic!("{problems}\n{text}"));
+    let mut simulation = Simulation::new(scenario);
+    simulation.trace.wanted = trace;
+    (settles(&mut simulation), simulation)
+}
+
+fn settles(simulation: &mut Simulation) -> Result<(), Broken> {
+    let waits = |simulation: &Simulation| crate::Score::of(&simulation.world).waiting > 0;
+    let price =
+        |simulation: &Simulation| simulation.world.sites.values().map(|site| site.price.0).sum::<u64>();
+    simulation.run_until(START + Millis::secs(BUSY_MINUTES * 60 + 30))?;
+    while waits(simulation) && simulation.world.now < START + HOUR {
+        simulation.run_until(simulation.world.now + Millis::secs(30))?;
+    }
+    let (since, before) = (simulation.world.now, price(simulation));
+    simulation.run()?;
+    let what = match price(simulation) {
+        _ if simulation.changed_at > since + HOUR => {
+            "the cluster still changes an hour after all pods ran".to_owned()
+        }
+        after if after > before => {
+            format!("the settled cluster costs {after} millionths an hour, {before} before")
+        }
+        _ => return Ok(()),
+    };
+    Err(Broken { at: simulation.changed_at, check: "settles", what })
+}
