@@ -1,4 +1,4 @@
-# The permissions that Ostler needs in the namespace of your Cluster API machines, in the management cluster (docs/cluster-api.md).
+# The permissions that Ostler needs in the namespace of your Cluster API machines, in the management cluster (docs/providers/cluster-api.md).
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: ostler}

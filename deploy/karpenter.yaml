@@ -1,4 +1,4 @@
-# The permissions that Ostler needs in addition to deploy/rbac.yaml to get nodes from Karpenter (docs/karpenter.md).
+# The permissions that Ostler needs in addition to deploy/rbac.yaml to get nodes from Karpenter (docs/providers/karpenter.md).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: ostler-karpenter}

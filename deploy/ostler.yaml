@@ -7,7 +7,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: ostler, namespace: ostler}
 data:
-  # See docs/kubernetes.md and docs/reference/configuration.md. Put your provider and your pools here.
+  # See docs/guides/kubernetes.md and docs/reference/configuration.md. Put your provider and your pools here.
   ostler.yaml: |
     workloads:
       cluster:

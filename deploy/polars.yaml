@@ -2,7 +2,7 @@
 #
 #   kubectl apply --namespace polars -f deploy/polars.yaml
 #
-# docs/polars.md explains it.
+# docs/guides/polars.md explains it.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: ostler}

@@ -2,7 +2,7 @@
 #
 #   ostler run -f examples/kubernetes.yaml
 #
-# For real nodes, replace the provider (docs/providers.md).
+# For real nodes, replace the provider (docs/providers/README.md).
 #
 # Editors: yaml-language-server: $schema=../docs/reference/ostler.schema.json
 workloads:

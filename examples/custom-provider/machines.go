@@ -1,4 +1,4 @@
-// A provider for Ostler in Go (docs/custom-provider.md), as a command or as a webhook:
+// A provider for Ostler in Go (docs/providers/custom.md), as a command or as a webhook:
 //
 //	go build machines.go
 //	./machines list|launch|terminate        with a JSON request on standard input

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A provider for Ostler in Python (docs/custom-provider.md), as a command or as a webhook:
+"""A provider for Ostler in Python (docs/providers/custom.md), as a command or as a webhook:
 
     machines.py list|launch|terminate        with a JSON request on standard input
     TOKEN=secret machines.py serve 8100      on port 8100 of this host

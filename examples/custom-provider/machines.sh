@@ -1,5 +1,5 @@
 #!/bin/sh
-# A provider for Ostler in a few lines of shell (docs/custom-provider.md). Its machines are processes on this host: replace `setsid` and `kill` with your own
+# A provider for Ostler in a few lines of shell (docs/providers/custom.md). Its machines are processes on this host: replace `setsid` and `kill` with your own
 # commands.
 set -eu
 dir=${MACHINES:-/var/tmp/machines}

@@ -281,16 +281,16 @@ fn alerts_and_dashboard_use_metrics_that_exist() {
 
 #[test]
 fn every_alert_has_advice() {
-    let page = text("docs/monitoring.md");
+    let page = text("docs/guides/monitoring.md");
     let alerts = text("deploy/helm/ostler/monitoring/alerts.yaml");
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(page.contains(&format!("`{alert}`")), "docs/monitoring.md does not name {alert}");
+        assert!(page.contains(&format!("`{alert}`")), "docs/guides/monitoring.md does not name {alert}");
     }
 }
 
 #[test]
 fn each_manual_starts_with_what_you_have_type_and_see() {
-    for page in ["docs/kubernetes.md", "docs/ray.md", "docs/polars.md"] {
+    for page in ["docs/guides/kubernetes.md", "docs/guides/ray.md", "docs/guides/polars.md"] {
         let text = text(page);
         let first = text.split("\n## ").nth(1).expect("a section");
         let places = ["**You have", "**You type", "**You see"].map(|words| first.find(words));

@@ -18,7 +18,7 @@ workloads:
         price: 0.19
 
 providers:
-  # Simulated nodes need no cloud account. docs/providers.md lists the providers of real machines.
+  # Simulated nodes need no cloud account. docs/providers/README.md lists the providers of real machines.
   trial: {type: kwok}
 
 # To allow `ostler pause`, `drain`, `protect` and `cap`, create a token and name it here:

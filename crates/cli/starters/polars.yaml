@@ -15,7 +15,7 @@ workloads:
       worker: {provider: here, min: 0, max: 4}
 
 providers:
-  # docs/providers.md lists the providers of real machines.
+  # docs/providers/README.md lists the providers of real machines.
   here:
     type: process
     # Replace this with the command that starts a Polars worker in the foreground.

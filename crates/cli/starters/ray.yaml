@@ -19,7 +19,7 @@ workloads:
       small: {provider: here, resources: {CPU: 1}, min: 0, max: 4}
 
 providers:
-  # docs/providers.md lists the providers of real machines.
+  # docs/providers/README.md lists the providers of real machines.
   here:
     type: process
     # Starts one worker in the foreground. Ostler sets the variables from the worker's pool.

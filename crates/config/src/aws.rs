@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 use std::path::PathBuf;
 
 settings! {
-    /// Launches an EC2 instance for each machine. `docs/aws.md` shows how, and which permissions Ostler needs.
+    /// Launches an EC2 instance for each machine. `docs/providers/aws.md` shows how, and which permissions Ostler needs.
     struct AwsConfig("providers.NAME (type: aws)") {
         /// The region, such as `eu-central-1`.
         region: String = required;
@@ -19,7 +19,7 @@ settings! {
         /// Marks the instances of this Ostler, as the tag `ostler-site`. Set it if several of them use the same account.
         site: String = ("the provider's name");
         /// Profile in `~/.aws/config` or `~/.aws/credentials`.
-        profile: Option<String> = ("`$AWS_PROFILE`; see `docs/aws.md`");
+        profile: Option<String> = ("`$AWS_PROFILE`; see `docs/providers/aws.md`");
         /// Where EC2's API is, if you use an endpoint of your own.
         endpoint: Option<Url> = ("AWS's own for the region");
         /// File with on-demand prices, for pools without a `price`. Each line names an instance type and its price per hour:

@@ -4,7 +4,7 @@ use crate::kubernetes::KubeConnection;
 use crate::settings::settings;
 
 settings! {
-    /// Scales MachineDeployments and MachineSets of Cluster API. `docs/cluster-api.md` shows how.
+    /// Scales MachineDeployments and MachineSets of Cluster API. `docs/providers/cluster-api.md` shows how.
     struct ClusterApiConfig("providers.NAME (type: cluster-api)") {
         /// How to reach the API server of the management cluster.
         connection: KubeConnection = flat;

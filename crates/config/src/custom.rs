@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 settings! {
-    /// Your own command lists, launches and terminates machines. `docs/custom-provider.md` shows how to write one.
+    /// Your own command lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
     struct ExecConfig("providers.NAME (type: exec)") {
         /// The command: a text for `/bin/sh`, or a list of words to run without a shell. Its last argument is `list`, `launch` or
         /// `terminate`.
@@ -24,7 +24,7 @@ settings! {
         calls: CallsConfig = flat;
     }
 
-    /// Your own HTTP endpoint lists, launches and terminates machines. `docs/custom-provider.md` shows how to write one.
+    /// Your own HTTP endpoint lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
     struct WebhookConfig("providers.NAME (type: webhook)") {
         /// Where it is. Ostler sends `POST` requests to `URL/list`, `URL/launch` and `URL/terminate`.
         url: Url = required;

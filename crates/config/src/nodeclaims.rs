@@ -7,7 +7,7 @@ use ostler_model::kube::Taint;
 use serde_json::Value as Json;
 
 settings! {
-    /// Creates a NodeClaim for each node, which the Karpenter of the cluster launches. `docs/karpenter.md` shows how.
+    /// Creates a NodeClaim for each node, which the Karpenter of the cluster launches. `docs/providers/karpenter.md` shows how.
     struct NodeClaimsConfig("providers.NAME (type: nodeclaims)") {
         /// How to reach the API server.
         connection: KubeConnection = flat;

@@ -9,7 +9,7 @@ use ostler_model::Millis;
 use serde_json::Value as Json;
 
 settings! {
-    /// Creates a pod for each machine, in a Kubernetes cluster. `docs/polars.md` shows how.
+    /// Creates a pod for each machine, in a Kubernetes cluster. `docs/guides/polars.md` shows how.
     struct PodsConfig("providers.NAME (type: pods)") {
         /// How to reach the API server.
         connection: KubeConnection = flat;

@@ -41,7 +41,7 @@ one_of! {
         Webhook(WebhookConfig) = "webhook";
     }
     not yet: "azure" "gcp" "kubernetes",
-        "for Ray, use `type: ray`; for nodes of Kubernetes, `nodeclaims` or `cluster-api`. `docs/providers.md` compares all types"
+        "for Ray, use `type: ray`; for nodes of Kubernetes, `nodeclaims` or `cluster-api`. `docs/providers/README.md` compares all types"
 }
 
 settings! {

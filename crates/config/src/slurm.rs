@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 settings! {
-    /// Submits a Slurm job for each machine. `docs/slurm.md` shows how.
+    /// Submits a Slurm job for each machine. `docs/providers/slurm.md` shows how.
     struct SlurmConfig("providers.NAME (type: slurm)") {
         /// What a job runs: a text for `/bin/sh`, or a list of words to run without a shell. It must stay in the foreground
         /// for as long as the machine lives.

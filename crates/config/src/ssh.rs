@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 settings! {
-    /// Uses hosts of your own. Ostler logs in to them over SSH, and uses each for one machine at a time. See `docs/ssh.md`.
+    /// Uses hosts of your own. Ostler logs in to them over SSH, and uses each for one machine at a time. See `docs/providers/ssh.md`.
     struct SshConfig("providers.NAME (type: ssh)") {
         /// The hosts, as `HOST`, `USER@HOST` or `HOST:PORT`. The first ones are used first.
         hosts: Vec<Arc<str>> = required;
@@ -27,7 +27,7 @@ settings! {
         state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
     }
 
-    /// Uses a node provider of Ray: a cloud that `ray up` knows, or a Python class of your own. Needs Ray on this host. See `docs/ray.md`.
+    /// Uses a node provider of Ray: a cloud that `ray up` knows, or a Python class of your own. Needs Ray on this host. See `docs/guides/ray.md`.
     struct RayNodesConfig("providers.NAME (type: ray)") {
         /// The `provider` section of a Ray cluster file, such as `{type: aws, region: us-west-2}`.
         provider: Hidden = required;

@@ -175,7 +175,7 @@ fn a_refused_drain_is_repeated_with_growing_delays() {
     assert_eq!(waits, [0, 1, 2, 4, 8, 16, 32, 60, 60, 0]);
 }
 
-/// Ray never takes a drain back; a Kubernetes cluster does (`docs/adr/0007-kubernetes-nodes.md`).
+/// Ray never takes a drain back; a Kubernetes cluster does (`docs/internals/adr/0007-kubernetes-nodes.md`).
 #[test]
 fn a_drain_can_be_taken_back() {
     let drain = Event::DrainRequested { cause: EndCause::Underused, deadline: None };

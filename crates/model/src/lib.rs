@@ -2,7 +2,7 @@
 //!
 //! Nothing here decides anything. Every other crate uses these types, so nothing has to be translated between crates.
 //! All of them derive `serde`: a recording is these types as JSON with the number of its format (crate `ostler-wire`;
-//! see `docs/adr/0002-model-derives-serde.md`).
+//! see `docs/internals/adr/0002-model-derives-serde.md`).
 #![no_std]
 
 extern crate alloc;

@@ -87,9 +87,9 @@ pub struct IdleStop {
 pub enum WorkloadPolicy {
     /// Nodes for tasks, actors and placement groups.
     Ray(RayPolicy),
-    /// As many workers as the scheduler requests (`docs/adr/0006-targets.md`).
+    /// As many workers as the scheduler requests (`docs/internals/adr/0006-targets.md`).
     Polars(PolarsPolicy),
-    /// A node for every pod, by the filters of kube-scheduler (`docs/kubernetes.md`).
+    /// A node for every pod, by the filters of kube-scheduler (`docs/guides/kubernetes.md`).
     Kubernetes(Box<KubePolicy>),
 }
 
@@ -133,7 +133,7 @@ pub struct PolarsPolicy {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scoring {
-    /// Ray's documented scoring, with its oddities repaired (`docs/ray-differences.md`).
+    /// Ray's documented scoring, with its oddities repaired (`docs/internals/ray-differences.md`).
     #[default]
     Ray,
     /// Every decision as Ray 2.60.0 makes it.

@@ -130,8 +130,10 @@ impl Api {
             .body(());
         let (mut head, ()) = request.map_err(|error| failed(action, &error.to_string()))?.into_parts();
         self.signer.sign(&mut head, None).await.map_err(|error| {
-            let message =
-                format!("no AWS credentials found{}. docs/aws.md says where Ostler looks", cause(&error));
+            let message = format!(
+                "no AWS credentials found{}. docs/providers/aws.md says where Ostler looks",
+                cause(&error)
+            );
             ProviderError::new(FailureClass::Denied, "OSTLER-P821", message)
         })?;
         Ok(Request::from_parts(head, body.into_bytes()))

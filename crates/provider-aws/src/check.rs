@@ -4,7 +4,7 @@ use crate::api::{Api, Parameters};
 use ostler_provider::ProviderError;
 use serde::de::IgnoredAny;
 
-/// No instance has this id. The policy in `docs/aws.md` names it, because it has no tag that a condition could match.
+/// No instance has this id. The policy in `docs/providers/aws.md` names it, because it has no tag that a condition could match.
 const NO_INSTANCE: &str = "i-00000000000000000";
 
 /// Asks whether Ostler may terminate an instance of its own, or if it has none, any instance.

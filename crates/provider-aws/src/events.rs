@@ -116,7 +116,7 @@ impl Events {
             {
                 let is_about_key = reason.code == "Client.InternalError" || reason.code.contains("KMS");
                 let hint = if is_about_key {
-                    ". If its volumes are encrypted, Ostler needs the KMS permissions in docs/aws.md"
+                    ". If its volumes are encrypted, Ostler needs the KMS permissions in docs/providers/aws.md"
                 } else {
                     ""
                 };

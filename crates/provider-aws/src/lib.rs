@@ -3,7 +3,7 @@
 //! `launch.rs`, `network.rs` and `user_data.rs` say how instances are asked for, and `runs.rs` asks. `map.rs` reads instances back, `events.rs`
 //! follows what AWS does to them, and `refusal.rs` says what AWS's refusals mean. `api.rs` signs and sends the calls, and `batch.rs` makes one
 //! call of several. `group.rs` gets instances from Auto Scaling groups, `market.rs` knows sizes and prices, and `provider.rs` keeps the promises
-//! of the provider contract. `docs/aws.md` is for users.
+//! of the provider contract. `docs/providers/aws.md` is for users.
 
 mod api;
 mod batch;

@@ -147,7 +147,9 @@ impl Refusal {
                 let denied = message.split_once("to perform: ").map(|(_, rest)| rest);
                 let denied = denied.and_then(|rest| rest.split(" because ").next());
                 let denied = denied.map_or_else(|| (*action).to_owned(), str::to_owned);
-                format!("AWS does not let Ostler use {denied}. Grant it the permissions in docs/aws.md")
+                format!(
+                    "AWS does not let Ostler use {denied}. Grant it the permissions in docs/providers/aws.md"
+                )
             }
             () if self.rejects_login() => format!("AWS does not accept the credentials: {message}"),
             () if message.starts_with("Network interfaces and an instance-level subnet") => format!(
@@ -263,7 +265,7 @@ mod tests {
         ];
         let text: Vec<_> = text.iter().map(|refusal| refusal.error().to_string()).collect();
         expect![[r#"
-            AWS does not let Ostler use ec2:RunInstances on resource: arn:aws:ec2:eu-central-1:1:instance/*. Grant it the permissions in docs/aws.md (UnauthorizedOperation) [OSTLER-P822]
+            AWS does not let Ostler use ec2:RunInstances on resource: arn:aws:ec2:eu-central-1:1:instance/*. Grant it the permissions in docs/providers/aws.md (UnauthorizedOperation) [OSTLER-P822]
             AWS does not accept the credentials: AWS was not able to validate the provided access credentials (AuthFailure) [OSTLER-P822]
             RunInstances: The image id '[ami-1]' does not exist (InvalidAMIID.NotFound) [OSTLER-P822]"#]].assert_eq(&text.join("\n"));
     }

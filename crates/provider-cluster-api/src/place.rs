@@ -46,7 +46,7 @@ struct Template {
 }
 
 pub(crate) fn failed(what: &str, error: &kube::Error) -> ProviderError {
-    let error = KubeError::new(what, error, "the permissions in docs/cluster-api.md");
+    let error = KubeError::new(what, error, "the permissions in docs/providers/cluster-api.md");
     ProviderError::new(error.cause.class(), "OSTLER-P642", error.message)
 }
 
@@ -141,7 +141,7 @@ impl Place {
         let plural = group.groups.resource_url().rsplit('/').next().unwrap_or_default();
         let wanted = [plural, "machines"]
             .map(|kind| Permission::new("patch", &self.api_group, kind, Some(&self.namespace)));
-        let allowed = require(&self.client, wanted.into(), "docs/cluster-api.md").await;
+        let allowed = require(&self.client, wanted.into(), "docs/providers/cluster-api.md").await;
         allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P642", error.message))
     }
 

@@ -1,6 +1,6 @@
 //! Machines from your own command or webhook, which can `list`, `launch` and `terminate`.
 //!
-//! `docs/custom-provider.md` describes the protocol for the people who write one. Here, `provider.rs` keeps the promises of the
+//! `docs/providers/custom.md` describes the protocol for the people who write one. Here, `provider.rs` keeps the promises of the
 //! provider contract on top of it, `map.rs` translates JSON, and `command.rs` and `webhook.rs` make the calls.
 
 mod command;

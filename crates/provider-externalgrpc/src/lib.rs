@@ -5,7 +5,7 @@
 //!
 //! If the ledger is lost, machines stay, and are adopted. What has no word in the protocol is not there: tags
 //! of the user, variables for joining, and the time at which a machine was made. Prices, templates and
-//! options of groups are not asked for. `docs/externalgrpc.md` is the page for those who use it.
+//! options of groups are not asked for. `docs/providers/externalgrpc.md` is the page for those who use it.
 //!
 //! | file | holds |
 //! |---|---|

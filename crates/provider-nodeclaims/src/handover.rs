@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 const POLL: Duration = Duration::from_secs(1);
-const NEEDS: &str = "the permissions for `ostler handover` in docs/karpenter.md";
+const NEEDS: &str = "the permissions for `ostler handover` in docs/providers/karpenter.md";
 /// The prefixes of the annotations `do-not-disrupt` and `safe-to-evict`.
 const PREFIXES: [&str; 3] = ["ostler.dev", "karpenter.sh", "cluster-autoscaler.kubernetes.io"];
 

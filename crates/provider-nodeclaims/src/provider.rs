@@ -61,7 +61,7 @@ impl NodeClaimsProvider {
         wanted.extend(
             ["get", "list", "create"].map(|verb| Permission::new(verb, "", "events", Some("default"))),
         );
-        let allowed = require(&self.client, wanted, "docs/karpenter.md").await;
+        let allowed = require(&self.client, wanted, "docs/providers/karpenter.md").await;
         allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P622", error.message))
     }
 
@@ -104,7 +104,7 @@ impl NodeClaimsProvider {
 }
 
 fn failed(what: &str, error: &kube::Error) -> ProviderError {
-    let error = KubeError::new(what, error, "the permissions in docs/karpenter.md");
+    let error = KubeError::new(what, error, "the permissions in docs/providers/karpenter.md");
     let advice = if error.cause == Cause::UnknownKind { " Install Karpenter first" } else { "" };
     ProviderError::new(error.cause.class(), "OSTLER-P622", error.message + advice)
 }

@@ -121,7 +121,7 @@ fn objects() -> Vec<Value> {
 fn each_node_pool_keeps_its_settings_and_gets_only_offerings_that_are_sold() {
     expect![[r##"
         # Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
-        # docs/karpenter.md shows how to switch with `ostler handover`, and how to go back.
+        # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
         # Not converted, or not exactly:
         # - NodePool general: `minValues` of karpenter.k8s.aws/instance-generation is left out. Ostler asks for one offering at a time, and tries others if it is refused

@@ -79,7 +79,7 @@ impl PodsProvider {
 
     fn failed(&self, what: &str, error: &kube::Error) -> ProviderError {
         let what = format!("{what} in namespace {}", self.namespace);
-        let error = KubeError::new(&what, error, "the permissions in docs/polars.md");
+        let error = KubeError::new(&what, error, "the permissions in docs/guides/polars.md");
         ProviderError::new(error.cause.class(), "OSTLER-P605", error.message)
     }
 
@@ -161,7 +161,7 @@ impl PodsProvider {
         if uses_deployments {
             wanted.push(needs("get", "apps", "deployments"));
         }
-        let allowed = require(&self.client, wanted, "docs/polars.md").await;
+        let allowed = require(&self.client, wanted, "docs/guides/polars.md").await;
         allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P605", error.message))
     }
 }

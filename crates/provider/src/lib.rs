@@ -3,7 +3,7 @@
 //! A provider can [list](Provider::list), [launch](Provider::launch) and [terminate](Provider::terminate) machines, and decides nothing. It
 //! says what it can do ([`Capabilities`]), and of which class its errors are ([`ProviderError`]). It recognises its machines by their
 //! [`tags`]. [`fake`] is a cloud in memory for tests, and `conformance` (a feature) has the tests that every provider must pass.
-//! `docs/recipes/add-a-provider.md` shows how to write one.
+//! `docs/internals/recipes/add-a-provider.md` shows how to write one.
 
 mod clock;
 #[cfg(feature = "conformance")]

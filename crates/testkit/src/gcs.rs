@@ -1,5 +1,5 @@
 //! A GCS of Ray in memory: it answers what its script says, keeps what it was told, and has the faults of the
-//! real one. Behaviour as measured in `docs/ray-wire.md`.
+//! real one. Behaviour as measured in `docs/internals/ray-wire.md`.
 
 use ostler_workload_ray::proto::autoscaler::autoscaler_state_service_server as autoscaler_service;
 use ostler_workload_ray::proto::autoscaler::{

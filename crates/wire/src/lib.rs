@@ -1,4 +1,4 @@
-//! Versioned formats. The words inside are the model's own (`docs/adr/0002-model-derives-serde.md`); what is
+//! Versioned formats. The words inside are the model's own (`docs/internals/adr/0002-model-derives-serde.md`); what is
 //! here is the envelope: which format it is, and what to say of one that cannot be read.
 
 mod error;

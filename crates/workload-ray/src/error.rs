@@ -41,7 +41,7 @@ pub(crate) fn explain(address: &str, call: &str, status: &Status) -> WorkloadErr
         Code::Unauthenticated | Code::PermissionDenied => denied(
             "ray.auth",
             format!(
-                "Ray's GCS at {address} rejected the token ({said}). Set the cluster's token, see docs/ray.md"
+                "Ray's GCS at {address} rejected the token ({said}). Set the cluster's token, see docs/guides/ray.md"
             ),
         ),
         Code::ResourceExhausted => WorkloadError::new(

@@ -33,7 +33,7 @@ const CONVERT: &str = "init --from-karpenter -f nodes.yaml --instance-types type
 fn node_pools_are_read_from_a_file() {
     world(NODE_POOL).check(CONVERT, expect![[r##"
         # Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
-        # docs/karpenter.md shows how to switch with `ostler handover`, and how to go back.
+        # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
         # Not converted, or not exactly:
         # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
@@ -142,7 +142,7 @@ metadata:
 spec: {clusterName: prod}
 ";
     world(deployment).check("init --from-cluster-api -f .", expect![[r##"
-        # Nodes from Cluster API, see docs/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
+        # Nodes from Cluster API, see docs/providers/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
         # Before you start Ostler without --shadow, stop Cluster Autoscaler.
         workloads:
           cluster:

@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-/// Up to KubeRay 1.6 the command is fixed. Later ones take it from the RayCluster, as `docs/kuberay.md` shows.
+/// Up to KubeRay 1.6 the command is fixed. Later ones take it from the RayCluster, as `docs/guides/kuberay.md` shows.
 #[test]
 fn ostler_understands_kuberay() {
-    let page = include_str!("../../../../docs/kuberay.md");
+    let page = include_str!("../../../../docs/guides/kuberay.md");
     let words = |key: &str| {
         let line = page.lines().find_map(|line| line.trim().strip_prefix(key));
         let list = line

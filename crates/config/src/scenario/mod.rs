@@ -1,4 +1,4 @@
-//! Scenario files: a world, and what happens in it over time. `ostler-sim` plays them; `docs/scenarios.md` explains them.
+//! Scenario files: a world, and what happens in it over time. `ostler-sim` plays them; `docs/guides/scenarios.md` explains them.
 
 mod change;
 mod events;
@@ -290,7 +290,7 @@ pub fn scenario_schema() -> Json {
 pub fn scenario_page() -> String {
     let mut page = String::from(
         "# Scenarios\n\nThis page is generated from the declarations in `crates/config/src/scenario`. Start with \
-         [Write a scenario](../scenarios.md). The settings of `workloads` are those of [`ostler.yaml`](configuration.md).\n",
+         [Write a scenario](../guides/scenarios.md). The settings of `workloads` are those of [`ostler.yaml`](configuration.md).\n",
     );
     let mut world = Section::of::<World>();
     world.settings.iter_mut().filter(|setting| setting.spec.name == "workloads").for_each(|setting| {

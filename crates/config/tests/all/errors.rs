@@ -314,7 +314,7 @@ extra: 1
               --> ostler.yaml:29:17
             29 |   cloud: {type: gcp, region: somewhere}
                |                 ^^^
-             hint: for Ray, use `type: ray`; for nodes of Kubernetes, `nodeclaims` or `cluster-api`. `docs/providers.md` compares all types
+             hint: for Ray, use `type: ray`; for nodes of Kubernetes, `nodeclaims` or `cluster-api`. `docs/providers/README.md` compares all types
 
             error: `store.path` must not be empty [OSTLER-C015]
               --> ostler.yaml:30:15

@@ -35,7 +35,7 @@ fn examples_are_accepted() {
 
 #[test]
 fn the_page_about_aws_shows_whole_files() {
-    let file = root().join("docs/aws.md");
+    let file = root().join("docs/providers/aws.md");
     let text = read_to_string(&file).expect("a text");
     let blocks = text.split("```yaml\n").skip(1).filter_map(|block| block.split("```").next());
     let files: Vec<_> = blocks.filter(|block| block.starts_with("workloads:")).collect();

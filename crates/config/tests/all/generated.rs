@@ -29,14 +29,17 @@ fn codes_are_unique() {
 
 #[test]
 fn the_page_of_providers_has_every_type() {
-    let page = std::fs::read_to_string("../../docs/providers.md").expect("the page is there");
+    let page = std::fs::read_to_string("../../docs/providers/README.md").expect("the page is there");
     let (guide, table) = page.split_once("| type |").expect("a table with a row for each type");
     let schema = schema();
     let types = schema["properties"]["providers"]["additionalProperties"]["oneOf"].as_array();
     for one in types.expect("one schema for each type") {
         let name = one["properties"]["type"]["const"].as_str().expect("a name");
         assert!(table.contains(&format!("| `{name}` |")), "{name}: its tests call `conformance::documented`");
-        assert!(guide.contains(&format!("`{name}`")), "docs/providers.md does not say when to use {name}");
+        assert!(
+            guide.contains(&format!("`{name}`")),
+            "docs/providers/README.md does not say when to use {name}"
+        );
     }
 }
 

@@ -29,7 +29,7 @@ impl Running {
         assert!(python.exists(), "there is no stand-in for AWS: run `make moto-env`");
         let mut process = Command::new(python)
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/aws/cloud.py"))
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/aws.md"))
+            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/providers/aws.md"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

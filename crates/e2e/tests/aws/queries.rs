@@ -5,7 +5,7 @@ use std::process::Command;
 
 /// The script that follows `introduction` on the page, up to the program.
 pub(crate) fn user_data(introduction: &str) -> &'static str {
-    let page = include_str!("../../../../docs/aws.md");
+    let page = include_str!("../../../../docs/providers/aws.md");
     let script = page.split(&format!("{introduction}:\n\n```sh\n")).nth(1).expect("it is on the page");
     script.split("exec ").next().expect("it ends with the program")
 }

@@ -271,7 +271,7 @@ fn a_wrong_token() {
     wrong.start();
     wait_for("the refusal", || wrong.get("/readyz").filter(|(_, said)| said.contains("rejected the token")));
     let log = wrong.log();
-    assert!(log.contains("Set the cluster's token, see docs/ray.md [ray.auth]"), "{log}");
+    assert!(log.contains("Set the cluster's token, see docs/guides/ray.md [ray.auth]"), "{log}");
     assert!(!log.contains("ffffffffffffffff"), "the token is in the log");
     drop(wrong);
     step("Ostler with the right token; its machine joins");

@@ -92,7 +92,7 @@ async fn a_shadow_goes_on_with_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_example_of_the_manual_shows_what_it_says() {
-    let page = include_str!("../../../../docs/kubernetes.md");
+    let page = include_str!("../../../../docs/guides/kubernetes.md");
     let example = page.split("```").find_map(|block| block.strip_prefix("yaml")).expect("an example");
     let mut config: serde_json::Value = serde_saphyr::from_str(example).expect("YAML");
     let mut world = World::without_ostler(&[]).await;

@@ -1,4 +1,4 @@
-//! From a real Karpenter to Ostler and back, with the commands of docs/karpenter.md as they are printed.
+//! From a real Karpenter to Ostler and back, with the commands of docs/providers/karpenter.md as they are printed.
 
 use crate::nodeclaims::{Cluster, KUBELETS};
 use ostler_e2e::ostler_binary;
@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::process::Command;
 
-const PAGE: &str = include_str!("../../../../docs/karpenter.md");
+const PAGE: &str = include_str!("../../../../docs/providers/karpenter.md");
 const PATIENCE: Duration = Duration::from_secs(180);
 /// The pods that the disruption budget keeps.
 const AVAILABLE: usize = 2;

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import ray
 
-MANUAL = (Path(__file__).parents[4] / "docs/ray.md").read_text().splitlines()
+MANUAL = (Path(__file__).parents[4] / "docs/guides/ray.md").read_text().splitlines()
 BEGUN = time.monotonic()
 
 

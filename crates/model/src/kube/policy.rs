@@ -212,7 +212,7 @@ const fn default_max_unready_percent() -> u32 {
 }
 
 impl Default for KubePolicy {
-    /// The defaults that `docs/kubernetes.md` sets beside Cluster Autoscaler's and Karpenter's.
+    /// The defaults that `docs/guides/kubernetes.md` sets beside Cluster Autoscaler's and Karpenter's.
     fn default() -> Self {
         Self {
             expander: Expander::Cost,

@@ -3,7 +3,7 @@
 //! The steps, each of which sees what the earlier ones placed: outdated machines go, pools are brought between their
 //! minimum and maximum, then come `request_resources` (on whole machines), placement groups and tasks (on what is free,
 //! then on new machines), and idle machines go last. Placing is greedy, so several plans are made, Ray's own among
-//! them, and the best is taken ([`choose`]). `docs/ray-differences.md` says where and why this differs from Ray 2.60.0.
+//! them, and the best is taken ([`choose`]). `docs/internals/ray-differences.md` says where and why this differs from Ray 2.60.0.
 //!
 //! Equal machines and equal requests are one entry with a count, and no float decides.
 #![deny(clippy::float_arithmetic)]

@@ -1,4 +1,4 @@
-//! What `ray` launches beside Ray 2.60.0, and what it does where Ray is odd; both are in `docs/ray-differences.md`.
+//! What `ray` launches beside Ray 2.60.0, and what it does where Ray is odd; both are in `docs/internals/ray-differences.md`.
 //!
 //! `UPDATE_EXPECT=1` writes the figures anew. `RAY_CASES=FILE[:FILE]` prints those of other cases.
 #![allow(clippy::print_stdout, reason = "figures, for who asks for them")]
@@ -102,7 +102,7 @@ fn figures_are_in_the_document() {
         return;
     }
     let figures = figures(&["cases", "sequences", "surprises"].map(data));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/ray-differences.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/ray-differences.md");
     let text = read_to_string(&path).unwrap();
     let (before, rest) = text.split_once(BEGIN).expect("where the figures begin");
     let (old, after) = rest.split_once(END).expect("where the figures end");
@@ -113,17 +113,19 @@ fn figures_are_in_the_document() {
         write(&path, format!("{before}{BEGIN}{figures}{END}{after}")).unwrap();
         return;
     }
-    panic!("docs/ray-differences.md is stale: run the test with UPDATE_EXPECT=1\nwas\n{old}\nis\n{figures}");
+    panic!(
+        "docs/internals/ray-differences.md is stale: run the test with UPDATE_EXPECT=1\nwas\n{old}\nis\n{figures}"
+    );
 }
 
 /// Every surprise has a line in the document.
 #[test]
 fn every_surprise_is_in_the_document() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/ray-differences.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/ray-differences.md");
     let text = read_to_string(path).unwrap();
     let names: Vec<String> = read(&data("surprises")).into_iter().map(|case| case.name).collect();
     let missing: Vec<&String> = names.iter().filter(|name| !text.contains(&format!("`{name}`"))).collect();
-    assert!(missing.is_empty(), "not in docs/ray-differences.md: {missing:?}");
+    assert!(missing.is_empty(), "not in docs/internals/ray-differences.md: {missing:?}");
 }
 
 fn show(problem: &Problem, decision: &Decision) -> String {

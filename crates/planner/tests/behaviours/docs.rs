@@ -22,7 +22,8 @@ fn sources(folder: &Path, out: &mut String) {
 /// The page maps every line to tests by name, or says why not; the names are those of tests that are there.
 #[test]
 fn ray_behaviours_names_tests_that_exist() {
-    let page = fs::read_to_string(docs().join("ray-behaviours.md")).expect("docs/ray-behaviours.md");
+    let page = fs::read_to_string(docs().join("internals/ray-behaviours.md"))
+        .expect("docs/internals/ray-behaviours.md");
     let mut code = String::new();
     sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut code);
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| ")).collect();
@@ -34,7 +35,7 @@ fn ray_behaviours_names_tests_that_exist() {
     for test in page.split('`').skip(1).step_by(2).filter(|word| is_test_name(word)) {
         assert!(
             code.contains(&format!("fn {test}(")),
-            "docs/ray-behaviours.md names {test}, which is no test"
+            "docs/internals/ray-behaviours.md names {test}, which is no test"
         );
         named += 1;
     }

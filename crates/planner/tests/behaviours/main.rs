@@ -1,5 +1,5 @@
 //! What the planner does in each of the situations that Ray's own autoscaler is tested in, and in those that go
-//! wrong there. `docs/ray-behaviours.md` says which test shows which line.
+//! wrong there. `docs/internals/ray-behaviours.md` says which test shows which line.
 
 #[path = "../scenario/mod.rs"]
 mod scenario;

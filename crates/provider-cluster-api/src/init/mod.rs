@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 const STANDARD_GROUP: &str = "cluster.x-k8s.io";
 const MACHINE_POOL: &str = "MachinePool";
 const HEADER: &str = "\
-# Nodes from Cluster API, see docs/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
+# Nodes from Cluster API, see docs/providers/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
 # Before you start Ostler without --shadow, stop Cluster Autoscaler.
 ";
 

@@ -66,7 +66,7 @@ fn annotations_become_pools() {
     ];
     let text = convert(STANDARD_GROUP, &groups);
     expect![[r##"
-        # Nodes from Cluster API, see docs/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
+        # Nodes from Cluster API, see docs/providers/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
         # Before you start Ostler without --shadow, stop Cluster Autoscaler.
         #
         # Not converted, or not exactly:
@@ -109,7 +109,7 @@ fn machine_sets_of_openshift_become_pools() {
     let groups = [group("MachineSet", (1, 5), worker, "machine.openshift.io")];
     let text = convert("machine.openshift.io", &groups);
     expect![[r##"
-        # Nodes from Cluster API, see docs/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
+        # Nodes from Cluster API, see docs/providers/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
         # Before you start Ostler without --shadow, stop Cluster Autoscaler.
         workloads:
           cluster:
@@ -163,7 +163,7 @@ fn options_devices_and_zones_are_converted_or_listed() {
     ];
     let text = convert(STANDARD_GROUP, &objects);
     expect![[r##"
-        # Nodes from Cluster API, see docs/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
+        # Nodes from Cluster API, see docs/providers/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
         # Before you start Ostler without --shadow, stop Cluster Autoscaler.
         #
         # Not converted, or not exactly:

@@ -10,7 +10,7 @@ use tonic::Code;
 const STOCKOUT: (&str, &str, i32) = ("STOCKOUT", "no such machine in zone a", 1);
 
 #[tokio::test]
-async fn k22_what_cannot_be_made_is_refused_and_counts_no_longer() {
+async fn what_cannot_be_made_is_refused_and_counts_no_longer() {
     let place = Place::new(Fleet { failing: Some(STOCKOUT), ..Fleet::default() }).await;
     let provider = place.open().await;
     let error = try_launch(&provider, "i", 1).await.expect_err("it could not be made");
@@ -27,7 +27,7 @@ async fn k22_what_cannot_be_made_is_refused_and_counts_no_longer() {
 }
 
 #[tokio::test]
-async fn k22_a_refused_token_can_be_asked_again() {
+async fn a_refused_token_can_be_asked_again() {
     let place = Place::new(Fleet { failing: Some(("QUOTA", "8 CPUs", 1)), ..Fleet::default() }).await;
     let provider = place.open().await;
     let error = try_launch(&provider, "i", 1).await.expect_err("it could not be made");
@@ -39,7 +39,7 @@ async fn k22_a_refused_token_can_be_asked_again() {
 }
 
 #[tokio::test]
-async fn k22_an_end_of_a_broken_machine_that_is_not_heard_is_asked_again() {
+async fn an_end_of_a_broken_machine_that_is_not_heard_is_asked_again() {
     let place = Place::new(Fleet { failing: Some(STOCKOUT), ..Fleet::default() }).await;
     place.cloud.world(|world| {
         world.fault(
@@ -54,7 +54,7 @@ async fn k22_an_end_of_a_broken_machine_that_is_not_heard_is_asked_again() {
 }
 
 #[tokio::test]
-async fn k28_what_does_not_come_is_taken_back_once() {
+async fn what_does_not_come_is_taken_back_once() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default().with(&["a", "b"]) }).await;
     place.config.timing.patience = ms(100);
     place.config.timeout = ms(2_000);
@@ -84,7 +84,7 @@ async fn k28_what_does_not_come_is_taken_back_once() {
 }
 
 #[tokio::test]
-async fn k28_a_size_whose_answer_was_lost_is_taken_back_once() {
+async fn a_size_whose_answer_was_lost_is_taken_back_once() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default() }).await;
     place.config.timeout = ms(1_000);
     place.config.timing.give_up_after = ms(1_500);
@@ -96,7 +96,7 @@ async fn k28_a_size_whose_answer_was_lost_is_taken_back_once() {
 }
 
 #[tokio::test]
-async fn k28_taking_back_leaves_what_the_cloud_replaces() {
+async fn taking_back_leaves_what_the_cloud_replaces() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default().with(&["a", "b", "c", "d"]) }).await;
     place.config.timeout = ms(1_000);
     place.config.timing.give_up_after = ms(1_500);
@@ -110,7 +110,7 @@ async fn k28_taking_back_leaves_what_the_cloud_replaces() {
 }
 
 #[tokio::test]
-async fn k67_a_repeated_end_lowers_the_size_once() {
+async fn a_repeated_end_lowers_the_size_once() {
     let place = Place::new(Fleet { notices: ms(600), ..Fleet::default() }).await;
     let mut provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j", "k"]).await;
@@ -130,7 +130,7 @@ async fn k67_a_repeated_end_lowers_the_size_once() {
 }
 
 #[tokio::test]
-async fn k67_an_end_whose_answer_was_lost_is_not_asked_again() {
+async fn an_end_whose_answer_was_lost_is_not_asked_again() {
     let mut place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default() }).await;
     place.config.timeout = ms(1_000);
     let provider = place.open().await;
@@ -159,7 +159,7 @@ async fn what_is_heard_late_is_not_asked_for_twice() {
 }
 
 #[tokio::test]
-async fn k28_what_is_taken_back_late_is_taken_back_once() {
+async fn what_is_taken_back_late_is_taken_back_once() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default() }).await;
     place.config.timeout = ms(300);
     place.config.timing.settle = ms(20_000);
@@ -178,7 +178,7 @@ async fn k28_what_is_taken_back_late_is_taken_back_once() {
 }
 
 #[tokio::test]
-async fn k67_an_end_that_was_not_heard_is_asked_again() {
+async fn an_end_that_was_not_heard_is_asked_again() {
     let place = Place::new(Fleet::default()).await;
     let provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j"]).await;
@@ -192,7 +192,7 @@ async fn k67_an_end_that_was_not_heard_is_asked_again() {
 }
 
 #[tokio::test]
-async fn k67_an_end_that_never_comes_is_said_and_costs_no_other_machine() {
+async fn an_end_that_never_comes_is_said_and_costs_no_other_machine() {
     let mut place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default() }).await;
     place.config.timing.ask_again_after = ms(50);
     let provider = place.open().await;
@@ -205,7 +205,7 @@ async fn k67_an_end_that_never_comes_is_said_and_costs_no_other_machine() {
 }
 
 #[tokio::test]
-async fn k68_what_the_cloud_replaces_is_used_first() {
+async fn what_the_cloud_replaces_is_used_first() {
     let place = Place::new(Fleet { appears: ms(300), ..Fleet::default().with(&["a", "b", "c"]) }).await;
     let provider = place.open().await;
     assert_eq!(listed(&provider).await.len(), 3);

@@ -32,7 +32,7 @@ const FIELDS: [(&str, &[&str]); 5] = [
 ];
 const HEADER: &str = "\
 # Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
-# docs/karpenter.md shows how to switch with `ostler handover`, and how to go back.
+# docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
 ";
 
 /// All NodePools, as the API server has them.

@@ -1,4 +1,4 @@
-//! The table in `docs/providers.md`.
+//! The table in `docs/providers/README.md`.
 
 use crate::Capabilities;
 use ostler_model::Millis;
@@ -7,22 +7,22 @@ use std::path::Path;
 /// Compares the row of a provider type with what the provider can do; `UPDATE_EXPECT=1` writes it. `can` is that of a provider
 /// with default settings.
 pub fn documented(provider_type: &str, can: &Capabilities) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/providers.md");
-    let page = std::fs::read_to_string(&path).expect("docs/providers.md is there");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/providers/README.md");
+    let page = std::fs::read_to_string(&path).expect("docs/providers/README.md is there");
     let name = format!("| `{provider_type}` |");
     let row = format!("{name} {} |", cells(can).join(" | "));
     if page.lines().any(|line| line == row) {
         return;
     }
     let update = std::env::var_os("UPDATE_EXPECT").is_some();
-    assert!(update, "docs/providers.md is out of date: run this test with UPDATE_EXPECT=1\n{row}");
+    assert!(update, "docs/providers/README.md is out of date: run this test with UPDATE_EXPECT=1\n{row}");
     let mut lines: Vec<&str> =
         page.lines().filter(|line| !is_row(line) || !line.starts_with(&name)).collect();
     let head = lines.iter().position(|line| is_head(line)).expect("the table is there") + 2;
     let before =
         lines[head..].iter().take_while(|line| line.starts_with('|') && **line < row.as_str()).count();
     lines.insert(head + before, &row);
-    std::fs::write(&path, lines.join("\n") + "\n").expect("docs/providers.md is written");
+    std::fs::write(&path, lines.join("\n") + "\n").expect("docs/providers/README.md is written");
 }
 
 fn is_head(line: &str) -> bool {

@@ -51,7 +51,7 @@ fn a_pod_too_large_for_every_pool_brings_nothing() {
     assert_eq!(report.unplaced[0].count, 3);
 }
 
-/// [K23] Pods that come one after the other while their node boots are not counted again.
+/// Pods that come one after the other while their node boots are not counted again.
 #[test]
 fn nodes_on_their_way_count() {
     let mut world = small(10);
@@ -65,7 +65,7 @@ fn nodes_on_their_way_count() {
     assert_eq!(world.made(), 2, "{}", world.picture());
 }
 
-/// [K22, K50] A refused pool's pods go elsewhere in the next pass, without new pods.
+/// A refused pool's pods go elsewhere in the next pass, without new pods.
 #[test]
 fn a_refusal_is_answered_elsewhere_at_once() {
     let mut world = KubeWorld::new();
@@ -78,11 +78,11 @@ fn a_refusal_is_answered_elsewhere_at_once() {
     assert_eq!(world.count("on-demand"), 3, "{}", world.picture());
     world.until("ten pods run", minutes(5), |w| w.cluster().placed("web") == 10);
     world.run(minutes(60));
-    assert!(world.asked("spot") <= 60, "[K41] {}", world.picture());
+    assert!(world.asked("spot") <= 60, "{}", world.picture());
     assert_eq!(world.count("on-demand"), 3);
 }
 
-/// [K29] What one pool can give is taken, the rest comes from the next.
+/// What one pool can give is taken, the rest comes from the next.
 #[test]
 fn partial_success_falls_back() {
     let mut world = KubeWorld::new();
@@ -95,7 +95,7 @@ fn partial_success_falls_back() {
     assert_eq!((world.count("spot"), world.count("on-demand")), (5, 5), "{}", world.picture());
 }
 
-/// [K10, K59] A node that never becomes ready is given up, tried elsewhere, and removed.
+/// A node that never becomes ready is given up, tried elsewhere, and removed.
 #[test]
 fn a_node_that_never_becomes_ready_is_replaced_elsewhere() {
     let mut world = KubeWorld::new();
@@ -192,7 +192,7 @@ fn underused_nodes_are_emptied_onto_others() {
     world.until("one node is left", minutes(20), |w| w.machines() == 1 && settled(w));
     let evictions = world.cluster().evictions;
     world.run(minutes(30));
-    assert_eq!(world.cluster().evictions, evictions, "[K35] quiet when converged");
+    assert_eq!(world.cluster().evictions, evictions, "quiet when converged");
 }
 
 /// A budget that allows nothing keeps the node; once it allows again, the node goes.
@@ -282,7 +282,7 @@ fn a_drain_is_taken_back_when_the_room_is_wanted_again() {
     assert_eq!(world.in_state(StateName::Draining), 0, "{}", world.picture());
 }
 
-/// [K34] The minimum holds when there is no load, and comes by itself.
+/// The minimum holds when there is no load, and comes by itself.
 #[test]
 fn minimum_and_maximum_hold() {
     let mut world = small(4);
@@ -296,7 +296,7 @@ fn minimum_and_maximum_hold() {
     assert_eq!(world.machines(), 2, "{}", world.picture());
 }
 
-/// [K71] A large node with one small pod is replaced by a small one, which is there first.
+/// A large node with one small pod is replaced by a small one, which is there first.
 #[test]
 fn a_large_node_is_replaced_by_a_small_one() {
     let mut world = KubeWorld::new();
@@ -308,7 +308,7 @@ fn a_large_node_is_replaced_by_a_small_one() {
     world.until("one small node", minutes(60), |w| w.machines() == 1 && w.count("small") == 1 && settled(w));
     let made = world.made();
     world.run(minutes(60));
-    assert_eq!(world.made(), made, "[K35] no way back\n{}", world.picture());
+    assert_eq!(world.made(), made, "no way back\n{}", world.picture());
 }
 
 /// Ostler is killed in every fifth pass: nothing is doubled, nothing is stuck.
@@ -423,7 +423,7 @@ fn machines_on_their_way_are_for_those_that_they_were_bought_for() {
     assert_eq!((world.count("general"), world.count("other")), (1, 1), "{}", world.picture());
 }
 
-/// [K53] What nodes really let pods use is learnt from the first one: no machine is bought that would be too small,
+/// What nodes really let pods use is learnt from the first one: no machine is bought that would be too small,
 /// and none that is not needed.
 #[test]
 fn what_nodes_are_really_like_is_learnt() {
@@ -453,7 +453,7 @@ fn what_nodes_are_really_like_is_learnt() {
     assert_eq!(world.made(), 2, "{}", world.picture());
 }
 
-/// [K28] What was asked for and is not wanted any more goes as soon as it has come.
+/// What was asked for and is not wanted any more goes as soon as it has come.
 #[test]
 fn what_is_not_wanted_any_more_does_not_stay() {
     let mut world = small(10);

@@ -1,5 +1,4 @@
-//! What users of other autoscalers reported, played out in a virtual Kubernetes cluster; the numbers are those of
-//! `docs/kubernetes.md`.
+//! What users of other autoscalers reported, played out in a virtual Kubernetes cluster.
 
 use ostler_config::scenario::Habits;
 use ostler_lifecycle::StateName;
@@ -36,9 +35,9 @@ fn even(mut app: App, topology: &str) -> App {
     app
 }
 
-/// [K19] A node is made anew: its successor is up before the one pod there is evicted.
+/// A node is made anew: its successor is up before the one pod there is evicted.
 #[test]
-fn k19_the_successor_is_there_before_the_pod_goes() {
+fn the_successor_is_there_before_the_pod_goes() {
     let mut world = small(10);
     world.policy.replace_outdated = true;
     world.pools[0].launch_hash = "old".into();
@@ -53,9 +52,9 @@ fn k19_the_successor_is_there_before_the_pod_goes() {
     assert_eq!((world.made(), world.cluster().evictions), (2, 1), "{}", world.picture());
 }
 
-/// [K19] Two nodes are made anew, with a replica each: one of them is always there.
+/// Two nodes are made anew, with a replica each: one of them is always there.
 #[test]
-fn k19_never_are_all_replicas_away() {
+fn never_are_all_replicas_away() {
     let mut world = small(10);
     world.policy.replace_outdated = true;
     world.pools[0].launch_hash = "old".into();
@@ -68,10 +67,10 @@ fn k19_never_are_all_replicas_away() {
     assert_eq!(world.made(), 4, "{}", world.picture());
 }
 
-/// [K41] A pool of thirty offers that are all sold out does not keep demand from the next pool, and is not asked
+/// A pool of thirty offers that are all sold out does not keep demand from the next pool, and is not asked
 /// again and again.
 #[test]
-fn k41_sold_out_offers_are_not_tried_one_by_one() {
+fn sold_out_offers_are_not_tried_one_by_one() {
     let mut world = KubeWorld::new();
     for n in 0..30 {
         let id = format!("spot-{n:02}");
@@ -90,10 +89,10 @@ fn k41_sold_out_offers_are_not_tried_one_by_one() {
     world.until("it is found", minutes(180), |w| w.count("spot-20") == 1 && w.machines() == 1);
 }
 
-/// [K46] More nodes than a plan tries to replace: each plan begins where the last one ended, planning again at the same
+/// More nodes than a plan tries to replace: each plan begins where the last one ended, planning again at the same
 /// moment begins where that plan did (as all these tests demand), and that alone is no reason to plan without rest.
 #[test]
-fn k46_each_node_has_its_turn() {
+fn each_node_has_its_turn() {
     let mut world = small(230);
     world.pool("tiny", 1, 1, 10, 10);
     world.app("web", App::new("web", 230, 3500, 512));
@@ -109,9 +108,9 @@ fn k46_each_node_has_its_turn() {
     assert_eq!(turns.len(), 3, "{turns:?}");
 }
 
-/// [K49] A job that comes to some node every quarter of an hour does not keep them all.
+/// A job that comes to some node every quarter of an hour does not keep them all.
 #[test]
-fn k49_short_jobs_do_not_keep_every_node() {
+fn short_jobs_do_not_keep_every_node() {
     let mut world = small(20);
     world.kube().unneeded = minutes(60);
     world.app("web", App::new("web", 10, 3000, 512));
@@ -137,9 +136,9 @@ fn k49_short_jobs_do_not_keep_every_node() {
     assert!(world.machines() <= 4, "{}", world.picture());
 }
 
-/// [K53] Nodes turn out larger than they were thought: what is on two of them moves to one.
+/// Nodes turn out larger than they were thought: what is on two of them moves to one.
 #[test]
-fn k53_nodes_that_are_larger_than_thought_are_merged() {
+fn nodes_that_are_larger_than_thought_are_merged() {
     let mut world = small(10);
     let real: Resources = [
         ("cpu", Quantity::units(8)),
@@ -158,9 +157,9 @@ fn k53_nodes_that_are_larger_than_thought_are_merged() {
     assert_eq!(world.made(), 3, "{}", world.picture());
 }
 
-/// [K59] A machine that never becomes a node does not fill the minimum; nor does a node that is lost.
+/// A machine that never becomes a node does not fill the minimum; nor does a node that is lost.
 #[test]
-fn k59_the_minimum_is_of_nodes_that_work() {
+fn the_minimum_is_of_nodes_that_work() {
     let mut world = small(10);
     world.pools[0].min = 3;
     world.habits("general", Habits { never_ready: true, ..KubeWorld::usual() });
@@ -211,9 +210,9 @@ fn a_drain_that_would_wait_for_itself_is_not_begun() {
     assert_eq!((world.machines(), world.cluster().evictions), (2, evictions), "{}", world.picture());
 }
 
-/// [K22, K50] Also where the expander goes by priority, and for all pods at once.
+/// Also where the expander goes by priority, and for all pods at once.
 #[test]
-fn k50_weights_fall_back_at_once() {
+fn weights_fall_back_at_once() {
     let mut world = KubeWorld::new();
     world.kube().expander = Expander::Priority;
     world.pool("spot", 4, 16, 30, 10).priority = 100;
@@ -249,9 +248,9 @@ fn what_the_expander_chose_is_not_undone() {
     }
 }
 
-/// [K61] A node is not removed before the pod that it was bought for runs there, however long the scheduler takes.
+/// A node is not removed before the pod that it was bought for runs there, however long the scheduler takes.
 #[test]
-fn k61_a_node_waits_for_its_pod() {
+fn a_node_waits_for_its_pod() {
     let mut world = small(10);
     world.kube().unneeded = Millis(0);
     world.kube().delay_after_add = Millis(0);

@@ -1,5 +1,5 @@
 //! The judge: does this pod fit on that node? One file for each filter of kube-scheduler, asked in its order; the
-//! first that says no is the reason. `docs/kubernetes-filters.md` says how agreement is measured and what is not
+//! first that says no is the reason. `docs/internals/kubernetes-filters.md` says how agreement is measured and what is not
 //! covered.
 
 mod affinity;

@@ -1,5 +1,4 @@
-//! What users of other autoscalers reported, each with the outcome that is right: the numbers are those of
-//! `docs/kubernetes.md`.
+//! What users of other autoscalers reported, each with the outcome that is right.
 
 use super::apply::{apply, text};
 use super::check;
@@ -12,7 +11,7 @@ use std::fmt::Write;
 use std::time::{Duration, Instant};
 
 #[test]
-fn k01_a_broken_node_of_nobody_stops_no_pool() {
+fn a_broken_node_of_nobody_stops_no_pool() {
     check(
         "pool g-cpu cpu=4 mem=16 max=4
          foreign x1 cpu=1 label.gpu=yes
@@ -34,7 +33,7 @@ fn k01_a_broken_node_of_nobody_stops_no_pool() {
 }
 
 #[test]
-fn k08_hopeless_pods_cost_the_others_nothing() {
+fn hopeless_pods_cost_the_others_nothing() {
     check(
         "pool gpu cpu=8 mem=64 gpu=1 price=3 closed
          pool cpu cpu=8 mem=32 price=0.4
@@ -75,7 +74,7 @@ fn k08_hopeless_pods_cost_the_others_nothing() {
 }
 
 #[test]
-fn k13_pods_that_wait_for_something_else_bring_no_nodes() {
+fn pods_that_wait_for_something_else_bring_no_nodes() {
     check(
         "pool small cpu=4 mem=16
          pods 5 held cpu=1 mem=1 ignored=over-quota
@@ -90,7 +89,7 @@ fn k13_pods_that_wait_for_something_else_bring_no_nodes() {
 
 /// 50 nodes at 30 %, a tenth of them at once: fewer in every plan, 17 in the end.
 #[test]
-fn k16_if_a_repack_exists_it_is_made() {
+fn if_a_repack_exists_it_is_made() {
     let mut text = String::from("policy percent=10\npool n cpu=4 mem=16\n");
     for n in 0..50 {
         writeln!(text, "node n{n:02} n\npods 1 web cpu=1.2 mem=1 on=n{n:02}").unwrap();
@@ -109,7 +108,7 @@ fn k16_if_a_repack_exists_it_is_made() {
 }
 
 #[test]
-fn k20_limits_count_what_exists_comes_and_is_planned() {
+fn limits_count_what_exists_comes_and_is_planned() {
     check(
         "pool a cpu=4 mem=16 max=3
          pods 5 web cpu=1 mem=1 apart=host",
@@ -140,7 +139,7 @@ fn k20_limits_count_what_exists_comes_and_is_planned() {
 }
 
 #[test]
-fn k22_k50_a_pool_that_fails_is_no_capacity_and_the_next_one_serves() {
+fn a_pool_that_fails_is_no_capacity_and_the_next_one_serves() {
     check(
         "policy expander=priority
          pool g-a cpu=4 mem=16 priority=1 closed
@@ -156,7 +155,7 @@ fn k22_k50_a_pool_that_fails_is_no_capacity_and_the_next_one_serves() {
 }
 
 #[test]
-fn k23_pods_that_a_coming_node_will_take_bring_no_other() {
+fn pods_that_a_coming_node_will_take_bring_no_other() {
     check(
         "pool n cpu=4 mem=16
          node n1 n coming
@@ -183,7 +182,7 @@ fn k23_pods_that_a_coming_node_will_take_bring_no_other() {
 }
 
 #[test]
-fn k25_daemons_are_counted_for_each_shape() {
+fn daemons_are_counted_for_each_shape() {
     check(
         "pool m cpu=2 mem=8 price=0.1
          pool l cpu=4 mem=16 price=0.3
@@ -201,7 +200,7 @@ fn k25_daemons_are_counted_for_each_shape() {
 }
 
 #[test]
-fn k26_room_that_is_kept_free_is_never_evicted() {
+fn room_that_is_kept_free_is_never_evicted() {
     check(
         "pool n cpu=8 mem=32
          node n1 n
@@ -217,7 +216,7 @@ fn k26_room_that_is_kept_free_is_never_evicted() {
 }
 
 #[test]
-fn k31_a_node_that_somebody_cordoned_takes_nothing_and_goes_once_it_can() {
+fn a_node_that_somebody_cordoned_takes_nothing_and_goes_once_it_can() {
     check(
         "pool n cpu=4 mem=16 max=2
          node n1 n cordoned
@@ -243,7 +242,7 @@ fn k31_a_node_that_somebody_cordoned_takes_nothing_and_goes_once_it_can() {
 }
 
 #[test]
-fn k34_a_baseline_bursts_and_comes_back() {
+fn a_baseline_bursts_and_comes_back() {
     check(
         "pool n cpu=4 mem=16 min=2 max=4
          node n1 n
@@ -273,7 +272,7 @@ fn k34_a_baseline_bursts_and_comes_back() {
 
 /// After one big pod has gone: at most three moves, each cheaper, and then quiet.
 #[test]
-fn k35_no_moves_without_end() {
+fn no_moves_without_end() {
     let mut text = String::from(
         "pool x cpu=4 mem=16 price=0.2\npool y cpu=4 mem=16 price=0.19\npool z cpu=8 mem=32 price=0.4\n",
     );
@@ -301,7 +300,7 @@ fn k35_no_moves_without_end() {
 }
 
 #[test]
-fn k37_an_empty_pool_has_the_labels_that_are_declared() {
+fn an_empty_pool_has_the_labels_that_are_declared() {
     check(
         "pool n cpu=4 mem=16 label.disk=ssd
          pods 1 fast cpu=1 mem=1 select.disk=ssd
@@ -317,7 +316,7 @@ fn k37_an_empty_pool_has_the_labels_that_are_declared() {
 
 /// What is reserved is paid for already, so it is taken first, and no more of it than there is.
 #[test]
-fn k38_what_is_reserved_is_used_first() {
+fn what_is_reserved_is_used_first() {
     check(
         "pool od cpu=4 mem=16 price=1 group=g groupmax=10
          pool reserved cpu=4 mem=16 price=0.1 group=g groupmax=10 max=2
@@ -333,7 +332,7 @@ fn k38_what_is_reserved_is_used_first() {
 }
 
 #[test]
-fn k40_a_node_takes_so_many_volumes() {
+fn a_node_takes_so_many_volumes() {
     let mut text = String::from("pool n cpu=8 mem=32 volumes.ebs=5 max=10\n");
     for n in 0..12 {
         writeln!(text, "pods 1 db cpu=0.1 mem=0.1 volume=ebs/claim{n}").unwrap();
@@ -350,7 +349,7 @@ fn k40_a_node_takes_so_many_volumes() {
 }
 
 #[test]
-fn k43_identical_hopeless_pods_are_decided_once() {
+fn identical_hopeless_pods_are_decided_once() {
     let text = "pool n cpu=4 mem=16 max=0\npods 15000 web cpu=1 mem=1";
     let world = World::of(text);
     let start = Instant::now();
@@ -378,7 +377,7 @@ fn k43_identical_hopeless_pods_are_decided_once() {
 }
 
 #[test]
-fn k52_daemons_that_bear_every_taint_count_on_tainted_pools() {
+fn daemons_that_bear_every_taint_count_on_tainted_pools() {
     check(
         "pool one cpu=1 mem=8 price=0.1 taint=x
          pool two cpu=2 mem=8 price=0.2 taint=x
@@ -395,7 +394,7 @@ fn k52_daemons_that_bear_every_taint_count_on_tainted_pools() {
 }
 
 #[test]
-fn k55_many_pools_grow_in_one_plan() {
+fn many_pools_grow_in_one_plan() {
     let mut text = String::new();
     for n in 0..200 {
         writeln!(text, "pool p{n:03} cpu=4 mem=16").unwrap();
@@ -411,7 +410,7 @@ fn k55_many_pools_grow_in_one_plan() {
 }
 
 #[test]
-fn k56_pods_that_are_being_evicted_are_no_demand() {
+fn pods_that_are_being_evicted_are_no_demand() {
     check(
         "pool n cpu=4 mem=16
          node n1 n leaving=underused
@@ -429,7 +428,7 @@ fn k56_pods_that_are_being_evicted_are_no_demand() {
 }
 
 #[test]
-fn k58_what_must_lie_apart_keeps_its_nodes() {
+fn what_must_lie_apart_keeps_its_nodes() {
     check(
         "pool n cpu=10 mem=40
          node n1 n
@@ -447,7 +446,7 @@ fn k58_what_must_lie_apart_keeps_its_nodes() {
 }
 
 #[test]
-fn k61_a_node_is_not_removed_before_its_pod_has_come() {
+fn a_node_is_not_removed_before_its_pod_has_come() {
     check(
         "pool n cpu=4 mem=16
          node n1 n
@@ -460,7 +459,7 @@ fn k61_a_node_is_not_removed_before_its_pod_has_come() {
 }
 
 #[test]
-fn k65_spread_placeholders_share_the_nodes_of_a_zone() {
+fn spread_placeholders_share_the_nodes_of_a_zone() {
     check(
         "pool a cpu=8 mem=32 zone=a
          pool b cpu=8 mem=32 zone=b
@@ -478,7 +477,7 @@ fn k65_spread_placeholders_share_the_nodes_of_a_zone() {
 }
 
 #[test]
-fn k68_what_a_provider_makes_again_is_coming() {
+fn what_a_provider_makes_again_is_coming() {
     check(
         "pool n cpu=4 mem=16
          node n1 n coming
@@ -494,7 +493,7 @@ fn k68_what_a_provider_makes_again_is_coming() {
 }
 
 #[test]
-fn k70_pools_that_are_alike_are_kept_even() {
+fn pools_that_are_alike_are_kept_even() {
     let text = "pool a cpu=4 mem=16 price=0.2 zone=a label.stack=s1
          pool b cpu=4 mem=15.9 price=0.2 zone=b label.stack=s2
          pool c cpu=4 mem=16 price=0.2 zone=c label.stack=s3
@@ -542,7 +541,7 @@ fn k70_pools_that_are_alike_are_kept_even() {
 }
 
 #[test]
-fn k71_a_small_node_takes_the_place_of_a_large_one() {
+fn a_small_node_takes_the_place_of_a_large_one() {
     let text = "pool g-l cpu=16 mem=64 price=0.80
          pool g-s cpu=2 mem=8 price=0.10
          node n1 g-l

@@ -7,7 +7,7 @@ use ostler_packing::pods::decide;
 use ostler_packing::supply::Allowance;
 
 #[test]
-fn k14_a_request_gets_all_of_its_nodes_or_none() {
+fn a_request_gets_all_of_its_nodes_or_none() {
     check(
         "pool a cpu=4 mem=16 max=3
          request scale_up count=4 cpu=3

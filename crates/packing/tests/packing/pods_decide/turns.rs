@@ -9,7 +9,7 @@ use std::fmt::Write;
 
 /// Only one of 300 nodes can go: it goes in the first plan, since all are looked at.
 #[test]
-fn k02_every_candidate_is_looked_at() {
+fn every_candidate_is_looked_at() {
     let mut text = String::from("pool big cpu=4 mem=16\n");
     for n in 0..300 {
         writeln!(text, "node n{n:03} big").unwrap();
@@ -56,14 +56,14 @@ fn first_to_go(mut world: World, plans: usize) -> Option<String> {
 /// With work for some twenty of 300 nodes in a plan, the only one that can go is found, though it is the last by any
 /// other order.
 #[test]
-fn k02_those_that_were_not_looked_at_have_their_turn() {
+fn those_that_were_not_looked_at_have_their_turn() {
     let text = hundreds("policy work=60000", 290, "pods 1 web cpu=1.5 mem=1 port=80 on=n290");
     assert_eq!(first_to_go(World::of(&text), 15).as_deref(), Some("n290"));
 }
 
 /// One that is too much for any plan keeps the others waiting for one plan, not for good.
 #[test]
-fn k02_a_node_that_cannot_be_looked_at_keeps_no_other_waiting() {
+fn a_node_that_cannot_be_looked_at_keeps_no_other_waiting() {
     let mut text = hundreds("policy work=60000", 290, "pods 1 web cpu=1.5 mem=1 port=80 on=n290");
     // What is on n100 is tried on all other nodes, and has its place on the last.
     text = text.replace("pods 1 a100 cpu=0.5 mem=1 select.host=n100 on=n100", "");
@@ -76,7 +76,7 @@ fn k02_a_node_that_cannot_be_looked_at_keeps_no_other_waiting() {
 
 /// Of more nodes than a plan tries to replace one by one, each has its turn too.
 #[test]
-fn k46_each_is_tried_for_something_cheaper_in_its_turn() {
+fn each_is_tried_for_something_cheaper_in_its_turn() {
     let mut text = hundreds("", 290, "pods 1 web cpu=3.8 mem=1 on=n290");
     writeln!(text, "pool small cpu=4 mem=4 price=0.5").unwrap();
     let mut world = World::of(&text);
@@ -91,7 +91,7 @@ fn k46_each_is_tried_for_something_cheaper_in_its_turn() {
 
 /// A pool of 500 nodes that cannot go does not keep the four of another from being looked at.
 #[test]
-fn k46_small_pools_are_not_starved() {
+fn small_pools_are_not_starved() {
     let mut text = String::from("pool a cpu=4 mem=16\npool b cpu=4 mem=16 taint=b\n");
     for n in 0..500 {
         writeln!(text, "node a{n:03} a\npods 1 a cpu=2.5 mem=1 on=a{n:03}").unwrap();

@@ -48,7 +48,7 @@ fn ruled_out(yaml: &str) -> String {
 }
 
 #[test]
-fn k17_nodes_and_zones_without_room_are_ruled_out() {
+fn nodes_and_zones_without_room_are_ruled_out() {
     assert_eq!(ruled_out(CLUSTER), "east diskless full");
     assert_eq!(ruled_out(&CLUSTER.replace("storageCapacity: true", "storageCapacity: false")), "");
 }

@@ -42,7 +42,7 @@ spec: {containers: [{name: c}], resourceClaims: [{name: card, resourceClaimTempl
 "#;
 
 #[test]
-fn k04_devices_of_a_class_are_a_resource() {
+fn devices_of_a_class_are_a_resource() {
     let cluster = look(CLUSTER).cluster.expect("a cluster");
     assert_eq!(cluster.nodes[0].allocatable.get(GPU), Quantity::units(2));
     assert_eq!((cluster.specs[0].requests.get(GPU), &cluster.specs[0].unjudged), (Quantity::ONE, &None));

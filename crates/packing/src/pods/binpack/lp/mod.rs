@@ -1,4 +1,4 @@
-//! Cheaper plans and lower bounds by linear programming. `docs/adr/0011-column-generation.md` explains the method.
+//! Cheaper plans and lower bounds by linear programming. `docs/internals/adr/0011-column-generation.md` explains the method.
 //!
 //! Floats only propose loads: whether they fit, and which plan is cheaper, is decided with integers.
 
