@@ -3,8 +3,8 @@
 use clap::Args;
 use ostler_sim::bad_days::{play, scenario, shorten, steady};
 use ostler_sim::{Score, Simulation, load_scenario};
+use parking_lot::Mutex;
 use std::path::PathBuf;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
@@ -47,14 +47,14 @@ pub(crate) fn run(args: &BadDays) -> Result<bool, String> {
                     };
                     if let Err(broken) = result {
                         println!("seed {seed} {broken}");
-                        failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(seed);
+                        failed.lock().push(seed);
                     }
                 }
             });
         }
     });
     let took = began.elapsed().as_secs_f64();
-    let failed = failed.into_inner().unwrap_or_default();
+    let failed = failed.into_inner();
     for seed in failed.iter().take(SHORTENED) {
         if args.steady {
             let text = steady::scenario(*seed);

@@ -4,8 +4,8 @@ use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Loaded, Overrides};
 use ostler_console::shell_word;
 use ostler_daemon::Loader;
+use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// A configuration, and where its workload and its store are.
 #[derive(Debug, Clone, Args)]
@@ -81,12 +81,12 @@ impl Files {
         } else {
             let mut named = Mutex::new(Vec::new());
             let read = |path: &Path| {
-                named.lock().unwrap_or_else(PoisonError::into_inner).push(path.to_owned());
+                named.lock().push(path.to_owned());
                 read_file(path)
             };
             let loaded = ostler_config::load(&text, path, &env, &read, &self.overrides);
-            let named = std::mem::take(named.get_mut().unwrap_or_else(PoisonError::into_inner));
-            *self.named.lock().unwrap_or_else(PoisonError::into_inner) = named;
+            let named = std::mem::take(named.get_mut());
+            *self.named.lock() = named;
             loaded
         };
         let Loaded { configuration, warnings } = loaded.map_err(|mistakes| mistakes.to_string())?;
@@ -103,7 +103,7 @@ pub(crate) fn read_file(path: &Path) -> Result<String, String> {
 
 impl Loader for Files {
     fn files(&self) -> Vec<PathBuf> {
-        let named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
+        let named = self.named.lock();
         [self.args.path()].into_iter().map(Path::to_owned).chain(named.iter().cloned()).collect()
     }
 

@@ -1,9 +1,9 @@
 //! A line on stderr that shows that long work goes on. It appears only on a terminal, so logs and pipes never hold it.
 
 use crate::terminal;
+use parking_lot::{Mutex, MutexGuard};
 use std::io::{self, Write};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Work that is over by then shows nothing.
@@ -60,5 +60,5 @@ pub(crate) fn above<T>(print: impl FnOnce() -> T) -> T {
 }
 
 fn line() -> MutexGuard<'static, Line> {
-    LINE.lock().unwrap_or_else(PoisonError::into_inner)
+    LINE.lock()
 }

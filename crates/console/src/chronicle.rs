@@ -8,11 +8,12 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use ostler_model::{Millis, Timestamp};
 use ostler_store::{HISTORY_KEPT, History, StoreError};
+use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use serde_json::Value;
 use std::io::Write;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Time between two moments that are kept.
@@ -50,7 +51,7 @@ impl Chronicle {
     }
 
     fn chapter(&self) -> MutexGuard<'_, Chapter> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Keeps the present step of a demo. It is drawn under the lock, so steps arrive in order.

@@ -6,10 +6,11 @@ use crate::routes::Shared;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use ostler_model::Timestamp;
+use parking_lot::Mutex;
 use serde::Serialize;
 use std::convert::Infallible;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -67,7 +68,7 @@ impl Pictures {
     }
 
     pub(crate) fn newest(&self, model: &dyn ReadModel) -> Arc<Picture> {
-        let mut drawn = self.drawn.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut drawn = self.drawn.lock();
         let (version, begin) = (model.version(), Instant::now());
         if let Some(drawn) = drawn.as_ref().filter(|one| one.version == version || begin < one.rests_until) {
             return drawn.picture.clone();

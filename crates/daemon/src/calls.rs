@@ -6,8 +6,9 @@ use crate::sources::within;
 use ostler_config::{CallLimits, Deadlines};
 use ostler_model::{CloudId, Failure, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Minimums, Provider, ProviderError};
+use parking_lot::Mutex;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
@@ -77,7 +78,7 @@ impl Calls {
     pub(crate) async fn list(&self) -> Result<Listing, Failure> {
         self.reserve();
         let listing = self.call(self.deadlines.list, self.provider.list()).await?;
-        let mut said = self.said();
+        let mut said = self.said.lock();
         for warning in listing.warnings.iter().filter(|warning| !said.warnings.contains(warning)) {
             tracing::warn!("{warning}");
         }
@@ -88,12 +89,12 @@ impl Calls {
 
     /// What a person should know.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        self.said().warnings.clone()
+        self.said.lock().warnings.clone()
     }
 
     /// The minimums that the provider has of its own.
     pub(crate) fn minimums(&self) -> Minimums {
-        self.said().minimums.clone()
+        self.said.lock().minimums.clone()
     }
 
     pub(crate) async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, Failure> {
@@ -134,12 +135,8 @@ impl Calls {
         result
     }
 
-    fn said(&self) -> std::sync::MutexGuard<'_, Said> {
-        self.said.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn pace(&self) -> std::sync::MutexGuard<'_, Pace> {
-        self.pace.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pace(&self) -> parking_lot::MutexGuard<'_, Pace> {
+        self.pace.lock()
     }
 }
 

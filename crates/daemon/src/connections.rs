@@ -16,9 +16,10 @@ use ostler_model::{
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
 use ostler_provider::{LaunchSpec, Listing, Minimums, Provider, ServedPool};
 use ostler_workload::Workload;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// Providers by name.
@@ -134,7 +135,7 @@ impl Connections {
     /// Takes over a new configuration: all of it, or after an error nothing.
     pub(crate) fn replace(&self, config: Configuration) -> Result<(), DaemonError> {
         let (mut providers, mut workloads) = (BTreeMap::new(), BTreeMap::new());
-        let running = self.lock().providers.clone();
+        let running = self.parts.lock().providers.clone();
         let old = self.config();
         if old.as_ref().is_some_and(|old| wants_other_leases(old, &config)) {
             let what = "restart Ostler to change `lease` or `shadow`";
@@ -166,7 +167,7 @@ impl Connections {
             let back = old.as_ref().map(|old| configure(old, &providers));
             tracing::debug!(?back, "the new configuration is refused by a provider");
         })?;
-        let mut parts = self.lock();
+        let mut parts = self.parts.lock();
         let sources = providers.keys().map(|id| Source::Provider(id.clone()));
         let sources = sources.chain(workloads.keys().map(|id| Source::Workload(id.clone())));
         let poke = |source: Source| {
@@ -189,7 +190,7 @@ impl Connections {
 
     /// Providers know what machines have and cost. True: that changes the configuration.
     pub(crate) fn learned(&self, answers: Answers) -> bool {
-        let mut parts = self.lock();
+        let mut parts = self.parts.lock();
         let before = parts.offers.offers.clone();
         parts.offers.update(answers);
         let Some(written) = parts.written.clone().filter(|_| parts.offers.offers != before) else {
@@ -201,17 +202,18 @@ impl Connections {
 
     /// The configuration without anything that providers have added.
     pub(crate) fn written(&self) -> Option<Arc<Configuration>> {
-        self.lock().written.clone()
+        self.parts.lock().written.clone()
     }
 
     /// From now on, nothing is launched and every machine that Ostler launched ends: drained first, or at once.
     pub fn shut_down(&self, drain: bool) {
-        self.lock().shutdown = Some(Shutdown { begun: now(), drain });
+        self.parts.lock().shutdown = Some(Shutdown { begun: now(), drain });
     }
 
     /// The longest that any provider may take to list a new machine.
     pub fn appears_within(&self) -> Millis {
-        self.lock()
+        self.parts
+            .lock()
             .providers
             .values()
             .map(|provider| provider.capabilities().appears_within)
@@ -224,7 +226,7 @@ impl Connections {
     /// # Errors
     /// [`DaemonError::Unusable`] if a provider cannot be listed.
     pub async fn list_all(&self) -> Result<BTreeMap<ProviderId, Listing>, DaemonError> {
-        let providers = self.lock().calls.clone();
+        let providers = self.parts.lock().calls.clone();
         let mut listings = BTreeMap::new();
         for (id, provider) in providers {
             let failed = |error| DaemonError::Unusable(format!("provider {id}: {error}"));
@@ -236,7 +238,7 @@ impl Connections {
 
     /// Every workload.
     pub(crate) fn workloads(&self) -> Vec<(WorkloadId, Connected)> {
-        self.lock().workloads.iter().map(|(id, connected)| (id.clone(), connected.clone())).collect()
+        self.parts.lock().workloads.iter().map(|(id, connected)| (id.clone(), connected.clone())).collect()
     }
 
     /// Tells the workloads that Ostler stops. A cluster that does not answer must not hold that up.
@@ -248,31 +250,32 @@ impl Connections {
 
     /// What is looked at.
     pub(crate) fn sources(&self) -> Vec<(Source, Arc<Notify>)> {
-        self.lock().pokes.iter().map(|(source, poke)| (source.clone(), poke.clone())).collect()
+        self.parts.lock().pokes.iter().map(|(source, poke)| (source.clone(), poke.clone())).collect()
     }
 
     /// Has a source looked at soon.
     pub(crate) fn poke(&self, source: &Source) {
-        if let Some(poke) = self.lock().pokes.get(source) {
+        if let Some(poke) = self.parts.lock().pokes.get(source) {
             poke.notify_one();
         }
     }
 
     pub(crate) fn config(&self) -> Option<Arc<Configuration>> {
-        self.lock().config.clone()
+        self.parts.lock().config.clone()
     }
 
     pub(crate) fn provider(&self, id: &ProviderId) -> Option<Arc<Calls>> {
-        self.lock().calls.get(id).cloned()
+        self.parts.lock().calls.get(id).cloned()
     }
 
     pub(crate) fn workload(&self, id: &WorkloadId) -> Option<Connected> {
-        self.lock().workloads.get(id).cloned()
+        self.parts.lock().workloads.get(id).cloned()
     }
 
     /// How to tell a workload's users about a plan.
     pub(crate) fn wording(&self, id: &WorkloadId, plan: &Plan) -> Wording {
-        let terms = Vocabulary::of_kind(self.lock().workloads.get(id).map_or("", |connected| connected.kind));
+        let terms =
+            Vocabulary::of_kind(self.parts.lock().workloads.get(id).map_or("", |connected| connected.kind));
         let failed = |step: &&Step| {
             matches!(step.reason, Reason::MachineVanished | Reason::NodeNeverJoined { .. } | Reason::NodeDead)
         };
@@ -292,7 +295,7 @@ impl Connections {
     /// The provider of a pool. A pool that the configuration no longer has belongs to the only provider, if
     /// there is only one; else its machines are found by asking each.
     pub(crate) fn providers_of(&self, workload: &WorkloadId, pool: &PoolId) -> Vec<Arc<Calls>> {
-        let parts = self.lock();
+        let parts = self.parts.lock();
         match parts.pool(workload, pool).and_then(|pool| parts.calls.get(&pool.pool.provider)) {
             Some(provider) => vec![provider.clone()],
             None => parts.calls.values().cloned().collect(),
@@ -300,7 +303,7 @@ impl Connections {
     }
 
     pub(crate) fn launch_context(&self, workload: &WorkloadId, pool: &PoolId) -> Option<LaunchContext> {
-        let parts = self.lock();
+        let parts = self.parts.lock();
         let pool = parts.pool(workload, pool)?.clone();
         let provider = parts.providers.get(&pool.pool.provider)?.clone();
         let connected = parts.workloads.get(workload)?;
@@ -311,12 +314,12 @@ impl Connections {
 
     /// The minimums that providers have of their own.
     pub(crate) fn minimums(&self) -> Minimums {
-        self.lock().calls.values().flat_map(|calls| calls.minimums()).collect()
+        self.parts.lock().calls.values().flat_map(|calls| calls.minimums()).collect()
     }
 
     /// What a person should know about providers and workloads.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let parts = self.lock();
+        let parts = self.parts.lock();
         let configuration = parts.config.iter().flat_map(|config| config.warnings.clone());
         let providers = parts.calls.values().flat_map(|calls| calls.warnings());
         let workloads = parts.workloads.values().flat_map(|connected| connected.workload.warnings());
@@ -326,7 +329,7 @@ impl Connections {
     /// The workloads for the engine.
     pub(crate) fn setups(&self) -> Vec<Setup> {
         let minimums = self.minimums();
-        let parts = self.lock();
+        let parts = self.parts.lock();
         let Some(config) = &parts.config else { return Vec::new() };
         let bounded = |PoolConfig { pool, .. }: &PoolConfig| {
             let minimum = minimums.get(&(pool.workload.clone(), pool.id.clone())).copied().unwrap_or(0);
@@ -358,10 +361,6 @@ impl Connections {
             }
         };
         config.workloads.iter().map(setup).collect()
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Parts> {
-        self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

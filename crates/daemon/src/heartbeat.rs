@@ -1,6 +1,7 @@
 //! Does the main loop still turn? Leases are renewed elsewhere, and one that hangs must not keep its leadership.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The loop beats at least this often, whether or not anything happens.
@@ -14,7 +15,7 @@ pub struct Heartbeat(Arc<Mutex<Option<Instant>>>);
 
 impl Heartbeat {
     pub(crate) fn beat(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.0.lock() = Some(Instant::now());
     }
 
     /// Of a loop that hangs.
@@ -25,7 +26,7 @@ impl Heartbeat {
 
     /// For how long the loop has hung; `None` if it turns or has not begun.
     pub(crate) fn hangs_for(&self) -> Option<Duration> {
-        let last = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = *self.0.lock();
         last.map(|last| last.elapsed()).filter(|still| *still >= HANGS_AFTER)
     }
 }

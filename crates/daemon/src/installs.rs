@@ -3,8 +3,9 @@
 use crate::clock::duration;
 use ostler_model::{Failure, FailureClass, InstanceId, Millis, WorkloadId};
 use ostler_provider::{LaunchSpec, Provider};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 
@@ -39,25 +40,21 @@ impl Installs {
                 Err(_) => Err(failure(format!("the installation did not finish within {limit}"))),
             }
         });
-        let before = self.lock().insert(key.clone(), task.abort_handle());
+        let before = self.running.lock().insert(key.clone(), task.abort_handle());
         if let Some(before) = before {
             before.abort();
         }
         let result = task.await;
-        self.lock().retain(|_, task| !task.is_finished());
+        self.running.lock().retain(|_, task| !task.is_finished());
         result.unwrap_or_else(|_| Err(failure("the installation was stopped".to_owned())))
     }
 
     /// Ends the installation of this record's machine, if there is one.
     pub(crate) fn stop(&self, workload: &WorkloadId, instance: &InstanceId) {
-        let running = self.lock().remove(&(workload.clone(), instance.clone()));
+        let running = self.running.lock().remove(&(workload.clone(), instance.clone()));
         if let Some(running) = running {
             running.abort();
         }
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<(WorkloadId, InstanceId), AbortHandle>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -8,8 +8,9 @@ use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{Demand, EndCause, LaunchCause, Pool, PoolId, Timestamp, WorkloadId, WorkloadState};
 use ostler_planner::Report;
 use ostler_workload::{Event, FailedLaunch, PendingInstance, PendingLaunch, Published};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -45,7 +46,7 @@ impl Publisher {
             let task = tokio::spawn(deliver(connections, workload.clone(), letterbox.clone()));
             (letterbox, task)
         });
-        let mut waiting = letterbox.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = letterbox.waiting.lock();
         if let Some(earlier) = waiting.take() {
             published.events = bounded(earlier.events, published.events);
         }
@@ -72,7 +73,7 @@ async fn deliver(connections: Arc<Connections>, workload: WorkloadId, letterbox:
     let mut undelivered: Vec<Event> = Vec::new();
     loop {
         letterbox.news.notified().await;
-        let letter = letterbox.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let letter = letterbox.waiting.lock().take();
         let (Some(mut letter), Some(connected), Some(config)) =
             (letter, connections.workload(&workload), connections.config())
         else {

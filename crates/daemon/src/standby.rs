@@ -5,8 +5,9 @@ use crate::status_store::StatusStore;
 use ostler_console::{Admin, Counters, JournalLine, ReadModel};
 use ostler_model::Timestamp;
 use ostler_wire::Status;
+use parking_lot::Mutex;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 /// Answers for a replica from its start: first that it is standing by, then what the leader's main loop knows.
 #[derive(Debug)]
@@ -32,7 +33,7 @@ impl Standby {
     /// Another Ostler holds the Lease.
     pub(crate) fn follow(&self, leader: &str) {
         tracing::info!(%leader, "standing by");
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner) = Some(leader.to_owned());
+        *self.leader.lock() = Some(leader.to_owned());
     }
 
     /// This Ostler leads now. From here on, `status` answers.
@@ -41,7 +42,7 @@ impl Standby {
     }
 
     fn notice(&self) -> String {
-        match &*self.leader.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &*self.leader.lock() {
             Some(leader) => format!("Standing by: {leader} leads"),
             None => "Starting".to_owned(),
         }
@@ -69,7 +70,7 @@ impl ReadModel for Standby {
 
     /// A replica that can take over is ready. One that has heard of no leader is still starting.
     fn ready(&self) -> Result<(), String> {
-        let leader = self.leader.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        let leader = self.leader.lock().is_some();
         match self.status.get() {
             Some(status) => status.ready(),
             None if leader => Ok(()),

@@ -15,9 +15,10 @@ use ostler_model::{CloudInstance, InstanceId, Node, ProviderId, Timestamp, Workl
 use ostler_planner::{InstanceReport, Plan, Reason, Report};
 use ostler_savings::{Question, Savings};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -128,14 +129,14 @@ impl StatusStore {
 
     /// A plan was made.
     pub(crate) fn planned(&self, took: Duration) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.counters.passes += 1;
         state.counters.plan_seconds += took.as_secs_f64();
     }
 
     /// A plan was dropped.
     pub(crate) fn dropped(&self) {
-        self.lock().counters.passes_failed += 1;
+        self.state.lock().counters.passes_failed += 1;
     }
 
     /// A plan is in force. `record` finds a record as it is now.
@@ -164,7 +165,7 @@ impl StatusStore {
 
     /// The workload's cluster as it was last observed, once there is a plan for it.
     pub(crate) fn savings_question(&self, config: &WorkloadConfig) -> Option<Question> {
-        let Known { cluster, plan, .. } = self.lock().workloads.get(&config.id)?.clone();
+        let Known { cluster, plan, .. } = self.state.lock().workloads.get(&config.id)?.clone();
         let records = plan.iter().flat_map(|plan| &plan.report.instances);
         let members =
             records.filter_map(|record| Some((record.node.clone()?, record.pool.clone()))).collect();
@@ -191,7 +192,7 @@ impl StatusStore {
     }
 
     pub(crate) fn record(&self, workload: &WorkloadId, id: &InstanceId) -> Option<InstanceReport> {
-        let plan = self.lock().workloads.get(workload)?.plan.clone()?;
+        let plan = self.state.lock().workloads.get(workload)?.plan.clone()?;
         plan.report.instances.iter().find(|one| one.instance == *id).cloned()
     }
 
@@ -212,7 +213,7 @@ impl StatusStore {
 
     /// Drops what is no longer configured.
     pub(crate) fn follow_connections(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.workloads.retain(|id, _| self.connections.workload(id).is_some());
         state.providers.retain(|id, _| self.connections.provider(id).is_some());
     }
@@ -254,15 +255,11 @@ impl StatusStore {
     }
 
     /// What is known, to write down something new.
-    fn learn(&self) -> std::sync::MutexGuard<'_, State> {
+    fn learn(&self) -> parking_lot::MutexGuard<'_, State> {
         // Under the lock: whoever sees the new version must not read the old state.
-        let state = self.lock();
+        let state = self.state.lock();
         self.version.fetch_add(1, Ordering::Relaxed);
         state
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -376,7 +373,7 @@ fn join_seconds(record: &Instance) -> f64 {
 
 impl ReadModel for StatusStore {
     fn status(&self) -> Status {
-        let state = self.lock();
+        let state = self.state.lock();
         let workloads: Vec<Known> = state.workloads.values().cloned().collect();
         let providers = state.providers.values().cloned().collect();
         let mut notices = state.notices();
@@ -428,7 +425,7 @@ impl ReadModel for StatusStore {
     }
 
     fn counters(&self) -> Counters {
-        let state = self.lock();
+        let state = self.state.lock();
         let pods = state
             .workloads
             .keys()
@@ -448,11 +445,11 @@ impl ReadModel for StatusStore {
     }
 
     fn recent(&self) -> Vec<JournalLine> {
-        self.lock().recent.iter().cloned().collect()
+        self.state.lock().recent.iter().cloned().collect()
     }
 
     fn ready(&self) -> Result<(), String> {
-        let state = self.lock();
+        let state = self.state.lock();
         for (source, _) in self.connections.sources() {
             match source {
                 ostler_engine::Source::Workload(id) => match state.workloads.get(&id) {

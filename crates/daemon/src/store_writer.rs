@@ -7,6 +7,7 @@ use crate::heartbeat::Heartbeat;
 use crate::kubernetes::{Claims, connection};
 use crate::status_store::StatusStore;
 use crate::words;
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use ostler_config::{ClusterStore, StoreConfig};
 use ostler_console::Wording;
 use ostler_engine::Input;
@@ -23,8 +24,11 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
-/// Pauses after failed writes: doubled each time, from the first to the second.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(50))
+    .with_max_delay(PAUSE_MAX)
+    .without_max_times();
 /// As good as that: a lease without a length is not renewed.
 const NEVER: Duration = Duration::from_secs(365 * 86_400);
 
@@ -72,7 +76,7 @@ impl StoreWriter {
                     Millis(0) => NEVER,
                     Millis(ms) => Duration::from_millis(ms / 3).max(Duration::from_millis(100)),
                 };
-                let trouble = Trouble { status, since: None, pause: PAUSES.0 };
+                let trouble = Trouble { status, since: None, pauses: PAUSES.build() };
                 let mut work = Work { store, term, claims, inputs, renew_every, heartbeat, trouble };
                 if let Err(error) = work.run(&queue) {
                     let _ = lost.send(error);
@@ -152,19 +156,18 @@ async fn patiently<T, E: Display>(
     mut call: impl FnMut() -> Result<T, E>,
     mut may_pass: impl FnMut(&E) -> bool,
 ) -> Result<T, E> {
-    let mut pause = PAUSES.0;
-    loop {
+    for (tries, pause) in PAUSES.build().enumerate() {
         match call() {
             Err(error) if may_pass(&error) => {
-                if pause == PAUSES.0 {
+                if tries == 0 {
                     tracing::error!(%error, "waiting for the store");
                 }
                 tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(PAUSES.1);
             }
             result => return result,
         }
     }
+    call()
 }
 
 struct Work {
@@ -181,7 +184,7 @@ struct Work {
 struct Trouble {
     status: Arc<StatusStore>,
     since: Option<Instant>,
-    pause: Duration,
+    pauses: ExponentialBackoff,
 }
 
 impl Trouble {
@@ -191,12 +194,11 @@ impl Trouble {
             self.since = Some(Instant::now());
         }
         self.status.store_failure(Some(error.to_string()));
-        std::thread::sleep(self.pause);
-        self.pause = (self.pause * 2).min(PAUSES.1);
+        std::thread::sleep(self.pauses.next().unwrap_or(PAUSE_MAX));
     }
 
     fn is_over(&mut self) {
-        self.pause = PAUSES.0;
+        self.pauses = PAUSES.build();
         if let Some(since) = self.since.take() {
             tracing::info!(after_s = since.elapsed().as_secs(), "the store can be written again");
             self.status.store_failure(None);
@@ -247,7 +249,7 @@ impl Work {
                     if !std::mem::replace(&mut told, true) {
                         tracing::error!(%workload, %error, "cannot read the store, trying again");
                     }
-                    std::thread::sleep(PAUSES.1);
+                    std::thread::sleep(PAUSE_MAX);
                 }
             }
         }

@@ -9,9 +9,9 @@ mod worlds;
 
 use ostler_console::{Act, Counters, JournalLine, ReadModel, Scene, Stage};
 use ostler_wire::Status;
+use parking_lot::Mutex;
 use play::Play;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use worlds::WORLDS;
 
 /// One world at a time, shared by all who watch.
@@ -27,19 +27,13 @@ impl Default for Demo {
     }
 }
 
-impl Demo {
-    fn play(&self) -> MutexGuard<'_, Play> {
-        self.play.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl ReadModel for Demo {
     fn status(&self) -> Status {
-        self.play().status()
+        self.play.lock().status()
     }
 
     fn counters(&self) -> Counters {
-        self.play().counters()
+        self.play.lock().counters()
     }
 
     fn ready(&self) -> Result<(), String> {
@@ -47,7 +41,7 @@ impl ReadModel for Demo {
     }
 
     fn recent(&self) -> Vec<JournalLine> {
-        self.play().log()
+        self.play.lock().log()
     }
 
     fn version(&self) -> u64 {
@@ -61,11 +55,11 @@ impl ReadModel for Demo {
 
 impl Stage for Demo {
     fn scene(&self) -> Scene {
-        self.play().scene(self.version())
+        self.play.lock().scene(self.version())
     }
 
     fn act(&self, act: Act) -> Result<(), String> {
-        let mut play = self.play();
+        let mut play = self.play.lock();
         let result = match act {
             Act::Step => {
                 play.step();

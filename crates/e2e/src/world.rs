@@ -3,22 +3,22 @@
 use crate::ostler::Ostler;
 use crate::picture::Picture;
 use ostler_testkit::ray::{Cluster, Driver, wait_for};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 /// One cluster at a time: two heads that start on two cores help nobody.
 pub fn alone() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+    ALONE.lock()
 }
 
 /// Says what a test is at, also while it runs; the test harness keeps what is printed by `println!`.
 pub fn step(text: &str) {
     use std::io::Write;
     static BEGUN: Mutex<Option<Instant>> = Mutex::new(None);
-    let mut begun = BEGUN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut begun = BEGUN.lock();
     let seconds = begun.get_or_insert_with(Instant::now).elapsed().as_secs_f32();
     let test = std::thread::current().name().unwrap_or("?").to_owned();
     let _ = writeln!(std::io::stderr(), "{seconds:6.1} s  {test}: {text}"); // nobody to tell if stderr is closed

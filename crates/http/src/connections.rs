@@ -1,8 +1,9 @@
 //! Which connections may stay open. A new connection is always accepted; if there are too many, an old one closes.
 //! So a client that floods the server cannot shut out others, not even a health check from its own address.
 
+use parking_lot::Mutex;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -43,7 +44,7 @@ impl ConnectionLimit {
     /// else the oldest. The newer half is spared because a new connection has had no time to send its request.
     pub(crate) fn add(&self, address: IpAddr) -> Arc<Connection> {
         let address = address.to_canonical();
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         open.retain(|connection| connection.upgrade().is_some_and(|one| !one.displaced.is_cancelled()));
         let all: Vec<_> = open.iter().filter_map(Weak::upgrade).collect();
         let of_peer: Vec<_> = all.iter().filter(|one| peer(one.address) == peer(address)).cloned().collect();

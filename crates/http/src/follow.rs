@@ -1,10 +1,11 @@
 //! Values that are read from files, and read again when the files change, so that renewed certificates and tokens
 //! need no restart.
 
+use parking_lot::Mutex;
 use std::fmt;
 use std::io::Read;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// How often the files are checked.
@@ -69,22 +70,18 @@ impl<T: Send + Sync + 'static> Followed<T> {
 
     /// The newest value.
     pub fn get(&self) -> Arc<T> {
-        self.lock().1.clone()
+        self.current.lock().1.clone()
     }
 
     /// Whether the value has changed.
     fn refresh(&self) -> Result<bool, FileError> {
         let contents = read(&self.files)?;
-        if self.lock().0 == contents {
+        if self.current.lock().0 == contents {
             return Ok(false);
         }
         let value = Arc::new((self.parse)(&contents)?);
-        *self.lock() = (contents, value);
+        *self.current.lock() = (contents, value);
         Ok(true)
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, (Vec<Vec<u8>>, Arc<T>)> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

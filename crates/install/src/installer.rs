@@ -2,15 +2,16 @@
 
 use crate::recipe::{Recipe, Step, Work, environment};
 use crate::ssh::{Host, Ssh, explain, last_line, no_program};
+use backon::{BackoffBuilder, ExponentialBuilder};
 use ostler_model::{CloudId, FailureClass};
 use ostler_provider::{ProviderError, quote};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 use tokio::process::Command;
 
@@ -130,7 +131,10 @@ impl Installer {
 
     /// Waits until the machine answers. True: its worker has been started already.
     async fn reach(&self, job: &Job<'_>, script: &str) -> Result<bool, ProviderError> {
-        let (began, mut pause) = (Instant::now(), Duration::from_millis(500));
+        let pauses = ExponentialBuilder::new()
+            .with_min_delay(Duration::from_millis(500))
+            .with_max_delay(Duration::from_secs(5));
+        let (began, mut pauses) = (Instant::now(), pauses.without_max_times().build());
         loop {
             let error = match self.ssh.run(job.host, script, &[], SCRIPT).await {
                 Ok(output) => return Ok(output.trim() == "started"),
@@ -141,11 +145,8 @@ impl Installer {
                 FailureClass::Denied => self.boot.min(KEY_ARRIVES),
                 _ => Duration::ZERO,
             };
-            if began.elapsed() > patience {
-                return Err(error);
-            }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(Duration::from_secs(5));
+            let pause = pauses.next().filter(|_| began.elapsed() <= patience);
+            tokio::time::sleep(pause.ok_or(error)?).await;
         }
     }
 
@@ -262,8 +263,8 @@ impl Installer {
         self.lock().insert(id.clone(), step.to_owned());
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<CloudId, String>> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<CloudId, String>> {
+        self.progress.lock()
     }
 }
 

@@ -1,7 +1,6 @@
 //! Requests that arrive together go out as one call, because AWS limits the number of calls.
 
-use crate::provider::lock;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 /// Requests of one kind, and where their answers go.
@@ -27,7 +26,7 @@ impl<Q, A> Batch<Q, A> {
         call: impl Fn(Vec<Q>) -> F,
     ) -> Option<A> {
         let (sender, mut answer) = oneshot::channel();
-        lock(&self.waiting).push((request, sender));
+        self.waiting.lock().push((request, sender));
         loop {
             let _turn = self.turn.lock().await;
             match answer.try_recv() {
@@ -43,7 +42,7 @@ impl<Q, A> Batch<Q, A> {
     }
 
     fn next(&self, most: usize) -> Vec<(Q, oneshot::Sender<A>)> {
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         // What nobody waits for any more must not be done minutes later.
         waiting.retain(|(_, sender)| !sender.is_closed());
         let count = waiting.len().min(most);

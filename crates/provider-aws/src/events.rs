@@ -4,11 +4,11 @@
 
 use crate::api::Api;
 use crate::map::{ENDS, Instance, Reservation, SpotRequest, Status};
-use crate::provider::lock;
 use ostler_model::{CloudPhase, EndNotice};
 use ostler_provider::{ProviderError, one_line};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// For this long after its launch, an instance counts as new, and its failure is shown.
@@ -35,17 +35,17 @@ impl Events {
 
     /// Follows new instances until they run.
     pub(crate) fn watch<'a>(&self, instances: impl Iterator<Item = &'a str>) {
-        lock(&self.starting).extend(instances.map(|id| (id.to_owned(), (Instant::now(), None))));
+        self.starting.lock().extend(instances.map(|id| (id.to_owned(), (Instant::now(), None))));
     }
 
     /// Ostler terminates the instance, so its end is no failure.
     pub(crate) fn forget(&self, instance: &str) {
-        lock(&self.starting).retain(|id, (_, failure)| id != instance || failure.is_some());
+        self.starting.lock().retain(|id, (_, failure)| id != instance || failure.is_some());
     }
 
     /// Why a new instance has ended.
     pub(crate) fn failure(&self, instance: &str) -> Option<String> {
-        lock(&self.starting).get(instance)?.1.clone()
+        self.starting.lock().get(instance)?.1.clone()
     }
 
     /// Tries the calls for notices.
@@ -59,7 +59,7 @@ impl Events {
         let has_spot = instances.iter().any(Instance::is_spot);
         let interruptions = if has_spot { self.interruptions().await } else { Ok(Notices::new()) };
         let mut warnings = self.find_failures(instances).await;
-        let mut notices = lock(&self.notices);
+        let mut notices = self.notices.lock();
         if scheduled.is_ok() && interruptions.is_ok() {
             notices.clear();
         }
@@ -91,7 +91,7 @@ impl Events {
         let phases: BTreeMap<&String, _> =
             instances.iter().filter_map(|one| Some((&one.instance_id, one.phase()?))).collect();
         let missing: Vec<String> = {
-            let mut starting = lock(&self.starting);
+            let mut starting = self.starting.lock();
             starting.retain(|id, (since, _)| {
                 since.elapsed() < NEW && phases.get(id) != Some(&CloudPhase::Running)
             });
@@ -106,7 +106,7 @@ impl Events {
             // The next listing asks again.
             found = self.ec2.all("DescribeInstances", &[("instance-id", &ids)]).await.unwrap_or_default();
         }
-        let mut starting = lock(&self.starting);
+        let mut starting = self.starting.lock();
         for instance in found.iter().flat_map(|all| &all.instances.item) {
             let reason = &instance.state_reason;
             if reason.code.starts_with("Client.UserInitiated") {

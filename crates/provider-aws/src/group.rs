@@ -6,14 +6,14 @@ mod scale;
 use crate::api::Api;
 use crate::launch::Launch;
 use crate::map::{GROUP, Instance, Reservation};
-use crate::provider::lock;
 use api::{AutoScaling, Role, missing};
 use ostler_model::{CloudId, CloudPhase, FailureClass, PoolId, WorkloadId};
 use ostler_provider::{Listing, ProviderError};
 use ostler_replicas::{Ledger, Scaler};
+use parking_lot::Mutex;
 use scale::Scaled;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Groups {
     }
 
     fn known(&self, name: &str) -> Arc<Known> {
-        lock(&self.known).entry(name.to_owned()).or_default().clone()
+        self.known.lock().entry(name.to_owned()).or_default().clone()
     }
 
     /// Waits for an instance, but not for longer than `patience`.
@@ -106,7 +106,7 @@ impl Groups {
         });
         for name in names {
             let known = self.known(name);
-            if !lock(&known.ledger).is_settled() {
+            if !known.ledger.lock().is_settled() {
                 let group = Scaled { groups: self, name, ledger: &known.ledger };
                 let failed = known.scaler.observe(&group, Instant::now()).await.err();
                 listing.warnings.extend(failed.map(|error| error.to_string()));

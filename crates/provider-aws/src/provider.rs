@@ -14,11 +14,12 @@ use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis, PoolI
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, now, tags,
 };
+use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// For this long, a launch goes on to the next instance that would do.
@@ -103,7 +104,7 @@ impl AwsProvider {
         let filters = [(site.as_str(), &[self.config.site.as_str()][..]), filter];
         let reservations: Vec<Reservation> = self.ec2.all("DescribeInstances", &filters).await?;
         let instances: Vec<_> = reservations.into_iter().flat_map(|all| all.instances.item).collect();
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         if known.alone.len() > KNOWN_MAX {
             known.alone.clear();
         }
@@ -131,7 +132,7 @@ impl AwsProvider {
         };
         let outcome = self.runs.run(&launches, &mut made).await;
         let new = made.values().filter_map(map::instance_id);
-        lock(&self.known).alone.extend(new.clone().map(str::to_owned));
+        self.known.lock().alone.extend(new.clone().map(str::to_owned));
         self.events.watch(new);
         let answer = |launch: &Launch| match (made.get(&launch.token), &outcome) {
             (Some(id), _) => Ok(id.clone()),
@@ -206,15 +207,15 @@ impl Provider for AwsProvider {
             }
             groups.insert(group.to_owned(), (pool.workload.clone(), pool.pool.clone()));
         }
-        *lock(&self.pools) = groups;
-        lock(&self.unpriced).clear();
+        *self.pools.lock() = groups;
+        self.unpriced.lock().clear();
         Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         let alive = ["pending", "running", "stopping", "stopped", "shutting-down"];
         let mut instances = self.instances(("instance-state-name", &alive)).await?;
-        let groups = lock(&self.pools).clone();
+        let groups = self.pools.lock().clone();
         if !groups.is_empty() {
             let names: Vec<&str> = groups.keys().map(String::as_str).collect();
             let members = self.groups.members(&names).await?;
@@ -227,14 +228,14 @@ impl Provider for AwsProvider {
         let unpriced = |((_, pool), error): (&(_, PoolId), &ProviderError)| {
             format!("pool {pool}: cannot find out its price: {error}")
         };
-        listing.warnings.extend(lock(&self.unpriced).iter().map(unpriced));
+        listing.warnings.extend(self.unpriced.lock().iter().map(unpriced));
         self.groups.correct(&groups, &instances, &mut listing).await?;
         Ok(listing)
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         let launch = Launch::new(&self.config.site, &self.config.template, spec, token)?;
-        if let Some(id) = lock(&self.known).launched.get(token) {
+        if let Some(id) = self.known.lock().launched.get(token) {
             return Ok(id.clone());
         }
         let id = match launch.group.clone() {
@@ -246,7 +247,7 @@ impl Provider for AwsProvider {
             None => {
                 let most = launch.most();
                 let batch = {
-                    let mut launches = lock(&self.launches);
+                    let mut launches = self.launches.lock();
                     launches.retain(|_, batch| Arc::strong_count(batch) > 1);
                     launches.entry(launch.kind()).or_default().clone()
                 };
@@ -254,7 +255,7 @@ impl Provider for AwsProvider {
                 made.unwrap_or_else(|| Err(interrupted()))?
             }
         };
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         if known.launched.len() > KNOWN_MAX {
             known.launched.clear();
         }
@@ -265,7 +266,7 @@ impl Provider for AwsProvider {
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         let Some(instance) = map::instance_id(id) else { return Ok(()) };
         self.events.forget(instance);
-        if !lock(&self.known).alone.contains(instance) {
+        if !self.known.lock().alone.contains(instance) {
             let found: Vec<Reservation> =
                 self.ec2.all("DescribeInstances", &[("instance-id", &[instance])]).await?;
             let found = found.into_iter().flat_map(|all| all.instances.item).next();
@@ -274,7 +275,7 @@ impl Provider for AwsProvider {
                 return Ok(());
             };
             let is_adopted = found.token().is_none()
-                && found.group().is_some_and(|group| lock(&self.pools).contains_key(group));
+                && found.group().is_some_and(|group| self.pools.lock().contains_key(group));
             if !found.is_of(&self.config.site) && !is_adopted {
                 return Ok(());
             }
@@ -293,7 +294,7 @@ impl Provider for AwsProvider {
         let mut problems = Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await;
         let mut errors = vec![self.events.check().await];
         if pools.iter().any(|pool| pool.template.get("auto_scaling_group").is_none()) {
-            let instance = lock(&self.known).alone.first().cloned();
+            let instance = self.known.lock().alone.first().cloned();
             errors.push(check::termination(&self.ec2, instance.as_deref()).await);
         }
         problems.extend(
@@ -316,7 +317,7 @@ impl Provider for AwsProvider {
         let size = market::size(&self.ec2, &template).await?;
         // Work needs the size to get machines at all, so that does not depend on the price.
         let cost = market::cost(&self.ec2, &template, self.config.prices_file.as_deref()).await;
-        let (mut unpriced, pool) = (lock(&self.unpriced), (spec.workload.clone(), spec.pool.clone()));
+        let (mut unpriced, pool) = (self.unpriced.lock(), (spec.workload.clone(), spec.pool.clone()));
         unpriced.remove(&pool);
         unpriced.extend(cost.clone().err().map(|error| (pool, error)));
         Ok(ostler_provider::Offer { price: cost.unwrap_or_default(), ..size })
@@ -338,8 +339,4 @@ fn no_instance() -> ProviderError {
 
 fn interrupted() -> ProviderError {
     ProviderError::new(FailureClass::Transient, "OSTLER-P823", "the call to AWS was interrupted")
-}
-
-pub(crate) fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
-    of.lock().unwrap_or_else(PoisonError::into_inner)
 }

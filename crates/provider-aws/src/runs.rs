@@ -4,13 +4,14 @@ use crate::api::{Api, Parameters};
 use crate::launch::{Launch, Offer, request};
 use crate::map::Reservation;
 use crate::network;
-use crate::provider::{PATIENCE, lock};
+use crate::provider::PATIENCE;
 use crate::refusal::{Refusal, nothing_left};
 use ostler_model::{CloudId, FailureClass, LaunchToken};
 use ostler_provider::ProviderError;
+use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// For this long, an instance that was out of stock is asked for last.
@@ -72,10 +73,10 @@ impl Runs {
                 tokens,
                 sent_at: Instant::now(),
             });
-            lock(&self.unanswered).extend(call.tokens.iter().map(|token| (token.clone(), call.clone())));
+            self.unanswered.lock().extend(call.tokens.iter().map(|token| (token.clone(), call.clone())));
             let answer = self.send(&call, made).await?;
             if !answer.as_ref().is_err_and(|refusal| refusal.class() == FailureClass::Transient) {
-                lock(&self.unanswered).retain(|_, other| !Arc::ptr_eq(other, &call));
+                self.unanswered.lock().retain(|_, other| !Arc::ptr_eq(other, &call));
             }
             let refusal = match answer {
                 Ok(()) if open(made).is_empty() => return Ok(()),
@@ -83,7 +84,7 @@ impl Runs {
                 Err(refusal) if refusal.allows_others() => refusal,
                 Err(refusal) => return Err(refusal.error()),
             };
-            lock(&self.out_of_stock).insert(offer.clone(), Instant::now());
+            self.out_of_stock.lock().insert(offer.clone(), Instant::now());
             refused.push((offer, refusal));
         }
         Err(nothing_left(&first.spec, &refused))
@@ -91,9 +92,9 @@ impl Runs {
 
     /// A search by tag may not show the instances of such a call yet, and launches that are grouped differently would make them again.
     async fn repeat_unanswered(&self, launches: &[Launch], made: &mut Made) -> Result<(), ProviderError> {
-        lock(&self.unanswered).retain(|_, call| call.sent_at.elapsed() < UNANSWERED);
+        self.unanswered.lock().retain(|_, call| call.sent_at.elapsed() < UNANSWERED);
         for token in launches.iter().map(|launch| &launch.token) {
-            let call = lock(&self.unanswered).get(token).cloned();
+            let call = self.unanswered.lock().get(token).cloned();
             if let Some(call) = call.filter(|_| !made.contains_key(token))
                 && let Err(refusal) = self.send(&call, made).await?
                 // AWS answers a client token that has made instances with those, so such a refusal means that there are none.
@@ -101,7 +102,7 @@ impl Runs {
             {
                 return Err(refusal.error());
             }
-            lock(&self.unanswered).remove(token);
+            self.unanswered.lock().remove(token);
         }
         Ok(())
     }
@@ -140,7 +141,7 @@ impl Runs {
     /// Offers that were out of stock a moment ago come last. So a launch that is repeated begins where it succeeded, if only the answer was
     /// lost.
     fn in_order(&self, offers: Vec<Offer>) -> Vec<Offer> {
-        let mut out_of_stock = lock(&self.out_of_stock);
+        let mut out_of_stock = self.out_of_stock.lock();
         out_of_stock.retain(|_, since| since.elapsed() < OUT_OF_STOCK);
         let (last, first): (Vec<_>, Vec<_>) =
             offers.into_iter().partition(|offer| out_of_stock.contains_key(offer));

@@ -7,10 +7,11 @@ use kube::{Client, ResourceExt, discovery};
 use ostler_kube_client::{KubeError, Permission, require};
 use ostler_model::{FailureClass, PoolId};
 use ostler_provider::ProviderError;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A pool has no MachineDeployment, and so no machines.
@@ -70,7 +71,7 @@ impl Place {
     }
 
     async fn kind(&self, name: &str) -> Result<ApiResource, ProviderError> {
-        let kinds = || self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
+        let kinds = || self.kinds.lock();
         let known = kinds().get(name).filter(|(at, _)| at.elapsed() < KIND_KEPT).cloned();
         if let Some((_, kind)) = known {
             return Ok(kind);

@@ -11,8 +11,9 @@ use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
 };
 use ostler_replicas::{Scaler, launched_for};
+use parking_lot::{Mutex, RwLock};
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a call waits for Cluster API. It is repeated.
@@ -68,7 +69,7 @@ impl ClusterApiProvider {
     }
 
     fn pools(&self) -> Vec<ServedPool> {
-        self.pools.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.pools.read().clone()
     }
 
     /// Sets how long Cluster API may take to create a Machine object before its launch is refused.
@@ -78,7 +79,7 @@ impl ClusterApiProvider {
     }
 
     fn scaled(&self, served: ServedPool) -> Arc<Scaled> {
-        let mut all = self.scaled.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.scaled.lock();
         if let Some(known) = all.iter().find(|known| known.pool.served == served) {
             return known.clone();
         }
@@ -146,8 +147,8 @@ impl Provider for ClusterApiProvider {
     }
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
-        *self.pools.write().unwrap_or_else(PoisonError::into_inner) = pools.to_vec();
-        let mut scaled = self.scaled.lock().unwrap_or_else(PoisonError::into_inner);
+        *self.pools.write() = pools.to_vec();
+        let mut scaled = self.scaled.lock();
         scaled.retain(|known| pools.contains(&known.pool.served));
         Ok(())
     }

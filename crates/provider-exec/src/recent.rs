@@ -3,8 +3,8 @@
 
 use ostler_model::{CloudId, CloudInstance};
 use ostler_provider::{Listing, ProviderError};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 #[derive(Debug, Default)]
@@ -52,6 +52,6 @@ impl Recent {
     }
 
     fn lock(&self) -> MutexGuard<'_, Newest> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.newest.lock()
     }
 }

@@ -5,9 +5,10 @@
 use crate::proto as p;
 use crate::proto::cloud_provider_server::{CloudProvider, CloudProviderServer};
 use crate::proto::instance_status::InstanceState;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tonic::transport::server::TcpIncoming;
@@ -270,7 +271,7 @@ struct Shared(Arc<Mutex<World>>);
 impl Shared {
     /// After time has passed.
     fn now(&self) -> MutexGuard<'_, World> {
-        let mut world = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut world = self.0.lock();
         let now = Instant::now();
         world.fleets.iter_mut().for_each(|(id, fleet)| fleet.tick(id, now));
         world

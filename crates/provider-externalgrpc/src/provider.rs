@@ -10,8 +10,9 @@ use async_trait::async_trait;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, NodeKind};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags};
 use ostler_replicas::launched_for;
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
@@ -140,7 +141,7 @@ impl Core {
     }
 
     fn groups(&self) -> Arc<Groups> {
-        self.groups.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.groups.read().clone()
     }
 
     /// A group that stays keeps what it has under way.
@@ -155,7 +156,7 @@ impl Core {
             (group.group.clone(), same.unwrap_or_else(new))
         };
         let groups = Arc::new(served.into_iter().map(node_group).collect());
-        *self.groups.write().unwrap_or_else(PoisonError::into_inner) = groups;
+        *self.groups.write() = groups;
     }
 
     fn node_group(&self, group: &str) -> Option<Arc<NodeGroup>> {

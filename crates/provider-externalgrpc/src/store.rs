@@ -4,11 +4,12 @@ use crate::error::{NOT_WRITTEN, STATE, TAKEN, refuse};
 use crate::state::{Record, State};
 use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
+use parking_lot::{Mutex, RwLock};
 use std::fmt;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A machine takes some hundred bytes.
@@ -129,7 +130,7 @@ impl Store {
 
     /// The state as it is on disk.
     pub(crate) fn state(&self) -> Arc<State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.read().clone()
     }
 
     /// Changes what it says of a group; on disk when this has ended. Changes that come together are written
@@ -144,36 +145,35 @@ impl Store {
     ) -> Result<T, ProviderError> {
         let (answer, outcome) = (Arc::new(Mutex::new(None)), Arc::new(Mutex::new(None)));
         let slot = answer.clone();
-        let apply = Box::new(move |record: &mut Record| *lock(&slot) = Some(change(record)));
-        lock(&self.queue).push(Change { group: group.to_owned(), apply, outcome: outcome.clone() });
+        let apply = Box::new(move |record: &mut Record| *slot.lock() = Some(change(record)));
+        self.queue.lock().push(Change { group: group.to_owned(), apply, outcome: outcome.clone() });
         let store = self.clone();
         let done = tokio::task::spawn_blocking(move || store.write(&outcome)).await;
         let done = done.map_err(|why| why.to_string()).and_then(|written| written);
-        let answer = lock(&answer).take();
+        let answer = answer.lock().take();
         done.and_then(|()| answer.ok_or_else(|| "it was not tried".into())).map_err(|why| not_written(&why))
     }
 
     /// Makes the changes that wait, until the one with this outcome is made.
     fn write(&self, outcome: &Outcome) -> Result<(), String> {
-        let _one = lock(&self.writing);
-        if let Some(done) = lock(outcome).take() {
+        let _one = self.writing.lock();
+        if let Some(done) = outcome.lock().take() {
             return done;
         }
-        let changes = std::mem::take(&mut *lock(&self.queue));
+        let changes = std::mem::take(&mut *self.queue.lock());
         let mut new = State::clone(&self.state());
         let outcomes: Vec<_> = changes.into_iter().map(|change| change.make(&mut new)).collect();
         let written = self.keep(new).map_err(|why| why.to_string());
         for one in &outcomes {
-            *lock(one) = Some(written.clone());
+            *one.lock() = Some(written.clone());
         }
-        // A change that panicked has taken those with it that waited.
-        lock(outcome).take().unwrap_or_else(|| Err("another change failed".into()))
+        outcome.lock().take().unwrap_or_else(|| Err("another change failed".into()))
     }
 
     fn keep(&self, new: State) -> io::Result<()> {
         if *self.state() != new {
             self.storage.save(&serde_json::to_vec(&new)?)?;
-            *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
+            *self.state.write() = Arc::new(new);
         }
         Ok(())
     }
@@ -196,11 +196,6 @@ impl fmt::Debug for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Store").field("storage", &self.storage).finish_non_exhaustive()
     }
-}
-
-/// Whoever panicked under a lock left whole values: each change is one assignment.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn read(bytes: &[u8]) -> Result<State, io::Error> {

@@ -12,8 +12,9 @@ use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
 };
 use ostler_replicas::{Answers, Requests, Scaler, Service};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 /// The longest wait between two passes while a pod is expected.
@@ -95,7 +96,7 @@ impl KubeRayProvider {
 
     // Each change is one assignment, so a panic leaves no value half changed.
     fn last(&self) -> MutexGuard<'_, Last> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock()
     }
 
     fn launch_limit(&self) -> Millis {
@@ -180,14 +181,14 @@ impl Provider for KubeRayProvider {
             return Err(error(FailureClass::Permanent, CONNECTION, message));
         }
         if let Some(workload) = workloads.first() {
-            *self.workload.lock().unwrap_or_else(PoisonError::into_inner) = (*workload).clone();
+            *self.workload.lock() = (*workload).clone();
         }
         Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         let state = self.scaler.observe(&Groups(self), Instant::now()).await?;
-        let workload = self.workload.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let workload = self.workload.lock().clone();
         let mut listing = state.listing(&workload);
         listing.warnings.extend(self.last().others.values().map(|(_, warning)| warning.clone()));
         Ok(listing)

@@ -9,11 +9,11 @@ use crate::spawn;
 use crate::user::User;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Timestamp};
 use ostler_provider::{LaunchSpec, Listing, ProviderError, tags};
+use parking_lot::Mutex;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -74,7 +74,7 @@ impl Host {
     }
 
     pub(crate) fn list(&self, config: &LocalConfig) -> Result<Listing, ProviderError> {
-        let mut machines = self.machines();
+        let mut machines = self.machines.lock();
         self.refresh(&mut machines)?;
         let mut listing = Listing { skipped: self.odd.clone(), ..Listing::default() };
         for (id, machine) in machines.iter_mut().filter(|(_, m)| !m.record.has_ended() || !m.shown) {
@@ -99,7 +99,7 @@ impl Host {
     ) -> Result<CloudId, ProviderError> {
         let id = id_of(token)?;
         let tags = tags::write(&self.site, spec, token)?;
-        let mut machines = self.machines();
+        let mut machines = self.machines.lock();
         if machines.get(&id).is_some_and(|machine| machine.record.stage == Stage::Starting) {
             self.refresh(&mut machines)?;
         }
@@ -125,7 +125,7 @@ impl Host {
     }
 
     pub(crate) fn terminate(&self, config: &LocalConfig, id: &CloudId) -> Result<(), ProviderError> {
-        let mut machines = self.machines();
+        let mut machines = self.machines.lock();
         let Some(machine) = machines.get_mut(id) else { return Ok(()) };
         if matches!(machine.record.stage, Stage::Starting | Stage::Running) {
             let asked = Record { stage: Stage::Stopping { since: now() }, ..machine.record.clone() };
@@ -141,7 +141,7 @@ impl Host {
     /// How a machine ended, or which process it is; and its log.
     pub(crate) fn details(&self, id: &CloudId) -> Option<String> {
         use std::os::unix::process::ExitStatusExt;
-        let machines = self.machines();
+        let machines = self.machines.lock();
         let log = self.dir.log(id);
         let machine = machines.get(id)?;
         let process = match (&machine.record, machine.exit) {
@@ -158,12 +158,12 @@ impl Host {
     }
 
     pub(crate) fn log_file(&self, id: &CloudId) -> Option<std::path::PathBuf> {
-        self.machines().contains_key(id).then(|| self.dir.log(id))
+        self.machines.lock().contains_key(id).then(|| self.dir.log(id))
     }
 
     /// Helps ending machines along; gives the time until it should be called again, if any is left.
     pub(crate) fn tick(&self) -> Option<Duration> {
-        let mut machines = self.machines();
+        let mut machines = self.machines.lock();
         let stopping = |machine: &Machine| matches!(machine.record.stage, Stage::Stopping { .. });
         if !machines.values().any(stopping) {
             return None;
@@ -287,7 +287,7 @@ impl Host {
     /// Machines whose record was lost, from what their processes carry.
     fn adopt_lost(&self) -> Result<(), ProviderError> {
         let table = self.table()?;
-        let mut machines = self.machines();
+        let mut machines = self.machines.lock();
         for (token, pid) in table.marked() {
             let lives = |machine: &Machine| !machine.record.has_ended();
             let known = id_of(&token).is_ok_and(|id| machines.get(&id).is_some_and(lives));
@@ -360,11 +360,6 @@ impl Host {
         if let Err(error) = self.dir.save(record) {
             tracing::warn!(machine = %record.id, %error, "cannot write the record of a machine; it will be found by its processes");
         }
-    }
-
-    // Whoever panicked under the lock left whole records: each change is one assignment.
-    fn machines(&self) -> MutexGuard<'_, Machines> {
-        self.machines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -10,10 +10,10 @@ use kube::api::{Api, ApiResource, DynamicObject};
 use ostler_kube_client::{Connection, KubeError, Machines, Permission, is_label_value, object_name, require};
 use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, PoolId, WorkloadId};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
+use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Pods that have ended are kept this long, for their logs.
 const KEPT: Millis = Millis::secs(3600);
@@ -83,13 +83,9 @@ impl PodsProvider {
         ProviderError::new(error.cause.class(), "OSTLER-P605", error.message)
     }
 
-    fn troubles(&self) -> MutexGuard<'_, BTreeMap<CloudId, Stuck>> {
-        self.troubles.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A pool with a pod that does not start gets no other pods: those would not start either.
     fn refusal(&self, spec: &LaunchSpec) -> Option<ProviderError> {
-        let troubles = self.troubles();
+        let troubles = self.troubles.lock();
         let of_pool =
             |(_, stuck): &(&CloudId, &Stuck)| stuck.workload == spec.workload && stuck.pool == spec.pool;
         let (id, stuck) = troubles.iter().find(of_pool)?;
@@ -198,7 +194,7 @@ impl Provider for PodsProvider {
             }
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
-        *self.troubles() = troubles;
+        *self.troubles.lock() = troubles;
         self.delete_old(&ended).await;
         Ok(listing)
     }
@@ -238,7 +234,7 @@ impl Provider for PodsProvider {
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
-        let trouble = self.troubles().get(id).map(|stuck| format!("; {}", stuck.trouble.reason));
+        let trouble = self.troubles.lock().get(id).map(|stuck| format!("; {}", stuck.trouble.reason));
         let trouble = trouble.unwrap_or_default();
         Some(format!("kubectl --namespace {} logs {id}{trouble}", self.namespace))
     }

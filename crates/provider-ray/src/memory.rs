@@ -1,10 +1,10 @@
 //! The tags of machines, on disk. Some node providers keep tags only in memory, or not at all.
 
 use ostler_model::CloudId;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 /// A machine that is missing from listings may come back, and without its tags nobody would ever terminate it.
@@ -38,11 +38,11 @@ impl Memory {
     }
 
     pub(crate) fn tags(&self, id: &CloudId) -> Option<Tags> {
-        self.lock().get(id).map(|entry| entry.tags.clone())
+        self.machines.lock().get(id).map(|entry| entry.tags.clone())
     }
 
     pub(crate) fn remember(&self, id: &CloudId, tags: Tags) {
-        let mut machines = self.lock();
+        let mut machines = self.machines.lock();
         machines.insert(
             id.clone(),
             Entry { launched_at: SystemTime::now(), tags, missing_since: None, terminated: false },
@@ -51,7 +51,7 @@ impl Memory {
     }
 
     pub(crate) fn mark_terminated(&self, id: &CloudId) {
-        let mut machines = self.lock();
+        let mut machines = self.machines.lock();
         if let Some(entry) = machines.get_mut(id) {
             entry.terminated = true;
             self.save(&machines);
@@ -60,7 +60,7 @@ impl Memory {
 
     /// Forgets machines that are not listed, if Ostler has terminated them or they have been missing for long.
     pub(crate) fn keep(&self, listed: &BTreeSet<&CloudId>) {
-        let mut machines = self.lock();
+        let mut machines = self.machines.lock();
         let mut changed = false;
         machines.retain(|id, entry| {
             let since = (!listed.contains(id)).then(|| entry.missing_since.unwrap_or_else(SystemTime::now));
@@ -84,10 +84,6 @@ impl Memory {
         if let Err(error) = save() {
             tracing::warn!(file = %self.file.display(), %error, "cannot save the tags of machines");
         }
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Machines> {
-        self.machines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::map::{Answer, Complaint, refusal};
 use ostler_model::FailureClass;
 use ostler_provider::{ProviderError, last_line};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -10,8 +11,8 @@ use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStdin, ChildStdout, Command};
@@ -151,33 +152,29 @@ impl Bridge {
 
 impl Running {
     fn is_alive(&self) -> bool {
-        lock(&self.waiting).is_some()
+        self.waiting.lock().is_some()
     }
 
     /// `None`: the process has ended.
     async fn call(&self, operation: &str, with: Value) -> Option<Answer> {
         let id = self.calls.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
-        lock(&self.waiting).as_mut()?.insert(id, sender);
+        self.waiting.lock().as_mut()?.insert(id, sender);
         let line = format!("{}\n", json!({ "id": id, "op": operation, "with": with }));
         self.stdin.lock().await.write_all(line.as_bytes()).await.ok()?;
         answer.await.ok()
     }
 }
 
-fn lock(waiting: &Mutex<Waiting>) -> std::sync::MutexGuard<'_, Waiting> {
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Hands each answer to the call that is waiting for it, until the process ends.
 async fn deliver(mut answers: Answers, waiting: Arc<Mutex<Waiting>>) {
     while let Some(answer) = answers.next().await {
-        let asked = lock(&waiting).as_mut().and_then(|waiting| waiting.remove(&answer.id));
+        let asked = waiting.lock().as_mut().and_then(|waiting| waiting.remove(&answer.id));
         if let Some(asked) = asked {
             let _ = asked.send(answer); // the caller may have stopped waiting
         }
     }
-    lock(&waiting).take();
+    waiting.lock().take();
 }
 
 struct Answers(tokio::io::BufReader<ChildStdout>);

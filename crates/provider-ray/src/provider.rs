@@ -10,13 +10,14 @@ use ostler_provider::launches::{Attempt, Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags, variables,
 };
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -141,7 +142,7 @@ impl Provider for RayNodesProvider {
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
         pools.iter().try_for_each(|pool| Recipe::of(pool.pool.as_str(), &pool.template).map(drop))?;
-        *self.0.pools.lock().unwrap_or_else(PoisonError::into_inner) = pools.to_vec();
+        *self.0.pools.lock() = pools.to_vec();
         Ok(())
     }
 
@@ -236,14 +237,14 @@ impl Inner {
             }
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
-        *self.seen() = seen;
+        *self.seen.lock() = seen;
         Ok(listing)
     }
 
     /// The tags that a worker of Ray's own autoscaler would have if Ostler had launched it.
     fn tags_for_rays(&self, machine: &Machine, name: impl FnOnce() -> InstanceId) -> Option<Tags> {
         let node_type = machine.rays_node_type().filter(|_| self.config.lists_rays_workers)?;
-        let pools = self.pools.lock().unwrap_or_else(PoisonError::into_inner);
+        let pools = self.pools.lock();
         // Its node type may have left the file since.
         let pool = pools.iter().find(|pool| pool.pool.as_str() == node_type).or(pools.first())?;
         let spec = LaunchSpec { pool: node_type.into(), instance: name(), ..pool.trial() };
@@ -317,10 +318,6 @@ impl Inner {
     }
 
     fn addresses(&self, id: &CloudId) -> Option<Vec<String>> {
-        self.seen().get(id).cloned()
-    }
-
-    fn seen(&self) -> std::sync::MutexGuard<'_, BTreeMap<CloudId, Vec<String>>> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock().get(id).cloned()
     }
 }

@@ -6,8 +6,9 @@ use crate::submission::{Submission, Template, submission};
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, now};
+use parking_lot::RwLock;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Mutex;
 
@@ -77,7 +78,7 @@ impl SlurmProvider {
         let (jobs, skipped) = map::jobs(&self.slurm.squeue().await?, &self.config.site)?;
         let queue = Arc::new(Queue { jobs, skipped });
         *newest = Some((began_at, queue.clone()));
-        *self.known.write().unwrap_or_else(PoisonError::into_inner) = queue.clone();
+        *self.known.write() = queue.clone();
         Ok(queue)
     }
 
@@ -192,7 +193,7 @@ impl Provider for SlurmProvider {
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = self.known.read().clone();
         let condition = known.job(id)?.condition();
         Some(format!("job {id}: {condition}; its output is in {}", self.config.working_dir.display()))
     }

@@ -5,10 +5,10 @@ use crate::sharing::Wanted;
 use ostler_install::{Host, LIFE, Ssh};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass};
 use ostler_provider::{ProviderError, tags};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 const SCRIPT: &str = include_str!("host.sh");
@@ -73,7 +73,7 @@ impl Spot {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(crate) fn was_looked_at(&self) -> bool {

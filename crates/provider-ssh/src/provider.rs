@@ -10,10 +10,11 @@ use ostler_provider::launches::{Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags, variables,
 };
+use parking_lot::RwLock;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -147,7 +148,7 @@ impl Provider for SshProvider {
         }
         let owner = |pool: &ServedPool| (pool.workload.clone(), pool.pool.clone());
         let priorities = pools.iter().map(|pool| (owner(pool), priority(&pool.template))).collect();
-        *self.0.priorities.write().unwrap_or_else(PoisonError::into_inner) = priorities;
+        *self.0.priorities.write() = priorities;
         Ok(())
     }
 
@@ -309,7 +310,7 @@ impl Inner {
         }
         self.launches.forget(token);
         let mut refusal = none_free(&spots);
-        let priorities = self.priorities.read().unwrap_or_else(PoisonError::into_inner);
+        let priorities = self.priorities.read();
         if let Some(host) = ask_for_one(&spots, &owner, priority(&spec.template), &priorities) {
             refusal.message.push_str(&format!("; {host} will be free within ten minutes"));
         }

@@ -7,10 +7,10 @@
 
 use crate::ProviderError;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Millis};
+use parking_lot::Mutex;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
 /// How long launches are remembered. A launch is repeated within minutes, or after Ostler has been down for a while.
@@ -119,7 +119,7 @@ impl Launches {
 
     /// Removes files of launches that nobody repeats any more.
     pub fn forget_old(&self) {
-        let mut cleaned_at = self.cleaned_at.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut cleaned_at = self.cleaned_at.lock();
         if cleaned_at.is_some_and(|at| at.elapsed() < CLEANUP) {
             return;
         }

@@ -5,8 +5,9 @@ use crate::reconcile::{REMEMBERED, Refusal, Requests};
 use async_trait::async_trait;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Millis};
 use ostler_provider::{LaunchSpec, ProviderError};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The first wait between two passes. It doubles up to [`Service::poll`].
@@ -166,7 +167,7 @@ impl<T: Send + Sync> Scaler<T> {
 
     fn requests(&self) -> Requests {
         let millis = |since: Instant| Millis(u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX));
-        let (mut launches, mut terminations) = (lock(&self.launches), lock(&self.terminations));
+        let (mut launches, mut terminations) = (self.launches.lock(), self.terminations.lock());
         launches.retain(|_, call| call.callers > 0 || millis(call.left_at) < REMEMBERED);
         terminations.retain(|_, call| call.callers > 0);
         let unattended = launches.iter().filter(|(_, call)| call.callers == 0);
@@ -194,7 +195,7 @@ fn deliver<K: Ord, A>(
     asked: &BTreeSet<K>,
     answers: BTreeMap<K, Result<A, ProviderError>>,
 ) {
-    let mut calls = lock(calls);
+    let mut calls = calls.lock();
     calls.iter_mut().filter(|(key, _)| asked.contains(key)).for_each(|(_, call)| call.is_recorded = true);
     for (key, answer) in answers {
         if let Some(call) = calls.get_mut(&key) {
@@ -213,7 +214,7 @@ impl<'a, K: Ord + Clone, A> Caller<'a, K, A> {
     fn new(calls: &'a Mutex<Calls<K, A>>, key: &'a K, spec: Option<&LaunchSpec>) -> Self {
         let new =
             || Call { callers: 0, spec: None, answer: None, is_recorded: false, left_at: Instant::now() };
-        let mut all = lock(calls);
+        let mut all = calls.lock();
         let call = all.entry(key.clone()).or_insert_with(new);
         (call.callers, call.spec) = (call.callers + 1, spec.cloned().map(Arc::new));
         Self { calls, key }
@@ -222,17 +223,17 @@ impl<'a, K: Ord + Clone, A> Caller<'a, K, A> {
 
 impl<K: Ord, A: Clone> Caller<'_, K, A> {
     fn answer(&self) -> Option<Result<A, ProviderError>> {
-        lock(self.calls).get(self.key)?.answer.clone()
+        self.calls.lock().get(self.key)?.answer.clone()
     }
 
     fn is_open(&self) -> bool {
-        lock(self.calls).get(self.key).is_some_and(|call| call.is_recorded && call.answer.is_none())
+        self.calls.lock().get(self.key).is_some_and(|call| call.is_recorded && call.answer.is_none())
     }
 }
 
 impl<K: Ord, A> Drop for Caller<'_, K, A> {
     fn drop(&mut self) {
-        let mut calls = lock(self.calls);
+        let mut calls = self.calls.lock();
         let Some(call) = calls.get_mut(self.key) else { return };
         (call.callers, call.left_at) = (call.callers - 1, Instant::now());
         if call.callers > 0 {
@@ -245,9 +246,4 @@ impl<K: Ord, A> Drop for Caller<'_, K, A> {
             None => {}
         }
     }
-}
-
-/// Each change is one assignment, so a panic leaves no value half changed.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,8 +6,8 @@ use crate::store::{KubernetesStore, failed, unreadable};
 use k8s_openapi::api::core::v1::ConfigMap;
 use ostler_kube_client::{Cause, KubeError, object_name};
 use ostler_store::{LeaderError, StoreError};
+use parking_lot::Mutex;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 const OWNER: &str = "owner";
 
@@ -47,7 +47,7 @@ impl Document {
     /// The cluster does not answer or refuses, or another Ostler takes it over at the same time.
     pub fn load(&self) -> Result<Option<String>, StoreError> {
         let Some(found) = self.get()? else { return Ok(None) };
-        *self.version() = found.metadata.resource_version.clone();
+        *self.version.lock() = found.metadata.resource_version.clone();
         let packed = body(found).map_err(|error| unreadable(self.place(), error))?;
         self.write(packed.clone())?;
         let texts = unpack(&packed).map_err(|error| unreadable(self.place(), error))?;
@@ -68,12 +68,12 @@ impl Document {
 
     fn write(&self, packed: Vec<u8>) -> Result<(), StoreError> {
         for _ in 0..2 {
-            let version = self.version().clone();
+            let version = self.version.lock().clone();
             let mut new = object(&self.name, version, packed.clone());
             new.data.get_or_insert_default().insert(OWNER.to_owned(), self.owner.clone());
             let written = self.objects.write(new).map_err(|error| failed(&self.place(), error))?;
             if let Some(written) = written {
-                *self.version() = written.metadata.resource_version;
+                *self.version.lock() = written.metadata.resource_version;
                 return Ok(());
             }
             // The answer to our last write may have been lost.
@@ -81,7 +81,7 @@ impl Document {
             if found.data.as_ref().and_then(|data| data.get(OWNER)) != Some(&self.owner) {
                 break;
             }
-            *self.version() = found.metadata.resource_version;
+            *self.version.lock() = found.metadata.resource_version;
         }
         Err(self.refused(format!("another Ostler has taken over ConfigMap {}", self.name)))
     }
@@ -92,9 +92,5 @@ impl Document {
 
     fn refused(&self, message: String) -> StoreError {
         failed(&self.place(), KubeError { cause: Cause::Rejected, message })
-    }
-
-    fn version(&self) -> MutexGuard<'_, Option<String>> {
-        self.version.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,7 +5,8 @@ use crate::contract::{Commit, JournalQuery, JournalRecord, Records, Store, Term}
 use crate::error::{CommitError, LeaderError, StoreError};
 use crate::sqlite::DEFAULT_JOURNAL_ENTRIES;
 use ostler_model::{Millis, Timestamp, WorkloadId};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 
 /// A handle on a store in memory. [`another`](Self::another) gives a second handle on the same store, as a second
 /// process on the same file would have; to drop a handle is to kill its process.
@@ -55,7 +56,7 @@ impl MemoryStore {
 
     /// A panic of another holder leaves whole commits behind, since nothing in between can panic.
     fn lock(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock()
     }
 }
 

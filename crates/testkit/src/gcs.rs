@@ -15,9 +15,10 @@ use ostler_workload_ray::proto::gcs::{
     internal_kv_gcs_service_server as kv_service, internal_pub_sub_gcs_service_server as pub_sub_service,
     node_info_gcs_service_server as node_service, observability_pub_sub_service_server as log_service,
 };
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -197,7 +198,7 @@ struct Shared(Arc<Mutex<Script>>);
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Script> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// The checks that come before every method, with Ray's words.

@@ -6,12 +6,12 @@
 use crate::ports::free_port;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -192,7 +192,7 @@ impl Cluster {
         self.keep(child);
     }
     fn keep(&self, node: Child) {
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner).push(node);
+        self.nodes.lock().push(node);
     }
     fn wait_until_up(&self, child: &mut Child, log: &str) {
         wait_for(&format!("{log} to come up"), || {
@@ -358,7 +358,7 @@ impl Drop for Cluster {
         }
         let cluster = self.cluster_mark();
         kill_all(|marks| marks.contains(&cluster.as_str()));
-        for mut node in self.nodes.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+        for mut node in self.nodes.lock().drain(..) {
             let _ = node.kill(); // killed already, unless it lost its mark
             let _ = node.wait();
         }

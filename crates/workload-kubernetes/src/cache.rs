@@ -4,8 +4,9 @@ use crate::counts::Counts;
 use crate::map::{Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, Shared};
 use ostler_model::{FailureClass, NodeId};
 use ostler_workload::{ChangeSignal, WorkloadError};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -83,18 +84,17 @@ impl Cache {
         }
     }
 
-    // A map is whole whoever panicked.
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// The pod, made of things that are known already as far as they are.
     pub(crate) fn shared(&self, pod: PodFacts) -> PodFacts {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner).pod(pod)
+        self.shared.lock().pod(pod)
     }
 
     pub(crate) fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counts.lock()
     }
 
     pub(crate) fn requests(&self) -> BTreeMap<Key, Arc<RequestFacts>> {

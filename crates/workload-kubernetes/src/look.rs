@@ -5,8 +5,9 @@ use crate::map::{Farewell, Joiner};
 use crate::now;
 use ostler_model::{FailureClass, Millis, Node, NodeId, NodeStatus, Timestamp, WorkloadState};
 use ostler_workload::WorkloadError;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// What counts time (how long a node has been idle, how long a pod waits yet) is told anew after this, if nothing else
 /// has changed.
@@ -38,9 +39,7 @@ impl Looks {
     pub(crate) async fn look(&self, cache: &Cache) -> Result<WorkloadState, WorkloadError> {
         let (last, known) = (self.0.clone(), cache.known().await?);
         // With many pods this takes long enough to be in the way of others.
-        let joined = tokio::task::spawn_blocking(move || {
-            last.lock().unwrap_or_else(PoisonError::into_inner).look(&known, now())
-        });
+        let joined = tokio::task::spawn_blocking(move || last.lock().look(&known, now()));
         joined.await.map_err(|_| {
             WorkloadError::new(FailureClass::Permanent, "kubernetes.panic", "joining what was seen panicked")
         })

@@ -11,10 +11,11 @@ use kube::api::{Api, Patch, PatchParams, PostParams};
 use ostler_kube_client::status;
 use ostler_model::NodeId;
 use ostler_workload::{NodeNews, NodeNotice, PodNews, PodNotice, Published, Severity, WorkloadError};
+use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Who speaks.
@@ -167,7 +168,7 @@ impl Publisher {
             if self.events.tell(&on, &line).await
                 && let Some(key) = key
             {
-                self.told().insert(key, (line.text, Instant::now()));
+                self.told.lock().insert(key, (line.text, Instant::now()));
             }
         }
         Ok(())
@@ -215,7 +216,7 @@ impl Publisher {
     /// What has not been told yet, or not for long; no more than a bounded number.
     #[allow(clippy::type_complexity, reason = "a private helper's answer")]
     fn due(&self, status: &Published) -> Vec<(On, Line, Option<(Arc<str>, &'static str)>)> {
-        let mut told = self.told();
+        let mut told = self.told.lock();
         let notices = status.pods.iter().map(of_pod).chain(status.nodes.iter().map(of_node));
         let notices: Vec<_> = notices.collect();
         let now: std::collections::BTreeSet<_> =
@@ -236,11 +237,6 @@ impl Publisher {
             (On::Status, line, None)
         });
         events.chain(new).take(EVENTS_MAX).collect()
-    }
-
-    // A map is whole whoever panicked.
-    fn told(&self) -> std::sync::MutexGuard<'_, Told> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,8 +4,9 @@ use crate::config::Probe;
 use crate::probe::is_ready;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, Node, NodeId, NodeStatus, ProviderId};
 use ostler_workload::ChangeSignal;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinHandle;
@@ -84,7 +85,7 @@ impl Machines {
 
     /// Starts a task for each new machine and stops those of machines that are gone.
     fn follow(&self, state: &State) {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = self.tasks.lock();
         tasks.retain(|key, task| {
             let stays = state.machines.contains_key(key);
             if !stays {
@@ -130,14 +131,14 @@ impl Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
-        let tasks = self.tasks.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let tasks = self.tasks.get_mut();
         tasks.values().for_each(JoinHandle::abort);
     }
 }
 
 impl Shared {
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, State> {
+        self.state.lock()
     }
 
     fn machine(&self, key: &Key) -> Option<CloudInstance> {

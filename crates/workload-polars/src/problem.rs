@@ -3,8 +3,8 @@
 use axum::http::StatusCode;
 use ostler_http::{Problem, Refusal};
 use ostler_workload::Outcome;
+use parking_lot::Mutex;
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// What the loop has decided.
@@ -50,7 +50,7 @@ fn unknown_host_name(name: &str) -> Problem {
     let detail = format!(
         "this service is not known as `{name}`. If that is its name, set `access.host_names: [{name}]` for this workload in ostler.yaml"
     );
-    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut logged = LOGGED.lock();
     if logged.is_none_or(|at| at.elapsed() > Duration::from_secs(60)) {
         *logged = Some(Instant::now());
         tracing::warn!("refused a request to a scaling service: {detail}");

@@ -6,9 +6,10 @@ use crate::error::PolarsError;
 use crate::service::{Service, answer};
 use axum::Router;
 use ostler_http::{ConnectionLimit, Tls};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -45,7 +46,7 @@ impl Default for Sockets {
 impl Sockets {
     /// Starts a service on an address, on the open socket if there is one.
     pub(crate) fn serve(&self, address: SocketAddr, service: Service) -> Result<Serving, PolarsError> {
-        let mut sites = lock(&self.sites);
+        let mut sites = self.sites.lock();
         let site = match sites.get(&address).and_then(Weak::upgrade) {
             Some(site) => site,
             None => self
@@ -54,7 +55,7 @@ impl Sockets {
         };
         sites.insert(address, Arc::downgrade(&site));
         let service = Arc::new(service);
-        lock(&site.services).push(service.clone());
+        site.services.lock().push(service.clone());
         Ok(Serving { site, service })
     }
 
@@ -77,23 +78,19 @@ impl Site {
     /// The service for a request, and the length of the service's own path. The longest path wins, then the newest
     /// service.
     pub(crate) fn find(&self, is_grpc: bool, path: &str) -> Option<(usize, Arc<Service>)> {
-        let services = lock(&self.services);
+        let services = self.services.lock();
         let matching = services.iter().filter_map(|one| Some((one.matches(is_grpc, path)?, one.clone())));
         matching.max_by_key(|(length, _)| *length) // the last of equal ones
     }
 
     /// How to secure new connections: as the newest service says.
     fn tls(&self) -> Option<Arc<Tls>> {
-        lock(&self.services).last()?.tls.clone()
+        self.services.lock().last()?.tls.clone()
     }
 }
 
 impl Drop for Serving {
     fn drop(&mut self) {
-        lock(&self.site.services).retain(|service| !Arc::ptr_eq(service, &self.service));
+        self.site.services.lock().retain(|service| !Arc::ptr_eq(service, &self.service));
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -17,10 +17,11 @@ use ostler_model::{NodeId, Timestamp, WorkloadState};
 use ostler_workload::{
     Capabilities, DrainAnswer, DrainCause, DrainRequest, Published, Workload, WorkloadError,
 };
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tonic::transport::Channel;
 
 /// A Ray cluster, through its GCS.
@@ -48,10 +49,6 @@ impl RayWorkload {
     /// The version of Ray that answers, e.g. `2.60.0`.
     pub async fn ray_version(&self) -> Result<String, WorkloadError> {
         self.link.session().await.map(|session| session.greeting.ray_version.clone())
-    }
-
-    fn head(&self) -> MutexGuard<'_, Option<String>> {
-        self.head.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn report(&self, status: &Published) -> Result<(), WorkloadError> {
@@ -113,7 +110,7 @@ impl Workload for RayWorkload {
         }
         let head = state.nodes.iter().find(|node| node.head && node.status.is_up());
         if let Some(head) = head.filter(|head| !head.address.is_empty()) {
-            *self.head() = Some(head.address.clone());
+            *self.head.lock() = Some(head.address.clone());
         }
         Ok(state)
     }
@@ -133,7 +130,7 @@ impl Workload for RayWorkload {
 
     /// As Ray's own autoscaler gives it to commands that start workers. Other hosts cannot use an address that means this one.
     fn variables(&self) -> BTreeMap<String, String> {
-        let Some(head) = self.head().clone() else { return BTreeMap::new() };
+        let Some(head) = self.head.lock().clone() else { return BTreeMap::new() };
         let mut variables = BTreeMap::new();
         if let Some((host, port)) = self.link.config().address.rsplit_once(':')
             && (host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()))

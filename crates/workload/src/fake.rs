@@ -4,7 +4,8 @@
 use crate::{Capabilities, DrainAnswer, DrainCause, DrainRequest, Published, Workload, WorkloadError};
 use async_trait::async_trait;
 use ostler_model::{NodeId, NodeStatus, WorkloadState};
-use std::sync::{Arc, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 
 /// A workload in memory. Clones share one state.
 #[derive(Debug, Clone, Default)]
@@ -28,7 +29,7 @@ pub struct Inner {
 impl FakeWorkload {
     /// The state, to read and to write.
     pub fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.0.lock()
     }
     fn reach(&self) -> Result<MutexGuard<'_, Inner>, WorkloadError> {
         let inner = self.lock();

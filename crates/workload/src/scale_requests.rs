@@ -4,7 +4,7 @@
 //! can be read without waiting.
 
 use ostler_model::{Scale, ScaleRequest};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -67,7 +67,7 @@ impl Default for ScaleRequests {
 impl ScaleRequests {
     /// Passes a request on and waits for the answer, at most four seconds. It does not wait for machines.
     pub async fn ask(&self, request: ScaleRequest) -> Outcome {
-        *lock(&self.asked_at) = Some(Instant::now());
+        *self.asked_at.lock() = Some(Instant::now());
         let (answer, answered) = oneshot::channel();
         match self.requests.try_send(Asked { request, patience: PATIENCE, answer }) {
             Ok(()) => {}
@@ -82,13 +82,13 @@ impl ScaleRequests {
 
     /// The current scale, for the scheduler; `None` until the records have been read.
     pub fn shown(&self) -> watch::Receiver<Option<Scale>> {
-        *lock(&self.read_at) = Instant::now();
+        *self.read_at.lock() = Instant::now();
         self.shown.subscribe()
     }
 
     /// Set if the scheduler still asks for workers but no longer reads the scale: for how long it has not.
     pub fn unread_for(&self) -> Option<Duration> {
-        let (read_at, asked_at) = (*lock(&self.read_at), (*lock(&self.asked_at))?);
+        let (read_at, asked_at) = (*self.read_at.lock(), (*self.asked_at.lock())?);
         let is_late = asked_at.saturating_duration_since(read_at) > READS_WITHIN;
         (is_late && self.shown.receiver_count() == 0).then(|| read_at.elapsed())
     }
@@ -100,10 +100,6 @@ impl ScaleRequests {
 
     /// The main loop's end. Only the first caller gets it.
     pub fn inbox(&self) -> Option<Inbox> {
-        lock(&self.inbox).take()
+        self.inbox.lock().take()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

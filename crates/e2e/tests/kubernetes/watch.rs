@@ -7,9 +7,10 @@ use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{Config, Event, watcher};
 use kube::{Api, Client, ResourceExt};
 use ostler_provider_kwok::{ENDED, POOL};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 use tokio::task::JoinHandle;
 use tokio_stream::StreamExt;
@@ -63,7 +64,7 @@ impl Watch {
         Self { seen, task }
     }
     pub(crate) fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 }
 
@@ -76,7 +77,7 @@ async fn look(client: Client, seen: Arc<Mutex<Seen>>) {
     loop {
         tokio::select! {
             Some(Ok(event)) = nodes.next() => {
-                let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut seen = seen.lock();
                 match event {
                     Event::Apply(node) => seen.node(node),
                     Event::Delete(node) => seen.no_node(&node.name_any()),
@@ -89,7 +90,7 @@ async fn look(client: Client, seen: Arc<Mutex<Seen>>) {
                 }
             }
             Some(Ok(event)) = pods.next() => {
-                let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut seen = seen.lock();
                 match event {
                     Event::Apply(pod) => seen.pod(pod),
                     Event::Delete(pod) => { let at = revision(&pod); seen.no_pod(&key(&pod), at); }
@@ -103,7 +104,7 @@ async fn look(client: Client, seen: Arc<Mutex<Seen>>) {
                 }
             }
             Some(Ok(event)) = budgets.next() => {
-                let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut seen = seen.lock();
                 match event {
                     Event::Apply(budget) | Event::InitApply(budget) => {
                         let key = (budget.namespace().unwrap_or_default(), budget.name_any());

@@ -8,16 +8,15 @@ use super::api::{Description, Role, missing, unusable};
 use crate::api::Parameters;
 use crate::launch::tag;
 use crate::map::{self, EXPECTED, Instance};
-use crate::provider::lock;
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{ProviderError, now, tags};
 use ostler_replicas::{
     Answers, Decision, Group, Ledger, Member, Refusal, Replacements, Requests, Rules, Service, Stage,
 };
+use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 const RULES: Rules = Rules {
@@ -46,7 +45,7 @@ impl Service for Scaled<'_> {
         let scaling = &self.groups.scaling;
         let described = scaling.describe(&[self.name]).await?.pop().ok_or_else(|| missing(self.name))?;
         let instances = self.groups.members(&[self.name]).await?;
-        let mut ledger = lock(self.ledger).clone();
+        let mut ledger = self.ledger.lock().clone();
         let mut group = self.observed(&described, &instances, &mut ledger);
         let counted = group.members.iter().filter(|member| member.stage != Stage::Ending).count() as i64;
         if let Some(newest) = ledger.waiting.last().filter(|_| counted < group.replicas) {
@@ -77,7 +76,7 @@ impl Service for Scaled<'_> {
                 answers.launches.extend(open.into_iter().map(|launch| (launch, Err(error.clone()))));
             }
         }
-        *lock(self.ledger) = ledger;
+        *self.ledger.lock() = ledger;
         Ok(((), answers))
     }
 
@@ -178,7 +177,7 @@ impl Scaled<'_> {
             .await?
             .map_err(|refusal| refusal.error())?;
         // AWS may show the tags late, and the rest of this pass may fail.
-        lock(self.ledger).record(id, launch.clone());
+        self.ledger.lock().record(id, launch.clone());
         Ok(())
     }
 

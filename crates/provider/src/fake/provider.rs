@@ -4,8 +4,9 @@ use super::cloud::{Answer, FakeCloud, Habits};
 use crate::{Capabilities, LaunchSpec, Listing, Provider, ProviderError};
 use async_trait::async_trait;
 use ostler_model::{CloudId, LaunchToken, Millis};
+use parking_lot::Mutex;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 /// One caller's connection to a [`FakeCloud`]; a clone is another connection to the same cloud.
@@ -39,7 +40,7 @@ impl FakeProvider {
 
     /// Looks at the cloud or changes it: its time, its faults, its machines.
     pub fn with<R>(&self, act: impl FnOnce(&mut FakeCloud) -> R) -> R {
-        let mut shared = self.lock();
+        let mut shared = self.shared.lock();
         let result = shared.cloud.for_site(&self.site, act);
         let waiting = std::mem::take(&mut shared.waiting);
         drop(shared);
@@ -52,14 +53,9 @@ impl FakeProvider {
         self.with(|cloud| cloud.set_now(cloud.now() + span));
     }
 
-    // A test that panicked while it held the lock has failed already; the others go on.
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn deliver<T>(&self, answer: Answer<T>) -> Result<T, ProviderError> {
         poll_fn(|context| {
-            let mut shared = self.lock();
+            let mut shared = self.shared.lock();
             if shared.cloud.now() >= answer.at {
                 return Poll::Ready(());
             }
@@ -74,7 +70,7 @@ impl FakeProvider {
 #[async_trait]
 impl Provider for FakeProvider {
     fn capabilities(&self) -> Capabilities {
-        let habits = self.lock().cloud.habits();
+        let habits = self.shared.lock().cloud.habits();
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,

@@ -9,12 +9,12 @@ use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::api::{Api, PostParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::OnceCell;
 
@@ -169,7 +169,7 @@ impl Lab {
 
     /// The process of a server, while it runs.
     pub fn pid(&self, component: Component) -> Option<u32> {
-        self.servers().get(&component).map(Child::id)
+        self.servers.lock().get(&component).map(Child::id)
     }
 
     /// What a service account has asked of the API server so far, in order of the answers.
@@ -179,7 +179,7 @@ impl Lab {
 
     /// `kill -9` of a server.
     pub fn kill(&self, component: Component) {
-        if let Some(mut child) = self.servers().remove(&component) {
+        if let Some(mut child) = self.servers.lock().remove(&component) {
             let _ = child.kill(); // it may have ended by itself
             let _ = child.wait();
         }
@@ -210,7 +210,7 @@ impl Lab {
             .current_dir(&self.dir)
             .spawn()
             .unwrap_or_else(|error| panic!("{}: {error}", self.program.display()));
-        self.servers().insert(component, child);
+        self.servers.lock().insert(component, child);
     }
 
     async fn wait_until_ready(&self) {
@@ -226,7 +226,7 @@ impl Lab {
     async fn wait(&self, what: &str, look: impl AsyncFn() -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !look().await {
-            for (component, child) in self.servers().iter_mut() {
+            for (component, child) in self.servers.lock().iter_mut() {
                 let ended = child.try_wait().expect("it can be asked");
                 assert!(
                     ended.is_none(),
@@ -242,11 +242,6 @@ impl Lab {
 
     fn log_path(&self, component: Component) -> PathBuf {
         self.dir.join(format!("{component}.log"))
-    }
-
-    // A map of children is whole whoever panicked.
-    fn servers(&self) -> MutexGuard<'_, BTreeMap<Component, Child>> {
-        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

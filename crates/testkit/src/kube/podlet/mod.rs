@@ -26,12 +26,13 @@ use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Client, ResourceExt};
 use network::Network;
+use parking_lot::Mutex;
 use pod::RunningPod;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -163,7 +164,7 @@ impl Podlet {
     }
 
     fn pod(&self, name: &str) -> Arc<RunningPod> {
-        let pods = self.pods.lock().unwrap_or_else(PoisonError::into_inner);
+        let pods = self.pods.lock();
         pods.get(name).unwrap_or_else(|| panic!("pod {name} does not run here")).clone()
     }
 }
@@ -224,7 +225,7 @@ impl World {
     }
 
     async fn follow(self: &Arc<Self>, pods: Vec<Pod>, services: &[Service], running: &Pods) {
-        let mut known = running.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut known = running.lock().clone();
         known.retain(|_, running| pods.iter().any(|pod| pod.uid().as_deref() == Some(running.uid())));
         for pod in pods {
             let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
@@ -246,7 +247,7 @@ impl World {
         }
         let hosts = self.network.hosts(services, known.values());
         known.values().for_each(|pod| pod.write_hosts(&hosts));
-        *running.lock().unwrap_or_else(PoisonError::into_inner) = known;
+        *running.lock() = known;
     }
 
     /// The last step of a deletion, which is the kubelet's.

@@ -3,8 +3,9 @@
 use super::pod::RunningPod;
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 
@@ -52,7 +53,7 @@ impl Network {
     /// A new network namespace: its name and address.
     pub(super) async fn join(&self) -> Result<(String, String), String> {
         let number = {
-            let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut used = self.used.lock();
             let free = (2..=250).find(|number| !used.contains(number)).ok_or("too many pods")?;
             used.insert(free);
             free
@@ -77,12 +78,12 @@ impl Network {
         // A namespace outlives its name while it has sockets that are closing. Its veth would block the next pod with this number.
         let _ = shell(&format!("ip -n {name} link del eth0 || true; ip netns del {name}")).await;
         let number = name.rsplit('-').next().and_then(|number| number.parse().ok());
-        self.used.lock().unwrap_or_else(PoisonError::into_inner).retain(|used| Some(*used) != number);
+        self.used.lock().retain(|used| Some(*used) != number);
     }
 
     pub(super) async fn remove(&self) {
         let pid = std::process::id();
-        let used = self.used.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let used = self.used.lock().clone();
         for number in used {
             self.leave(&format!("podlet-{pid}-{number}")).await;
         }
