@@ -66,7 +66,7 @@ impl KubernetesWorkload {
 #[async_trait]
 impl Workload for KubernetesWorkload {
     fn capabilities(&self) -> Capabilities {
-        Capabilities { undrain: true, rejects_busy_drain: true, waits_for_deadline: true }
+        Capabilities { undrain: true, rejects_busy_drain: true }
     }
 
     async fn observe(&self) -> Result<WorkloadState, WorkloadError> {

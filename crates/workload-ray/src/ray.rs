@@ -93,7 +93,7 @@ fn client(session: &Session) -> Autoscaler<Channel> {
 #[async_trait]
 impl Workload for RayWorkload {
     fn capabilities(&self) -> Capabilities {
-        Capabilities { undrain: false, rejects_busy_drain: true, waits_for_deadline: true }
+        Capabilities { undrain: false, rejects_busy_drain: true }
     }
 
     async fn observe(&self) -> Result<WorkloadState, WorkloadError> {

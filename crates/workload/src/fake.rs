@@ -61,7 +61,7 @@ impl Inner {
 #[async_trait]
 impl Workload for FakeWorkload {
     fn capabilities(&self) -> Capabilities {
-        Capabilities { undrain: true, rejects_busy_drain: true, waits_for_deadline: true }
+        Capabilities { undrain: true, rejects_busy_drain: true }
     }
     async fn observe(&self) -> Result<WorkloadState, WorkloadError> {
         let mut inner = self.reach()?;

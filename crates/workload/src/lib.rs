@@ -111,6 +111,4 @@ pub struct Capabilities {
     pub undrain: bool,
     /// An idle drain is refused when the node is in use again, so that none is lost to a race.
     pub rejects_busy_drain: bool,
-    /// A drain for another cause than idleness waits for the work on the node until its deadline.
-    pub waits_for_deadline: bool,
 }

@@ -167,11 +167,7 @@ fn faults(
     let machines = problem.machines.iter().zip(serials);
     let excused: BTreeMap<&str, FaultKind> =
         machines.filter_map(|(m, serial)| Some((m.instance.as_str(), excuse(draft, *serial)?))).collect();
-    let is_fault = |fault: &&Fault| {
-        // Ray's way names a record with its pool.
-        let words = fault.record.strip_prefix("instance ").and_then(|rest| rest.split(' ').next());
-        excused.get(words.unwrap_or(&fault.record)) != Some(&fault.kind)
-    };
+    let is_fault = |fault: &&Fault| excused.get(fault.record.as_str()) != Some(&fault.kind);
     let mut faults: Vec<Fault> = decision.faults.iter().filter(is_fault).cloned().collect();
     faults.sort_by(|a, b| (&a.record, a.kind).cmp(&(&b.record, b.kind)));
     faults.dedup();
