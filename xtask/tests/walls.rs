@@ -30,7 +30,7 @@ const RINGS: &[&[&str]] = &[
         "ostler-provider-externalgrpc",
         "ostler-provider-kuberay",
         "ostler-provider-kwok",
-        "ostler-provider-local",
+        "ostler-provider-process",
         "ostler-provider-cluster-api",
         "ostler-provider-nodeclaims",
         "ostler-provider-slurm",

@@ -13,7 +13,7 @@ use ostler_config::{
 use ostler_http::{Followed, TlsFiles};
 use ostler_model::{ProviderId, WorkloadId};
 use ostler_provider::{Provider, ProviderError};
-use ostler_provider_local as local;
+use ostler_provider_process as local;
 use ostler_workload_polars::{self as polars, PolarsWorkload};
 use ostler_workload_ray::{Config as RayClient, RayWorkload, Tls as RayCertificates, Token, TokenSource};
 use std::any::Any;

@@ -10,7 +10,7 @@ mod common;
 use common::{Place, kill, list, spec, token, until, until_empty};
 use ostler_model::CloudId;
 use ostler_provider::Provider;
-use ostler_provider_local::{LocalConfig, LocalProvider};
+use ostler_provider_process::{LocalConfig, LocalProvider};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use common::{Place, kill, list, runs, spec, start_time, token, until, until_empty, until_file};
 use ostler_model::{CloudId, CloudPhase, FailureClass};
 use ostler_provider::{LaunchSpec, Provider, conformance};
-use ostler_provider_local::{LocalConfig, LocalProvider};
+use ostler_provider_process::{LocalConfig, LocalProvider};
 use serde_json::json;
 use std::process::{Child, Command};
 use std::sync::{Arc, Mutex};
@@ -65,7 +65,7 @@ async fn a_machine_may_end_gracefully() {
     let mut place = Place::new("");
     let (up, bye) = (place.path("up"), place.path("bye"));
     let text = format!("trap 'echo > {bye:?}; exit' TERM; echo > {up:?}; while :; do sleep 0.05; done");
-    place.config.command = Some(ostler_provider_local::Command::Shell(text));
+    place.config.command = Some(ostler_provider_process::Command::Shell(text));
     let provider = place.open();
     let id = launch(&provider, "i").await;
     until_file(&up).await;
@@ -257,7 +257,7 @@ async fn a_directory_has_one_owner() {
     assert_eq!(error.code, "OSTLER-P103");
     drop(provider);
     place.open();
-    let config = LocalConfig::new("/proc/nothing", ostler_provider_local::Command::Shell(SLEEP.into()));
+    let config = LocalConfig::new("/proc/nothing", ostler_provider_process::Command::Shell(SLEEP.into()));
     assert_eq!(LocalProvider::open(config).expect_err("no directory").code, "OSTLER-P102");
 }
 
@@ -331,7 +331,7 @@ async fn changed_settings_keep_the_machines() {
     let provider = place.open();
     let old = launch(&provider, "old").await;
     let changed = LocalConfig {
-        command: Some(ostler_provider_local::Command::Shell("exec sleep 500".into())),
+        command: Some(ostler_provider_process::Command::Shell("exec sleep 500".into())),
         ..place.config.clone()
     };
     let provider = provider.reconfigured(changed).expect("valid settings").expect("the same directory");

@@ -3,7 +3,7 @@
 
 use ostler_model::{LaunchToken, NodeKind};
 use ostler_provider::{LaunchSpec, Listing, Provider};
-use ostler_provider_local::{Command, LocalConfig, LocalProvider};
+use ostler_provider_process::{Command, LocalConfig, LocalProvider};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
