@@ -98,7 +98,6 @@ pub struct Diagnostic {
 
 /// A place in a file. Lines and columns start at 1; columns count characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-#[allow(missing_docs, reason = "the names say it")]
 pub struct Place {
     pub line: usize,
     pub column: usize,

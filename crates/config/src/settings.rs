@@ -175,7 +175,7 @@ macro_rules! one_of {
     ) => {
         $(#[doc = $about])+
         #[derive(Debug, Clone, PartialEq, Eq)]
-        #[allow(missing_docs, unreachable_pub, clippy::large_enum_variant, reason = "there are few, of documented sections")]
+        #[allow(unreachable_pub, clippy::large_enum_variant, reason = "there are few, of documented sections")]
         pub enum $enum { $($variant($type),)+ }
 
         impl $enum {

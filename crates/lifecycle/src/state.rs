@@ -108,7 +108,6 @@ pub enum State {
 /// A state without its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "each is described at the variant of `State` with the same name")]
 pub enum StateName {
     Queued,
     Requested,

@@ -5,6 +5,8 @@
 //! [`tags`]. [`fake`] is a cloud in memory for tests, and `conformance` (a feature) has the tests that every provider must pass.
 //! `docs/internals/recipes/add-a-provider.md` shows how to write one.
 
+#![warn(missing_docs)]
+
 mod clock;
 #[cfg(feature = "conformance")]
 pub mod conformance;

@@ -8,6 +8,8 @@
 //! records) and the *term* of the leader (someone else is in charge now). Records travel as JSON text, so this
 //! crate knows nothing of what is in them.
 
+#![warn(missing_docs)]
+
 pub mod conformance;
 mod contents;
 mod contract;

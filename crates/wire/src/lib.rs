@@ -1,6 +1,8 @@
 //! Versioned formats. The words inside are the model's own (`docs/internals/adr/0002-model-derives-serde.md`); what is
 //! here is the envelope: which format it is, and what to say of one that cannot be read.
 
+#![warn(missing_docs)]
+
 mod error;
 mod record;
 mod recording;

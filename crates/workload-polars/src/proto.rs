@@ -1,5 +1,5 @@
 //! The protocol, as generated from `proto/`.
-#![allow(missing_docs, unreachable_pub, clippy::all, reason = "generated")]
+#![allow(unreachable_pub, clippy::all, reason = "generated")]
 
 tonic::include_proto!("compute_scaling.client.v1");
 

@@ -5,6 +5,8 @@
 //! let a node go ([`Workload::drain`]), and told what is planned ([`Workload::publish`]).
 //! What an implementation must keep is written at each method and, as code, in [`conformance`].
 
+#![warn(missing_docs)]
+
 mod change_signal;
 #[cfg(feature = "conformance")]
 pub mod conformance;

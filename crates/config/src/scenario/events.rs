@@ -436,7 +436,6 @@ one_of! {
 
 /// The scoring strategy of kube-scheduler's plug-in `NodeResourcesFit`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-#[allow(missing_docs, reason = "each is the strategy of that name")]
 pub enum Scoring {
     #[default]
     LeastAllocated,
@@ -445,7 +444,6 @@ pub enum Scoring {
 
 /// What an operator does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each is the command of that name")]
 pub enum Operation {
     Pause,
     Protect,
@@ -455,7 +453,6 @@ pub enum Operation {
 
 /// A method of a provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each is the method of that name")]
 pub enum ProviderCall {
     Launch,
     Terminate,

@@ -170,7 +170,6 @@ pub struct PoolHeadroom {
 
 /// A filter of the scheduler, by the name of its plug-in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "each is the plug-in of that name")]
 pub enum Filter {
     NodeUnschedulable,
     NodeName,

@@ -43,7 +43,6 @@ impl fmt::Display for Blamed {
 
 /// A record of a scene.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "by index, or by name")]
 pub enum Part {
     NodeType(String),
     Instance(usize),

@@ -102,7 +102,6 @@ fn one() -> u64 {
 /// A type of node.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-#[allow(missing_docs, reason = "the names of Ray's own configuration")]
 pub struct NodeType {
     pub resources: Pairs<f64>,
     pub labels: Pairs<String>,
@@ -143,7 +142,6 @@ pub type Availabilities = BTreeMap<String, f64>;
 /// A record of the instance manager.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-#[allow(missing_docs, reason = "the names of Ray's own records")]
 pub struct Instance {
     pub instance_id: String,
     pub node_type: String,
@@ -157,7 +155,6 @@ pub struct Instance {
 /// A node as the GCS reports it.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-#[allow(missing_docs, reason = "the names of Ray's own messages")]
 pub struct RayNode {
     pub idle_duration_ms: i64,
     pub total_resources: Pairs<f64>,

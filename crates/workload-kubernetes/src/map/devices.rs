@@ -25,7 +25,6 @@ type Requests = Result<BTreeMap<String, (String, i64)>, &'static str>;
 
 /// All objects of `resource.k8s.io`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each is the kind of that name")]
 pub struct DeviceFacts {
     pub classes: Named<DeviceClassFacts>,
     pub slices: Named<SliceFacts>,

@@ -73,7 +73,6 @@ impl<T> Named<T> {
 
 /// What is known of everything.
 #[derive(Debug, Clone, Default)]
-#[allow(missing_docs, reason = "each is the kind of that name")]
 pub struct Facts {
     pub pods: Named<PodFacts>,
     pub nodes: Named<NodeFacts>,
