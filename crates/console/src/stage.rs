@@ -56,7 +56,6 @@ pub struct PodKind {
 pub struct Dial {
     /// What it is.
     pub name: String,
-    /// Its value.
     pub value: u32,
     /// The largest that it takes.
     pub max: u32,
@@ -95,8 +94,5 @@ pub enum Act {
         value: u32,
     },
     /// A world begins anew.
-    World {
-        /// Which.
-        name: String,
-    },
+    World { name: String },
 }

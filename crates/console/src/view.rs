@@ -25,9 +25,7 @@ pub struct View {
     pub up: String,
     /// What needs attention beyond one workload or provider.
     pub notices: Vec<String>,
-    /// The workloads.
     pub workloads: Vec<WorkloadView>,
-    /// The providers.
     pub providers: Vec<ProviderView>,
     /// What was decided lately, newest first.
     pub events: Vec<JournalLine>,
@@ -36,7 +34,6 @@ pub struct View {
 /// One workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct WorkloadView {
-    /// Its name.
     pub name: String,
     /// What kind of workload it is.
     pub kind: String,
@@ -61,11 +58,8 @@ pub struct WorkloadView {
     /// What the last launch costs, and how far that can be from the cheapest possible.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_launch: Option<String>,
-    /// Its pools.
     pub pools: Vec<PoolView>,
-    /// Its machines.
     pub machines: Vec<MachineView>,
-    /// Its nodes.
     pub nodes: Vec<NodeView>,
     /// What it asks for.
     pub demand: Vec<DemandView>,
@@ -78,7 +72,6 @@ pub struct WorkloadView {
 /// One pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PoolView {
-    /// Its name.
     pub name: String,
     /// Workers at least.
     pub min: u32,
@@ -97,7 +90,6 @@ pub struct PoolView {
 pub struct MachineView {
     /// The record's id.
     pub instance: String,
-    /// Its pool.
     pub pool: String,
     /// Where it is in its life.
     pub state: StateName,
@@ -120,7 +112,6 @@ pub struct NodeView {
     pub node: String,
     /// The provider's id of its machine.
     pub cloud: Option<String>,
-    /// Its pool.
     pub pool: String,
     /// Is it the head?
     pub head: bool,
@@ -128,7 +119,6 @@ pub struct NodeView {
     pub status: String,
     /// For how long it has been idle.
     pub idle: Option<String>,
-    /// Its address.
     pub address: String,
     /// The provider's machine type.
     pub instance_type: String,
@@ -162,7 +152,6 @@ pub struct DemandView {
 /// One provider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct ProviderView {
-    /// Its name.
     pub name: String,
     /// Machines of ours.
     pub machines: usize,

@@ -21,7 +21,6 @@ pub struct Wording {
 pub struct Line {
     /// What it is about: `instance`, `pool` …
     pub kind: &'static str,
-    /// Which one.
     pub id: String,
     /// The stable code of the reason.
     pub code: &'static str,

@@ -49,7 +49,6 @@ pub trait Connect: Send + Sync + Debug {
 /// A workload, and what a machine must know to join it.
 #[derive(Debug, Clone)]
 pub struct Connected {
-    /// The workload.
     pub workload: Arc<dyn Workload>,
     /// What kind it is, for people.
     pub kind: &'static str,

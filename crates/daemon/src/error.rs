@@ -19,7 +19,6 @@ pub enum DaemonError {
         "the API cannot listen on {address}: {reason}. Is another Ostler running? Choose another address with `--listen` or `api.listen` [OSTLER-D001]"
     )]
     Listen {
-        /// Where.
         address: std::net::SocketAddr,
         /// What the system says.
         reason: String,

@@ -25,7 +25,6 @@ const ATTEMPTS: u32 = 5;
 pub struct LiveProblem {
     /// `provider`, `workload`, `store` or `api`.
     pub kind: &'static str,
-    /// Its name.
     pub name: String,
     /// The pool, if it concerns only one.
     pub pool: Option<PoolId>,

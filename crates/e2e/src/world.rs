@@ -67,9 +67,7 @@ impl Gate {
 /// The two together. The Ostler ends before the cluster does.
 #[derive(Debug)]
 pub struct World<'a> {
-    /// The Ostler.
     pub ostler: Ostler<'a>,
-    /// The cluster.
     pub cluster: &'a Cluster,
 }
 

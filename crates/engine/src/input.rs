@@ -20,7 +20,6 @@ pub enum Input {
     Loaded {
         /// Whose records.
         workload: WorkloadId,
-        /// Their version.
         version: u64,
         /// The records.
         instances: Vec<Instance>,
@@ -29,14 +28,12 @@ pub enum Input {
     },
     /// A workload was looked at.
     Observed {
-        /// Which.
         workload: WorkloadId,
         /// What was seen; `at` is when the look began.
         look: Observed<WorkloadState>,
     },
     /// A provider was listed.
     Listed {
-        /// Which.
         provider: ProviderId,
         /// What was seen; `at` is when the look began.
         look: Observed<Vec<CloudInstance>>,
@@ -45,7 +42,6 @@ pub enum Input {
     Planned {
         /// Whose.
         workload: WorkloadId,
-        /// The plan.
         plan: Plan,
     },
     /// Planning failed because of a fault in Ostler. Nothing is decided until something new is observed.
@@ -79,7 +75,6 @@ pub enum Input {
     Asked {
         /// Of whom.
         workload: WorkloadId,
-        /// What.
         request: Request,
     },
     /// Time passed.

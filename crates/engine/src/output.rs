@@ -12,10 +12,7 @@ use ostler_planner::{Plan, ScaleRefusal, Snapshot};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
     /// Read the records of a workload, and retry until it works.
-    Load {
-        /// Which.
-        workload: WorkloadId,
-    },
+    Load { workload: WorkloadId },
     /// Plan this, on any thread.
     Plan {
         /// The question.
@@ -34,7 +31,6 @@ pub enum Output {
     Run {
         /// Whose.
         workload: WorkloadId,
-        /// What.
         effect: Effect,
     },
     /// Report to the workload and to people. Results in no input.

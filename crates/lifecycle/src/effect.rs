@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 pub struct Effect {
     /// The record.
     pub instance: InstanceId,
-    /// Its pool.
     pub pool: PoolId,
     /// The transition of the record that requires it.
     pub epoch: u32,
@@ -41,23 +40,17 @@ pub enum Act {
     },
     /// Ask the workload to let the node go.
     Drain {
-        /// The node.
         node: NodeId,
-        /// Why.
         cause: EndCause,
         /// By when its work should have left.
         deadline: Option<Timestamp>,
     },
     /// Ask the workload to take the drain of the node back.
-    Undrain {
-        /// The node.
-        node: NodeId,
-    },
+    Undrain { node: NodeId },
     /// Ask the provider to end the machine.
     Terminate {
         /// The machine.
         cloud: CloudId,
-        /// Why.
         cause: EndCause,
     },
 }

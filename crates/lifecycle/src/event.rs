@@ -46,13 +46,9 @@ pub enum Event {
         failure: Failure,
     },
     /// The workload's node on the machine is up.
-    NodeUp {
-        /// The node.
-        node: NodeId,
-    },
+    NodeUp { node: NodeId },
     /// The workload is to be asked to let the node go.
     DrainRequested {
-        /// Why.
         cause: EndCause,
         /// By when its work should have left.
         deadline: Option<Timestamp>,

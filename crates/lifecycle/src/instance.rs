@@ -49,9 +49,7 @@ pub struct FailedTermination {
 /// When a state was entered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entered {
-    /// The state.
     pub state: StateName,
-    /// When.
     pub at: Timestamp,
 }
 

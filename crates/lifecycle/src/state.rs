@@ -26,14 +26,12 @@ pub enum State {
     Running {
         /// The machine.
         cloud: CloudId,
-        /// The node.
         node: NodeId,
     },
     /// The workload is asked to let the node go.
     DrainRequested {
         /// The machine.
         cloud: CloudId,
-        /// The node.
         node: NodeId,
         /// Why it should go.
         cause: EndCause,
@@ -53,7 +51,6 @@ pub enum State {
     UndrainRequested {
         /// The machine.
         cloud: CloudId,
-        /// The node.
         node: NodeId,
     },
     /// The node is gone, the machine is still there.

@@ -62,7 +62,6 @@ pub struct Gang {
     pub id: GangId,
     /// How its bundles are distributed over nodes.
     pub strategy: Strategy,
-    /// Its bundles.
     pub bundles: Vec<Bundle>,
     /// Alternatives to `bundles`, in order of preference.
     pub fallbacks: Vec<Vec<Bundle>>,

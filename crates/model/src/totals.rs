@@ -37,7 +37,6 @@ pub enum Total {
     OfPool {
         /// The pool's name in the configuration.
         pool: Arc<str>,
-        /// The resource.
         resource: Arc<str>,
     },
 }

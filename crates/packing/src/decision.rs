@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 pub struct Launch {
     /// Its place in the question's list of pools.
     pub pool: usize,
-    /// How many.
     pub count: u64,
     /// What they are for.
     pub cause: LaunchCause,
@@ -19,9 +18,7 @@ pub struct Launch {
 /// A machine to end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Removal {
-    /// Which.
     pub machine: MachineIx,
-    /// Why.
     pub cause: EndCause,
 }
 
@@ -31,7 +28,6 @@ pub struct Removal {
 pub enum Unfit {
     /// Asks for more of a resource than a whole machine has.
     TooLarge {
-        /// The resource.
         resource: String,
         /// What is asked for.
         asked: Quantity,
@@ -40,7 +36,6 @@ pub enum Unfit {
     },
     /// A whole machine would do, were it not for what its DaemonSets take.
     TakenByDaemons {
-        /// The resource.
         resource: String,
         /// What is asked for.
         asked: Quantity,
@@ -66,10 +61,7 @@ pub enum Unfit {
         max: u64,
     },
     /// Another machine would exceed one of the workload's `limits`.
-    AtLimit {
-        /// Which.
-        limit: Total,
-    },
+    AtLimit { limit: Total },
     /// The provider refused a moment ago.
     BackingOff,
     /// Its parts fit one by one, but not as the strategy wants them.
@@ -85,7 +77,6 @@ pub enum Unfit {
     },
     /// Not enough of a resource is free.
     NoRoom {
-        /// The resource.
         resource: String,
         /// What is asked for.
         asked: Quantity,
@@ -105,10 +96,7 @@ pub enum Unfit {
         label: String,
     },
     /// A port of the host is taken.
-    Port {
-        /// The port.
-        port: u16,
-    },
+    Port { port: u16 },
     /// No pod of those that it must be with is in the node's place.
     Affinity {
         /// The label of the place.
@@ -130,25 +118,16 @@ pub enum Unfit {
         volume: String,
     },
     /// The node has as many volumes attached as it can.
-    VolumeLimit {
-        /// The driver.
-        driver: String,
-    },
+    VolumeLimit { driver: String },
     /// A volume is in use by a pod that does not share it.
-    VolumeInUse {
-        /// The volume.
-        volume: String,
-    },
+    VolumeInUse { volume: String },
     /// A claim of the pod is not what it could be placed with.
     VolumeMissing {
         /// What is missing.
         what: String,
     },
     /// The node does not declare something that the pod needs.
-    Feature {
-        /// What.
-        feature: String,
-    },
+    Feature { feature: String },
     /// Nobody here can say whether it fits.
     CannotJudge {
         /// Because of this.

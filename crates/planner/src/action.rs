@@ -28,7 +28,6 @@ pub enum Action {
     Unprotect(InstanceId),
     /// Lower the maximum of a pool.
     Cap {
-        /// Which.
         pool: PoolId,
         /// Its new maximum.
         max: u32,

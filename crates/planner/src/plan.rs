@@ -54,11 +54,9 @@ impl Plan {
 pub struct Step {
     /// The record.
     pub instance: InstanceId,
-    /// Its pool.
     pub pool: PoolId,
     /// What happened to it; `None` for a new record.
     pub event: Option<Event>,
-    /// Why.
     pub reason: Reason,
 }
 

@@ -144,15 +144,12 @@ pub struct PoolReport {
 pub struct InstanceReport {
     /// Its id.
     pub instance: InstanceId,
-    /// Its pool.
     pub pool: PoolId,
     /// Where it is.
     pub state: StateName,
-    /// Since when.
     pub since: Timestamp,
     /// Its machine.
     pub cloud: Option<CloudId>,
-    /// Its node.
     pub node: Option<NodeId>,
     /// What it was made for.
     pub launched_for: Option<LaunchCause>,

@@ -24,15 +24,9 @@ const RETRIED_FOR: Millis = Millis::secs(40);
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
     /// Workers would have to go while some are protected, and the provider cannot choose which it terminates.
-    CannotChoose {
-        /// The pool.
-        pool: PoolId,
-    },
+    CannotChoose { pool: PoolId },
     /// Workers would have to go, and Ostler does not know one of those to keep: it could be any of them.
-    UnknownWorker {
-        /// The name.
-        name: InstanceId,
-    },
+    UnknownWorker { name: InstanceId },
     /// It lists more names than can be remembered.
     TooManyNames,
 }

@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 pub struct Snapshot {
     /// The time.
     pub now: Timestamp,
-    /// The workload.
     pub workload: WorkloadId,
     /// How to scale it.
     pub policy: Policy,

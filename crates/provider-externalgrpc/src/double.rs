@@ -93,7 +93,6 @@ pub struct Course {
 /// A machine.
 #[derive(Debug, Clone)]
 pub struct Machine {
-    /// Its id.
     pub id: String,
     /// From when on it runs.
     pub ready: Instant,

@@ -27,13 +27,11 @@ pub const FAULT: &str = "ostler.dev/kwok-fault";
 /// A simulated node, before it is made.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeSpec {
-    /// Its name.
     pub name: String,
     /// What it calls its machine; one of this provider if absent.
     pub provider_id: Option<String>,
     /// Labels, beside those that each node has.
     pub labels: BTreeMap<String, String>,
-    /// Annotations.
     pub annotations: BTreeMap<String, String>,
     /// Taints that stay, `KEY=VALUE:Effect`.
     pub taints: Vec<String>,

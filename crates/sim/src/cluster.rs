@@ -100,9 +100,7 @@ pub(crate) fn running(machines: &[CloudInstance]) -> impl Iterator<Item = &Cloud
 /// A machine that ended with work on it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Killed {
-    /// When.
     pub at: Timestamp,
-    /// The node.
     pub node: NodeId,
     /// How many tasks, pods or queries failed.
     pub work: u64,

@@ -68,7 +68,6 @@ pub struct Simulation {
 /// A promise that did not hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broken {
-    /// When.
     pub at: Timestamp,
     /// Which check found it.
     pub check: &'static str,

@@ -9,11 +9,9 @@ use ostler_planner::{Note, Plan, Reason, Step, Subject, Vocabulary};
 /// Something that happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// When.
     pub at: Timestamp,
     /// The workload, for what Ostler decided.
     pub workload: Option<WorkloadId>,
-    /// What.
     pub text: String,
 }
 

@@ -58,7 +58,6 @@ pub struct Site {
     pub setup: Setup,
     /// How machines of its pools behave.
     pub habits: BTreeMap<PoolId, Habits>,
-    /// The cluster.
     pub cluster: AnyCluster,
     /// Records as the store has them.
     pub records: BTreeMap<InstanceId, Instance>,

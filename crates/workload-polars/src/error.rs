@@ -11,7 +11,6 @@ pub enum PolarsError {
         "the scaling service cannot listen on {address}: {reason}. If another program uses this address, change `listen` [OSTLER-L001]"
     )]
     Listen {
-        /// Where.
         address: SocketAddr,
         /// What the system says.
         reason: String,
@@ -28,8 +27,5 @@ pub enum PolarsError {
     #[error(
         "the scaling service would listen on {address} and let anyone scale the cluster. Set `access.networks`, `access.token_file`, `tls.client_ca_file` or, for REST, `rest.secret_path_file`. To allow it, set `access.insecure: true` [OSTLER-L003]"
     )]
-    Open {
-        /// Where.
-        address: SocketAddr,
-    },
+    Open { address: SocketAddr },
 }

@@ -32,9 +32,7 @@ pub struct Explanation {
     /// The same in the terms of the workload's users.
     #[serde(skip)]
     pub term: &'static str,
-    /// Its name.
     pub name: String,
-    /// Its workload.
     pub workload: Option<String>,
     /// In one sentence.
     pub summary: String,
@@ -57,7 +55,6 @@ pub struct Explanation {
 pub struct LogEnd {
     /// Its file.
     pub path: PathBuf,
-    /// The lines.
     pub lines: Vec<String>,
 }
 

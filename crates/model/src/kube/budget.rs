@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 /// A limit on drains, at once or over time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DrainBudget {
-    /// How many.
     pub nodes: Share,
     /// Counted for each value of this label on its own (`topology.kubernetes.io/zone`); `None`: over all nodes.
     pub per: Option<Arc<str>>,

@@ -105,9 +105,7 @@ pub struct Daemon {
 /// A PodDisruptionBudget, as its status says.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Budget {
-    /// Namespace.
     pub namespace: Arc<str>,
-    /// Name.
     pub name: Arc<str>,
     /// Pods that it covers; `None` covers none.
     pub selector: Option<LabelSelector>,
@@ -130,6 +128,5 @@ pub struct Headroom {
     pub name: Arc<str>,
     /// What would have room, by place in [`Cluster::specs`].
     pub spec: u32,
-    /// How many.
     pub count: u32,
 }

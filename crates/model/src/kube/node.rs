@@ -18,7 +18,6 @@ const STILL_BOOTING: Millis = Millis::secs(60);
 pub struct KubeNode {
     /// Its name.
     pub id: NodeId,
-    /// Its labels.
     pub labels: Labels,
     /// Its taints, without Ostler's own.
     pub taints: Vec<Taint>,
@@ -45,7 +44,6 @@ pub struct KubeNode {
 /// Keeps pods away that do not tolerate it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Taint {
-    /// Key.
     pub key: Arc<str>,
     /// Value, empty if none.
     pub value: Arc<str>,

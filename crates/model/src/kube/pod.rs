@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 /// Everything that the filters of kube-scheduler consider. Equal pods share one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct PodSpec {
-    /// Its namespace.
     pub namespace: Arc<str>,
     /// Its labels, which affinity, topology spread and disruption budgets select.
     pub labels: Labels,
@@ -100,7 +99,6 @@ pub enum Compare {
 pub struct HostPort {
     /// The address; `0.0.0.0` or empty is all of them.
     pub address: Arc<str>,
-    /// Protocol.
     pub protocol: Protocol,
     /// Port, above zero.
     pub port: u16,
@@ -222,7 +220,6 @@ pub struct Pod {
 pub struct Owner {
     /// `ReplicaSet`, `StatefulSet`, `DaemonSet`, `Job`, `Node` (a mirror pod) …
     pub kind: Arc<str>,
-    /// Name.
     pub name: Arc<str>,
     /// Unique id.
     pub uid: Arc<str>,

@@ -164,7 +164,6 @@ pub struct PoolHeadroom {
     pub pool: PoolId,
     /// One place.
     pub shape: Resources,
-    /// How many.
     pub count: u32,
 }
 

@@ -232,7 +232,6 @@ pub enum Place {
 pub struct Unplaced {
     /// What they ask for, by place in [`Cluster::specs`].
     pub spec: u32,
-    /// How many.
     pub count: u64,
     /// Why no new node of each pool would do, in the order of the configuration.
     pub why: Vec<(PoolId, Unfit)>,
@@ -314,10 +313,7 @@ pub enum Keep {
     /// The last consolidation did not lower the bill, and the pods have not changed since.
     Bounced,
     /// A pod on it fits nowhere else.
-    NoPlace {
-        /// The pod.
-        pod: Arc<str>,
-    },
+    NoPlace { pod: Arc<str> },
     /// Without it, all replicas with a soft topology spread would be in one domain.
     Spread {
         /// One of them.
@@ -327,7 +323,6 @@ pub enum Keep {
     Due {
         /// Why it is to go.
         cause: EndCause,
-        /// The pod.
         pod: Arc<str>,
     },
     /// It is due to be replaced, after other nodes that its pods could use have started or left.
@@ -337,7 +332,6 @@ pub enum Keep {
     },
     /// A pod on it may not be moved.
     Blocked {
-        /// The pod.
         pod: Arc<str>,
         /// Why not.
         by: Hindrance,
@@ -347,10 +341,7 @@ pub enum Keep {
     /// A node was added or could not be drained recently.
     Quiet,
     /// A pod is pending that could run here, or any pod with `while_pending: strict`.
-    PendingPod {
-        /// The pod.
-        pod: Arc<str>,
-    },
+    PendingPod { pod: Arc<str> },
     /// The drain budget is used up.
     DrainBudget,
     /// An annotation keeps it.
@@ -377,8 +368,5 @@ pub enum Keep {
     /// There was no time to examine it. A later plan will.
     NotLookedAt,
     /// Ostler cannot judge something on it.
-    CannotJudge {
-        /// What.
-        what: Arc<str>,
-    },
+    CannotJudge { what: Arc<str> },
 }

@@ -51,7 +51,6 @@ pub struct Problem {
 /// A pool as an option: its shape and bounds, and how likely it is to be had.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolOption {
-    /// The pool.
     pub pool: Pool,
     /// 1 if its launches never timed out, and less the more recently they did.
     pub availability: Quantity,
@@ -102,7 +101,6 @@ pub struct Up {
     pub total: Resources,
     /// What of it is free.
     pub available: Resources,
-    /// Labels.
     pub labels: Labels,
     /// How long nothing has run on it or needed it.
     pub idle: Millis,

@@ -32,7 +32,6 @@ pub struct Decision {
 pub struct Launch {
     /// Index of the pool.
     pub pool: usize,
-    /// How many.
     pub count: u64,
 }
 
@@ -41,7 +40,6 @@ pub struct Launch {
 pub struct Termination {
     /// Index of the instance; `None` where Ray ends a node that it was only about to launch.
     pub instance: Option<usize>,
-    /// Why.
     pub cause: Cause,
     /// Its state; `None` for a node that was only about to be launched.
     pub state: Option<State>,
@@ -81,7 +79,6 @@ pub struct Unplaced {
 /// Requests that a node took.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Placed {
-    /// The node.
     pub node: NodeRef,
     /// What it took.
     pub demand: Demand,

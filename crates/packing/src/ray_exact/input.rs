@@ -61,7 +61,6 @@ pub struct PendingIdle {
 /// A pool: nodes of one type, with bounds.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Pool<'a> {
-    /// Its name.
     pub name: &'a str,
     /// What each node of it has.
     pub resources: Amounts<'a>,
@@ -133,7 +132,6 @@ pub struct Node<'a> {
     pub total: Amounts<'a>,
     /// What of it is free. What is used up may be missing.
     pub available: Amounts<'a>,
-    /// Its labels.
     pub labels: Vec<(&'a str, &'a str)>,
     /// Labels of the placement groups on it; they overlay `labels`.
     pub dynamic_labels: Vec<(&'a str, &'a str)>,
@@ -144,7 +142,6 @@ pub struct Node<'a> {
 pub struct Request<'a> {
     /// What one of them needs.
     pub resources: Amounts<'a>,
-    /// How many.
     pub count: u64,
     /// Which nodes will do, in order of preference; none is any.
     pub selectors: Vec<Selector<'a>>,

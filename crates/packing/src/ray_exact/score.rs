@@ -13,7 +13,6 @@ pub(super) struct Score {
     pub(super) resources: u32,
     /// The least of `v * u^3` over what the node has.
     pub(super) least: Real,
-    /// Their mean.
     pub(super) mean: Real,
     /// Place in (recoverable availability, priority, availability).
     pub(super) rank: u32,

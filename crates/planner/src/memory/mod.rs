@@ -170,14 +170,12 @@ pub struct PassedOver {
     pub shape: Shape,
     /// The fewest that were pending since then.
     pub count: u64,
-    /// Since when.
     pub since: Timestamp,
 }
 
 /// Where a plan began and ended. Planning the same moment again must give the same plan, so it begins there again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TakenTurn {
-    /// When.
     pub at: Timestamp,
     /// Where it began.
     pub from: Turn,
@@ -214,7 +212,6 @@ pub struct NotTaken {
     pub spec: PodSpec,
     /// The pool, or the node if it is of none.
     pub by: Arc<str>,
-    /// The node.
     pub node: NodeId,
     /// When this was noticed.
     pub at: Timestamp,
@@ -244,13 +241,11 @@ impl KubeMemory {
 /// A request that was refused because workers to keep might have been removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedRequest {
-    /// When.
     pub at: Timestamp,
     /// How many workers were asked for.
     pub amount: u32,
     /// How many were protected.
     pub kept: usize,
-    /// The pool.
     pub pool: PoolId,
     /// A worker to keep that Ostler does not know. `None`: the provider cannot choose which worker it terminates.
     #[serde(default, skip_serializing_if = "Option::is_none")]

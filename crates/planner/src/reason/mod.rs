@@ -92,10 +92,7 @@ pub enum Reason {
         failure: Failure,
     },
     /// Preparing the machine took too long.
-    InstallOverdue {
-        /// How long.
-        after: Millis,
-    },
+    InstallOverdue { after: Millis },
     /// The node joined the workload.
     NodeJoined,
     /// Another node runs on the machine of this one.
@@ -131,14 +128,10 @@ pub enum Reason {
     EndAnnounced {
         /// When, if it says so.
         at: Option<Timestamp>,
-        /// Why.
         why: String,
     },
     /// A machine is removed.
-    Removed {
-        /// Why.
-        cause: EndCause,
-    },
+    Removed { cause: EndCause },
     /// The workload refused to let the node go.
     DrainRejected {
         /// What it said.
@@ -201,15 +194,9 @@ pub enum Reason {
         why: String,
     },
     /// A machine stays.
-    Kept {
-        /// Why.
-        why: Keep,
-    },
+    Kept { why: Keep },
     /// A node of a Kubernetes cluster stays.
-    NodeKept {
-        /// Why.
-        why: NodeStays,
-    },
+    NodeKept { why: NodeStays },
     /// A node of a Kubernetes cluster should get no more pods.
     NodeClosed {
         /// What makes it a node that should go.
@@ -219,7 +206,6 @@ pub enum Reason {
     NotTaken {
         /// The pool, or the node if it is of none.
         by: String,
-        /// The node.
         node: NodeId,
     },
     /// Ray does not start a pending task on free nodes where it fits.
@@ -237,10 +223,7 @@ pub enum Reason {
     /// Ray reports as many shapes of demand as it may: there are probably more.
     DemandCut,
     /// Another autoscaler runs that cannot launch nodes.
-    OtherAutoscaler {
-        /// Which.
-        name: String,
-    },
+    OtherAutoscaler { name: String },
     /// Nodes of a pool are not as it declares.
     NodesDiffer {
         /// Taints that are not declared.
@@ -250,7 +233,6 @@ pub enum Reason {
     },
     /// So many nodes are not ready at once that none of them is removed or replaced for it.
     TooManyUnready {
-        /// How many.
         unready: u32,
         /// Of so many.
         nodes: u32,
@@ -263,10 +245,7 @@ pub enum Reason {
         min: u32,
     },
     /// Another machine of a pool would exceed one of the workload's `limits`.
-    LimitReached {
-        /// Which.
-        limit: Total,
-    },
+    LimitReached { limit: Total },
     /// A node goes before its replacement is launched.
     DrainedFirst {
         /// Why it is replaced.
@@ -285,19 +264,13 @@ pub enum Reason {
         since: Timestamp,
     },
     /// An operator did something by hand.
-    Acted {
-        /// What.
-        action: Action,
-    },
+    Acted { action: Action },
     /// An operator protects the node.
     Protected,
     /// A pool has machines and has left the configuration.
     PoolGone,
     /// What would be done, were it not that nothing may be.
-    Would {
-        /// What.
-        what: String,
-    },
+    Would { what: String },
     /// Nothing is decided for the workload.
     WorkloadHeld {
         /// Why not.
@@ -362,19 +335,12 @@ pub enum Reason {
     TargetNameUnknown {
         /// What was asked for.
         amount: u32,
-        /// The name.
         name: InstanceId,
     },
     /// Workers are wanted that no pool can give just now.
-    TargetShort {
-        /// How many.
-        missing: u32,
-    },
+    TargetShort { missing: u32 },
     /// Workers are too many and may not go.
-    TargetHeld {
-        /// How many.
-        surplus: u32,
-    },
+    TargetHeld { surplus: u32 },
     /// A worker does not answer, and must stay.
     KeptUnready {
         /// For how long it has not.
@@ -404,10 +370,7 @@ pub enum HoldReason {
     /// Machines on their way out still take the room.
     RoomTaken,
     /// The machine would exceed one of the workload's `limits`.
-    AtLimit {
-        /// Which.
-        limit: Total,
-    },
+    AtLimit { limit: Total },
     /// The provider refused a moment ago.
     BackingOff {
         /// Until then.
@@ -427,10 +390,7 @@ pub enum HoldReason {
     /// An operator paused scaling.
     Paused,
     /// Another autoscaler launches nodes for the workload.
-    OtherAutoscaler {
-        /// Which.
-        name: String,
-    },
+    OtherAutoscaler { name: String },
     /// It only says what it would do.
     Shadow,
 }

@@ -24,7 +24,6 @@ const LONGEST: Millis = Millis::secs(24 * 3600);
 /// A provider's refusal to launch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// When.
     pub at: Timestamp,
     /// How many in a row.
     pub in_a_row: u32,

@@ -13,7 +13,6 @@ use std::sync::Arc;
 pub struct App {
     /// What each asks for.
     pub spec: PodSpec,
-    /// How many.
     pub replicas: usize,
     /// Its kind of controller; `None`: nothing makes them again.
     pub owner: Option<&'static str>,

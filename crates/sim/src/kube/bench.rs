@@ -20,7 +20,6 @@ use std::sync::Arc;
 pub struct KubeWorld {
     /// How it is scaled.
     pub policy: Policy,
-    /// Its pools.
     pub pools: Vec<Pool>,
     /// The world around it.
     pub simulation: Simulation,

@@ -14,11 +14,9 @@ const IMPLICIT: &str = "node:__internal_implicit_resource_";
 /// One member of the cluster.
 #[derive(Debug, Clone)]
 pub struct VirtualNode {
-    /// Its id.
     pub id: NodeId,
     /// Its machine; the head has none that a provider lists.
     pub cloud: Option<CloudId>,
-    /// Its pool.
     pub pool: Option<PoolId>,
     /// How it is, in truth.
     pub life: Life,
@@ -59,10 +57,7 @@ pub enum Life {
         noticed_at: Timestamp,
     },
     /// Gone.
-    Dead {
-        /// Since when.
-        at: Timestamp,
-    },
+    Dead { at: Timestamp },
 }
 
 /// How much is free of a resource that a node does not list.

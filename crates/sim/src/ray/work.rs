@@ -58,10 +58,7 @@ pub enum Stage {
         until: Timestamp,
     },
     /// Over.
-    Done {
-        /// Since when.
-        at: Timestamp,
-    },
+    Done { at: Timestamp },
 }
 
 impl Work {

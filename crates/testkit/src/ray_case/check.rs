@@ -19,7 +19,6 @@ pub trait Decider {
 /// A record that was left out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Blamed {
-    /// Which.
     pub part: Part,
     /// Its name, if it has one.
     pub name: String,

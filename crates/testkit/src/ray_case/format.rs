@@ -249,7 +249,6 @@ pub struct Expected {
 pub struct Termination {
     /// Empty for a node that was only about to be launched.
     pub instance_id: String,
-    /// Why.
     pub cause: String,
 }
 
@@ -260,6 +259,5 @@ pub struct RayError {
     /// Its type in Python.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Its message.
     pub message: String,
 }

@@ -133,11 +133,8 @@ pub fn scalable(object: Value, release: Release) -> Result<ScalableFacts, String
 pub struct ScalableRef {
     /// Group of its API.
     pub group: Arc<str>,
-    /// Kind.
     pub kind: Arc<str>,
-    /// Namespace.
     pub namespace: Arc<str>,
-    /// Name.
     pub name: Arc<str>,
 }
 

@@ -35,7 +35,6 @@ use ostler_model::kube::Expander;
 pub(crate) struct Group {
     /// What one asks for, column by column; not below zero.
     pub(crate) ask: Vec<i64>,
-    /// How many.
     pub(crate) count: u64,
     /// The kinds of machines that would take one if they were empty and large enough.
     pub(crate) kinds: Bits,

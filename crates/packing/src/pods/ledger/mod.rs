@@ -77,7 +77,6 @@ pub struct Nomination {
     pub pod: u32,
     /// What it asks for.
     pub spec: u32,
-    /// The node.
     pub node: NodeIx,
     /// It counts; no longer once it is withdrawn.
     pub active: bool,
