@@ -234,7 +234,10 @@ impl Play {
 
     fn kube_mut(&mut self) -> &mut VirtualKube {
         match &mut self.site_mut().cluster {
-            AnyCluster::Kube(kube) => kube,
+            AnyCluster::Kube(kube) => {
+                kube.touch();
+                kube
+            }
             other => unreachable!("each world is a Kubernetes cluster: {other:?}"),
         }
     }

@@ -262,7 +262,7 @@ impl VirtualKube {
     }
 
     /// Something has changed that controllers or the scheduler may act on.
-    pub(super) fn touch(&mut self) {
+    pub fn touch(&mut self) {
         (self.view, self.idle_until) = (None, Timestamp(0));
     }
 
