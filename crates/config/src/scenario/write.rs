@@ -115,6 +115,10 @@ fn kubernetes(policy: &Policy, kube: &KubePolicy) -> Json {
     let budgets = kube.budgets.iter().enumerate();
     let budgets: Map<String, Json> =
         budgets.map(|(n, one)| (format!("budget-{}", n + 1), budget(one))).collect();
+    // The default of `empty` depends on whether `unneeded` is written.
+    let usual = KubePolicy::default();
+    let empty = kube.empty.unwrap_or(kube.unneeded);
+    let implied = usual.empty.filter(|_| kube.unneeded == usual.unneeded).unwrap_or(kube.unneeded);
     json!({
         "shadow": kube.shadow,
         "expander": kube.expander,
@@ -124,7 +128,7 @@ fn kubernetes(policy: &Policy, kube: &KubePolicy) -> Json {
             "enabled": kube.scale_down,
             "utilization_threshold": kube.utilization_threshold_percent,
             "unneeded": write_span(kube.unneeded),
-            "empty": kube.empty.map(write_span),
+            "empty": (empty != implied).then(|| write_span(empty)),
             "close": kube.close,
             "unready": write_span(kube.unready),
             "max_unready": kube.max_unready_percent,

@@ -80,7 +80,7 @@ timeline:
              --> scenario.yaml:2:6
             2 | end: 10
               |      ^^
-             hint: write `10s` for seconds
+             hint: write `10s` for seconds, or `10min` for minutes
 
             error: `workloads.train.pools.small.provider`: there is no provider `clod` [OSTLER-C022]
              --> scenario.yaml:7:31
