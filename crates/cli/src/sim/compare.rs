@@ -163,7 +163,11 @@ fn show(
             "IN USE",
             "EVICTIONS",
         ];
-        out.lines(table(2, &heads, &comparison.rows.iter().map(cells).collect::<Vec<_>>()))?;
+        // Only pods are evicted.
+        let has_pods = comparison.rows.iter().any(|row| row.score.floor.is_some() || row.score.evictions > 0);
+        let columns = heads.len() - usize::from(!has_pods);
+        let rows: Vec<_> = comparison.rows.iter().map(|row| cells(row)[..columns].to_vec()).collect();
+        out.lines(table(2, &heads[..columns], &rows))?;
         out.line("")?;
     }
     if let Some(path) = chart {
