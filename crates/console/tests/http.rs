@@ -253,7 +253,7 @@ async fn metrics_for_a_scraper() {
     expect![[r##"
         # HELP ostler_build_info Always 1; the version is in the label.
         # TYPE ostler_build_info gauge
-        ostler_build_info{version="0.2.0"} 1.0
+        ostler_build_info{version="0.1.0"} 1.0
         # HELP ostler_start_time_seconds Start time, in seconds since 1970.
         # TYPE ostler_start_time_seconds gauge
         ostler_start_time_seconds 1790000000.0

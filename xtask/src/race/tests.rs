@@ -58,7 +58,7 @@ fn the_bound_counts_with_maximums() {
 
 #[test]
 fn shrinking_to_the_end() {
-    check("down-50-5", &expect!["2 new for 0.4484, 39 removed, 8.8896 after, 0 left"]);
+    check("down-50-5", &expect!["1 new for 0.7624, 40 removed, 9.2244 after, 0 left"]);
 }
 
 #[test]

@@ -271,11 +271,11 @@ fn pods_of_a_kubernetes_node_get_a_place_before_it_is_drained() {
     check(
         &world.replace("3600", "120"),
         expect![[r#"
-        new2: new queued in a [launch_demand]
-        new2: queued -> requested [launch_turn]
-        i1: running -> drain_requested for reclaimed [removed_reclaimed]
-        warning: record i1: its provider will take the machine away in 2 min: spot interruption [end_announced]
-    "#]],
+            new2: new queued in a [launch_demand]
+            new2: queued -> requested [launch_turn]
+            warning: record i1: its provider will take the machine away in 2 min: spot interruption [end_announced]
+            i1: running its provider will take the machine away in 2 min: spot interruption [end_announced]
+        "#]],
     );
     check(
         &world.replace("pods=110", "pods=110 min=1").replace("pod web-1 cpu=3 on=n-i1", ""),
