@@ -175,9 +175,25 @@ bench-idle: ## CPU time and memory of Ostler with 100 idle nodes (two minutes)
 	$(bench-build) --bin ostler --example idle_cost
 	OSTLER_BIN=$(BENCH)/ostler $(BENCH)/examples/idle_cost $(if $(SMALLEST),2 2)
 
+bench-plan: ## Time whole plans with their audit, for 1,000 and 10,000 nodes
+	$(call step,building the benchmark)
+	$(bench-build) --example plan_time
+	$(BENCH)/examples/plan_time $(if $(SMALLEST),100)
+
+bench-polars: ## Response times of the Polars scaling service under load (LOAD="--rate 4000 --seconds 250")
+	$(call step,building ostler and the benchmark)
+	$(bench-build) --bin ostler --example polars_load
+	tools/polars/bench.sh $(BENCH) $(if $(SMALLEST),--seconds 2 --rate 100 --streams 5,$(LOAD))
+
+bench-store: kube-lab ## Time commits to the store in ConfigMaps, with 10,000 machines (MACHINES=N)
+	$(call step,building the benchmark)
+	$(bench-build) --example store_load
+	$(BENCH)/examples/store_load $(if $(SMALLEST),200 3,$(MACHINES))
+
 docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs
 
 .PHONY: help demo demo-polars demo-kubernetes dist picture test check lint docs fuzz-ray oracle-kube \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
-	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle
+	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle \
+	bench-plan bench-polars bench-store

@@ -172,10 +172,13 @@ async def benchmarks(suite: Suite) -> None:
         "latency": RAY,
         "kubernetes-idle": LIGHT,
         "idle": LIGHT,
+        "polars": LIGHT,
+        "store": LIGHT,
         "page": RAY,
         "ray": 0,
         "kubernetes": 0,
         "day": 0,
+        "plan": 0,
     }
     await suite.run_all(
         Job("benchmarks", name, ["make", f"bench-{name}", "SMALLEST=1"], share) for name, share in cores.items()

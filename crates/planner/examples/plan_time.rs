@@ -1,4 +1,4 @@
-//! How long a whole plan and its audit take: `cargo run --release -p ostler-planner --example plan_time`.
+//! How long a whole plan and its audit take: `plan_time [NODES …]`.
 //!
 //! Running instances at work in five pools, each with its machine and node. First with no demand; then with a tenth of
 //! the nodes dead and a late report about each of their records, with all pools but one removed, and with all nodes
@@ -24,7 +24,8 @@ const RUNS: u32 = 5;
 
 fn main() {
     println!("instances  what                       steps    plan ms   audit ms  peak MiB so far");
-    for count in [1_000, 10_000] {
+    let given: Vec<usize> = std::env::args().skip(1).map(|text| text.parse().expect("a number")).collect();
+    for count in if given.is_empty() { vec![1_000, 10_000] } else { given } {
         for (what, dead, gone, idle) in [
             ("nothing changes", 0, 0, 0),
             ("a tenth has died", 10, 0, 0),
