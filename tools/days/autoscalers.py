@@ -46,8 +46,9 @@ def ostler(program: Path, lab: Lab, day: Day, speed: float) -> Autoscaler:
         "batch": {"idle": BATCH_IDLE, "max": BATCH_MAX},
         # The scheduler needs real time to see a taint.
         "drain": {"settle": "200ms", "load_balancers": compressed(10)},
+        "cost": {"lifetime": compressed(3600)},
         "scale_down": {
-            "unneeded": compressed(600),
+            "unneeded": compressed(900),
             "empty": compressed(60),
             "delay_after_add": "0s",
             "delay_after_failure": compressed(180),
