@@ -69,7 +69,7 @@ class Run:
             "LATENCY_MARK": directory, "HOME": directory, "PYTHONPATH": HERE, "RAY_CLOUD_INSTANCE_ID": "head",
             "RAY_NODE_TYPE_NAME": "head", "PATH": os.path.join(VENV, "bin") + os.pathsep + os.environ["PATH"],
         }
-        if interval_s:
+        if interval_s and not ostler:
             self.env["AUTOSCALER_UPDATE_INTERVAL_S"] = str(interval_s)
 
     def start(self, name, command, **more):
@@ -97,6 +97,11 @@ class Run:
                      "rsync_filter"]
             config |= {name: [] for name in lists} | {"file_mounts": {}, "auth": {}, "docker": {},
                                                       "file_mounts_sync_continuously": False, "no_restart": False}
+        if self.ostler and self.interval_s:  # Ray's variable takes only whole seconds
+            pools = {name: {"provider": "here", "resources": kind["resources"], "max": kind["max_workers"]} for name, kind in types.items()}
+            workload = {"kind": "ray", "address": self.address, "poll_interval": f"{round(self.interval_s * 1000)}ms",
+                        "policy": {"head_pool": "head", "idle_timeout": "1h"}, "pools": pools}
+            config = {"workloads": {"latency": workload}, "providers": {"here": provider | {"type": "process"}}}
         path = os.path.join(self.dir, "cluster.yaml")
         with open(path, "w") as f:
             json.dump(config, f)  # JSON is YAML
@@ -116,7 +121,8 @@ class Run:
         self.start("head", head + (["--no-monitor"] if self.ostler else [f"--autoscaling-config={config}"]))
         self.wait("the head", lambda: "Ray runtime started" in open(os.path.join(self.dir, "head.log")).read())
         if self.ostler:
-            self.start("ostler", [self.ostler, "run", "--ray", config, "--address", self.address, "--store",
+            file = ["-f", config] if self.interval_s else ["--ray", config, "--address", self.address]
+            self.start("ostler", [self.ostler, "run", *file, "--store",
                                   os.path.join(self.dir, "o.db"), "--listen", f"127.0.0.1:{free_port()}"])
         driver = self.start("driver", [PYTHON, "-c", DRIVER, self.address], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                             stderr=open(os.path.join(self.dir, "driver.log"), "wb"), text=True,
@@ -174,7 +180,8 @@ def main():
     print(f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, {arguments.trials} trials each, seconds")
     print(f"{'autoscaler':28} {'from the task':>24}    {'from the GCS showing it':>24}")
     print(f"{'':28} {'min':>8}{'median':>8}{'max':>8}    {'min':>8}{'median':>8}{'max':>8}")
-    runs = [("Ostler (polls at 1 s)", os.path.abspath(arguments.ostler), None), ("Ray, rounds of 1 s", None, 1),
+    runs = [("Ostler (polls at 1 s)", os.path.abspath(arguments.ostler), None),
+            ("Ostler (polls at 0.1 s)", os.path.abspath(arguments.ostler), 0.1), ("Ray, rounds of 1 s", None, 1),
             ("Ray, rounds of 5 s (default)", None, None)]
     for name, ostler, interval_s in [run for run in runs if arguments.only in run[0]]:
         with tempfile.TemporaryDirectory(prefix="ol", dir="/tmp", ignore_cleanup_errors=True) as directory:
