@@ -8,6 +8,7 @@ seen. Everything runs on loopback, in a directory of its own, and is ended again
 """
 import json
 import os
+import shlex
 import signal
 import socket
 import subprocess
@@ -22,6 +23,7 @@ VENV = os.path.dirname(os.path.dirname(os.path.abspath(sys.executable)))
 if not os.path.exists(os.path.join(VENV, "bin", "ray")):
     VENV = sys.prefix
 RAY, PYTHON = (os.path.join(VENV, "bin", name) for name in ("ray", "python"))
+AGENT_PORTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "agent_ports.py")
 
 CLUSTER = """\
 cluster_name: demo
@@ -33,7 +35,7 @@ provider:
     exec {ray} start --block --disable-usage-stats --address="$RAY_ADDRESS" --object-store-memory=80000000
     --node-ip-address=127.0.0.1 --temp-dir={dir}/$OSTLER_INSTANCE_ID
     --num-cpus="$OSTLER_NUM_CPUS" --num-gpus="$OSTLER_NUM_GPUS" --resources="$OSTLER_RESOURCES"
-    ${{OSTLER_LABELS:+--labels="$OSTLER_LABELS"}}
+    ${{OSTLER_LABELS:+--labels="$OSTLER_LABELS"}} $({python} {agent_ports})
   state_dir: {dir}/machines
 head_node_type: head
 available_node_types:
@@ -147,11 +149,12 @@ class Demo:
         say(f"starting a Ray head at {self.address} (no CPUs, Ray's own autoscaler off)")
         self.start("head", [RAY, "start", "--head", "--block", "--no-monitor", "--disable-usage-stats", "--num-cpus=0",
                             f"--node-ip-address={host}", f"--port={port}", f"--temp-dir={self.dir}/r", "--include-dashboard=false",
-                            f"--ray-client-server-port={free_port()}", "--object-store-memory=80000000"])
+                            f"--ray-client-server-port={free_port()}", "--object-store-memory=80000000",
+                            *subprocess.check_output([PYTHON, AGENT_PORTS], text=True).split()])
         self.wait("the head", lambda: "Ray runtime started" in self.log("head"))
         config = os.path.join(self.dir, "cluster.yaml")
         with open(config, "w") as f:
-            f.write(CLUSTER.format(ray=RAY, dir=self.dir))
+            f.write(CLUSTER.format(ray=RAY, dir=self.dir, python=PYTHON, agent_ports=shlex.quote(AGENT_PORTS)))
         say(f"starting Ostler: ostler run --ray cluster.yaml     (its page: http://{self.api}/)")
         self.start("ostler", [self.ostler, "run", "--ray", config, "--address", self.address, "--store",
                               os.path.join(self.dir, "ostler.db"), "--listen", self.api])
