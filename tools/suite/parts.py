@@ -216,6 +216,8 @@ async def lint(suite: Suite) -> None:
 async def tools(suite: Suite) -> None:
     await suite.need(make("lint-env"))
     await suite.run_all([unittests("tools", "tools/suite"), unittests("tools", "tools/lint")])
+    await suite.systems()
+    await suite.run(replace(unittests("tools", "tools/docs"), environment={"OSTLER_BIN": str(OSTLER)}))
 
 
 async def dist(suite: Suite) -> None:

@@ -1,0 +1,106 @@
+"""The manual's links lead somewhere, and its examples work. `OSTLER_BIN` names the command to try them with."""
+
+import os
+import re
+import subprocess
+import tempfile
+import textwrap
+import unittest
+from collections import Counter
+from pathlib import Path
+from urllib.parse import unquote
+
+ROOT = Path(__file__).resolve().parents[3]
+BLOCK = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
+LINK = re.compile(r"\]\(([^)\s]+)\)")
+PAGE = re.compile(r"(?<![\w-])docs/[\w/.-]+\.(?:md|json|png)\b")
+URL = re.compile(r"\w+://\S+")
+
+
+def files():
+    listing = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=ROOT)
+    return [file for name in listing.split(b"\0") if (file := ROOT / os.fsdecode(name)).is_file()]
+
+
+def pages():
+    return [file for file in files() if file.suffix == ".md"]
+
+
+def anchors(text):
+    """The anchors that GitHub gives to the headings."""
+    seen = Counter()
+    for heading in re.findall(r"^#+ (.*)", BLOCK.sub("", text), re.MULTILINE):
+        anchor = re.sub(r"[^\w -]", "", LINK.sub("", heading).strip().lower()).replace(" ", "-")
+        yield f"{anchor}-{seen[anchor]}" if seen[anchor] else anchor
+        seen[anchor] += 1
+
+
+def broken_links(page):
+    prose = re.sub(r"`[^`\n]*`", "", BLOCK.sub("", page.read_text()))
+    for link in LINK.findall(prose):
+        if re.match(r"\w+:", link):
+            continue
+        path, _, anchor = unquote(link).partition("#")
+        target = page.parent / path if path else page
+        if not target.exists() or (anchor and target.suffix == ".md" and anchor not in anchors(target.read_text())):
+            yield link
+
+
+def examples():
+    """Every YAML block that is a whole configuration or scenario."""
+    for page in pages():
+        for _, language, block in BLOCK.findall(page.read_text()):
+            text = textwrap.dedent(block)
+            if language == "yaml" and re.search("^workloads:", text, re.MULTILINE):
+                yield page.relative_to(ROOT), text
+
+
+class Links(unittest.TestCase):
+    def test_missing_files_and_headings_are_found(self):
+        with tempfile.TemporaryDirectory() as directory:
+            page = Path(directory, "a.md")
+            page.write_text(
+                "# With `ray up`\n## Same\n## Same\n```sh\n# Comment\n[in code](code.md)\n```\n"
+                "[1](#with-ray-up) [2](a.md#same-1) [3](https://example.com/x) [4](b.md) [`5`](a.md#comment)\n"
+            )
+            self.assertEqual(list(broken_links(page)), ["b.md", "a.md#comment"])
+
+    def test_links_lead_to_files_and_headings(self):
+        broken = [f"{page.relative_to(ROOT)}: {link}" for page in pages() for link in broken_links(page)]
+        self.assertEqual(broken, [])
+
+    def test_pages_that_other_files_name_exist(self):
+        named = {
+            (str(file.relative_to(ROOT)), name)
+            for file in files()
+            if b"docs/" in (content := file.read_bytes())
+            for name in PAGE.findall(URL.sub("", content.decode(errors="replace")))
+        }
+        self.assertGreater(len(named), 50)
+        self.assertEqual(sorted(pair for pair in named if not (ROOT / pair[1]).exists()), [])
+
+    def test_the_index_lists_every_page(self):
+        index = ROOT / "docs/README.md"
+        listed = {(index.parent / link.partition("#")[0]).resolve() for link in LINK.findall(index.read_text())}
+        manual = [page for page in pages() if page.is_relative_to(index.parent) and page != index]
+        self.assertEqual([page for page in manual if not listed & {page, page.parent}], [])
+
+
+class Examples(unittest.TestCase):
+    def test_configurations_are_accepted_and_scenarios_pass(self):
+        ostler = Path(os.environ["OSTLER_BIN"]).resolve()
+        found = list(examples())
+        self.assertGreater(len(found), 10)
+        for page, text in found:
+            command = "sim" if re.search("^timeline:", text, re.MULTILINE) else "check"
+            with self.subTest(page=str(page)), tempfile.TemporaryDirectory() as directory:
+                Path(directory, "example.yaml").write_text(text)
+                done = subprocess.run(
+                    [ostler, command, "example.yaml"],
+                    cwd=directory,
+                    env={"HOME": directory},
+                    capture_output=True,
+                    text=True,
+                    timeout=300,
+                )
+                self.assertEqual(done.returncode, 0, f"\n{text}\n{done.stdout}{done.stderr}")
