@@ -29,9 +29,12 @@ impl<'a> GoesAt<'a> {
             _ if self.memory.overrides.paused => None,
             (_, Some(Reason::Protected)) => None,
             (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => {
-                let since = self.memory.kube.unneeded_since.get(node)?;
+                let (since, is_empty) =
+                    (*self.memory.kube.unneeded_since.get(node)?, self.idle().contains_key(node));
+                let steady =
+                    self.memory.kube.consolidation.filter(|_| !is_empty).map_or(since, |last| last.since);
                 let policy = self.snapshot.policy.kubernetes()?;
-                Some(*since + policy.unneeded_for(instance.pool(), self.idle().contains_key(node)))
+                Some(since.min(steady) + policy.unneeded_for(instance.pool(), is_empty))
             }
             (Some(Keep::NotIdleLongEnough), _) => {
                 let (_, seen_at) = self.snapshot.seen()?;

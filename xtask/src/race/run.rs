@@ -69,6 +69,7 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
             quiet_until: None,
             moves: Default::default(),
             stalled: false,
+            steady_since: None,
             growth: ostler_model::Price::ZERO,
             disruptions: Vec::new(),
             work: WORK,

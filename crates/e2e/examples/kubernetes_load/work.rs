@@ -226,6 +226,7 @@ pub(crate) fn in_one_plan(size: Size, deployments: &[Deployment]) -> Bill {
         allowances: Vec::new(),
         quiet_until: None,
         stalled: false,
+        steady_since: None,
         moves: Default::default(),
         growth: ostler_model::Price::ZERO,
         disruptions: Vec::new(),

@@ -43,6 +43,7 @@ pub(crate) fn judge(world: &World, look: &Look) -> Answer {
         quiet_until: None,
         moves: Default::default(),
         stalled: false,
+        steady_since: None,
         growth: ostler_model::Price::ZERO,
         disruptions: Vec::new(),
         work: WORK,

@@ -34,6 +34,8 @@ pub struct Problem<'a> {
     pub quiet_until: Option<Timestamp>,
     /// The last consolidation did not lower the bill, and neither pods nor pools have changed since.
     pub stalled: bool,
+    /// Pods and pools have been the same since a consolidation began at this time, and no machine is leaving.
+    pub steady_since: Option<Timestamp>,
     /// Where earlier plans expected the pods of leaving machines to go: the name of a node, by the unique id of a pod.
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
     /// The price of the machines that pending pods have needed recently.

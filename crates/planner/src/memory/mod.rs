@@ -146,6 +146,8 @@ pub struct KubeMemory {
 /// The cluster before a consolidation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consolidation {
+    /// When the first consolidation began that had these pods and pools.
+    pub since: Timestamp,
     /// What its nodes cost per hour.
     pub bill: Price,
     /// A hash of what its pods request.

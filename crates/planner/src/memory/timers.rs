@@ -71,13 +71,14 @@ impl Memory {
             mark: _, sites: _, measured: _,
         } = self;
         let KubeMemory {
-            unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn,
-            used: _, learned: _, pools: _, consolidation: _, moves: _, seats: _,
+            unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,
+            used: _, learned: _, pools: _, moves: _, seats: _,
         } = kube;
         [unneeded_since, unready_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
             .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))
             .chain(passed_over.values_mut().map(|one| &mut one.since))
             .chain(replacing.iter_mut().map(|one| &mut one.since))
+            .chain(consolidation.as_mut().map(|one| &mut one.since))
             .for_each(|time| visit(Counts::Observed, time));
         let pools = pools.values_mut().flat_map(|pool| {
             let PoolMemory { refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, late: _ } = pool;

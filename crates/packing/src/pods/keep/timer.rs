@@ -11,10 +11,12 @@ pub(in crate::pods) fn long_enough(sim: &Simulation<'_>, machine: MachineIx) -> 
     let problem = sim.problem;
     let policy = problem.policy;
     let record = &problem.machines[machine];
-    let unneeded = problem.unneeded_for(machine, sim.foreign(machine).next().is_none());
+    let is_empty = sim.foreign(machine).next().is_none();
+    // The wait is for pods that may come back. While none come or go, one wait covers all further consolidations.
+    let steady = problem.steady_since.filter(|_| !is_empty).unwrap_or(problem.now);
     let (since, wanted): (Timestamp, _) = match problem.node(machine).filter(|node| !node.ready) {
         Some(_) => (record.unready_since.unwrap_or(problem.now), policy.unready),
-        None => (unneeded_since(sim, machine), unneeded),
+        None => (unneeded_since(sim, machine).min(steady), problem.unneeded_for(machine, is_empty)),
     };
     problem.now.since(since) >= wanted
 }

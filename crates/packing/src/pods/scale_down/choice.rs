@@ -1,6 +1,7 @@
 //! Two ways to choose the node for a pod that moves.
 
 use crate::pods::ledger::{Ledger, NodeIx};
+use ostler_model::kube::HOSTNAME;
 
 /// CPU and memory, in 2^-20 of the node.
 fn parts(amounts: &[i64], has: &[i64]) -> [i64; 2] {
@@ -22,6 +23,9 @@ pub(super) fn scheduler(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
         [ledger.request(spec), ledger.free(node)].map(|one| parts(one, ledger.capacity(node)));
     let after = [before[0] - ask[0], before[1] - ask[1]];
     let evens_out = (before[0] - before[1]).abs() - (after[0] - after[1]).abs();
-    let replicas = ledger.pods_on(node).filter(|&(other, _)| other == spec).count() as i64;
+    // Constraints of a pod's own replace the default ones, which spread it over hosts.
+    let mut own = ledger.spec(spec).into_iter().flat_map(|one| one.spread.iter().chain(&one.soft_spread));
+    let is_spread = own.clone().next().is_none() || own.any(|rule| &*rule.topology == HOSTNAME);
+    let replicas = ledger.pods_on(node).filter(|&(other, _)| is_spread && other == spec).count() as i64;
     (after[0] + after[1]) / 2 + evens_out / 4 - (replicas << 20)
 }

@@ -230,12 +230,16 @@ impl Attempts {
                     .iter()
                     .map(|one| (one.pool, pools.iter().filter(|&&pool| pool == one.pool).count() as u64)),
             );
-            if unused.is_empty() && self.lies_evenly(sim) {
+            if unused.is_empty() && lies_evenly(sim, self.start.placed) {
                 return outcome;
             }
             outcome = self.run_onto(sim, probes, outcome.steps, &pools);
         }
-        if self.lies_evenly(sim) { outcome } else { self.break_cycle(sim, probes, outcome.steps, needless) }
+        if lies_evenly(sim, self.start.placed) {
+            outcome
+        } else {
+            self.break_cycle(sim, probes, outcome.steps, needless)
+        }
     }
 
     /// A machine for other pods adds a domain, so fewer of the spread pods fit, so the others take their room and the machine
@@ -248,13 +252,13 @@ impl Attempts {
         caps: BTreeMap<usize, u64>,
     ) -> Outcome {
         let outcome = Self { caps, ..self.clone() }.run(sim, probes, steps);
-        if self.lies_evenly(sim) {
+        if lies_evenly(sim, self.start.placed) {
             return outcome;
         }
         let (spread, others) = outcome.steps.concat().into_iter().partition(|group| spreads(sim, group.spec));
         let mut outcome = self.run(sim, probes, alloc::vec![others, spread]);
         for _ in 0..ROUNDS {
-            if self.lies_evenly(sim) {
+            if lies_evenly(sim, self.start.placed) {
                 break;
             }
             let pools: Vec<usize> = sim.opened[self.start.opened..].iter().map(|one| one.pool).collect();
@@ -262,28 +266,28 @@ impl Attempts {
         }
         outcome
     }
-
-    /// Would every pod that was placed fit where it is with all machines there?
-    fn lies_evenly(&self, sim: &mut Simulation<'_>) -> bool {
-        let new: BTreeMap<(usize, usize), NodeIx> =
-            sim.opened.iter().map(|one| ((one.pool, one.nth), one.node)).collect();
-        let node = |sim: &Simulation<'_>, place: Place| match place {
-            Place::Machine(machine) => sim.nodes[machine],
-            Place::New(pool, nth) => new.get(&(pool, nth)).copied(),
-        };
-        let pods = &sim.problem.cluster.pods;
-        let placed = sim.placed[self.start.placed..].iter().map(|&(pod, place)| (pods[pod].spec, place));
-        let placed: BTreeSet<(u32, Place)> = placed.filter(|&(spec, _)| spreads(sim, spec)).collect();
-        placed.into_iter().all(|(spec, place)| {
-            let Some(node) = node(sim, place) else { return true };
-            let mark = sim.ledger.mark();
-            let fits = sim.ledger.unplace(spec, node) && sim.ledger.fits(spec, node);
-            sim.ledger.back_to(mark);
-            fits
-        })
-    }
 }
 
-fn spreads(sim: &Simulation<'_>, spec: u32) -> bool {
+/// Would every pod that was placed, from this one on, fit where it is with all machines there?
+pub(super) fn lies_evenly(sim: &mut Simulation<'_>, from: usize) -> bool {
+    let new: BTreeMap<(usize, usize), NodeIx> =
+        sim.opened.iter().map(|one| ((one.pool, one.nth), one.node)).collect();
+    let node = |sim: &Simulation<'_>, place: Place| match place {
+        Place::Machine(machine) => sim.nodes[machine],
+        Place::New(pool, nth) => new.get(&(pool, nth)).copied(),
+    };
+    let pods = &sim.problem.cluster.pods;
+    let placed = sim.placed[from..].iter().map(|&(pod, place)| (pods[pod].spec, place));
+    let placed: BTreeSet<(u32, Place)> = placed.filter(|&(spec, _)| spreads(sim, spec)).collect();
+    placed.into_iter().all(|(spec, place)| {
+        let Some(node) = node(sim, place) else { return true };
+        let mark = sim.ledger.mark();
+        let fits = sim.ledger.unplace(spec, node) && sim.ledger.fits(spec, node);
+        sim.ledger.back_to(mark);
+        fits
+    })
+}
+
+pub(super) fn spreads(sim: &Simulation<'_>, spec: u32) -> bool {
     sim.ledger.spec(spec).is_some_and(|spec| !spec.spread.is_empty())
 }

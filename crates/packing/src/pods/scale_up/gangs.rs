@@ -1,6 +1,6 @@
 //! The pods of a PodGroup start together, so they get nodes for all of them or for none.
 
-use super::{Grown, grow, waiting};
+use super::{Grown, attempts::lies_evenly, grow, waiting};
 use crate::pods::problem::{Problem, Unplaced};
 use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -29,6 +29,13 @@ pub(in crate::pods) fn grow_whole<'a>(
     loop {
         let mut sim = Simulation::of(problem, shapes);
         let mut grown = grow(&mut sim, &waiting);
+        // A new machine can add a domain, after which the pods of a topology spread cannot keep their seats.
+        let has_seats =
+            waiting.spreads_keep_seats && problem.machines.iter().any(|one| !one.seats.is_empty());
+        if has_seats && !sim.opened.is_empty() && !lies_evenly(&mut sim, 0) {
+            waiting.spreads_keep_seats = false;
+            continue;
+        }
         let placed: BTreeSet<_> =
             sim.placed.iter().filter_map(|&(pod, _)| group(cluster.pods[pod].spec)).collect();
         let is_partial = |left: &&Unplaced| {

@@ -65,7 +65,7 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
     new_nodes::minimums(sim);
     let mut bring: Vec<Vec<PendingGroup>> = Vec::new();
     let mut young: Vec<Vec<PendingGroup>> = Vec::new();
-    let mut seats = FreeSeats::of(sim);
+    let mut seats = FreeSeats::of(sim, waiting);
     seats.take(sim, &mut levels.all());
     while let Some(mut pending) = levels.next() {
         let up = existing_nodes::up(sim);

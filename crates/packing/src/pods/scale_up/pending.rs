@@ -61,16 +61,17 @@ impl PendingGroup {
 }
 
 /// Pods that wait for a node, by place in the cluster's pods.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::pods) struct Waiting {
     /// Those that we bring nodes for once they are old enough.
     pub(super) ours: Vec<u32>,
+    pub(super) spreads_keep_seats: bool,
 }
 
 /// Finds the pods that wait.
 pub(in crate::pods) fn waiting(problem: &Problem<'_>) -> Waiting {
     let cluster = problem.cluster;
-    let mut waiting = Waiting::default();
+    let mut waiting = Waiting { ours: Vec::new(), spreads_keep_seats: true };
     for (n, pod) in cluster.pods.iter().enumerate() {
         if pod.node.is_some() || pod.terminating {
             continue;

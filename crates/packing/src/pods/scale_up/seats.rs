@@ -1,7 +1,8 @@
 //! Pending pods keep the new machines that were planned for them. Placed anew in each plan, they would often be packed
 //! less tightly, and machines would be bought twice.
 
-use super::pending::PendingGroup;
+use super::attempts::spreads;
+use super::pending::{PendingGroup, Waiting};
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::{Place, Seats};
 use crate::pods::simulation::Simulation;
@@ -15,7 +16,7 @@ pub(super) struct FreeSeats(BTreeMap<u64, Vec<(NodeIx, u32)>>);
 
 impl FreeSeats {
     /// Those of the machines that have no pods yet.
-    pub(super) fn of(sim: &Simulation<'_>) -> Self {
+    pub(super) fn of(sim: &Simulation<'_>, waiting: &Waiting) -> Self {
         let mut free = Self(BTreeMap::new());
         for &n in sim.order.iter().filter(|&&n| sim.takes[n]) {
             let Some(node) = sim.nodes[n].filter(|_| sim.foreign(n).next().is_none()) else { continue };
@@ -23,6 +24,10 @@ impl FreeSeats {
                 .seats
                 .iter()
                 .for_each(|&(key, count)| free.0.entry(key).or_default().push((node, count)));
+        }
+        if !waiting.spreads_keep_seats {
+            let specs = (0..sim.problem.cluster.specs.len() as u32).filter(|&spec| spreads(sim, spec));
+            specs.for_each(|spec| drop(free.0.remove(&key(sim, spec))));
         }
         free
     }

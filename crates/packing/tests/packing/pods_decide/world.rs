@@ -53,6 +53,7 @@ impl World {
             quiet_until: self.quiet_until,
             moves: Default::default(),
             stalled: false,
+            steady_since: None,
             growth: Price::ZERO,
             disruptions: Vec::new(),
             work: self.work.unwrap_or(WORK),

@@ -10,23 +10,37 @@ use ostler_model::{Price, fingerprint};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Machine, Problem};
 
-pub(super) fn is_stalled(draft: &Draft<'_>, problem: &Problem<'_>) -> bool {
-    let last = draft.memory.kube.consolidation;
-    last.is_some_and(|last| {
-        bill(problem) >= last.bill && last.pools == pools(problem) && last.pods == pods(problem)
-    })
+/// Tells the policy of the last consolidation, if pods and pools are the same as then.
+pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
+    if let Some(last) = draft.memory.kube.consolidation.filter(|last| is_same(last, problem)) {
+        problem.stalled = bill(problem) >= last.bill;
+        problem.steady_since = Some(last.since).filter(|_| !is_moving(problem));
+    }
 }
 
 /// A consolidation begins with this plan.
 pub(super) fn begin(draft: &mut Draft<'_>, problem: &Problem<'_>) {
+    let last = draft.memory.kube.consolidation.filter(|last| is_same(last, problem));
+    let since = last.map_or(problem.now, |last| last.since);
     draft.memory.kube.consolidation =
-        Some(Consolidation { bill: bill(problem), pods: pods(problem), pools: pools(problem) });
+        Some(Consolidation { since, bill: bill(problem), pods: pods(problem), pools: pools(problem) });
 }
 
-/// A replacement that was sold out is worth another try once its pool is back. Changes of the pods are not treated so,
-/// because evicted pods are missing for a while.
+/// After a change, the same pods may come back on a later day, and are worth another try. Evicted pods are missing for a
+/// while, so pods do not count as changed while a machine leaves.
 pub(super) fn forget(draft: &mut Draft<'_>, problem: &Problem<'_>) {
-    draft.memory.kube.consolidation.take_if(|last| last.pools != pools(problem));
+    let last = &mut draft.memory.kube.consolidation;
+    last.take_if(
+        |last| if is_moving(problem) { last.pools != pools(problem) } else { !is_same(last, problem) },
+    );
+}
+
+fn is_same(last: &Consolidation, problem: &Problem<'_>) -> bool {
+    last.pools == pools(problem) && last.pods == pods(problem)
+}
+
+fn is_moving(problem: &Problem<'_>) -> bool {
+    problem.machines.iter().any(|one| one.stage.is_leaving() || one.stage == Stage::Ending)
 }
 
 /// Of the machines that stay or come. One without a price counts too.

@@ -44,6 +44,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         allowances: draft.allowances(|_| true),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
         stalled: false,
+        steady_since: None,
         moves: draft.memory.kube.moves.clone(),
         growth,
         disruptions: draft.memory.kube.disruptions.clone(),
@@ -51,7 +52,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         turn: turn(draft),
     };
     rules::apply(&mut problem);
-    problem.stalled = outcome::is_stalled(draft, &problem);
+    outcome::recall(draft, &mut problem);
     Question { problem, serials }
 }
 
