@@ -125,6 +125,9 @@ impl World {
 
 impl Site {
     fn reconfigure(&mut self, event: &Event) {
+        if let Event::RemovePool(RemovePool { pool, .. }) = event {
+            self.removed_pools.extend(self.pool(&pool.as_str().into()).cloned());
+        }
         for pool in &mut self.setup.pools {
             match event {
                 Event::Bounds(Bounds { pool: id, min, max, .. }) if pool.id.as_str() == id => {

@@ -56,6 +56,8 @@ pub struct World {
 pub struct Site {
     /// The configuration as it is now.
     pub setup: Setup,
+    /// Pools that were removed or renamed. Their machines still count toward limits.
+    pub(crate) removed_pools: Vec<Pool>,
     /// How machines of its pools behave.
     pub habits: BTreeMap<PoolId, Habits>,
     pub cluster: AnyCluster,
@@ -241,6 +243,7 @@ fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
     Site {
         cluster: AnyCluster::new(&setup, scenario),
         setup,
+        removed_pools: Vec::new(),
         habits: habits.map(|((_, pool), habits)| (pool.clone(), habits.clone())).collect(),
         records: BTreeMap::new(),
         memory: Memory::default(),

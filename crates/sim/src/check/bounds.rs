@@ -27,7 +27,7 @@ fn within(world: &World, site: &Site) -> Result<(), String> {
         let Some(pool) = site.pool(&machine.pool) else { continue };
         let asked_at = asked_for(site, machine).map_or(world.now, Instance::since);
         if let Some(limit) =
-            limits::exceeded(site, pool, asked_at, |one| counted(site, Some(&one.id), asked_at))
+            limits::exceeded(site, pool, asked_at, &[], |one| counted(site, Some(&one.id), asked_at))
         {
             return Err(format!("a new machine of pool {} exceeds {limit}", pool.id));
         }

@@ -8,11 +8,19 @@ pub(super) fn exceeded(
     site: &Site,
     pool: &Pool,
     now: Timestamp,
+    removed: &[Pool],
     count: impl Fn(&Pool) -> u64,
 ) -> Option<String> {
     let exceeds = |most: i128, each: &dyn Fn(&Pool) -> i128| {
         each(pool) > 0
-            && site.setup.pools.iter().map(|one| each(one) * i128::from(count(one))).sum::<i128>() > most
+            && site
+                .setup
+                .pools
+                .iter()
+                .chain(removed)
+                .map(|one| each(one) * i128::from(count(one)))
+                .sum::<i128>()
+                > most
     };
     let group = |pool: &Pool| pool.node.as_ref().and_then(|node| node.group.clone());
     let group_max = pool.node.as_ref().and_then(|node| node.group_max).filter(|_| group(pool).is_some());
@@ -38,11 +46,11 @@ pub(super) fn exceeded(
     Some(format!("the limit of {rate} per hour"))
 }
 
-/// Do these limits allow `more` machines of the pool beside those that exist?
+/// Do these limits allow `more` machines of the pool beside those that exist, also of pools that were removed?
 pub(super) fn allow(site: &Site, pool: &Pool, more: u64, now: Timestamp) -> bool {
     let count = |one: &Pool| {
         let here = site.machines.iter().filter(|machine| machine.pool == one.id).count() as u64;
         here + if one.id == pool.id { more } else { 0 }
     };
-    exceeded(site, pool, now, count).is_none()
+    exceeded(site, pool, now, &site.removed_pools, count).is_none()
 }
