@@ -42,7 +42,7 @@ fn place_one(run: &mut Run<'_, '_>, gang: usize) -> bool {
         let has = limit(world, pool).saturating_sub(supply.left_in_pool(pool));
         supply.cap(pool, most.saturating_sub(has));
     }
-    if let Some((ask, mut placed)) = attempt(run, gang, &supply) {
+    if let Some((ask, mut placed)) = attempt(run, gang, &supply).or_else(|| of_one_pool(run, gang, &supply)) {
         let machines = placed.fresh.len();
         if is_unproven(run, &placed) {
             placed.fresh.retain(|pick| shortages.get(&pick.slot) == Some(&Shortage::Probe));
@@ -59,6 +59,20 @@ fn place_one(run: &mut Run<'_, '_>, gang: usize) -> bool {
         book(world, &mut run.plan.ledger.clone(), &ask, &placed, LaunchCause::Gang, keep);
     }
     false
+}
+
+/// The best machines for the first bundles can use up a limit that smaller ones would have stayed within.
+fn of_one_pool(run: &Run<'_, '_>, gang: usize, supply: &Supply) -> Option<(Ask, Placed)> {
+    let pools = || 0..run.world.problem.pools.len();
+    pools().filter(|&pool| !run.world.problem.allowances.is_empty() && supply.left(pool) > 0).find_map(
+        |only| {
+            let mut supply = supply.clone();
+            for pool in pools().filter(|&pool| pool != only) {
+                supply.cap(pool, 0);
+            }
+            attempt(run, gang, &supply)
+        },
+    )
 }
 
 /// Does the placement count on a machine that the provider refused last time, and has not given since?
