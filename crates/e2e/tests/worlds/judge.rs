@@ -124,6 +124,7 @@ fn machines(world: &World, cluster: &Cluster) -> Vec<Machine> {
             seats: Vec::new(),
             was_used: false,
             unready_since: None,
+            launched_at: None,
             replaces: false,
             replaced: false,
             leaving_for: None,

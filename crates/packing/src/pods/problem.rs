@@ -72,10 +72,12 @@ impl<'a> Problem<'a> {
         self.policy.pools.get(&self.pools.get(self.machines[machine].pool?)?.id)
     }
 
-    /// Has its node reached the maximum age of its pool?
+    /// Has its node reached the maximum age of its pool? It is no older than its launch, whatever the cluster's clock says.
     pub fn is_expired(&self, machine: MachineIx) -> bool {
         let max_age = self.rules(machine).and_then(|rules| rules.max_age);
-        max_age.zip(self.node(machine)).is_some_and(|(age, node)| self.now.since(node.created_at) >= age)
+        let born =
+            |node: &KubeNode| node.created_at.max(self.machines[machine].launched_at.unwrap_or_default());
+        max_age.zip(self.node(machine)).is_some_and(|(age, node)| self.now.since(born(node)) >= age)
     }
 
     /// Below which percentage the machine is underutilized.
@@ -152,6 +154,8 @@ pub struct Machine {
     pub was_used: bool,
     /// Since when its node has been observed not to be ready.
     pub unready_since: Option<Timestamp>,
+    /// By Ostler's own clock; `None` if it was adopted.
+    pub launched_at: Option<Timestamp>,
     /// It replaces others that are still there, and counts as needed until they are gone.
     pub replaces: bool,
     /// Others were launched to replace it. It goes first, and only its pods may move to them.

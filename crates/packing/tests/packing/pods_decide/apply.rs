@@ -159,6 +159,7 @@ fn bring(world: &mut World, pool: usize, replaces: bool) -> usize {
         seats: Vec::new(),
         was_used: false,
         unready_since: None,
+        launched_at: None,
         replaces,
         replaced: false,
         leaving_for: None,

@@ -290,6 +290,7 @@ fn machine(name: &str, pool: Option<usize>, stage: Stage, price: Price) -> Machi
         seats: Vec::new(),
         was_used: false,
         unready_since: None,
+        launched_at: None,
         replaces: false,
         replaced: false,
         leaving_for: None,

@@ -108,6 +108,7 @@ fn machines(
             unready_since: node
                 .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id))
                 .map(|&since| since + unobserved),
+            launched_at: instance.launched_for().and(instance.history().first()).map(|first| first.at),
             replaces: replacing.contains(instance.id()),
             replaced: instance.state().node().is_some_and(|node| replaced.contains(node)),
             leaving_for: leaving_for(instance).filter(|_| draft.notices.get(instance).is_none()),
@@ -201,6 +202,7 @@ fn not_ours(n: usize, node: &KubeNode) -> Machine {
         unneeded_since: None,
         was_used: false,
         unready_since: None,
+        launched_at: None,
         replaces: false,
         replaced: false,
         leaving_for: None,
