@@ -5,6 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cell::LazyCell;
 use ostler_lifecycle::Instance;
 use ostler_model::kube::Cluster;
 use ostler_model::{LaunchCause, NodeId};
@@ -20,22 +21,22 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let announced: Vec<&NodeId> =
         state.nodes.iter().filter(|node| world.is_announced(node)).map(|node| &node.id).collect();
     let leaving: BTreeSet<&NodeId> = ending.chain(announced.iter().copied()).collect();
+    // Work on nodes that are on their way out needs a place too.
+    let waits = |cluster: &Cluster| {
+        cluster
+            .pods
+            .iter()
+            .any(|pod| pod.node.as_ref().is_none_or(|node| pod.is_movable() && leaving.contains(node)))
+    };
+    let is_work_waiting = LazyCell::new(|| {
+        demand.tasks.iter().any(|task| task.count > 0)
+            || state.cluster.as_deref().map_or(!announced.is_empty(), waits)
+    });
     let mut found = Vec::new();
     for born in world.births() {
         let owed = match born.launched_for() {
             None | Some(LaunchCause::Min) => true,
-            Some(LaunchCause::Demand) => {
-                // Pods on nodes that are on their way out need a place too.
-                let waits = |cluster: &Cluster| {
-                    cluster.pods.iter().any(|pod| match &pod.node {
-                        Some(node) => pod.is_movable() && leaving.contains(node),
-                        None => true,
-                    })
-                };
-                // So does work on a Ray node that will be taken away.
-                demand.tasks.iter().any(|task| task.count > 0)
-                    || state.cluster.as_deref().map_or(!announced.is_empty(), waits)
-            }
+            Some(LaunchCause::Demand) => *is_work_waiting,
             Some(LaunchCause::Gang) => !demand.gangs.is_empty(),
             Some(LaunchCause::Floor) => !demand.floors.is_empty(),
             Some(LaunchCause::Headroom | LaunchCause::Replacement) => {
