@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, MutexGuard};
 /// On a loaded machine, a Ray node takes half a minute to start.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 /// The image of the autoscaler. All other containers see this host's Ray.
-pub(crate) const IMAGE: &str = "registry.example/ostler:0.1.0";
+pub(crate) const IMAGE: &str = concat!("registry.example/ostler:", env!("CARGO_PKG_VERSION"));
 /// Pods of the group `first` need one of these.
 const SPECIAL: &str = "example.com/special";
 
@@ -150,9 +150,16 @@ fn cluster(autoscaler: &Value) -> Value {
         json!({"spec": {"containers": [{"name": name, "image": "rayproject/ray:2.60.0", "env": [patient],
             "resources": {"limits": resources}}]}})
     };
+    // Without ports for its agents, a raylet waits for them to choose, and aborts after 15 seconds. KubeRay sets the other two.
+    let start = |mut options: Value| {
+        options["object-store-memory"] = "100000000".into();
+        options["dashboard-agent-grpc-port"] = "52366".into();
+        options["runtime-env-agent-port"] = "52367".into();
+        options
+    };
     let group = |name: &str, gpus: &str, resources: Value| {
         json!({"groupName": name, "replicas": 0, "minReplicas": 0, "maxReplicas": 8,
-            "rayStartParams": {"object-store-memory": "100000000", "num-gpus": gpus},
+            "rayStartParams": start(json!({"num-gpus": gpus})),
             "template": container("ray-worker", resources)})
     };
     json!({
@@ -160,7 +167,7 @@ fn cluster(autoscaler: &Value) -> Value {
         "spec": {
             "rayVersion": "2.60.0", "enableInTreeAutoscaling": true, "autoscalerOptions": autoscaler,
             "headGroupSpec": {
-                "rayStartParams": {"num-cpus": "0", "include-dashboard": "false", "object-store-memory": "100000000"},
+                "rayStartParams": start(json!({"num-cpus": "0", "include-dashboard": "false"})),
                 "template": container("ray-head", json!({"cpu": "1", "memory": "2Gi"})),
             },
             "workerGroupSpecs": [
