@@ -141,6 +141,8 @@ async fn leaders_are_killed_in_the_middle_of_everything() {
     let (mut world, mut other) = two(&[Pool::of("general", 8)], &knobs, Records::Shared).await;
     world.deploy(Deployment::of("web", 1, "3")).await;
     for kill in 0..by_hand.unwrap_or(4) {
+        // `other` leads at first, and then they take turns. On a busy machine it may lose its Lease before it is killed.
+        let heard = world.ostler.times_said(LEADS);
         let pods = if kill % 2 == 0 { 6 } else { 1 };
         world.scale("web", pods).await;
         if kill % 2 == 0 {
@@ -150,8 +152,6 @@ async fn leaders_are_killed_in_the_middle_of_everything() {
         }
         // At another moment each time.
         tokio::time::sleep(Duration::from_millis(kill * 370 % 1500)).await;
-        // `other` leads at first, and then they take turns.
-        let heard = world.ostler.times_said(LEADS);
         other.kill();
         let died = Instant::now();
         while world.ostler.times_said(LEADS) == heard {

@@ -30,10 +30,11 @@ async fn a_closed_node_takes_only_pods_that_fit_nowhere_else() {
     let mut world = World::new(&[large, Pool::of("small", 1).with("min", json!(1))]).await;
     let is_closed =
         |seen: &Seen| seen.pool("large").iter().any(|node| taints(node).contains(&"ostler.dev/closed"));
-    let runs_on = |seen: &Seen, app: &str, pool: &str| {
+    let is_on = |seen: &Seen, app: &str, pool: &str| {
         let node = seen.pool(pool).first().map(|node| node.name_any());
-        seen.running(app) == 1 && node_of(seen.app(app)[0]) == node.as_deref()
+        seen.app(app).iter().any(|pod| node.is_some() && node_of(pod) == node.as_deref())
     };
+    let runs_on = |seen: &Seen, app: &str, pool: &str| seen.running(app) == 1 && is_on(seen, app, pool);
     let pinned = Deployment::of("pinned", 1, "1").annotated("ostler.dev/do-not-disrupt", "true");
     let steps = [
         (Deployment::of("ballast", 1, "3500m"), "small"),
@@ -60,11 +61,13 @@ async fn a_closed_node_takes_only_pods_that_fit_nowhere_else() {
     world.until("it is closed again", is_closed).await;
     world.kill();
     world.deploy(Deployment::of("wide", 1, "10")).await;
+    // The simulated kubelets are part of Ostler, so the pod cannot start yet.
     world
-        .until("a pod that needs it runs there, without Ostler", |seen| runs_on(seen, "wide", "large"))
+        .until("a pod that needs it is scheduled there, without Ostler", |seen| is_on(seen, "wide", "large"))
         .await;
 
     world.start();
+    world.until("it runs", |seen| runs_on(seen, "wide", "large")).await;
     world.scale("wide", 0).await;
     world.scale("pinned", 0).await;
     world.until("the large node goes", |seen| seen.pool("large").is_empty()).await;
