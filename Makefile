@@ -7,8 +7,12 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ostler
-# All clones on a machine share their builds.
+# All clones on a machine share the builds of their dependencies.
 export CARGO_TARGET_DIR ?= $(CACHE)/target
+# Cargo compares only the age of source files, so it would take another clone's newer build for this one's.
+ifneq ($(shell cat $(CARGO_TARGET_DIR)/clone 2>/dev/null),$(CURDIR))
+$(shell mkdir -p $(CARGO_TARGET_DIR) && cd $(CARGO_TARGET_DIR) && rm -rf {*,*/*}/.fingerprint/{ostler,xtask}-* && echo '$(CURDIR)' > clone)
+endif
 DEBUG := $(CARGO_TARGET_DIR)/debug
 # Where `make ssh-env` puts what the system lacks.
 export PATH := $(PATH):/usr/sbin:$(CACHE)/ssh-env/bin
