@@ -22,30 +22,28 @@ pub(super) fn decide(problem: &Problem) -> Decision {
     decision
 }
 
-/// Each pool is offered what it could have on its own. If the answer is too much for all together, placement groups
-/// wait, and the other launches are cut.
+/// Each pool is offered what it could have on its own. If the answer is too much for all together, the later
+/// placement groups wait, and the other launches are cut.
 fn within_limits(problem: &Problem) -> Decision {
     let unlimited = problem.pools.iter().map(|_| PoolLimit { max: u64::MAX, ..PoolLimit::default() });
     let mut supply = Supply::new(unlimited, None).within(&problem.allowances);
     let mut lowered = problem.clone();
     for (n, option) in lowered.pools.iter_mut().enumerate() {
-        let is_here = |one: &&Machine| one.pool == option.pool.id && one.kind == NodeKind::Worker;
-        let there = || problem.machines.iter().filter(is_here).count();
-        option.pool.max = max_within(&problem.allowances, n, &option.pool, there);
+        option.pool.max = max_within(&problem.allowances, n, &option.pool, || workers(problem, n));
     }
     let tightest =
         |n: usize| problem.allowances.iter().min_by_key(|one| one.room(n)).map(|one| one.limit.clone());
-    let mut decision = adapter::decide(&lowered);
-    let first = decision.launches.iter().filter(|one| one.cause != LaunchCause::Demand);
-    if !problem.gangs.is_empty() && !supply.allows(first.map(|one| (one.pool, one.count))) {
-        lowered.gangs.clear();
-        decision = adapter::decide(&lowered);
-        let pools = problem.pools.iter().enumerate();
-        let why =
-            pools.filter_map(|(n, one)| Some((one.pool.id.clone(), Unfit::AtLimit { limit: tightest(n)? })));
-        let waits = |index| Unplaced { index, count: 1, why: why.clone().collect() };
-        decision.unplaced_gangs = (0..problem.gangs.len()).map(waits).collect();
-    }
+    let mut decision = loop {
+        if let Some(decision) = with_whole_gangs(&lowered, &supply) {
+            break decision;
+        }
+        lowered.gangs.truncate(lowered.gangs.len() / 2);
+    };
+    let pools = problem.pools.iter().enumerate();
+    let why =
+        pools.filter_map(|(n, one)| Some((one.pool.id.clone(), Unfit::AtLimit { limit: tightest(n)? })));
+    let waits = |index| Unplaced { index, count: 1, why: why.clone().collect() };
+    decision.unplaced_gangs.extend((lowered.gangs.len()..problem.gangs.len()).map(waits));
     decision.launches.sort_by_key(|one| one.cause);
     decision.launches.iter_mut().for_each(|one| one.count = supply.take_up_to(one.pool, one.count));
     let lists = [&mut decision.unplaced_tasks, &mut decision.unplaced_gangs, &mut decision.unmet_floors];
@@ -57,4 +55,31 @@ fn within_limits(problem: &Problem) -> Decision {
         }
     }
     decision
+}
+
+/// An answer whose placement groups get all their nodes from the supply: Ray's own, or else one with a single pool.
+fn with_whole_gangs(problem: &Problem, supply: &Supply) -> Option<Decision> {
+    let of_one_pool = (0..problem.pools.len())
+        .filter(|&n| supply.left(n) > 0)
+        .map(|n| adapter::decide(&only(problem, n)))
+        .filter(|decision| decision.unplaced_gangs.len() < problem.gangs.len());
+    [adapter::decide(problem)].into_iter().chain(of_one_pool).find(|decision| {
+        let first = decision.launches.iter().filter(|one| one.cause != LaunchCause::Demand);
+        problem.gangs.is_empty() || supply.allows(first.map(|one| (one.pool, one.count)))
+    })
+}
+
+/// The problem in which all other pools grow only to their minimum.
+fn only(problem: &Problem, grows: usize) -> Problem {
+    let mut only = problem.clone();
+    for (n, option) in only.pools.iter_mut().enumerate().filter(|&(n, _)| n != grows) {
+        let there = u32::try_from(workers(problem, n)).unwrap_or(u32::MAX);
+        option.pool.max = option.pool.max.min(there.max(option.pool.min));
+    }
+    only
+}
+
+fn workers(problem: &Problem, n: usize) -> usize {
+    let is_here = |one: &&Machine| one.pool == problem.pools[n].pool.id && one.kind == NodeKind::Worker;
+    problem.machines.iter().filter(is_here).count()
 }
