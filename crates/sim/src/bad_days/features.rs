@@ -83,7 +83,10 @@ impl Features {
             }
             text += &offerings;
             text += &format!(", labels: {{zone: {zone}}}").repeat(self.has(Placement).into());
-            text += &self.sometimes(MaxAge, |random| format!(", max_age: {}s", random.between(400, 600)));
+            // Nodes are renewed one at a time, so a large cluster needs longer between two rounds to be quiet at all.
+            let size = self.size();
+            text +=
+                &self.sometimes(MaxAge, |random| format!(", max_age: {}s", size * random.between(400, 600)));
             text += &self.sometimes(Headroom, |_| ", headroom: {count: 1, shape: {cpu: 500m}}".to_owned());
         } else if self.has(Prices) || self.has(Limits) {
             text += &format!(", price: 0.{}", self.random.between(10, 49));
