@@ -70,6 +70,9 @@ async fn one_that_slept_over_its_term_does_nothing_more() {
     let (mut world, mut first) = two(&[Pool::of("general", 5)], &batch, Records::Apart).await;
     world.deploy(Deployment::of("web", 1, "3")).await;
     world.until("the first brings a node", |seen| seen.running("web") == 1).await;
+    // The pod can run before Ostler has seen its node join.
+    let has_joined = || Ostler::journal(&first.store()).iter().any(|entry| entry["code"] == "node_joined");
+    world.until("and records it", |_| has_joined()).await;
     let decided = Ostler::journal(&first.store()).len();
     world.deploy(Deployment::of("more", 1, "3")).await;
     world.until("a pod waits", |seen| seen.app("more").len() == 1).await;
