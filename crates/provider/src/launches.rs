@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 /// How long launches are remembered. A launch is repeated within minutes, or after Ostler has been down for a while.
@@ -102,7 +103,10 @@ impl Launches {
     /// # Errors
     /// As [`open`](Self::open).
     pub fn remember(&self, token: &LaunchToken, id: &CloudId) -> Result<(), ProviderError> {
-        let (part, path) = (self.path(token, "part"), self.path(token, "id"));
+        // A launch and its repetition can get here at the same time, so each writes a file of its own.
+        static WRITES: AtomicU64 = AtomicU64::new(0);
+        let own = format!("{}-{}.part", std::process::id(), WRITES.fetch_add(1, Ordering::Relaxed));
+        let (part, path) = (self.path(token, &own), self.path(token, "id"));
         let write = || {
             let mut file = File::create(&part)?;
             file.write_all(id.as_str().as_bytes())?;
