@@ -152,7 +152,8 @@ async fn nodes_come_and_go_with_their_machines() {
     ostler.configure(json!({
         "workloads": {"prod": {
             "kind": "kubernetes", "kubeconfig": cluster.lab.kubeconfig_of("ostler", "ostler").await,
-            "scale_down": {"unneeded": "2s", "delay_after_add": "1s", "delay_after_failure": "2s"},
+            // Consolidation would replace the spare node as soon as the cheaper pool has room.
+            "scale_down": {"unneeded": "2s", "delay_after_add": "1s", "delay_after_failure": "2s", "consolidate": false},
             "drain": {"settle": "500ms", "timeout": "30s", "load_balancers": "0s"},
             "batch": {"idle": "200ms", "max": "2s"},
             "pools": {
