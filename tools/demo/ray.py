@@ -23,7 +23,7 @@ VENV = os.path.dirname(os.path.dirname(os.path.abspath(sys.executable)))
 if not os.path.exists(os.path.join(VENV, "bin", "ray")):
     VENV = sys.prefix
 RAY, PYTHON = (os.path.join(VENV, "bin", name) for name in ("ray", "python"))
-AGENT_PORTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "agent_ports.py")
+IN_TURN = os.path.join(os.path.dirname(os.path.abspath(__file__)), "in_turn.py")
 
 CLUSTER = """\
 cluster_name: demo
@@ -32,10 +32,11 @@ idle_timeout_minutes: 0.1
 provider:
   type: ostler-process
   command: >-
-    exec {ray} start --block --disable-usage-stats --address="$RAY_ADDRESS" --object-store-memory=80000000
+    exec {python} {in_turn} {dir}/turn
+    {ray} start --block --disable-usage-stats --address="$RAY_ADDRESS" --object-store-memory=80000000
     --node-ip-address=127.0.0.1 --temp-dir={dir}/$OSTLER_INSTANCE_ID
     --num-cpus="$OSTLER_NUM_CPUS" --num-gpus="$OSTLER_NUM_GPUS" --resources="$OSTLER_RESOURCES"
-    ${{OSTLER_LABELS:+--labels="$OSTLER_LABELS"}} $({python} {agent_ports})
+    ${{OSTLER_LABELS:+--labels="$OSTLER_LABELS"}}
   state_dir: {dir}/machines
 head_node_type: head
 available_node_types:
@@ -107,7 +108,7 @@ class Demo:
     def __init__(self, ostler, directory):
         self.ostler, self.dir = ostler, directory
         self.processes = []
-        self.seen, self.most = None, 0
+        self.seen, self.ran = None, set()
         self.address = f"127.0.0.1:{free_port()}"
         self.api = f"127.0.0.1:{free_port()}"
         self.env = {k: v for k, v in os.environ.items() if not k.startswith("RAY_")}
@@ -149,12 +150,11 @@ class Demo:
         say(f"starting a Ray head at {self.address} (no CPUs, Ray's own autoscaler off)")
         self.start("head", [RAY, "start", "--head", "--block", "--no-monitor", "--disable-usage-stats", "--num-cpus=0",
                             f"--node-ip-address={host}", f"--port={port}", f"--temp-dir={self.dir}/r", "--include-dashboard=false",
-                            f"--ray-client-server-port={free_port()}", "--object-store-memory=80000000",
-                            *subprocess.check_output([PYTHON, AGENT_PORTS], text=True).split()])
+                            f"--ray-client-server-port={free_port()}", "--object-store-memory=80000000"])
         self.wait("the head", lambda: "Ray runtime started" in self.log("head"))
         config = os.path.join(self.dir, "cluster.yaml")
         with open(config, "w") as f:
-            f.write(CLUSTER.format(ray=RAY, dir=self.dir, python=PYTHON, agent_ports=shlex.quote(AGENT_PORTS)))
+            f.write(CLUSTER.format(ray=RAY, dir=self.dir, python=PYTHON, in_turn=shlex.quote(IN_TURN)))
         say(f"starting Ostler: ostler run --ray cluster.yaml     (its page: http://{self.api}/)")
         self.start("ostler", [self.ostler, "run", "--ray", config, "--address", self.address, "--store",
                               os.path.join(self.dir, "ostler.db"), "--listen", self.api])
@@ -164,14 +164,14 @@ class Demo:
         self.wait("the driver to end", lambda: self.look(lambda _: self.processes[-1][1].poll() == 0))
         said = [line for line in self.log("driver").splitlines() if "driver:" in line or "(autoscaler" in line]
         print(textwrap.indent("\n".join(said), "      | "), flush=True)
-        say(f"the work is done on {self.most} machines; now they are idle and go")
+        say("the work is done; now the machines are idle and go")
         self.wait("the machines to go", lambda: self.look(lambda records: not records))
         say("why, in Ostler's own words (ostler journal):")
         journal = subprocess.run([self.ostler, "journal", "--store", os.path.join(self.dir, "ostler.db"), "--limit", "6"],
                                  env=self.env, capture_output=True, text=True)
         print(textwrap.indent(journal.stdout.rstrip(), "      | "), flush=True)
-        say(f"done: 0 -> {self.most} -> 0 machines, nothing left over")
-        if self.most < 3:
+        say(f"done: 0 -> {len(self.ran)} -> 0 machines, nothing left over")
+        if len(self.ran) < 3:
             raise SystemExit("demo: the cluster did not grow as it should")
 
     def look(self, finished):
@@ -186,7 +186,7 @@ class Demo:
             states[key] = states.get(key, 0) + 1
         waiting = sum(t["count"] for t in workload["demand"]["tasks"]) + len(workload["demand"]["gangs"])
         line = (waiting, tuple(sorted(states.items())))
-        self.most = max(self.most, sum(r["state"] == "running" for r in records))
+        self.ran |= {r["instance"] for r in records if r["state"] == "running"}
         if line != self.seen:
             self.seen = line
             what = ", ".join(f"{n} {state}" for state, n in line[1]) or "no machines"
