@@ -150,7 +150,7 @@ fn cluster(autoscaler: &Value) -> Value {
         json!({"spec": {"containers": [{"name": name, "image": "rayproject/ray:2.60.0", "env": [patient],
             "resources": {"limits": resources}}]}})
     };
-    // Without ports for its agents, a raylet waits for them to choose, and aborts after 15 seconds. KubeRay sets the other two.
+    // A raylet waits 15 seconds for each port that an agent chooses. Only the wait for the listen port cannot be avoided.
     let start = |mut options: Value| {
         options["object-store-memory"] = "100000000".into();
         options["dashboard-agent-grpc-port"] = "52366".into();
