@@ -72,8 +72,8 @@ class Model:
 
 tasks = [work.remote(n) for n in range(6)]
 model = Model.remote()
-group = placement_group([{"CPU": 2}] * 2, strategy="STRICT_SPREAD")
-print("driver: asked for 6 tasks of 1 CPU, an actor with a GPU, and 2 x 2 CPU on nodes of their own", flush=True)
+group = placement_group([{"CPU": 2}] * 3, strategy="STRICT_SPREAD")
+print("driver: asked for 6 tasks of 1 CPU, an actor with a GPU, and 3 x 2 CPU on nodes of their own", flush=True)
 print("driver: tasks gave", sum(ray.get(tasks)), flush=True)
 print("driver: the actor says", ray.get(model.answer.remote()), flush=True)
 ray.get(group.ready())
@@ -108,7 +108,7 @@ class Demo:
     def __init__(self, ostler, directory):
         self.ostler, self.dir = ostler, directory
         self.processes = []
-        self.seen, self.ran = None, set()
+        self.seen, self.most = None, 0
         self.address = f"127.0.0.1:{free_port()}"
         self.api = f"127.0.0.1:{free_port()}"
         self.env = {k: v for k, v in os.environ.items() if not k.startswith("RAY_")}
@@ -170,8 +170,8 @@ class Demo:
         journal = subprocess.run([self.ostler, "journal", "--store", os.path.join(self.dir, "ostler.db"), "--limit", "6"],
                                  env=self.env, capture_output=True, text=True)
         print(textwrap.indent(journal.stdout.rstrip(), "      | "), flush=True)
-        say(f"done: 0 -> {len(self.ran)} -> 0 machines, nothing left over")
-        if len(self.ran) < 3:
+        say(f"done: 0 -> {self.most} -> 0 machines, nothing left over")
+        if self.most < 3:
             raise SystemExit("demo: the cluster did not grow as it should")
 
     def look(self, finished):
@@ -186,7 +186,7 @@ class Demo:
             states[key] = states.get(key, 0) + 1
         waiting = sum(t["count"] for t in workload["demand"]["tasks"]) + len(workload["demand"]["gangs"])
         line = (waiting, tuple(sorted(states.items())))
-        self.ran |= {r["instance"] for r in records if r["state"] == "running"}
+        self.most = max(self.most, sum(r["state"] == "running" for r in records))
         if line != self.seen:
             self.seen = line
             what = ", ".join(f"{n} {state}" for state, n in line[1]) or "no machines"
