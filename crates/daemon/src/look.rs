@@ -87,6 +87,9 @@ fn machine(workload: &WorkloadId, pool: &ostler_model::Pool, node: &Node) -> Clo
         phase: CloudPhase::Running,
         notice: None,
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: None,
         address: node.address.clone(),
     }

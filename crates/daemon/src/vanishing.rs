@@ -73,6 +73,9 @@ mod tests {
             address: String::new(),
             notice: None,
             slice: None,
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
         }
     }
 

@@ -35,6 +35,15 @@ pub struct CloudInstance {
     /// Machines with the same slice can only end together, such as the hosts of a TPU slice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slice: Option<String>,
+    /// The provider found it in a group that the configuration names, such as an Auto Scaling group. That proves whose it is.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub in_named_group: bool,
+    /// The name of the node that the provider has seen it join as, such as Cluster API's `nodeRef`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub joined_as: Option<String>,
+    /// Why the provider would refuse to terminate it at present, such as a rollout of its group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cannot_end: Option<String>,
 }
 
 /// A provider's announcement that a machine will end: a spot interruption, maintenance, the time limit of a job.

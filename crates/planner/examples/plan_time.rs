@@ -213,6 +213,9 @@ fn machine(n: usize) -> CloudInstance {
         phase: CloudPhase::Running,
         notice: None,
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: None,
         address: String::new(),
     }

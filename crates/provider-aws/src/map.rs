@@ -168,6 +168,9 @@ impl Instance {
             address: self.private_ip_address.clone().unwrap_or_default(),
             notice: notice.cloned(),
             slice: None,
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
         };
         match tags::read(ours.site, &self.tags()) {
             Some(Ok(tagged)) => {
@@ -363,6 +366,9 @@ mod tests {
                             },
                         ),
                         slice: None,
+                        in_named_group: false,
+                        joined_as: None,
+                        cannot_end: None,
                     },
                     CloudInstance {
                         id: "aws:///eu-central-1a/i-3",
@@ -379,6 +385,9 @@ mod tests {
                         address: "10.0.0.7",
                         notice: None,
                         slice: None,
+                        in_named_group: false,
+                        joined_as: None,
+                        cannot_end: None,
                     },
                     CloudInstance {
                         id: "aws:///eu-central-1a/i-6",
@@ -395,6 +404,9 @@ mod tests {
                         address: "10.0.0.7",
                         notice: None,
                         slice: None,
+                        in_named_group: false,
+                        joined_as: None,
+                        cannot_end: None,
                     },
                 ],
                 skipped: [

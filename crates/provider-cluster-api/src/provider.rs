@@ -115,6 +115,9 @@ impl ClusterApiProvider {
                 id,
                 notice: None,
                 slice: None,
+                in_named_group: false,
+                joined_as: None,
+                cannot_end: None,
                 created_at: created_at(machine),
                 address: machine.data["status"]["nodeRef"]["name"].as_str().unwrap_or_default().to_owned(),
             });

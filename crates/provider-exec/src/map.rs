@@ -141,6 +141,9 @@ impl Machine {
             },
             notice: self.ends_at.map(|at| EndNotice { at: Some(at.into()), reason: one_line(&self.reason) }),
             slice: None,
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
             created_at: None,
             address: self.address,
         };

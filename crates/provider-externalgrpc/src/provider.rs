@@ -264,6 +264,9 @@ fn describe(group: &Group, id: &CloudId, seen: &Seen, record: &Record) -> CloudI
         phase: if record.ledger.machines.contains_key(id) { seen.phase } else { CloudPhase::Stopping },
         notice: None,
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: None,
         address: id.as_str().rsplit('/').next().unwrap_or_default().to_owned(),
     }

@@ -85,6 +85,9 @@ impl State {
                 },
                 notice: None,
                 slice: (worker.replica != worker.name).then(|| worker.replica.clone()),
+                in_named_group: false,
+                joined_as: None,
+                cannot_end: None,
                 created_at: Some(worker.created_at),
                 address: worker.address.clone(),
             })

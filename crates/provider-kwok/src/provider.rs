@@ -109,6 +109,9 @@ impl KwokProvider {
             phase,
             notice: None,
             slice: None,
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
             created_at,
             address: node::host_address(&name),
         }))

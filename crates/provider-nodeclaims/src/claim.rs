@@ -175,6 +175,9 @@ pub(crate) fn machine(
         phase,
         notice: (is_deleted && !is_ours_to_end).then(|| notice(claim)),
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: created_at(claim),
         address: claim.data["status"]["nodeName"].as_str().unwrap_or_default().to_owned(),
     }))

@@ -79,6 +79,9 @@ pub(crate) fn machine(
         phase,
         notice: trouble.map(|trouble| EndNotice { at: None, reason: trouble.reason.clone() }),
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: created_at(pod),
         address: pod.data["status"]["podIP"].as_str().unwrap_or_default().to_owned(),
     }))

@@ -77,6 +77,9 @@ impl Machine {
             },
             notice: None,
             slice: None,
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
             created_at: Some(self.record.asked_at),
             address: "127.0.0.1".into(),
         }

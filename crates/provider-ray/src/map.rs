@@ -73,6 +73,9 @@ impl Machine {
                 address,
                 notice: None,
                 slice: None,
+                in_named_group: false,
+                joined_as: None,
+                cannot_end: None,
             }),
             Err(why) => Err(format!("machine {}: {why}", self.id)),
         })

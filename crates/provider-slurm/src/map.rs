@@ -237,6 +237,9 @@ impl Job {
             address: self.nodes.clone().unwrap_or_default(),
             notice: self.held().map(held).or_else(end),
             slice: None,
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
         }))
     }
 

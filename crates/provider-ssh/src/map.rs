@@ -42,6 +42,9 @@ impl Claim {
             address: self.address.clone().unwrap_or_else(|| host.to_owned()),
             notice,
             slice: None,
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
         };
         Some(tags::read(site, &self.tags)?.map(machine).map_err(|why| format!("host {host}: {why}")))
     }

@@ -85,6 +85,9 @@ pub(super) fn machine(record: &str) -> CloudInstance {
         phase: CloudPhase::Running,
         notice: None,
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: None,
         address: String::new(),
     }

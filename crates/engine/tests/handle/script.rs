@@ -219,6 +219,9 @@ pub(crate) fn machine(workload: &str, id: &str, record: &str) -> CloudInstance {
         phase: CloudPhase::Running,
         notice: None,
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: None,
         address: String::new(),
     }

@@ -368,6 +368,9 @@ impl Builder {
                 reason: "spot interruption".into(),
             }),
             slice: words.get("slice").map(String::from),
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
             created_at: words.get("started").map(time),
             address: words.get("address").unwrap_or_default().into(),
         };

@@ -87,6 +87,9 @@ fn done(snapshot: &mut Snapshot, instance: &Instance, act: Act, now: Timestamp) 
                 phase: CloudPhase::Running,
                 notice: None,
                 slice: None,
+                in_named_group: false,
+                joined_as: None,
+                cannot_end: None,
                 created_at: Some(now),
                 address: String::new(),
             };

@@ -330,6 +330,9 @@ impl Machine {
             phase,
             notice: self.notice.clone(),
             slice: None,
+            in_named_group: false,
+            joined_as: None,
+            cannot_end: None,
             created_at: Some(self.created_at),
             address: id.as_str().to_owned(),
         }

@@ -19,6 +19,9 @@ fn machine(name: &str, phase: CloudPhase) -> CloudInstance {
         phase,
         notice: None,
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: None,
         address: "127.0.0.1".to_owned(),
     }

@@ -201,6 +201,9 @@ async fn workers_are_ready_when_their_probe_says_so() {
         phase: CloudPhase::Running,
         notice: None,
         slice: None,
+        in_named_group: false,
+        joined_as: None,
+        cannot_end: None,
         created_at: None,
         address: "127.0.0.1".to_owned(),
     };
