@@ -7,7 +7,7 @@ use crate::out::Out;
 use crate::run::{runtime, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Diagnostic, Diagnostics, Overrides, Severity, load, load_ray};
-use ostler_daemon::{LiveProblem, RealOutside};
+use ostler_daemon::{LiveProblem, LiveReport, RealOutside};
 use ostler_store::SqliteStore;
 use serde::Serialize;
 use std::os::unix::fs::DirBuilderExt;
@@ -42,6 +42,9 @@ struct Verdict<'m> {
     /// What cannot be used; only with `--live`.
     #[serde(skip_serializing_if = "Option::is_none")]
     problems: Option<Vec<LiveProblem>>,
+    /// What can be used, with a restriction; only with `--live`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<LiveProblem>,
 }
 
 #[derive(Debug, Serialize)]
@@ -70,20 +73,24 @@ pub(crate) fn check(args: &CheckArgs, out: &mut Out) -> Result<Exit, Trouble> {
         Ok(loaded) => (Some(loaded.configuration), Diagnostics { all: loaded.warnings, left_off: 0 }),
         Err(mistakes) => (None, mistakes),
     };
-    let problems = match &configuration {
-        Some(configuration) if args.live => Some(live(configuration, args.launch)?),
-        _ => None,
+    let (problems, warnings) = match &configuration {
+        Some(configuration) if args.live => {
+            let LiveReport { problems, warnings } = live(configuration, args.launch)?;
+            (Some(problems), warnings)
+        }
+        _ => (None, Vec::new()),
     };
     let ok = configuration.is_some() && problems.iter().flatten().next().is_none();
     match args.format.format {
         Format::Json => {
             let found = mistakes.all.iter().map(found).collect();
-            out.json(&Verdict { ok, mistakes: found, left_off: mistakes.left_off, problems })?;
+            out.json(&Verdict { ok, mistakes: found, left_off: mistakes.left_off, problems, warnings })?;
         }
         Format::Text => {
             if !mistakes.all.is_empty() {
                 out.lines(mistakes.to_string().lines())?;
             }
+            out.lines(warnings.iter().map(|warning| format!("warning: {}", sentence(warning))))?;
             say(args, problems.as_deref(), ok && mistakes.all.is_empty(), out)?;
         }
     }
@@ -110,17 +117,16 @@ fn sentence(problem: &LiveProblem) -> String {
 }
 
 /// Launches only if everything can be used.
-fn live(configuration: &Configuration, launch: bool) -> Result<Vec<LiveProblem>, Trouble> {
+fn live(configuration: &Configuration, launch: bool) -> Result<LiveReport, Trouble> {
     let outside = RealOutside::for_check();
     runtime()?.block_on(async {
-        let mut problems = ostler_daemon::check(&outside, configuration).await;
-        problems.extend(lost_machines(configuration));
-        if !launch || problems.iter().any(|problem| problem.kind == "provider") {
-            return Ok(problems);
+        let mut report = ostler_daemon::check(&outside, configuration).await;
+        report.problems.extend(lost_machines(configuration));
+        if launch && report.problems.iter().all(|problem| problem.kind != "provider") {
+            let scratch = Scratch::new().map_err(trouble)?;
+            report.problems.extend(ostler_daemon::try_launches(&outside, configuration, &scratch.0).await);
         }
-        let scratch = Scratch::new().map_err(trouble)?;
-        let broken = ostler_daemon::try_launches(&outside, configuration, &scratch.0).await;
-        Ok(problems.into_iter().chain(broken).collect())
+        Ok(report)
     })
 }
 

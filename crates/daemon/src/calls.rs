@@ -4,7 +4,7 @@
 use crate::clock::duration;
 use crate::sources::within;
 use ostler_config::{CallLimits, Deadlines};
-use ostler_model::{CloudId, Failure, FailureClass, LaunchToken, Millis};
+use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Minimums, Provider, ProviderError};
 use parking_lot::Mutex;
 use std::future::Future;
@@ -36,6 +36,7 @@ pub(crate) struct Calls {
 struct Said {
     warnings: Vec<String>,
     minimums: Minimums,
+    strays: Vec<CloudInstance>,
 }
 
 #[derive(Debug)]
@@ -82,7 +83,11 @@ impl Calls {
         for warning in listing.warnings.iter().filter(|warning| !said.warnings.contains(warning)) {
             tracing::warn!("{warning}");
         }
-        *said = Said { warnings: listing.warnings.clone(), minimums: listing.minimums.clone() };
+        *said = Said {
+            warnings: listing.warnings.clone(),
+            minimums: listing.minimums.clone(),
+            strays: listing.strays.clone(),
+        };
         drop(said);
         Ok(listing)
     }
@@ -95,6 +100,11 @@ impl Calls {
     /// The minimums that the provider has of its own.
     pub(crate) fn minimums(&self) -> Minimums {
         self.said.lock().minimums.clone()
+    }
+
+    /// See [`Listing::strays`].
+    pub(crate) fn strays(&self) -> Vec<CloudInstance> {
+        self.said.lock().strays.clone()
     }
 
     pub(crate) async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, Failure> {

@@ -4,6 +4,7 @@ use crate::clock::now;
 use crate::connections::Connections;
 use crate::error::DaemonError;
 use crate::store_writer::{decode, encode};
+use crate::strays;
 use ostler_engine::Setup;
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, CloudInstance, Observed, WorkloadId};
@@ -37,9 +38,13 @@ impl Inventory {
             let (records, memory) = decode(&setup.workload, &stored);
             workloads.push(Stored { setup, version: stored.version, records, memory });
         }
-        let (at, listings) = (now(), connections.list_all().await?.into_iter());
-        let listings = listings.map(|(id, listing)| (id, Observed { at, result: Ok(listing.instances) }));
-        Ok(Self { workloads, listings: listings.collect() })
+        let (at, mut listings) = (now(), Listings::new());
+        for (id, mut listing) in connections.list_all().await? {
+            let records = workloads.iter().flat_map(|stored| &stored.records);
+            strays::add_own(&mut listing.instances, listing.strays, records);
+            listings.insert(id, Observed { at, result: Ok(listing.instances) });
+        }
+        Ok(Self { workloads, listings })
     }
 
     /// The listed machines of configured workloads that an Ostler has launched, with or without proof of ownership.

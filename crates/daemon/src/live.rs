@@ -32,11 +32,20 @@ pub struct LiveProblem {
     pub message: String,
 }
 
+/// What a check has found.
+#[derive(Debug, Default)]
+pub struct LiveReport {
+    pub problems: Vec<LiveProblem>,
+    /// They do not fail the check.
+    pub warnings: Vec<LiveProblem>,
+}
+
 /// Connects to every provider and workload and asks whether it can be used. Launches nothing.
-pub async fn check(connect: &dyn Connect, config: &Configuration) -> Vec<LiveProblem> {
+pub async fn check(connect: &dyn Connect, config: &Configuration) -> LiveReport {
     let mut problems = Vec::from_iter(crate::kubernetes::check_store(config).await);
+    let mut warnings = Vec::new();
     for id in config.providers.keys() {
-        let found = provider(connect, config, id).await;
+        let found = provider(connect, config, id, &mut warnings).await;
         problems.extend(found.into_iter().map(|(pool, message)| of_provider(id, pool, message)));
     }
     for workload in &config.workloads {
@@ -53,7 +62,7 @@ pub async fn check(connect: &dyn Connect, config: &Configuration) -> Vec<LivePro
     }
     let is_running = TcpListener::bind(config.api.listen).await.is_err();
     problems.retain(|problem| !(is_running && HELD.iter().any(|code| problem.message.ends_with(code))));
-    problems
+    LiveReport { problems, warnings }
 }
 
 /// Launches one machine for each pool of the providers that people write themselves, and terminates it. `scratch` is an empty
@@ -88,6 +97,7 @@ async fn provider(
     connect: &dyn Connect,
     config: &Configuration,
     id: &ProviderId,
+    warnings: &mut Vec<LiveProblem>,
 ) -> Vec<(Option<PoolId>, String)> {
     let provider = match opened(connect, config, id) {
         Ok(provider) => provider,
@@ -101,15 +111,25 @@ async fn provider(
         Ok(found) => found.into_iter().map(|Problem { pool, error }| (pool, error.to_string())).collect(),
         Err(failure) => vec![(None, failure.message)],
     };
+    for pool in pools.iter().filter(|pool| is_usable(&problems, &pool.pool)) {
+        let said = within(limit, async { Ok::<_, Failure>(provider.check_warnings(pool).await) }).await;
+        let said = said.unwrap_or_else(|failure| vec![failure.message]);
+        warnings.extend(said.into_iter().map(|message| of_provider(id, Some(pool.pool.clone()), message)));
+    }
     let pools = config.workloads.iter().flat_map(|workload| &workload.pools);
     for pool in pools.filter(|pool| pool.pool.provider == *id && pool.pool.max > 0) {
-        if problems.iter().all(|(other, _)| other.as_ref().is_some_and(|other| *other != pool.pool.id)) {
+        if is_usable(&problems, &pool.pool.id) {
             let spec = context(provider.clone(), pool, None).spec("ostler-check".into(), 1);
             let refusal = within(limit, provider.dry_run(&spec)).await.err();
             problems.extend(refusal.map(|failure| (Some(pool.pool.id.clone()), failure.message)));
         }
     }
     problems
+}
+
+/// A problem without a pool concerns all of them.
+fn is_usable(problems: &[(Option<PoolId>, String)], pool: &PoolId) -> bool {
+    problems.iter().all(|(other, _)| other.as_ref().is_some_and(|other| other != pool))
 }
 
 /// Repeats a check that was turned away for asking too often: that is no mistake in the configuration.

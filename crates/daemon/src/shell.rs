@@ -17,7 +17,7 @@ use crate::sources::Sources;
 use crate::status_store::StatusStore;
 use crate::store_writer::StoreWriter;
 use crate::vanishing::Vanishing;
-use crate::{sites, words};
+use crate::{sites, strays, words};
 use ostler_config::Configuration;
 use ostler_engine::{Alarm, Engine, Input, Output};
 use ostler_lifecycle::{Effect, Instance, StateName};
@@ -237,6 +237,12 @@ impl Shell {
         if self.minimums != self.connections.minimums() {
             self.minimums = self.connections.minimums();
             self.give(Input::Configured(self.connections.setups()));
+        }
+        if let (Ok(machines), Some(calls), Some(config)) =
+            (&mut look.result, self.connections.provider(&provider), self.connections.config())
+        {
+            let records = config.workloads.iter().flat_map(|workload| self.engine.records(&workload.id));
+            strays::add_own(machines, calls.strays(), records);
         }
         if let Some(config) = self.connections.config()
             && config.providers.get(&provider).is_some_and(sites::may_omit_machines)

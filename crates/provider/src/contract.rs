@@ -75,6 +75,13 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
         configured.and(listed).err().map(|error| Problem { pool: None, error }).into_iter().collect()
     }
 
+    /// What a person should know before relying on a pool in which [`check`](Self::check) has found nothing, such as a permission that
+    /// cannot be tried. `ostler check --live` prints it, and still succeeds.
+    async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
+        let _ = pool;
+        Vec::new()
+    }
+
     /// Asks whether such a launch would be accepted, without launching anything. `ostler check --live` asks this for each pool in which
     /// [`check`](Self::check) has found nothing.
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
@@ -239,6 +246,9 @@ impl fmt::Debug for LaunchSpec {
 pub struct Listing {
     /// The machines, by id.
     pub instances: Vec<CloudInstance>,
+    /// Machines with the tags of this site that are not where the configuration puts them, such as in another Auto Scaling group.
+    /// They belong to another cluster or to an earlier configuration, so only those that the store has launched count.
+    pub strays: Vec<CloudInstance>,
     /// Records that carry our tags and could not be understood, each with the reason; the others stand.
     pub skipped: Vec<String>,
     /// What a person should know, such as that something else changes these machines too. `ostler status` shows it.
