@@ -16,6 +16,9 @@ pub struct Group {
     pub hosts: i64,
     /// The oldest first.
     pub members: Vec<Member>,
+    /// Replicas that ending members still fill, if the service creates nothing in their place until they are gone. When the count
+    /// falls, the service must take these first.
+    pub lingering: i64,
     /// How the count may change now.
     pub pace: Pace,
     /// Why the group takes no launches.
@@ -28,7 +31,17 @@ impl Group {
     /// A group without bounds, whose replicas are single machines.
     pub fn new(replicas: i64, members: Vec<Member>) -> Self {
         let max = i64::from(i32::MAX);
-        Self { replicas, min: 0, max, hosts: 1, members, pace: Pace::Free, closed: None, failure: None }
+        Self {
+            replicas,
+            min: 0,
+            max,
+            hosts: 1,
+            members,
+            lingering: 0,
+            pace: Pace::Free,
+            closed: None,
+            failure: None,
+        }
     }
 }
 

@@ -104,6 +104,13 @@ impl Ledger {
         }
     }
 
+    /// Takes a member from its launch again, after the service has failed to tag it. The launch gets the next free one.
+    pub fn unassign(&mut self, id: &CloudId, now: Timestamp) {
+        if let Some(Some(launch)) = self.machines.remove(id) {
+            self.waiting.insert(0, Waiting { launch, since: now });
+        }
+    }
+
     /// Follows a machine that got its final id while it started.
     pub fn rename(&mut self, old: &CloudId, new: &CloudId) {
         if let Some(launch) = self.machines.remove(old) {

@@ -7,6 +7,7 @@
 //! - A group needs a replica for each machine that stays and for each launch that waits. Only what is missing is added, so every
 //!   step can be repeated.
 //! - A new member goes to the launch that has waited longest. If no launch waits, it is adopted as a machine.
+//! - While launches wait, it also needs a replica for each member that is ending and still fills one.
 //! - A launch that fails or is abandoned gives its replica back.
 //! - The count never falls below the members that stay: whatever has to go is named.
 //!

@@ -229,10 +229,11 @@ impl<'a> Pass<'a> {
         if earlier.is_some_and(|n| launched_for(&waiting[n].launch) > launched_for(launch)) {
             return Err(Refusal::Replaced);
         }
+        let room = (self.group.max - self.group.lingering) * self.group.hosts;
         let unattended = || waiting.iter().position(|waiting| self.unattended(waiting) >= UNATTENDED);
         if let Some(n) = earlier.or_else(unattended) {
             self.ledger.waiting[n].launch = launch.clone();
-        } else if (self.ledger.machines.len() + waiting.len()) as i64 >= self.group.max * self.group.hosts {
+        } else if (self.ledger.machines.len() + waiting.len()) as i64 >= room {
             return Err(Refusal::Full);
         } else {
             self.ledger.waiting.push(Waiting { launch: launch.clone(), since: self.now });
@@ -280,11 +281,20 @@ impl<'a> Pass<'a> {
             self.remove_spare(wanted);
         }
         self.decision.replicas = match self.group.pace {
-            Pace::Free => wanted.max(self.lowest_safe_count().min(present)),
+            Pace::Free => wanted.max(self.lowest_safe_count().min(present)).max(self.count_for_launches()),
             Pace::Rollout => wanted.clamp(present, present + self.admitted),
             Pace::Frozen => present,
         };
         self.ledger.surplus = (self.decision.replicas - wanted).max(0);
+    }
+
+    /// The count at which the service creates a member for each launch that waits. What exceeds the need becomes surplus, so it is
+    /// given back as soon as no launch waits.
+    fn count_for_launches(&self) -> i64 {
+        if self.ledger.waiting.is_empty() {
+            return 0;
+        }
+        (self.needed() + self.group.lingering).min(self.group.max)
     }
 
     fn lowest_safe_count(&self) -> i64 {
@@ -292,8 +302,9 @@ impl<'a> Pass<'a> {
         if !self.rules.picks_victims || self.stalled {
             return staying;
         }
-        // The service may be filling an empty replica at this moment, so only the replica of a named member can go.
-        staying.max(self.group.replicas - self.decision.remove.len() as i64 / self.group.hosts)
+        // The service may be filling an empty replica at this moment, so only the replica of a named or ending member can go.
+        let named = self.decision.remove.len() as i64 / self.group.hosts;
+        staying.max(self.group.replicas - named - self.group.lingering)
     }
 
     /// Names replicas beyond `wanted` that no launch has taken: first pending ones, and of those the oldest, which was given up.

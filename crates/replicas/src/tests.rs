@@ -130,3 +130,46 @@ fn bounds_that_others_have_changed_do_not_move_the_count() {
     assert_eq!((decision.replicas, decision.refused), (3, vec![("i.1".into(), Refusal::Full)]));
     assert_eq!(world.pass(1, &[], &["b"]).replicas, 2);
 }
+
+#[test]
+fn a_launch_borrows_a_replica_while_an_ending_member_fills_one() {
+    for is_terminated_by_ostler in [false, true] {
+        let mut world = World::new(&["a", "b", "c"]);
+        if is_terminated_by_ostler {
+            world.pass(1, &[], &["c"]);
+        }
+        (world.group.members[2].stage, world.group.lingering) = (Stage::Ending, 1);
+        for _ in 0..2 {
+            assert_eq!(world.pass(1, &["i.1"], &[]).replicas, 4);
+        }
+        world.create("d");
+        let decision = world.pass(1, &["i.1"], &[]);
+        assert_eq!(decision.assigned, [("d".into(), "i.1".into())]);
+        assert_eq!((decision.replicas, decision.remove), (3, vec![]), "nothing comes in place of c");
+        assert!(world.ledger.is_settled());
+    }
+}
+
+#[test]
+fn a_borrowed_replica_stays_once_the_service_may_be_filling_it() {
+    let mut world = World::new(&["a", "b"]);
+    (world.group.members[1].stage, world.group.lingering) = (Stage::Ending, 1);
+    assert_eq!(world.pass(1, &["i.1"], &[]).replicas, 3);
+    world.group.members.pop();
+    world.group.lingering = 0;
+    world.create("c");
+    assert_eq!(world.pass(1, &["i.1"], &[]).replicas, 3);
+    world.create("d");
+    for _ in 0..2 {
+        assert_eq!(world.pass(1, &[], &[]).replicas, 3);
+    }
+    assert!(world.ledger.is_settled());
+}
+
+#[test]
+fn an_ending_member_counts_toward_the_maximum() {
+    let mut world = World::new(&["a", "b"]);
+    (world.group.members[1].stage, world.group.lingering, world.group.max) = (Stage::Ending, 1, 2);
+    let decision = world.pass(1, &["i.1"], &[]);
+    assert_eq!((decision.replicas, decision.refused), (2, vec![("i.1".into(), Refusal::Full)]));
+}
