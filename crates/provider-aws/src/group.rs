@@ -4,16 +4,18 @@ mod api;
 mod scale;
 
 use crate::api::Api;
+use crate::check;
 use crate::launch::Launch;
 use crate::map::{GROUP, Instance, Reservation};
-use api::{AutoScaling, Role, missing};
+use api::{AutoScaling, Description, Role, missing};
 use ostler_model::{CloudId, CloudPhase, FailureClass, PoolId, WorkloadId};
-use ostler_provider::{Listing, ProviderError};
+use ostler_provider::{Listing, ProviderError, now};
 use ostler_replicas::{Ledger, Scaler};
 use parking_lot::Mutex;
 use scale::Scaled;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 #[derive(Debug)]
@@ -28,6 +30,22 @@ pub(crate) struct Groups {
 struct Known {
     ledger: Mutex<Ledger>,
     scaler: Scaler<()>,
+    /// The last pass could not protect the instances from scale-in, so it terminates none.
+    is_exposed: AtomicBool,
+}
+
+impl Known {
+    /// Why no instance of the group is terminated for the time being.
+    fn blocker(&self, group: &Description) -> Option<String> {
+        let name = &group.name;
+        if group.suspension().is_some() {
+            return Some(format!("Auto Scaling group {name} has its process Terminate suspended"));
+        }
+        let is_exposed = self.is_exposed.load(Ordering::Relaxed);
+        is_exposed.then(|| {
+            format!("Ostler may not protect the instances of Auto Scaling group {name} from scale-in")
+        })
+    }
 }
 
 impl Groups {
@@ -47,7 +65,7 @@ impl Groups {
         patience: Duration,
     ) -> Result<CloudId, ProviderError> {
         let known = self.known(name);
-        let group = Scaled { groups: self, name, ledger: &known.ledger };
+        let group = Scaled { groups: self, name, known: &known };
         let launched = known.scaler.launch(&group, &launch.spec, &launch.token, patience).await?;
         launched.ok_or_else(|| not_yet(name, "launched an instance"))
     }
@@ -59,7 +77,7 @@ impl Groups {
         patience: Duration,
     ) -> Result<(), ProviderError> {
         let known = self.known(name);
-        let group = Scaled { groups: self, name, ledger: &known.ledger };
+        let group = Scaled { groups: self, name, known: &known };
         let accepted = known.scaler.terminate(&group, id, patience).await?;
         if accepted { Ok(()) } else { Err(not_yet(name, "accepted the termination")) }
     }
@@ -67,7 +85,37 @@ impl Groups {
     /// Can the group be used?
     pub(crate) async fn check(&self, name: &str) -> Result<(), ProviderError> {
         let described = self.scaling.describe(&[name]).await?.pop().ok_or_else(|| missing(name))?;
-        described.unusable().or_else(|| described.exposure()).map_or(Ok(()), Err)
+        described.unusable().or_else(|| described.exposure()).map_or(Ok(()), Err)?;
+        self.scaling.failure(name, now()).await?;
+        match described.members().first() {
+            Some(member) => check::tagging(&self.ec2, &member.instance_id, &self.site).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Auto Scaling has no dry runs, and the permission to tag depends on the instance.
+    pub(crate) async fn check_warnings(&self, name: &str) -> Vec<String> {
+        let described = self.scaling.describe(&[name]).await.ok().and_then(|mut found| found.pop());
+        let has_members = described.as_ref().is_some_and(|group| !group.members().is_empty());
+        let tagging = if has_members { "" } else { ", nor CreateTags while the group is empty" };
+        let untried = format!(
+            "Auto Scaling group {name}: the check cannot try SetDesiredCapacity, SetInstanceProtection and \
+             TerminateInstanceInAutoScalingGroup{tagging}. Compare Ostler's permissions with docs/providers/aws.md"
+        );
+        let suspension = described.and_then(|group| group.suspension());
+        suspension.iter().map(ToString::to_string).chain([untried]).collect()
+    }
+
+    /// The members that are machines without a launch.
+    pub(crate) fn adopted(&self) -> BTreeSet<CloudId> {
+        let mut adopted = BTreeSet::new();
+        for known in self.known.lock().values() {
+            let ledger = known.ledger.lock();
+            adopted.extend(
+                ledger.machines.iter().filter(|(_, launch)| launch.is_none()).map(|(id, _)| id.clone()),
+            );
+        }
+        adopted
     }
 
     /// All instances with the tag of some groups: those that have ended recently and those of warm pools, too.
@@ -87,7 +135,17 @@ impl Groups {
         let names: Vec<&str> = pools.keys().map(String::as_str).collect();
         let mut roles = BTreeMap::new();
         for group in self.scaling.describe(&names).await? {
-            roles.extend(group.members().iter().map(|member| (member.id(), member.role())));
+            let known = self.known(&group.name);
+            // No termination comes while the group is exposed, so this pass has to notice that it can be protected.
+            if !known.ledger.lock().is_settled() || known.is_exposed.load(Ordering::Relaxed) {
+                let scaled = Scaled { groups: self, name: &group.name, known: &known };
+                let failed = known.scaler.observe(&scaled, Instant::now()).await.err();
+                listing.warnings.extend(failed.map(|error| error.to_string()));
+            }
+            let blocker = known.blocker(&group);
+            roles
+                .extend(group.members().iter().map(|member| (member.id(), (member.role(), blocker.clone()))));
+            listing.warnings.extend(group.suspension().map(|error| error.to_string()));
             let min = u32::try_from(group.min_size).ok().filter(|min| *min > 0);
             listing.minimums.extend(pools.get(&group.name).cloned().zip(min));
             listing
@@ -97,21 +155,16 @@ impl Groups {
         let untagged: BTreeSet<CloudId> =
             instances.iter().filter(|one| !one.is_of(&self.site)).map(Instance::id).collect();
         listing.instances.retain_mut(|machine| match roles.get(&machine.id) {
-            Some(Role::Counted) => true,
-            Some(Role::Terminating) => {
+            Some((Role::Counted, blocker)) => {
+                machine.cannot_end = blocker.clone().filter(|_| machine.phase != CloudPhase::Stopping);
+                true
+            }
+            Some((Role::Terminating, _)) => {
                 machine.phase = CloudPhase::Stopping;
                 true
             }
             _ => !untagged.contains(&machine.id),
         });
-        for name in names {
-            let known = self.known(name);
-            if !known.ledger.lock().is_settled() {
-                let group = Scaled { groups: self, name, ledger: &known.ledger };
-                let failed = known.scaler.observe(&group, Instant::now()).await.err();
-                listing.warnings.extend(failed.map(|error| error.to_string()));
-            }
-        }
         Ok(())
     }
 }

@@ -19,6 +19,7 @@ mod network;
 mod provider;
 mod refusal;
 mod runs;
+mod strays;
 mod user_data;
 
 pub use launch::{CapacityType, Template};

@@ -157,8 +157,10 @@ impl Instance {
     /// `None` if it has ended or is none of ours.
     fn machine(&self, ours: &Ours<'_>, notice: Option<&EndNotice>) -> Option<Result<CloudInstance, String>> {
         let phase = self.phase()?;
-        let machine = |workload, pool, launched_for, kind| CloudInstance {
+        let named_for = self.group().and_then(|group| ours.groups.get(group));
+        let machine = |workload: WorkloadId, pool: PoolId, launched_for, kind| CloudInstance {
             id: self.id(),
+            in_named_group: named_for.is_some_and(|named| named.0 == workload && named.1 == pool),
             workload,
             pool,
             launched_for,
@@ -168,19 +170,19 @@ impl Instance {
             address: self.private_ip_address.clone().unwrap_or_default(),
             notice: notice.cloned(),
             slice: None,
-            in_named_group: false,
             joined_as: None,
             cannot_end: None,
         };
+        let is_unclaimed = self.age(ours.now) >= EXPECTED || ours.adopted.contains(&self.id());
         match tags::read(ours.site, &self.tags()) {
             Some(Ok(tagged)) => {
                 let launched_for = Some(tagged.launched_for);
                 Some(Ok(machine(tagged.workload, tagged.pool, launched_for, tagged.kind)))
             }
             Some(Err(reason)) => Some(Err(format!("instance {}: {reason}", self.instance_id))),
-            // Somebody else has raised the size of the group, or the launch was given up.
-            None if self.tag(tags::SITE).is_none() && self.age(ours.now) >= EXPECTED => {
-                let (workload, pool) = ours.groups.get(self.group()?)?.clone();
+            // Somebody else has raised the size of the group, or the launch was given up or could not tag it.
+            None if self.tag(tags::SITE).is_none() && is_unclaimed => {
+                let (workload, pool) = named_for?.clone();
                 Some(Ok(machine(workload, pool, None, NodeKind::Worker)))
             }
             None => None,
@@ -193,6 +195,8 @@ pub(crate) struct Ours<'a> {
     pub(crate) site: &'a str,
     /// Auto Scaling groups, and for which pool each of them is.
     pub(crate) groups: &'a BTreeMap<String, (WorkloadId, PoolId)>,
+    /// Members of these groups that no launch will take.
+    pub(crate) adopted: &'a BTreeSet<CloudId>,
     pub(crate) now: Timestamp,
 }
 
@@ -336,7 +340,12 @@ mod tests {
         let instances: Vec<_> = page.items.item.into_iter().flat_map(|all| all.instances.item).collect();
         let notice = EndNotice { at: None, reason: "spot interruption".into() };
         let groups = BTreeMap::from([("workers".to_owned(), ("w".into(), "grouped".into()))]);
-        let ours = Ours { site: "here", groups: &groups, now: Timestamp(1_797_501_600_000 + EXPECTED.0) };
+        let ours = Ours {
+            site: "here",
+            groups: &groups,
+            adopted: &BTreeSet::new(),
+            now: Timestamp(1_797_501_600_000 + EXPECTED.0),
+        };
         let listing = listing(&ours, &instances, &BTreeMap::from([("i-1".to_owned(), notice)]));
         expect![[r#"
             Listing {
@@ -404,11 +413,12 @@ mod tests {
                         address: "10.0.0.7",
                         notice: None,
                         slice: None,
-                        in_named_group: false,
+                        in_named_group: true,
                         joined_as: None,
                         cannot_end: None,
                     },
                 ],
+                strays: [],
                 skipped: [
                     "instance i-4: tag \"ostler-attempt\" is missing",
                 ],

@@ -9,6 +9,7 @@ use crate::launch::{self, Launch, Template};
 use crate::map::{self, Instance, Ours, Reservation};
 use crate::market;
 use crate::runs::Runs;
+use crate::strays;
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, WorkloadId};
 use ostler_provider::{
@@ -222,8 +223,10 @@ impl Provider for AwsProvider {
             instances.extend(members.into_iter().filter(|one| !one.is_of(&self.config.site)));
         }
         let (notices, warnings) = self.events.update(&instances).await;
-        let ours = Ours { site: &self.config.site, groups: &groups, now: now() };
+        let adopted = self.groups.adopted();
+        let ours = Ours { site: &self.config.site, groups: &groups, adopted: &adopted, now: now() };
         let mut listing = map::listing(&ours, &instances, &notices);
+        strays::separate(&ours, &instances, &mut listing);
         listing.warnings.extend(warnings);
         let unpriced = |((_, pool), error): (&(_, PoolId), &ProviderError)| {
             format!("pool {pool}: cannot find out its price: {error}")
@@ -279,6 +282,7 @@ impl Provider for AwsProvider {
             if !found.is_of(&self.config.site) && !is_adopted {
                 return Ok(());
             }
+            // A group that no pool names any more would replace an instance that is terminated past it.
             if let Some(group) = found.group() {
                 return self.groups.terminate(group, &found.id(), PATIENCE).await;
             }
@@ -301,6 +305,13 @@ impl Provider for AwsProvider {
             errors.into_iter().filter_map(|result| Some(Problem { pool: None, error: result.err()? })),
         );
         problems
+    }
+
+    async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
+        match pool.template.get("auto_scaling_group").and_then(Value::as_str) {
+            Some(group) => self.groups.check_warnings(group).await,
+            None => Vec::new(),
+        }
     }
 
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {

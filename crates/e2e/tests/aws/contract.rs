@@ -88,10 +88,19 @@ async fn ec2_keeps_the_contract() {
 /// Instances that an Auto Scaling group launches.
 struct Grouped(Cloud);
 
+impl Grouped {
+    fn provider(&self, site: &str) -> Arc<dyn Provider> {
+        let provider = self.0.provider(site);
+        let LaunchSpec { workload, pool, template, .. } = conformance::Subject::spec(self);
+        provider.configure(&[ServedPool { workload, pool, template }]).expect("a good pool");
+        Arc::new(provider)
+    }
+}
+
 #[async_trait]
 impl conformance::Subject for Grouped {
     async fn connect(&self) -> Arc<dyn Provider> {
-        Arc::new(self.0.provider("ours"))
+        self.provider("ours")
     }
     fn spec(&self) -> LaunchSpec {
         spec("i", json!({"auto_scaling_group": "workers"}))
@@ -103,7 +112,7 @@ impl conformance::Subject for Grouped {
         conformance::Subject::foreign(&self.0).await
     }
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
-        conformance::Subject::second_site(&self.0).await
+        Some(self.provider("second"))
     }
     async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
         let is_denied = disturbance == Some(Disturbance::DeniedTermination);

@@ -14,6 +14,7 @@ async fn ec2_is_used_as_it_really_behaves() {
         return Running::start().try_with("faults::ec2_is_used_as_it_really_behaves");
     };
     a_check_tries_every_call(&cloud);
+    crate::neighbours::clusters_with_the_same_tags_end_only_their_own(&cloud).await;
     a_subnet_goes_into_the_network_interface(&cloud).await;
     an_instance_that_dies_at_once_says_why(&cloud).await;
     listings_and_sizes_do_not_depend_on_other_calls(&cloud).await;

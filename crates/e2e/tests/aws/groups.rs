@@ -20,6 +20,8 @@ struct Group {
     /// Launches end with this status, and create nothing.
     launches_end_as: Option<&'static str>,
     denied: &'static str,
+    /// So many calls to tag an instance do not know it yet.
+    unknown_for: u32,
     calls: Vec<String>,
 }
 
@@ -57,9 +59,15 @@ impl Group {
         self.calls.push(action.to_owned());
         match action {
             _ if action == self.denied => return Err("AccessDenied"),
+            _ if query.contains_key("DryRun") => return Err("DryRunOperation"),
+            "CreateTags" if self.unknown_for > 0 => {
+                self.unknown_for -= 1;
+                return Err("InvalidInstanceID.NotFound");
+            }
             "DescribeAutoScalingGroups" => return Ok(self.describe()),
             "DescribeInstances" => return Ok(self.describe_instances(query)),
             "DescribeInstanceStatus" => return Ok("<instanceStatusSet/>".to_owned()),
+            "DescribeSpotInstanceRequests" => return Ok("<spotInstanceRequestSet/>".to_owned()),
             "DescribeScalingActivities" => {
                 let activity = self.launches_end_as.map(|status| {
                     format!("<member><StartTime>2100-01-01T00:00:00Z</StartTime><StatusCode>{status}</StatusCode><StatusMessage>no capacity</StatusMessage></member>")
@@ -214,6 +222,12 @@ impl Place {
         self.provider.launch(&spec, &LaunchToken::of(&spec.instance, 1)).await
     }
 
+    /// Whether each machine can be terminated.
+    async fn can_end(&self) -> Vec<bool> {
+        let listing = self.provider.list().await.expect("a listing");
+        listing.instances.iter().map(|one| one.cannot_end.is_none()).collect()
+    }
+
     async fn listed(&self) -> Vec<(CloudId, CloudPhase)> {
         self.provider
             .list()
@@ -323,9 +337,87 @@ async fn existing_instances_are_protected_before_the_group_shrinks() {
     assert!(place.group().calls.iter().all(|call| call.starts_with("Describe")), "a check changes nothing");
     let error = place.provider.terminate(&id(0)).await.expect_err("the other instance could be terminated");
     assert!(error.message.contains(command) && place.group().desired == 2, "{error}");
+    assert_eq!(place.can_end().await, [false, false]);
 
     place.group().denied = "";
+    assert_eq!(place.can_end().await, [true, true]);
     place.provider.terminate(&id(0)).await.expect("it is accepted");
     let group = place.group();
     assert!(group.instances[1].protected && group.desired == 1);
+}
+
+#[tokio::test]
+async fn no_machine_can_end_while_termination_is_suspended() {
+    if !has_credentials("no_machine_can_end_while_termination_is_suspended") {
+        return;
+    }
+    let more =
+        "<SuspendedProcesses><member><ProcessName>AZRebalance</ProcessName></member></SuspendedProcesses>";
+    let place = Place::new(Group { more, ..Group::with(&["InService"]) }).await;
+    assert_eq!(place.can_end().await, [true]);
+    place.group().more =
+        "<SuspendedProcesses><member><ProcessName>Terminate</ProcessName></member></SuspendedProcesses>";
+    assert_eq!(place.can_end().await, [false]);
+    assert!(place.provider.check_warnings(&pool()).await[0].contains("resume-processes"));
+}
+
+#[tokio::test]
+async fn membership_proves_ownership_only_for_the_pool_that_names_the_group() {
+    if !has_credentials("membership_proves_ownership_only_for_the_pool_that_names_the_group") {
+        return;
+    }
+    let place = Place::new(Group::default()).await;
+    place.launch("i").await.expect("a machine");
+    let seen_with = async |pool: ServedPool| {
+        place.provider.configure(&[pool]).expect("a good pool");
+        let listing = place.provider.list().await.expect("a listing");
+        (listing.instances.iter().map(|one| one.in_named_group).collect::<Vec<_>>(), listing.strays.len())
+    };
+    assert_eq!(seen_with(pool()).await, (vec![true], 0));
+    assert_eq!(seen_with(ServedPool { pool: "renamed".into(), ..pool() }).await, (vec![false], 0));
+    assert_eq!(seen_with(ServedPool { template: json!({}), ..pool() }).await, (vec![], 1));
+}
+
+#[tokio::test]
+async fn a_check_tries_the_calls_that_change_nothing_and_names_the_others() {
+    if !has_credentials("a_check_tries_the_calls_that_change_nothing_and_names_the_others") {
+        return;
+    }
+    for denied in ["CreateTags", "DescribeScalingActivities"] {
+        let place = Place::new(Group { denied, ..Group::with(&["InService"]) }).await;
+        let problems = place.provider.check(&[pool()]).await;
+        assert!(problems.iter().any(|problem| problem.error.message.contains(denied)), "{problems:?}");
+    }
+    for states in [&["InService"][..], &[]] {
+        let place = Place::new(Group::with(states)).await;
+        assert_eq!(place.provider.check(&[pool()]).await, []);
+        assert!(place.group().instances.iter().all(|one| one.tags.is_empty()));
+        let warnings = place.provider.check_warnings(&pool()).await.concat();
+        assert!(warnings.contains("SetDesiredCapacity"), "{warnings}");
+        assert_eq!(warnings.contains("CreateTags"), states.is_empty(), "{warnings}");
+    }
+}
+
+#[tokio::test]
+async fn an_instance_that_cannot_be_tagged_is_listed_and_can_be_terminated() {
+    if !has_credentials("an_instance_that_cannot_be_tagged_is_listed_and_can_be_terminated") {
+        return;
+    }
+    let place = Place::new(Group { denied: "CreateTags", ..Group::default() }).await;
+    assert_eq!(place.launch("i").await.expect_err("it has no tags").class, FailureClass::Denied);
+    assert_eq!(place.listed().await, [(id(0), CloudPhase::Running)]);
+    place.provider.terminate(&id(0)).await.expect("it is accepted");
+    assert_eq!(place.group().desired, 0);
+}
+
+#[tokio::test]
+async fn an_instance_that_ec2_does_not_know_yet_is_tagged_later() {
+    if !has_credentials("an_instance_that_ec2_does_not_know_yet_is_tagged_later") {
+        return;
+    }
+    let place = Place::new(Group { unknown_for: 1, ..Group::default() }).await;
+    assert_eq!(place.launch("i").await.expect_err("it is too early").class, FailureClass::Transient);
+    assert_eq!(place.launch("i").await, Ok(id(0)));
+    let group = place.group();
+    assert!(group.desired == 1 && !group.instances[0].tags.is_empty());
 }

@@ -4,5 +4,9 @@ mod cloud;
 mod contract;
 mod faults;
 mod groups;
+mod neighbours;
+#[allow(dead_code, reason = "the tests of Kubernetes nodes use all of it")]
+#[path = "../kubernetes/ostler.rs"]
+mod ostler;
 mod queries;
 mod ray;

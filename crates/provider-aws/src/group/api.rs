@@ -47,6 +47,13 @@ pub(super) struct Description {
     new_instances_protected_from_scale_in: bool,
     instances: Option<Members<Member>>,
     mixed_instances_policy: Option<Policy>,
+    suspended_processes: Option<Members<Process>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Process {
+    process_name: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -117,6 +124,19 @@ impl Member {
 impl Description {
     pub(super) fn members(&self) -> &[Member] {
         self.instances.as_ref().map_or(&[], |all| &all.member)
+    }
+
+    /// Why the group terminates nothing, and the command that changes it.
+    pub(super) fn suspension(&self) -> Option<ProviderError> {
+        let mut suspended = self.suspended_processes.iter().flat_map(|all| &all.member);
+        let name = &self.name;
+        suspended.any(|process| process.process_name == "Terminate").then(|| {
+            let why = format!(
+                "has its process Terminate suspended, so Ostler removes none of its machines. Run `aws autoscaling resume-processes \
+                 --auto-scaling-group-name {name} --scaling-processes Terminate`"
+            );
+            unusable(name, &why)
+        })
     }
 
     /// Protection of new instances does not cover those that were there before it was turned on.

@@ -3,8 +3,8 @@
 //! The ledger is kept in memory. Instances carry their launch in tags, and the size is always set to what is needed in all, so a launch
 //! that is repeated after a crash changes nothing.
 
-use super::Groups;
 use super::api::{Description, Role, missing, unusable};
+use super::{Groups, Known};
 use crate::api::Parameters;
 use crate::launch::tag;
 use crate::map::{self, EXPECTED, Instance};
@@ -14,9 +14,9 @@ use ostler_provider::{ProviderError, now, tags};
 use ostler_replicas::{
     Answers, Decision, Group, Ledger, Member, Refusal, Replacements, Requests, Rules, Service, Stage,
 };
-use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const RULES: Rules = Rules {
@@ -32,7 +32,7 @@ const RULES: Rules = Rules {
 pub(super) struct Scaled<'a> {
     pub(super) groups: &'a Groups,
     pub(super) name: &'a str,
-    pub(super) ledger: &'a Mutex<Ledger>,
+    pub(super) known: &'a Known,
 }
 
 type Terminations = BTreeMap<CloudId, Result<(), ProviderError>>;
@@ -45,7 +45,7 @@ impl Service for Scaled<'_> {
         let scaling = &self.groups.scaling;
         let described = scaling.describe(&[self.name]).await?.pop().ok_or_else(|| missing(self.name))?;
         let instances = self.groups.members(&[self.name]).await?;
-        let mut ledger = self.ledger.lock().clone();
+        let mut ledger = self.known.ledger.lock().clone();
         let mut group = self.observed(&described, &instances, &mut ledger);
         let counted = group.members.iter().filter(|member| member.stage != Stage::Ending).count() as i64;
         if let Some(newest) = ledger.waiting.last().filter(|_| counted < group.replicas) {
@@ -55,12 +55,11 @@ impl Service for Scaled<'_> {
         let mut terminations = self.hold_back(&described, &ledger, counted, &mut possible).await;
 
         let decision = ledger.reconcile(&group, &RULES, &possible, now());
-        for (id, launch) in &decision.assigned {
-            self.assign(id, launch, requests).await?;
-        }
+        let untagged = self.assign_all(&decision, &mut ledger, requests).await;
         let resized = self.resize(group.replicas, &decision, &mut ledger, &mut terminations).await;
         let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(group.max, launch, refusal);
         let mut answers = Answers::new(&ledger, &possible, &decision.refused, explain);
+        answers.launches.extend(untagged.into_iter().map(|(launch, error)| (launch, Err(error))));
         answers.terminations.extend(terminations);
         match resized {
             Ok(()) => {}
@@ -76,7 +75,7 @@ impl Service for Scaled<'_> {
                 answers.launches.extend(open.into_iter().map(|launch| (launch, Err(error.clone()))));
             }
         }
-        *self.ledger.lock() = ledger;
+        *self.known.ledger.lock() = ledger;
         Ok(((), answers))
     }
 
@@ -134,6 +133,8 @@ impl Scaled<'_> {
                 ..exposure
             })
         });
+        let is_denied = exposure.as_ref().is_some_and(|error| error.class == FailureClass::Denied);
+        self.known.is_exposed.store(is_denied, Ordering::Relaxed);
         let (mut answers, mut left) = (Terminations::new(), counted.max(described.desired_capacity));
         for member in described.members().iter().filter(|member| requests.terminations.contains(&member.id()))
         {
@@ -160,6 +161,34 @@ impl Scaled<'_> {
         answers
     }
 
+    /// Tags the instances that have got a launch, and returns the launches for which that has failed.
+    async fn assign_all(
+        &self,
+        decision: &Decision,
+        ledger: &mut Ledger,
+        requests: &Requests,
+    ) -> Vec<(LaunchToken, ProviderError)> {
+        let (mut failed, mut outage) = (Vec::new(), None);
+        for (id, launch) in &decision.assigned {
+            // After one call without an answer, the others would only hold up the pass.
+            let tagged = match outage.clone() {
+                Some(error) => Err(error),
+                None => self.assign(id, launch, requests).await,
+            };
+            let Err(mut error) = tagged else { continue };
+            if matches!(error.class, FailureClass::Transient | FailureClass::Throttled) {
+                error.class = FailureClass::Transient;
+                outage = Some(error.clone());
+                ledger.unassign(id, now());
+            } else {
+                // The instance may have work already. As a machine without a launch it is listed, and goes when it is idle.
+                ledger.machines.insert(id.clone(), None);
+            }
+            failed.push((launch.clone(), error));
+        }
+        failed
+    }
+
     async fn assign(
         &self,
         id: &CloudId,
@@ -171,13 +200,14 @@ impl Scaled<'_> {
         };
         let mut parameters = Parameters::from([("ResourceId.1".to_owned(), instance.to_owned())]);
         tag("", &tags::write(&self.groups.site, spec, launch)?, &mut parameters);
-        self.groups
-            .ec2
-            .call::<IgnoredAny>("CreateTags", &parameters)
-            .await?
-            .map_err(|refusal| refusal.error())?;
-        // AWS may show the tags late, and the rest of this pass may fail.
-        self.ledger.lock().record(id, launch.clone());
+        self.groups.ec2.call::<IgnoredAny>("CreateTags", &parameters).await?.map_err(|refusal| {
+            // EC2 may not know a new instance everywhere yet.
+            let is_early = refusal.code == "InvalidInstanceID.NotFound";
+            let class = if is_early { FailureClass::Transient } else { refusal.class() };
+            ProviderError { class, ..refusal.error() }
+        })?;
+        // AWS may show the tags late, and this pass may be dropped.
+        self.known.ledger.lock().record(id, launch.clone());
         Ok(())
     }
 
