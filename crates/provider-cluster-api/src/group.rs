@@ -1,7 +1,7 @@
 //! A MachineDeployment or MachineSet with its machines.
 
 use crate::annotation::{self, ANNOTATION};
-use crate::place::{Place, failed};
+use crate::place::{OPENSHIFT, Place, failed};
 use kube::ResourceExt;
 use kube::api::{Api, DynamicObject, Patch, PatchParams};
 use ostler_kube_client::status;
@@ -47,6 +47,39 @@ impl Group {
     /// Machines that are not being deleted.
     pub(crate) fn living(&self) -> impl Iterator<Item = &DynamicObject> {
         self.machines.iter().filter(|machine| !is_deleted(machine))
+    }
+
+    /// Machines that are being deleted and still fill a replica. OpenShift replaces such a machine at once, and during a rollout
+    /// another MachineSet does.
+    pub(crate) fn lingering(&self) -> Vec<String> {
+        if self.place.api_group == OPENSHIFT || self.is_rolling_out() {
+            return Vec::new();
+        }
+        self.machines.iter().filter(|machine| is_deleted(machine)).map(ResourceExt::name_any).collect()
+    }
+
+    /// Why a lower number of replicas would not remove the marked machines.
+    pub(crate) fn blocker(&self) -> Option<String> {
+        let name = self.object.name_any();
+        if self.is_rolling_out() {
+            return Some(format!("{name} is being rolled out"));
+        }
+        self.is_paused().then(|| format!("{name} or its Cluster is paused"))
+    }
+
+    /// Only the condition shows that the Cluster is paused. `spec.paused` stops rollouts, but not scaling.
+    fn is_paused(&self) -> bool {
+        let status = &self.object.data["status"];
+        let conditions = [&status["conditions"], &status["v1beta2"]["conditions"]];
+        let mut conditions = conditions.into_iter().filter_map(Value::as_array).flatten();
+        self.object.annotations().contains_key(&format!("{}/paused", self.place.api_group))
+            || conditions.any(|condition| condition["type"] == "Paused" && condition["status"] == "True")
+    }
+
+    /// Whether a rollout lasts until somebody deletes the old machines. The field has moved in v1beta2.
+    pub(crate) fn rolls_out_on_delete(&self) -> bool {
+        let spec = &self.object.data["spec"];
+        spec["rollout"]["strategy"]["type"] == "OnDelete" || spec["strategy"]["type"] == "OnDelete"
     }
 
     /// A mark counts only within one MachineSet, and with several of them Cluster API chooses which one shrinks.

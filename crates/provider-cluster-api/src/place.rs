@@ -1,6 +1,7 @@
 //! Where MachineDeployments and MachineSets are found.
 
 use crate::group::Group;
+use crate::owners::{owns, required_labels};
 use crate::provider::ClusterApiConfig;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt, discovery};
@@ -19,6 +20,9 @@ pub(crate) const MISSING: &str = "OSTLER-P641";
 
 pub(crate) const MACHINE_DEPLOYMENT: &str = "MachineDeployment";
 pub(crate) const MACHINE_SET: &str = "MachineSet";
+
+/// The API group of OpenShift, whose clusters always manage themselves.
+pub(crate) const OPENSHIFT: &str = "machine.openshift.io";
 
 /// The API group, or a kind of it, is not there.
 const NO_KIND: &str = "OSTLER-P643";
@@ -121,18 +125,20 @@ impl Place {
         };
         let groups = self.api(&self.kind(kind).await?);
         let all_machines = self.api(&self.kind("Machine").await?);
-        let labels = object.data["spec"]["selector"]["matchLabels"].as_object();
-        let labels: Vec<_> = labels
-            .into_iter()
-            .flatten()
-            .filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)))
-            .collect();
+        let labels: Vec<_> = required_labels(&object).map(|(key, value)| format!("{key}={value}")).collect();
         if labels.is_empty() {
             return Err(invalid(pool, &format!("{} has no `selector.matchLabels`", object.name_any())));
         }
-        let selected = ListParams::default().labels(&labels.join(","));
-        let listed = all_machines.list(&selected).await;
-        let mut machines = listed.map_err(|error| failed("list the machines", &error))?.items;
+        // The machines are read first, so that the MachineSet of each of them is found.
+        let selector = labels.join(",");
+        let mut machines = self.list("Machine", &selector).await?;
+        if kind == MACHINE_SET {
+            machines.retain(|machine| owns(&object, machine));
+        } else {
+            let mut sets = self.list(MACHINE_SET, &selector).await?;
+            sets.retain(|set| owns(&object, set));
+            machines.retain(|machine| sets.iter().any(|set| owns(set, machine)));
+        }
         machines.sort_by_key(|machine| machine.creation_timestamp());
         Ok(Group { object, machines, place: self.clone(), groups, all_machines })
     }

@@ -90,7 +90,8 @@ impl ClusterApiProvider {
         new
     }
 
-    fn add_machines(&self, pool: &ServedPool, State { group, ledger }: &State, listing: &mut Listing) {
+    fn add_machines(&self, pool: &ServedPool, state: &State, listing: &mut Listing) {
+        let State { group, ledger, cannot_shrink } = state;
         for machine in &group.machines {
             let id = id(machine);
             let launched_for = match tags::read(&self.site, machine.annotations()) {
@@ -102,13 +103,15 @@ impl ClusterApiProvider {
                 None if machine.annotations().contains_key(tags::SITE) => None,
                 None => ledger.launch_of(&id).and_then(launched_for),
             };
+            let is_ending = is_deleted(machine) || ledger.ending(&id).is_some();
+            let node = machine.data["status"]["nodeRef"]["name"].as_str().filter(|name| !name.is_empty());
             listing.instances.push(CloudInstance {
                 workload: pool.workload.clone(),
                 pool: pool.pool.clone(),
                 launched_for,
                 kind: NodeKind::Worker,
                 phase: match machine.data["status"]["phase"].as_str() {
-                    _ if is_deleted(machine) || ledger.ending(&id).is_some() => CloudPhase::Stopping,
+                    _ if is_ending => CloudPhase::Stopping,
                     Some("Running") => CloudPhase::Running,
                     _ => CloudPhase::Pending,
                 },
@@ -116,10 +119,10 @@ impl ClusterApiProvider {
                 notice: None,
                 slice: None,
                 in_named_group: false,
-                joined_as: None,
-                cannot_end: None,
+                joined_as: node.map(str::to_owned),
+                cannot_end: cannot_shrink.clone().filter(|_| !is_ending),
                 created_at: created_at(machine),
-                address: machine.data["status"]["nodeRef"]["name"].as_str().unwrap_or_default().to_owned(),
+                address: node.unwrap_or_default().to_owned(),
             });
         }
     }
@@ -168,12 +171,10 @@ impl Provider for ClusterApiProvider {
                 state => state?,
             };
             self.add_machines(&pool, &state, &mut listing);
-            listing.warnings.extend(scaled.pool.unusable(&state.group).map(|error| error.to_string()));
-            if state.group.is_rolling_out() {
-                let name = state.group.object.name_any();
-                listing.warnings.push(format!(
-                    "{name} is being rolled out; until that has finished, none of its machines are removed"
-                ));
+            if let Some(error) = scaled.pool.unusable(&state.group) {
+                listing.warnings.push(error.to_string());
+            } else if let Some(why) = &state.cannot_shrink {
+                listing.warnings.push(format!("pool {}: no machine is removed while {why}", pool.pool));
             }
             let min = state.group.bound("min").ok().flatten().and_then(|min| u32::try_from(min).ok());
             listing.minimums.extend(min.filter(|min| *min > 0).map(|min| ((pool.workload, pool.pool), min)));
@@ -212,6 +213,19 @@ impl Provider for ClusterApiProvider {
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
         Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await
+    }
+
+    async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
+        let Ok(group) = self.place.group(&pool.pool, &pool.template).await else { return Vec::new() };
+        let on_delete = group.rolls_out_on_delete().then(|| {
+            format!(
+                "{} has the rollout strategy OnDelete. Once it has machines of two templates, Ostler removes none until you have \
+                 deleted all the old ones. Use RollingUpdate to avoid that",
+                group.object.name_any()
+            )
+        });
+        let blocker = group.blocker().map(|why| format!("no machine is removed while {why}"));
+        on_delete.into_iter().chain(blocker).collect()
     }
 
     fn details(&self, _: &CloudId) -> Option<String> {

@@ -45,6 +45,8 @@ pub(crate) struct Pool {
 pub(crate) struct State {
     pub(crate) group: Group,
     pub(crate) ledger: Ledger,
+    /// Why no machine can be removed for the time being.
+    pub(crate) cannot_shrink: Option<String>,
 }
 
 #[async_trait]
@@ -74,7 +76,8 @@ impl Service for Pool {
             let accepted = |asked: &&CloudId| answers.terminations.contains_key(&id_of(asked.as_str()));
             let accepted = requests.terminations.iter().filter(accepted).map(|asked| (asked.clone(), Ok(())));
             answers.terminations = accepted.chain(held).collect();
-            return Ok((State { group, ledger }, answers));
+            let cannot_shrink = cannot_shrink(&group, &observed, &ledger, decision.replicas);
+            return Ok((State { group, ledger, cannot_shrink }, answers));
         }
         Err(not_yet(format!(
             "pool {}: its MachineDeployment keeps changing while Ostler writes to it",
@@ -107,6 +110,27 @@ fn with_machines(mut ledger: Ledger, group: &Group) -> Ledger {
     ledger
 }
 
+/// The lasting reasons. The minimum is not among them, because a replacement lifts the group above it.
+fn cannot_shrink(
+    group: &Group,
+    observed: &replicas::Group,
+    ledger: &Ledger,
+    replicas: i64,
+) -> Option<String> {
+    if observed.closed.is_some() {
+        return Some(format!("{} cannot be scaled", group.object.name_any()));
+    }
+    group.blocker().or_else(|| {
+        // A lower count would only take the replica of the machine that somebody else has deleted.
+        let awaits_replacement = ledger.waiting.is_empty() && (group.living().count() as i64) < replicas;
+        deletion(group).filter(|_| awaits_replacement)
+    })
+}
+
+fn deletion(group: &Group) -> Option<String> {
+    group.lingering().first().map(|machine| format!("machine {machine} is still being deleted"))
+}
+
 impl Pool {
     fn observed(&self, group: &Group, ledger: &Ledger) -> replicas::Group {
         let member = |machine: &DynamicObject| {
@@ -122,6 +146,7 @@ impl Pool {
         replicas::Group {
             min: group.bound("min").ok().flatten().unwrap_or(open.min),
             max: group.bound("max").ok().flatten().unwrap_or(open.max),
+            lingering: group.lingering().len() as i64,
             pace: match () {
                 () if group.is_rolling_out() => Pace::Rollout,
                 () if is_removing => Pace::Frozen,
@@ -172,11 +197,8 @@ impl Pool {
             };
             let refusal = if let Some(error) = &observed.closed {
                 error.clone()
-            } else if observed.pace == Pace::Rollout {
-                not_yet(format!(
-                    "machine {} stays until the rollout of {name} has finished",
-                    machine.name_any()
-                ))
+            } else if let Some(blocker) = group.blocker() {
+                not_yet(format!("machine {} stays while {blocker}", machine.name_any()))
             } else if replicas <= observed.min {
                 let message = format!(
                     "{name} is at its minimum of {} machines; lower its annotation to remove more",
@@ -233,7 +255,8 @@ impl Pool {
         let (pool, name) = (&self.served.pool, group.object.name_any());
         match refusal {
             Refusal::Full => {
-                let message = format!("pool {pool}: {name} is at its maximum of {max} machines");
+                let cause = deletion(group).map(|deletion| format!(", since {deletion}")).unwrap_or_default();
+                let message = format!("pool {pool}: {name} is at its maximum of {max} machines{cause}");
                 ProviderError::new(FailureClass::Quota, "OSTLER-P646", message)
             }
             Refusal::Replaced => not_yet(format!("launch {launch} was replaced by a later attempt")),

@@ -144,6 +144,9 @@ spec: {clusterName: prod}
     world(deployment).check("init --from-cluster-api -f .", expect![[r##"
         # Nodes from Cluster API, see docs/providers/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
         # Before you start Ostler without --shadow, stop Cluster Autoscaler.
+        #
+        # Not converted, or not exactly:
+        # - the workload has no `kubeconfig`, so Ostler watches the default context or the cluster that it runs in. If the machines join another cluster, set it to a file from `clusterctl get kubeconfig prod`
         workloads:
           cluster:
             kind: kubernetes
@@ -156,6 +159,8 @@ spec: {clusterName: prod}
                 template: {machine_deployment: general}
         providers:
           machines: {namespace: clusters, type: cluster-api}
+        --- stderr
+        note: the workload has no `kubeconfig`, so Ostler watches the default context or the cluster that it runs in. If the machines join another cluster, set it to a file from `clusterctl get kubeconfig prod`
         --- exit 0
     "##]]);
     world(&deployment.replace("16Gi", "16GB")).check("init --from-cluster-api -f nodes.yaml", expect![[r#"

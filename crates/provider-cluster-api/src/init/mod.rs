@@ -4,7 +4,7 @@ mod pool;
 #[cfg(test)]
 mod tests;
 
-use crate::place::{MACHINE_DEPLOYMENT, MACHINE_SET, Place};
+use crate::place::{MACHINE_DEPLOYMENT, MACHINE_SET, OPENSHIFT, Place};
 use crate::provider::ClusterApiConfig;
 use kube::api::{Api, DynamicObject};
 use kube::discovery;
@@ -94,25 +94,42 @@ pub fn configuration(config: &ClusterApiConfig, objects: &[Value]) -> Result<Opt
     if let Some(unready) = unready {
         workload["scale_down"]["unready"] = duration(unready);
     }
+    let kubeconfig = config.connection.kubeconfig.as_ref().map(|path| path.display().to_string());
+    let connection = [("kubeconfig", kubeconfig), ("context", config.connection.context.clone())];
+    if config.api_group == OPENSHIFT {
+        set(&mut workload, connection.clone());
+    } else {
+        notes.push(kubeconfig_note(cluster(first).or(config.cluster.as_deref())));
+    }
     let mut text = String::from("workloads:\n  cluster:\n");
     yaml::write(&mut text, &workload, 4);
     let mut provider = json!({ "type": "cluster-api" });
-    let kubeconfig = config.connection.kubeconfig.as_ref().map(|path| path.display().to_string());
     let settings = [
-        ("kubeconfig", kubeconfig),
-        ("context", config.connection.context.clone()),
         ("namespace", config.namespace.clone()),
         ("cluster", config.cluster.clone()),
         ("api_group", Some(config.api_group.clone()).filter(|group| group != STANDARD_GROUP)),
     ];
-    for (name, value) in settings {
-        if let Some(value) = value {
-            provider[name] = value.into();
-        }
-    }
+    set(&mut provider, connection.into_iter().chain(settings));
     text.push_str("providers:\n");
     yaml::write(&mut text, &json!({ "machines": provider }), 2);
     Ok(Some(Converted::new(HEADER, &notes, &text)))
+}
+
+fn set(object: &mut Value, settings: impl IntoIterator<Item = (&'static str, Option<String>)>) {
+    for (name, value) in settings {
+        if let Some(value) = value {
+            object[name] = value.into();
+        }
+    }
+}
+
+/// The objects do not say how to reach the cluster that their machines join.
+fn kubeconfig_note(cluster: Option<&str>) -> String {
+    format!(
+        "the workload has no `kubeconfig`, so Ostler watches the default context or the cluster that it runs in. If the machines join \
+         another cluster, set it to a file from `clusterctl get kubeconfig {}`",
+        cluster.unwrap_or("CLUSTER")
+    )
 }
 
 fn api_group(object: &Value) -> &str {

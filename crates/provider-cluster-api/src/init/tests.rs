@@ -71,6 +71,7 @@ fn annotations_become_pools() {
         #
         # Not converted, or not exactly:
         # - MachineSet unknown: add `cpu` and `memory` to the `resources` of its pool, or Ostler cannot plan its first node
+        # - the workload has no `kubeconfig`, so Ostler watches the default context or the cluster that it runs in. If the machines join another cluster, set it to a file from `clusterctl get kubeconfig prod`
         workloads:
           cluster:
             kind: kubernetes
@@ -114,6 +115,7 @@ fn machine_sets_of_openshift_become_pools() {
         workloads:
           cluster:
             kind: kubernetes
+            kubeconfig: management.kubeconfig
             pools:
               worker-a:
                 labels: {kubernetes.io/arch: amd64, tier: web}
@@ -172,6 +174,7 @@ fn options_devices_and_zones_are_converted_or_listed() {
         # - MachineDeployment claims: add `cpu` and `memory` to the `resources` of its pool, or Ostler cannot plan its first node
         # - MachinePool set: Ostler cannot scale MachinePools. It keeps its size
         # - MachineDeployment fixed: it is left out, because it lacks the annotations for its minimum and maximum. Cluster Autoscaler does not scale it either
+        # - the workload has no `kubeconfig`, so Ostler watches the default context or the cluster that it runs in. If the machines join another cluster, set it to a file from `clusterctl get kubeconfig prod`
         workloads:
           cluster:
             kind: kubernetes

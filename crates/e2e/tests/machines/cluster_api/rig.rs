@@ -141,16 +141,20 @@ impl Cluster {
 
     /// A MachineDeployment or MachineSet.
     pub(super) fn create(&self, kind: &str, name: &str, replicas: u64, annotations: &Value) {
+        self.apply(&self.group(kind, name, replicas, annotations)).expect("it is accepted");
+    }
+
+    /// Its manifest.
+    pub(super) fn group(&self, kind: &str, name: &str, replicas: u64, annotations: &Value) -> Value {
         let reference = json!({"apiGroup": INFRASTRUCTURE, "kind": "LabMachineTemplate", "name": "small"});
         let machine = json!({"clusterName": "prod", "bootstrap": {"dataSecretName": "none"}, "infrastructureRef": reference});
-        let created = self.apply(&json!({
+        json!({
             "apiVersion": "cluster.x-k8s.io/v1beta2", "kind": kind, "metadata": {"name": name, "annotations": annotations},
             "spec": {
                 "clusterName": "prod", "replicas": replicas, "selector": {"matchLabels": {"group": name}},
                 "template": {"metadata": {"labels": {"group": name, (OF): self.namespace}}, "spec": machine},
             },
-        }));
-        created.expect("it is accepted");
+        })
     }
 
     pub(super) fn provider(&self, pools: &[&str]) -> ClusterApiProvider {
