@@ -44,8 +44,7 @@ impl State {
 
     fn apply_to(&mut self, name: &str, is_stuck: bool, rules: &Rules, all: &Requests) -> Answers {
         let own = self.groups.iter().position(|group| group.name == name);
-        // The operator ignores pods whose group was removed, but it deletes any pod that a group with single hosts names.
-        let naming = own.or_else(|| self.groups.iter().position(|group| group.hosts == 1));
+        let naming = self.naming_group(name);
         let mut requests = all.clone();
         requests.launches.retain(|launch| self.group_of(launch, all) == name);
         let refused =
@@ -77,6 +76,13 @@ impl State {
             self.groups[index].to_delete.extend(ending);
         }
         answers
+    }
+
+    /// The group that can name the pods of this one for deletion. The operator ignores pods whose group was removed, but it deletes any
+    /// pod that a group with single hosts names.
+    pub(crate) fn naming_group(&self, name: &str) -> Option<usize> {
+        let own = self.groups.iter().position(|group| group.name == name);
+        own.or_else(|| self.groups.iter().position(|group| group.hosts == 1))
     }
 
     fn group_of<'a>(&self, launch: &LaunchToken, requests: &'a Requests) -> &'a str {

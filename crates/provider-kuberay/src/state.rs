@@ -87,7 +87,12 @@ impl State {
                 slice: (worker.replica != worker.name).then(|| worker.replica.clone()),
                 in_named_group: false,
                 joined_as: None,
-                cannot_end: None,
+                cannot_end: (!is_ending && self.naming_group(&worker.group).is_none()).then(|| {
+                    format!(
+                        "worker group {} is no longer in the RayCluster; delete the pod with kubectl",
+                        worker.group
+                    )
+                }),
                 created_at: Some(worker.created_at),
                 address: worker.address.clone(),
             })

@@ -219,6 +219,19 @@ fn pods_of_a_removed_group_can_be_terminated() {
 }
 
 #[test]
+fn pods_that_no_group_can_name_are_listed_as_unable_to_end() {
+    let mut callers = Callers::new(World::new(&[("old", json!({})), ("new", json!({}))]), None);
+    callers.launch("old", "a");
+    callers.settle();
+    let mut after_removing_a_group = || {
+        callers.world.objects().cluster["spec"]["workerGroupSpecs"].as_array_mut().expect("a list").remove(0);
+        callers.settle().listing(&"demo".into()).instances.remove(0).cannot_end
+    };
+    assert_eq!(after_removing_a_group(), None);
+    assert!(after_removing_a_group().is_some_and(|why| why.contains("old is no longer in the RayCluster")));
+}
+
+#[test]
 fn a_reordered_list_does_no_harm() {
     let world = World::new(&[("small", json!({})), ("large", json!({}))]);
     let (cluster, pods) = world.objects().read();
