@@ -78,7 +78,10 @@ async fn what_does_not_come_is_taken_back_once() {
     }
     assert_eq!(outcomes.iter().filter(|outcome| outcome.is_ok()).count() as i32, came - 2);
     assert_eq!(place.target(), came, "the size is what there is");
-    tokio::time::sleep(ms(500)).await;
+    // Each listing is a pass, which would lower the size if the ledger still had a surplus.
+    for _ in 0..3 {
+        listed(&provider).await;
+    }
     assert_eq!(place.target(), came, "and is not lowered again");
     assert_eq!(place.count("NodeGroupDecreaseTargetSize"), u32::from(came < 5));
 }
