@@ -98,8 +98,9 @@ pub(crate) fn jobs(output: &str, site: &str) -> Result<(Vec<Job>, Vec<String>), 
             );
             ProviderError::new(FailureClass::Transient, "OSTLER-P803", message)
         })?;
-    // Slurm 21.08 and 22.05 report a failed query with exit code 0 and no jobs.
-    if let Some(error) = answer.errors.first() {
+    // Slurm 21.08 and 22.05 report a failed query with exit code 0 and no jobs. Some later versions print all jobs, and add an error
+    // if they cannot ask the accounting daemon for the names of their QOS.
+    if let Some(error) = answer.errors.first().filter(|_| answer.jobs.is_empty()) {
         let texts = ["description", "error"].into_iter().filter_map(|key| error[key].as_str());
         let message = format!("`squeue` failed: {}", last_line(&texts.collect::<Vec<_>>().join(": ")));
         return Err(ProviderError::new(FailureClass::Transient, "OSTLER-P803", message));
@@ -335,6 +336,20 @@ mod tests {
         }
         assert_eq!(class("COMPLETING", "None")[0].0, Some(CloudPhase::Stopping));
         assert_eq!(class("TIMEOUT", "TimeLimit")[0].0, None);
+    }
+
+    #[test]
+    fn errors_fail_only_an_answer_without_jobs() {
+        let tags = tags::write("here", &spec(Value::Null), &"i.1".into()).expect("good tags");
+        let own = json!({"job_id": 7, "job_state": ["RUNNING"], "comment": json!(tags).to_string()});
+        let foreign = json!({"job_id": 8, "comment": "of somebody else"});
+        let errors = json!([{"error": "Unable to connect to database", "source": "slurmdb_qos_get"}]);
+        let count = |all: &[Value]| {
+            jobs(&json!({"errors": errors, "jobs": all}).to_string(), "here").map(|(jobs, _)| jobs.len())
+        };
+        assert_eq!((count(&[own]), count(&[foreign])), (Ok(1), Ok(0)));
+        let error = count(&[]).expect_err("the query has failed");
+        assert!(error.message.contains("Unable to connect"), "{error}");
     }
 
     #[test]
