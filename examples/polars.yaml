@@ -2,7 +2,7 @@
 #
 #   ostler run -f examples/polars.yaml
 #
-# Configure the scheduler with one of these, and set `default_workers_per_query` under [scheduler]:
+# Configure the scheduler with one of these, `enabled = true` under [scaling], and `default_workers_per_query` under [scheduler]:
 #
 #   [scaling.rest]                          [scaling.grpc]
 #   uri = "http://127.0.0.1:4001"           uri = "http://127.0.0.1:4002"

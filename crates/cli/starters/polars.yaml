@@ -4,7 +4,8 @@
 #   curl -H 'content-type: application/json' -d '{"amount": 2}' http://127.0.0.1:4001/scale_to
 #   ostler down -f ostler.yaml      # afterwards, to stop the workers
 #
-# To let your scheduler send these requests, set `uri = "http://127.0.0.1:4001"` under [scaling.rest].
+# To let your scheduler send these requests, set `enabled = true` under [scaling], and `uri = "http://127.0.0.1:4001"`
+# under [scaling.rest].
 workloads:
   analytics:
     kind: polars
