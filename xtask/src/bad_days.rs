@@ -4,7 +4,7 @@ use clap::Args;
 use ostler_sim::bad_days::{play, scenario, shorten, steady};
 use ostler_sim::{Score, Simulation, load_scenario};
 use parking_lot::Mutex;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
@@ -28,9 +28,21 @@ pub(crate) struct BadDays {
     /// Print everything that happens, not only the scenario.
     #[arg(long)]
     trace: bool,
+    /// Write each day that fails to `SEED.yaml` in this directory, and the shortest histories to `SEED-short.yaml`.
+    #[arg(long, value_name = "DIRECTORY")]
+    save: Option<PathBuf>,
+    /// Play this file as a bad day, instead of seeds.
+    #[arg(long, conflicts_with_all = ["seeds", "from", "steady", "save"])]
+    file: Option<PathBuf>,
 }
 
 pub(crate) fn run(args: &BadDays) -> Result<bool, String> {
+    if let Some(file) = &args.file {
+        return play_stored(file, args.trace);
+    }
+    if let Some(directory) = &args.save {
+        std::fs::create_dir_all(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
+    }
     let (next, failed, began) = (AtomicU64::new(args.from), Mutex::new(Vec::new()), Instant::now());
     std::thread::scope(|scope| {
         for _ in 0..args.jobs.max(1) {
@@ -55,12 +67,17 @@ pub(crate) fn run(args: &BadDays) -> Result<bool, String> {
     });
     let took = began.elapsed().as_secs_f64();
     let failed = failed.into_inner();
+    for &seed in &failed {
+        let day = if args.steady { steady::scenario(seed) } else { scenario(seed) };
+        // The marker separates the days once they are in one file.
+        save(args, &format!("{seed}.yaml"), &format!("---\n{day}"))?;
+    }
     for seed in failed.iter().take(SHORTENED) {
         if args.steady {
             let text = steady::scenario(*seed);
             println!("\nseed {seed}\n{text}{}", steady::play(&text, args.trace).1.trace);
-        } else {
-            show(*seed, args.trace);
+        } else if let Some(short) = show(*seed, args.trace) {
+            save(args, &format!("{seed}-short.yaml"), &short)?;
         }
     }
     println!("{:.1} ms for each seed", took * 1000.0 / args.seeds.max(1) as f64);
@@ -68,13 +85,31 @@ pub(crate) fn run(args: &BadDays) -> Result<bool, String> {
     Ok(failed.is_empty())
 }
 
-/// Prints the shortest history that fails in the same way.
-fn show(seed: u64, trace: bool) {
+fn save(args: &BadDays, name: &str, text: &str) -> Result<(), String> {
+    let Some(path) = args.save.as_ref().map(|directory| directory.join(name)) else { return Ok(()) };
+    std::fs::write(&path, text).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn play_stored(file: &Path, trace: bool) -> Result<bool, String> {
+    let text = std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    load_scenario(&text, file).map_err(|problems| problems.to_string())?;
+    let (result, simulation) = play(&text, trace);
+    print!("{}", simulation.trace);
+    match &result {
+        Ok(()) => println!("passed"),
+        Err(broken) => println!("failed {broken}"),
+    }
+    Ok(result.is_ok())
+}
+
+/// Prints and returns the shortest history that fails in the same way.
+fn show(seed: u64, trace: bool) -> Option<String> {
     let text = scenario(seed);
-    let (Err(broken), _) = play(&text, false) else { return };
+    let broken = play(&text, false).0.err()?;
     let text = shorten(&text, &broken);
     let (result, simulation) = play(&text, trace);
     println!("\nseed {seed} fails {}\n{text}{}", result.err().unwrap_or(broken), simulation.trace);
+    Some(text)
 }
 
 #[derive(Debug, Args)]

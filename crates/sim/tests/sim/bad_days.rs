@@ -1,6 +1,10 @@
 //! Days on which many things break at once. `cargo xtask bad-days --seeds N` plays more of them.
 
-use ostler_sim::bad_days::{plain_scenario, play, scenario, steady};
+use flate2::read::MultiGzDecoder;
+use ostler_model::Millis;
+use ostler_sim::bad_days::{play, scenario, steady};
+use ostler_sim::{Simulation, load_scenario};
+use std::io::Read;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,20 +35,42 @@ fn a_thousand_seeds() {
     check(&(0..1000).map(|seed| (format!("seed {seed}"), scenario(seed))).collect::<Vec<_>>());
 }
 
-/// Seeds beyond these that have failed, whole. Those marked with `+` did so with their optional features.
+/// Whole days that have failed. They are stored, because a seed gives another day once the generator changes.
 #[test]
-fn seeds_that_once_failed() {
-    let day = |seed: &str| {
-        let write = if seed.starts_with('+') { scenario } else { plain_scenario };
-        (format!("seed {seed}"), write(seed.parse().expect("a number")))
-    };
-    check(&include_str!("../failed-seeds.txt").split_whitespace().map(day).collect::<Vec<_>>());
+fn days_that_once_failed() {
+    let mut text = String::new();
+    let stored = include_bytes!("../failed-days.yaml.gz");
+    MultiGzDecoder::new(&stored[..]).read_to_string(&mut text).expect("it is compressed text");
+    let named = |day: &str| (day.lines().next().unwrap_or_default().to_owned(), day.to_owned());
+    let days: Vec<_> = text.split("---\n").skip(1).map(named).collect();
+    assert!(days.len() > 140, "only {} days", days.len());
+    check(&days);
 }
 
 /// The shortest history of every fault that was found, each with what went wrong.
 #[test]
 fn what_once_went_wrong() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/found");
+    check(&files("found"));
+}
+
+/// Nodes are renewed one at a time, so these clusters are quiet only once their pods are gone.
+#[test]
+fn endless_renewals_keep_every_promise() {
+    for (name, day) in files("renewals") {
+        let scenario = load_scenario(&day, Path::new(&name)).unwrap_or_else(|problems| panic!("{problems}"));
+        let mut simulation = Simulation::new(scenario);
+        assert_eq!(simulation.run(), Ok(()), "{name}");
+        simulation.world.heal();
+        assert_eq!(simulation.run_until(simulation.world.now + Millis::secs(900)), Ok(()), "{name}");
+        assert_eq!(simulation.unmet(), [""; 0], "{name}");
+        simulation.world.sites.values_mut().for_each(|site| site.cluster.forget_demand());
+        assert_eq!(simulation.settle(Millis::secs(100), Millis::secs(3600)), Ok(()), "{name}");
+    }
+}
+
+/// The name and the text of each file in a folder of `tests`.
+fn files(folder: &str) -> Vec<(String, String)> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(folder);
     let files =
         std::fs::read_dir(&folder).expect("the folder is there").map(|file| file.expect("a file").path());
     let read = |file: std::path::PathBuf| {
@@ -53,7 +79,7 @@ fn what_once_went_wrong() {
     };
     let days: Vec<_> = files.map(read).collect();
     assert!(!days.is_empty());
-    check(&days);
+    days
 }
 
 /// `cargo xtask bad-days --steady --seeds N` plays more of them.
