@@ -157,7 +157,9 @@ impl<'a, 'g> Going<'a, 'g> {
             if let Some(keep) = gate.or_else(|| self.useful.get(&machine)) {
                 return Some(keep.clone());
             }
-            if !replaced && !keep::long_enough(sim, machine) {
+            // A node that is not ready goes without a drain, so it gets its full time even if it has a successor.
+            let waits_for_timer = !replaced || cause == EndCause::Unready;
+            if waits_for_timer && !keep::long_enough(sim, machine) {
                 return Some(Keep::NotLongEnough);
             }
         }
