@@ -15,7 +15,7 @@ use crate::reason::Reason;
 use crate::supply::count_losses;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, Pool, Timestamp, WorkloadPolicy, WorkloadState};
+use ostler_model::{EndCause, Pool, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
 
 /// Launches and removes machines as the workload's policy decides. The policy knows every limit, and is asked once.
 pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
@@ -38,8 +38,8 @@ fn withdraw_hopeless(draft: &mut Draft<'_>) {
         return;
     }
     let places = draft.pool_places();
-    // Ray's policy launches into the room of machines that it removes, so it withdraws such launches itself.
-    let is_ray = draft.snapshot.policy.ray().is_some();
+    // Our policy for Ray launches into the room of machines that it removes, so it withdraws such launches itself.
+    let withdraws_itself = draft.snapshot.policy.ray().is_some_and(|ray| ray.scoring == Scoring::Ray);
     let mut supply = draft.supply(|i: &Instance| stays(i.state().name()) && draft.notices.get(i).is_none());
     let is_closed =
         |pool: &Pool| draft.snapshot.policy.kubernetes().is_some() && draft.unavailable(&pool.id).is_some();
@@ -49,7 +49,7 @@ fn withdraw_hopeless(draft: &mut Draft<'_>) {
         let cause = match pool {
             None => EndCause::PoolGone,
             Some(pool) if closed[pool] => EndCause::PoolRefused,
-            Some(pool) if supply.is_overdrawn(pool) && !is_ray => EndCause::MaxTotal,
+            Some(pool) if supply.is_overdrawn(pool) && !withdraws_itself => EndCause::MaxTotal,
             Some(_) => continue,
         };
         supply.give_back(pool, 1);
