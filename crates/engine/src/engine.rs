@@ -271,6 +271,8 @@ impl Engine {
             (_, None) => {}
         }
         match report.outcome {
+            // It means something only together with a later observation.
+            EffectOutcome::Done if matches!(effect.act, Act::Drain { .. }) => session.push_report(report),
             EffectOutcome::Done => {}
             // It means something only together with the next listing.
             EffectOutcome::Launched { .. } => session.push_report(report),

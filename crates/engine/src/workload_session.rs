@@ -264,8 +264,8 @@ impl WorkloadSession {
         self.reports.push(report);
     }
 
-    /// Drops the reports that a plan has seen. That a launch was accepted is told until its record moves on: the
-    /// listing that must show the machine may be yet to come. After a restart launches are asked again, and so told.
+    /// Drops the reports that a plan has seen. That a launch or a drain was accepted is told until its record moves on: the
+    /// observation that must show it may be yet to come. After a restart both are asked again, and so told.
     pub(crate) fn drop_reports(&mut self, seen: &Snapshot) {
         let unobserved = seen.state.as_ref().is_none_or(|look| look.result.is_err());
         if unobserved && seen.policy.shutdown.is_none() {
@@ -275,8 +275,12 @@ impl WorkloadSession {
         let seen: BTreeSet<_> = seen.reports.iter().map(key).collect();
         let records = &self.records;
         let waits = |report: &EffectReport| {
-            let launched = matches!(report.outcome, EffectOutcome::Launched { .. });
-            launched && records.get(&report.instance).is_some_and(|record| record.epoch() == report.epoch)
+            let record = records.get(&report.instance).filter(|record| record.epoch() == report.epoch);
+            matches!(
+                (&report.outcome, record.map(|record| record.state().name())),
+                (EffectOutcome::Launched { .. }, Some(_))
+                    | (EffectOutcome::Done, Some(StateName::DrainRequested))
+            )
         };
         self.reports.retain(|report| waits(report) || !seen.contains(&key(report)));
     }

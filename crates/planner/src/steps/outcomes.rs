@@ -23,13 +23,13 @@ pub(crate) fn outcomes(draft: &mut Draft<'_>) {
     for report in reports {
         let serial = serials.get(&report.instance).copied();
         if let Some(serial) = serial.filter(|serial| draft.instances[serial].epoch() == report.epoch) {
-            outcome(draft, serial, &report.outcome);
+            outcome(draft, serial, report);
         }
     }
 }
 
-fn outcome(draft: &mut Draft<'_>, serial: Serial, outcome: &EffectOutcome) {
-    match (outcome, draft.instances[&serial].state().name()) {
+fn outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
+    match (&report.outcome, draft.instances[&serial].state().name()) {
         (EffectOutcome::Failed(failure), StateName::Requested) => {
             refused(draft, serial, failure, Reason::LaunchRefused { failure: failure.clone() });
         }
@@ -44,6 +44,9 @@ fn outcome(draft: &mut Draft<'_>, serial: Serial, outcome: &EffectOutcome) {
         (EffectOutcome::Failed(failure), StateName::DrainRequested) => {
             super::scale::pods::remember_failed_drain(draft, serial);
             draft.apply(serial, Event::DrainCancelled, Reason::DrainFailed { failure: failure.clone() });
+        }
+        (EffectOutcome::Done, StateName::DrainRequested) => {
+            super::scale::pods::follow_accepted_drain(draft, serial, report.at);
         }
         (EffectOutcome::DrainRejected(message), StateName::DrainRequested) => {
             super::scale::pods::remember_failed_drain(draft, serial);

@@ -33,6 +33,21 @@ pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, seen_a
     }
 }
 
+/// A drain may begin and be cancelled between two observations. Its node then has no mark, although the cluster has had
+/// the time to show one.
+pub(crate) fn follow_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accepted_at: Timestamp) {
+    let Some((state, seen_at)) = draft.snapshot.seen() else { return };
+    if seen_at.since(accepted_at) <= draft.snapshot.policy.timeouts.node_missing {
+        return;
+    }
+    let id = draft.instances[&serial].state().node();
+    let node = state.cluster.iter().flat_map(|cluster| &cluster.nodes).find(|node| Some(&node.id) == id);
+    if node.is_some_and(|node| !node.draining) {
+        remember_failed_drain(draft, serial);
+        draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
+    }
+}
+
 /// After a failed drain, a node is left alone for a while.
 pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
     let node = draft.instances[&serial].state().node().cloned();

@@ -15,7 +15,7 @@ mod promise;
 mod rules;
 mod words;
 
-pub(crate) use drains::{follow_drains, remember_failed_drain};
+pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain};
 pub(crate) use promise::Promises;
 
 use crate::draft::Draft;
