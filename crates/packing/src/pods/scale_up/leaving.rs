@@ -2,6 +2,7 @@
 
 use super::existing_nodes::{self, seek};
 use super::pending::{Levels, PendingGroup};
+use super::seats::FreeSeats;
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Machine;
@@ -23,17 +24,18 @@ pub(super) struct Moved {
 impl Moved {
     /// Moves everything off the machines that are leaving. Those whose pods have no place stay, if their end
     /// can be taken back; otherwise the pods are demand like any other.
-    pub(super) fn away(&mut self, sim: &mut Simulation<'_>, levels: &mut Levels) {
-        let mark = sim.ledger.mark();
-        let mut without = self.in_turn(sim);
+    pub(super) fn away(&mut self, sim: &mut Simulation<'_>, levels: &mut Levels, seats: &mut FreeSeats) {
+        let (mark, all_seats) = (sim.ledger.mark(), seats.clone());
+        let mut without = self.in_turn(sim, seats);
         if !self.stays.is_empty() && without.is_empty() {
             // The scheduler has not done as predicted, but the rest may still fit.
             sim.ledger.back_to(mark);
+            *seats = all_seats;
             core::mem::take(self).stays.into_iter().for_each(|machine| sim.takes[machine] = false);
             *self = Self::at_once(sim).unwrap_or_default();
             if self.gone.is_empty() {
                 sim.ledger.back_to(mark);
-                without = self.in_turn(sim);
+                without = self.in_turn(sim, seats);
             }
         }
         without.into_iter().for_each(|spec| levels.add(sim, spec, 1));
@@ -64,7 +66,7 @@ impl Moved {
     }
 
     /// One machine after the other. Returns the specs of the pods that have no place.
-    fn in_turn(&mut self, sim: &mut Simulation<'_>) -> Vec<u32> {
+    fn in_turn(&mut self, sim: &mut Simulation<'_>, seats: &mut FreeSeats) -> Vec<u32> {
         let mut left = Vec::new();
         for machine in sim.order.clone() {
             if !sim.machine(machine).stage.is_leaving() {
@@ -81,7 +83,7 @@ impl Moved {
             let mut without = Vec::new();
             for pod in pods {
                 let spec = pod.spec;
-                match as_planned(sim, pod).or_else(|| find(sim, spec)) {
+                match as_planned(sim, pod).or_else(|| find(sim, spec, seats)) {
                     Some(to) => {
                         sim.ledger.place(spec, to);
                         moved.push((spec, to));
@@ -172,7 +174,8 @@ fn as_planned(sim: &Simulation<'_>, pod: &Pod) -> Option<NodeIx> {
 }
 
 /// A node that takes the pod, up before coming; the first by name. Those that are to go next come after the others.
-fn find(sim: &Simulation<'_>, spec: u32) -> Option<NodeIx> {
+/// Of the machines that are coming, one with a seat for the pod comes first: the room of the others is meant for something else.
+fn find(sim: &Simulation<'_>, spec: u32, seats: &mut FreeSeats) -> Option<NodeIx> {
     let order = sim.order.iter().copied();
     let of = |wanted: fn(&Machine) -> bool| {
         order.clone().filter(move |&machine| sim.takes[machine] && wanted(sim.machine(machine)))
@@ -186,5 +189,10 @@ fn find(sim: &Simulation<'_>, spec: u32) -> Option<NodeIx> {
     // The scheduler keeps replicas with a soft spread apart if it can.
     let apart = |&node: &NodeIx| !sim.ledger.soft_spreads(spec).any(|group| sim.ledger.gathers(group, node));
     let first = nodes.next()?;
+    if matches!(sim.what(first), What::Machine(machine) if sim.machine(machine).stage.is_coming())
+        && let Some(seat) = seats.take_one(sim, spec)
+    {
+        return Some(seat);
+    }
     core::iter::once(first).chain(nodes).find(apart).or(Some(first))
 }

@@ -60,12 +60,12 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
     existing_nodes::nominated(sim, waiting);
     let mut levels = Levels::of(sim, waiting);
     let mut moved = Moved::default();
-    moved.away(sim, &mut levels);
+    let mut seats = FreeSeats::of(sim, waiting);
+    moved.away(sim, &mut levels, &mut seats);
     let mut probes = probe::Probes::of(sim);
     new_nodes::minimums(sim);
     let mut bring: Vec<Vec<PendingGroup>> = Vec::new();
     let mut young: Vec<Vec<PendingGroup>> = Vec::new();
-    let mut seats = FreeSeats::of(sim, waiting);
     seats.take(sim, &mut levels.all());
     while let Some(mut pending) = levels.next() {
         let up = existing_nodes::up(sim);

@@ -3,23 +3,24 @@
 
 use super::attempts::spreads;
 use super::pending::{PendingGroup, Waiting};
+use crate::fleet::MachineIx;
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::{Place, Seats};
-use crate::pods::simulation::Simulation;
+use crate::pods::simulation::{Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::borrow::BorrowMut;
 use ostler_model::fingerprint;
 
 /// The seats that are not taken yet, by the hash of their pods.
+#[derive(Clone)]
 pub(super) struct FreeSeats(BTreeMap<u64, Vec<(NodeIx, u32)>>);
 
 impl FreeSeats {
-    /// Those of the machines that have no pods yet.
     pub(super) fn of(sim: &Simulation<'_>, waiting: &Waiting) -> Self {
         let mut free = Self(BTreeMap::new());
         for &n in sim.order.iter().filter(|&&n| sim.takes[n]) {
-            let Some(node) = sim.nodes[n].filter(|_| sim.foreign(n).next().is_none()) else { continue };
+            let Some(node) = sim.nodes[n].filter(|_| has_seats(sim, n)) else { continue };
             sim.machine(n)
                 .seats
                 .iter()
@@ -30,6 +31,16 @@ impl FreeSeats {
             specs.for_each(|spec| drop(free.0.remove(&key(sim, spec))));
         }
         free
+    }
+
+    /// Takes one seat that a pod of this spec still fits on, and returns its node.
+    pub(super) fn take_one(&mut self, sim: &Simulation<'_>, spec: u32) -> Option<NodeIx> {
+        let seats = self.0.get_mut(&key(sim, spec))?;
+        let (node, count) = seats.iter_mut().find(|(node, _)| sim.ledger.fits(spec, *node))?;
+        let node = *node;
+        *count = count.saturating_sub(1);
+        seats.retain(|(_, count)| *count > 0);
+        Some(node)
     }
 
     /// One pod for each node in turn, as a topology spread demands.
@@ -58,14 +69,18 @@ pub(in crate::pods) fn of_new_machines(sim: &Simulation<'_>) -> Vec<(Place, Seat
     let awaited: BTreeSet<Place> = sim.placed.iter().map(|&(_, place)| place).collect();
     let is_new = |&n: &_| {
         let is_awaited = !sim.machine(n).seats.is_empty() && awaited.contains(&Place::Machine(n));
-        (sim.machine(n).stage.is_coming() || is_awaited) && sim.foreign(n).next().is_none()
+        (sim.machine(n).stage.is_coming() || is_awaited) && has_seats(sim, n)
     };
     let machines = sim.problem.each_machine().filter(is_new).filter_map(|n| sim.nodes[n]);
     let daemons: BTreeSet<u32> = sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
     let mut keys = BTreeMap::new();
     let seats = |node: NodeIx| {
         let mut counts: BTreeMap<u64, u32> = BTreeMap::new();
-        for (spec, _) in sim.ledger.pods_on(node).filter(|(spec, _)| !daemons.contains(spec)) {
+        let bound = match sim.what(node) {
+            What::Machine(machine) => sim.base[machine],
+            What::Opened(_) | What::Nobody => 0,
+        };
+        for (spec, _) in sim.ledger.pods_on(node).skip(bound).filter(|(spec, _)| !daemons.contains(spec)) {
             *counts.entry(*keys.entry(spec).or_insert_with(|| key(sim, spec))).or_default() += 1;
         }
         Some((sim.place(node).filter(|_| !counts.is_empty())?, counts.into_iter().collect()))
@@ -73,6 +88,11 @@ pub(in crate::pods) fn of_new_machines(sim: &Simulation<'_>) -> Vec<(Place, Seat
     let mut all: Vec<_> = machines.chain(sim.opened.iter().map(|one| one.node)).filter_map(seats).collect();
     all.sort_unstable();
     all
+}
+
+/// A node that is up loses its seats with its first pod, because the scheduler has taken over.
+fn has_seats(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    sim.machine(machine).stage.is_coming() || sim.foreign(machine).next().is_none()
 }
 
 /// Pods that differ only in their labels share their seats, unless others look at those.
