@@ -77,6 +77,13 @@ impl<'a> World<'a> {
         self.snapshot.pools.iter().find(|pool| pool.id == *id)
     }
 
+    /// The pools of the configuration, then those that have left it and that the store knows.
+    pub(crate) fn all_pools(&self) -> impl Iterator<Item = &'a Pool> {
+        let configured: BTreeSet<&PoolId> = self.snapshot.pools.iter().map(|pool| &pool.id).collect();
+        let known = self.snapshot.memory.known_pools.values();
+        self.snapshot.pools.iter().chain(known.filter(move |pool| !configured.contains(&pool.id)))
+    }
+
     /// Steps with their events, without those that make a record.
     pub(crate) fn events(&self) -> impl Iterator<Item = (&'a Step, &'a Event)> {
         self.plan.steps.iter().filter_map(|step| step.event.as_ref().map(|event| (step, event)))

@@ -252,7 +252,8 @@ impl<'a> Draft<'a> {
     /// The plan in shadow mode: it reports what would be done, and changes only the memory that this needs.
     pub(crate) fn only_say(mut self) -> Plan {
         let before = &self.snapshot.memory;
-        self.memory = Memory { kube: core::mem::take(&mut self.memory.kube), ..before.clone() };
+        let Memory { kube, known_pools, .. } = core::mem::take(&mut self.memory);
+        self.memory = Memory { kube, known_pools, ..before.clone() };
         let Plan { memory, notes, report, .. } = self.finish();
         Plan { steps: Vec::new(), changed: Vec::new(), forgotten: Vec::new(), memory, notes, report }
     }

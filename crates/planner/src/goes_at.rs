@@ -1,13 +1,14 @@
 //! When a node that nothing needs will go, if nothing needs it until then.
 
 use crate::draft::Explained;
+use crate::former_pools::idle_timeout_of;
 use crate::memory::Memory;
 use crate::reason::Reason;
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeMap;
 use core::cell::OnceCell;
 use ostler_lifecycle::Instance;
-use ostler_model::{Millis, NodeId, NodeStatus, Timestamp, WorkloadPolicy};
+use ostler_model::{Millis, NodeId, NodeStatus, Timestamp};
 use ostler_packing::pods::problem::Keep as NodeStays;
 use ostler_packing::ray::problem::Keep;
 
@@ -39,16 +40,9 @@ impl<'a> GoesAt<'a> {
             (Some(Keep::NotIdleLongEnough), _) => {
                 let (_, seen_at) = self.snapshot.seen()?;
                 let pool = self.snapshot.pools.iter().find(|pool| pool.id == *instance.pool());
-                let timeout = pool.and_then(|pool| pool.idle_timeout).or_else(|| self.idle_timeout())?;
+                let timeout = idle_timeout_of(pool, self.snapshot.policy.ray()?)?;
                 Some(seen_at - *self.idle().get(node)? + timeout)
             }
-            _ => None,
-        }
-    }
-
-    fn idle_timeout(&self) -> Option<Millis> {
-        match &self.snapshot.policy.workload {
-            WorkloadPolicy::Ray(ray) => ray.idle_timeout,
             _ => None,
         }
     }

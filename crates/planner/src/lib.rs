@@ -12,6 +12,7 @@ mod action;
 mod addresses;
 mod draft;
 mod fleet;
+mod former_pools;
 mod goes_at;
 mod memory;
 mod notices;

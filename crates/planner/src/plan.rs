@@ -2,6 +2,7 @@
 
 use crate::addresses;
 use crate::draft::Draft;
+use crate::former_pools;
 use crate::memory::{KubeMemory, Memory};
 use crate::ownership;
 use crate::reason::Reason;
@@ -142,6 +143,7 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
     steps::idle_stop(&mut draft, state, seen_at);
     steps::spend(&mut draft);
     steps::forget(&mut draft);
+    former_pools::remember(&mut draft);
     if snapshot.policy.is_shadow() {
         return draft.only_say();
     }
@@ -167,5 +169,6 @@ fn shut_down(mut draft: Draft<'_>) -> Plan {
     steps::terminate(&mut draft);
     steps::spend(&mut draft);
     steps::forget(&mut draft);
+    former_pools::remember(&mut draft);
     draft.finish()
 }

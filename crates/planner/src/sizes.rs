@@ -68,16 +68,21 @@ impl Sizes {
 fn measure(snapshot: &Snapshot, pool: &Pool) -> Option<Measured> {
     let (state, _) = snapshot.seen()?;
     let is_worker = |node: &&Node| !node.head && node.status.is_up() && node.pool.as_ref() == Some(&pool.id);
+    let resources = largest(state.nodes.iter().filter(is_worker).map(|node| &node.total));
+    (!resources.0.is_empty()).then(|| Measured { resources, launch_hash: pool.launch_hash.clone() })
+}
+
+/// The largest amount of each resource that any of these machines has.
+pub(crate) fn largest<'r>(machines: impl Iterator<Item = &'r Resources>) -> Resources {
     let mut largest = BTreeMap::new();
-    for (name, amount) in state.nodes.iter().filter(is_worker).flat_map(|node| node.total.iter()) {
+    for (name, amount) in machines.flat_map(Resources::iter) {
         // Ray adds resources that stand for the node itself and for the placement groups on it.
         if !name.starts_with("node:") && !name.contains("_group_") {
             let known = largest.entry(name.clone()).or_insert(amount);
             *known = amount.max(*known);
         }
     }
-    let resources: Resources = largest.into_iter().collect();
-    (!resources.0.is_empty()).then(|| Measured { resources, launch_hash: pool.launch_hash.clone() })
+    largest.into_iter().collect()
 }
 
 /// Starts one host of `type: local` to measure it. That type is known by its workers having the head's node type. No

@@ -2,6 +2,7 @@
 //! scheduler sees all use the same question.
 
 use crate::fleet::exists;
+use crate::former_pools::former_pools;
 use crate::memory::Memory;
 use crate::notices::Notices;
 use crate::supply::health::PoolHealth;
@@ -88,8 +89,10 @@ impl TargetStatus<'_> {
             });
             records.push(*instance);
         }
-        let allowances =
-            allowances(self.policy, self.pools, self.memory, self.now, self.instances.iter().copied());
+        let instances = || self.instances.iter().copied();
+        let state = self.state.and_then(|observed| observed.result.as_ref().ok());
+        let former = former_pools(self.pools, self.memory, state, instances());
+        let allowances = allowances(self.policy, self.pools, &former, self.memory, self.now, instances());
         let pools = (0..self.pools.len()).map(|n| self.pool(n, &allowances)).collect();
         let amount = request.map(|request| request.amount).or(self.memory.found);
         (Question { amount, max_total: self.policy.max_workers, allowances, pools, workers }, records)
@@ -176,11 +179,13 @@ impl TargetStatus<'_> {
         }
     }
 
-    /// Workers above the maximum of their pool stay while they may be busy. The maximums of the other pools must leave
-    /// room for them in the total, or launches that the limits allow would be withdrawn as surplus.
+    /// Workers above the maximum of their pool, or of a former pool, stay while they may be busy. The maximums of the other
+    /// pools must leave room for them in the total, or launches that the limits allow would be withdrawn as surplus.
     fn above_maximums(&self) -> usize {
         let above = |pool: &Pool| self.existing(pool).saturating_sub(pool.max) as usize;
-        self.pools.iter().map(above).sum()
+        let is_of_former_pool =
+            |i: &&&Instance| exists(i) && self.pools.iter().all(|pool| pool.id != *i.pool());
+        self.pools.iter().map(above).sum::<usize>() + self.instances.iter().filter(is_of_former_pool).count()
     }
 
     fn leaving(&self, pool: &Pool) -> u32 {

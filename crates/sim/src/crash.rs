@@ -80,6 +80,7 @@ impl Simulation {
             self.store_since = self.life + 1;
             for (id, site) in &mut self.world.sites {
                 (site.records, site.memory) = records.remove(id).unwrap_or_default();
+                site.has_lost_a_store = true;
                 self.world.changes += 1;
                 if let AnyCluster::Polars(polars) = &mut site.cluster {
                     polars.request_lost = true;

@@ -147,6 +147,7 @@ impl Site {
         }
         let removed = |id: &PoolId| matches!(event, Event::RemovePool(RemovePool { pool, rename: None, .. }) if id.as_str() == pool);
         self.setup.pools.retain(|pool| !removed(&pool.id));
+        self.removed_pools.retain(|former| self.setup.pools.iter().all(|pool| pool.id != former.id));
         self.configured();
     }
 }

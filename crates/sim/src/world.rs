@@ -58,6 +58,8 @@ pub struct Site {
     pub setup: Setup,
     /// Pools that were removed or renamed. Their machines still count toward limits.
     pub(crate) removed_pools: Vec<Pool>,
+    /// A store was lost or replaced by an old copy, so Ostler may not know what the removed pools were like.
+    pub(crate) has_lost_a_store: bool,
     /// How machines of its pools behave.
     pub habits: BTreeMap<PoolId, Habits>,
     pub cluster: AnyCluster,
@@ -112,7 +114,9 @@ impl Site {
     }
 
     fn add_prices(&mut self) {
-        let price = |m: &CloudInstance| self.pool(&m.pool).map_or(Price::ZERO, |pool| pool.price);
+        let pools = || self.setup.pools.iter().chain(&self.removed_pools);
+        let price =
+            |m: &CloudInstance| pools().find(|pool| pool.id == m.pool).map_or(Price::ZERO, |pool| pool.price);
         self.price = self.machines.iter().map(price).sum();
     }
 }
@@ -244,6 +248,7 @@ fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
         cluster: AnyCluster::new(&setup, scenario),
         setup,
         removed_pools: Vec::new(),
+        has_lost_a_store: false,
         habits: habits.map(|((_, pool), habits)| (pool.clone(), habits.clone())).collect(),
         records: BTreeMap::new(),
         memory: Memory::default(),

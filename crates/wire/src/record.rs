@@ -73,13 +73,14 @@ pub(crate) fn from_text<T: DeserializeOwned>(what: &'static str, text: &str) -> 
     }
 }
 
-/// Brings what version 0.1.0 wrote into today's form.
+/// Brings what earlier releases wrote into today's form.
 fn upgrade(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(upgrade),
         Value::Object(map) => {
             move_price(map);
             name_kind(map);
+            move_known_pools(map);
             map.values_mut().for_each(upgrade);
         }
         _ => {}
@@ -93,6 +94,18 @@ fn move_price(pool: &mut Map<String, Value>) {
         pool.get_mut("node").and_then(Value::as_object_mut).filter(|node| !node.contains_key("provider"));
     let price = node.and_then(|node| node.remove("price"));
     pool.extend(price.map(|price| ("price".to_owned(), price)));
+}
+
+/// Only Kubernetes remembered its pools, in its own part of the memory.
+fn move_known_pools(memory: &mut Map<String, Value>) {
+    // A pool may be called `kube` too, but it has no neighbour that is a number.
+    if !memory.get("serial").is_some_and(Value::is_u64) {
+        return;
+    }
+    let pools = memory.get_mut("kube").and_then(Value::as_object_mut).and_then(|kube| kube.remove("pools"));
+    if let Some(pools) = pools {
+        memory.entry("known_pools").or_insert(pools);
+    }
 }
 
 /// The kind of a workload was one of the values of its policy's `scoring`.

@@ -2,7 +2,7 @@
 
 use crate::error::WireError;
 use crate::record::{FORMAT, from_text};
-use ostler_planner::{Plan, Snapshot};
+use ostler_planner::{Memory, Plan, Snapshot};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -51,17 +51,19 @@ impl Recording {
 
     /// The plan alone as text, as `ostler plan --format json` prints it.
     pub fn plan_text(plan: &Plan) -> String {
-        if plan.memory.as_ref().is_none_or(|memory| memory.kube.pools.is_empty()) {
-            return pretty(plan);
-        }
-        // The first release printed the price of a Kubernetes pool in the pool's `node`.
+        let is_kubernetes = |memory: &&Memory| memory.known_pools.values().any(|pool| pool.node.is_some());
+        let Some(memory) = plan.memory.as_ref().filter(is_kubernetes) else { return pretty(plan) };
+        // Earlier releases printed the known pools under `kube`, and the first one each price in the pool's `node`.
         let mut fields = serde_json::to_value(plan).expect("our words have text keys only");
-        for pool in fields["memory"]["kube"]["pools"].as_object_mut().into_iter().flat_map(Map::values_mut) {
+        let mut pools = fields["memory"]["known_pools"].clone();
+        for pool in pools.as_object_mut().into_iter().flat_map(Map::values_mut) {
             let price = pool.get("price").cloned().unwrap_or(0.into());
             if let Some(node) = pool.get_mut("node").and_then(Value::as_object_mut) {
                 node.insert("price".to_owned(), price);
             }
         }
+        fields["memory"]["kube"] = serde_json::to_value(&memory.kube).expect("our words have text keys only");
+        fields["memory"]["kube"]["pools"] = pools;
         pretty(&fields)
     }
 }

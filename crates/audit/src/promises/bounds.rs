@@ -49,8 +49,7 @@ fn group_over(world: &World<'_>, id: &PoolId) -> Option<String> {
     let node = world.pool(id)?.node.as_ref()?;
     let (group, max) = (node.group.as_ref()?, node.group_max?);
     let is_member = |pool: &&Pool| pool.node.as_ref().is_some_and(|node| node.group.as_ref() == Some(group));
-    let members: BTreeSet<&PoolId> =
-        world.snapshot.pools.iter().filter(is_member).map(|pool| &pool.id).collect();
+    let members: BTreeSet<&PoolId> = world.all_pools().filter(is_member).map(|pool| &pool.id).collect();
     let machines = World::machines(world.after.values().filter(|i| members.contains(i.pool())), None);
     (machines > u64::from(max)).then(|| format!("group {group} has {machines} machines, at most {max}"))
 }
@@ -59,8 +58,7 @@ fn own_limit_exceeded(world: &World<'_>, id: &PoolId) -> Option<String> {
     let pool = world.pool(id)?;
     pool.limits().next()?;
     let live: BTreeSet<&PoolId> = world.after.values().map(Instance::pool).collect();
-    let offerings =
-        world.snapshot.pools.iter().filter(|one| one.group() == pool.group() && live.contains(&one.id));
+    let offerings = world.all_pools().filter(|one| one.group() == pool.group() && live.contains(&one.id));
     let counts: Vec<_> =
         offerings.map(|one| (one, World::machines(world.after.values(), Some(&one.id)))).collect();
     let total = |resource: &str| -> i128 {
@@ -76,7 +74,7 @@ fn limits_exceeded(world: &World<'_>, launched: &BTreeSet<&PoolId>) -> Vec<Strin
     let snapshot = world.snapshot;
     let Some(limits) = &snapshot.policy.limits else { return Vec::new() };
     let count = |pool: &Pool| i128::from(World::machines(world.after.values(), Some(&pool.id)));
-    let pools: Vec<_> = snapshot.pools.iter().map(|pool| (pool, count(pool))).collect();
+    let pools: Vec<_> = world.all_pools().map(|pool| (pool, count(pool))).collect();
     let exceeds = |most: i128, each: &dyn Fn(&Pool) -> i128| {
         pools.iter().any(|(pool, _)| launched.contains(&pool.id) && each(pool) > 0)
             && pools.iter().map(|(pool, count)| each(pool) * count).sum::<i128>() > most

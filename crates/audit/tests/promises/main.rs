@@ -419,6 +419,23 @@ fn a_launch_above_the_limits() {
     );
 }
 
+#[test]
+fn a_launch_above_the_limits_beside_the_machines_of_a_removed_pool() {
+    let removed = |snapshot: &mut Snapshot| {
+        snapshot.pools.iter_mut().for_each(|pool| pool.price = Price(1_000_000));
+        let former = snapshot.pools.remove(0);
+        snapshot.memory.known_pools.insert(former.id.clone(), former);
+        snapshot.policy.limits = Some(Totals { per_hour: Some(Price(3_000_000)), ..Totals::default() });
+    };
+    check(
+        removed,
+        |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
+        expect![[r#"
+        the machines would cost more than 3 per hour [bounds_kept]
+    "#]],
+    );
+}
+
 /// The plan is made as if the provider were the cluster's own, and judged as if it were shared.
 #[test]
 fn a_machine_without_proof_of_ownership_is_not_terminated() {

@@ -19,6 +19,7 @@ pub(crate) struct Loop {
     pub(crate) engine: Engine,
     pub(crate) now: u64,
     said: String,
+    pools: Vec<Pool>,
     pub(crate) planning: BTreeMap<String, Arc<Snapshot>>,
     plans: BTreeMap<String, Arc<Plan>>,
 }
@@ -34,6 +35,9 @@ impl Loop {
 
     pub(crate) fn happened(&mut self, words: &str, input: Input) {
         writeln!(self.said, "> {words}").expect("a string");
+        if let Input::Configured(setups) = &input {
+            self.pools = setups.iter().flat_map(|setup| setup.pools.clone()).collect();
+        }
         for output in self.engine.handle(Timestamp(self.now), input) {
             let line = self.describe(output);
             writeln!(self.said, "  {line}").expect("a string");
@@ -71,7 +75,13 @@ impl Loop {
     }
 
     pub(crate) fn loaded(&mut self, workload: &str, version: u64, instances: Vec<Instance>) {
-        let memory = Memory { session: "s".into(), serial: instances.len() as u64, ..Memory::default() };
+        let is_used = |pool: &&Pool| {
+            pool.workload.as_str() == workload && instances.iter().any(|one| *one.pool() == pool.id)
+        };
+        let known_pools =
+            self.pools.iter().filter(is_used).map(|pool| (pool.id.clone(), pool.clone())).collect();
+        let memory =
+            Memory { session: "s".into(), serial: instances.len() as u64, known_pools, ..Memory::default() };
         let input = Input::Loaded { workload: workload.into(), version, instances, memory };
         self.happened(&format!("loaded {workload} at version {version}"), input);
     }

@@ -86,7 +86,7 @@ impl Standing {
             return;
         }
         for (n, machine) in world.problem.machines.iter().enumerate() {
-            let gone = world.pool_of[n].is_none() && machine.stage.is_coming();
+            let gone = !world.is_configured(n) && machine.stage.is_coming();
             if self.stays[n] && (machine.outdated || gone) && is_free_to_go(world, n) {
                 self.drop(world, n, if gone { EndCause::PoolGone } else { EndCause::Outdated });
             }

@@ -25,7 +25,7 @@ pub(super) fn unplaced(world: &World<'_>, plan: &Plan, decision: &mut Decision) 
 }
 
 fn pools(world: &World<'_>, plan: &Plan, request: usize) -> Vec<(PoolId, Unfit)> {
-    let all = world.problem.pools.iter().enumerate();
+    let all = world.problem.configured().iter().enumerate();
     all.map(|(pool, option)| (option.pool.id.clone(), unfit(world, &plan.ledger.supply, pool, request)))
         .collect()
 }
@@ -50,7 +50,7 @@ fn gang(world: &World<'_>, plan: &Plan, gang: usize) -> Vec<(PoolId, Unfit)> {
         };
         (option.pool.id.clone(), why.unwrap_or(Unfit::Strategy))
     };
-    world.problem.pools.iter().enumerate().map(of_pool).collect()
+    world.problem.configured().iter().enumerate().map(of_pool).collect()
 }
 
 /// The supply counts the head toward its pool, and `max` does not.

@@ -11,7 +11,7 @@ use ostler_model::{Quantity, Resources, Shape};
 pub(super) fn faults(world: &World<'_>, standing: &Standing) -> Vec<Fault> {
     let mut out = Vec::new();
     for (n, machine) in world.problem.machines.iter().enumerate() {
-        of_machine(machine, world.pool_of[n].is_some(), &mut out);
+        of_machine(machine, world.is_configured(n), &mut out);
     }
     if standing.short {
         // The last pool of the configuration with a minimum is the one that comes off worst.

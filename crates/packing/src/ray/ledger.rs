@@ -46,8 +46,12 @@ pub(super) enum Kind {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FillOrder {
     Running,
-    /// It goes unless a floor needs it, and costs so much: the dearest are the last that a floor keeps.
-    Expired(u64),
+    /// It goes unless a floor needs it, and costs so much: the dearest are the last that a floor keeps. At the same
+    /// price, those of former pools are.
+    Expired {
+        price: u64,
+        is_former: bool,
+    },
     Coming,
 }
 
@@ -126,8 +130,9 @@ fn fill_order(world: &World<'_>, machine: usize, whole: bool) -> FillOrder {
         return FillOrder::Coming;
     }
     let price = world.pool_of[machine].map_or(0, |pool| world.price[pool]);
-    if whole && price > 0 && is_unused(world, machine) {
-        FillOrder::Expired(price)
+    let is_former = world.pool_of[machine].is_some() && !world.is_configured(machine);
+    if whole && (price > 0 || is_former) && is_unused(world, machine) {
+        FillOrder::Expired { price, is_former }
     } else {
         FillOrder::Running
     }

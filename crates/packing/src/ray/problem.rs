@@ -17,6 +17,9 @@ use serde::{Deserialize, Serialize};
 pub struct Problem {
     /// Pools in the order of the configuration, which decides ties.
     pub pools: Vec<PoolOption>,
+    /// How many pools at the end of the list are no longer configured. They only describe their machines, and must
+    /// be backing off.
+    pub former_pools: usize,
     /// The pool of the head. The head does not count toward its maximum.
     pub head_pool: Option<PoolId>,
     /// Machines at most over all pools, the head included; `None` is no limit.
@@ -46,6 +49,13 @@ pub struct Problem {
     pub replace_outdated: bool,
     /// Take machines with GPUs last for demand that asks for none.
     pub conserve_gpu: bool,
+}
+
+impl Problem {
+    /// The pools without the former ones.
+    pub fn configured(&self) -> &[PoolOption] {
+        &self.pools[..self.pools.len().saturating_sub(self.former_pools)]
+    }
 }
 
 /// A pool as an option: its shape and bounds, and how likely it is to be had.

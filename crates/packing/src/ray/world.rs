@@ -15,7 +15,7 @@ use ostler_model::{NodeKind, PoolId, Resources, Strategy};
 /// What is the same for all machines of one kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Spec {
-    /// Its pool, unless the configuration no longer has it.
+    /// Its pool, if that is known.
     pub(super) pool: Option<usize>,
     /// Capacity by resource number.
     pub(super) total: Vec<i128>,
@@ -217,7 +217,8 @@ impl<'a> World<'a> {
         let elsewhere = |asked: &Request| {
             let has_no_more = |spec: &Spec| spec.has & self.special & !asked.mask == 0;
             let suits = |spec: &Spec| fits(asked, &spec.total) && self.meets(asked, spec.class).is_some();
-            let pools = self.fresh.iter().zip(&self.problem.pools).filter(|(_, option)| option.pool.max > 0);
+            let pools =
+                self.fresh.iter().zip(self.problem.configured()).filter(|(_, option)| option.pool.max > 0);
             pools.map(|(spec, _)| spec).any(|spec| has_no_more(spec) && suits(spec))
         };
         self.elsewhere = self.requests.all.iter().map(elsewhere).collect();
@@ -234,6 +235,10 @@ impl<'a> World<'a> {
     /// The request of each task, with how many there are.
     pub(super) fn wanted(&self) -> Vec<(usize, u64)> {
         self.tasks.iter().zip(&self.problem.tasks).map(|(&request, task)| (request, task.count)).collect()
+    }
+    /// Does the configuration still have the pool of this machine?
+    pub(super) fn is_configured(&self, machine: usize) -> bool {
+        self.pool_of[machine].is_some_and(|pool| pool < self.problem.configured().len())
     }
     /// Is it the head? It is never removed, and has a place of its own in the bounds.
     pub(super) fn is_head(&self, machine: usize) -> bool {

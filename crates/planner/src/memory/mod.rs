@@ -39,6 +39,9 @@ pub struct Memory {
     pub session: String,
     /// The recent failures of each pool.
     pub pools: BTreeMap<PoolId, PoolMemory>,
+    /// The last configuration of pools that have machines, also after they have left the configuration.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub known_pools: BTreeMap<PoolId, Pool>,
     /// The sizes of Ray node types that declare no resources.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub measured: BTreeMap<PoolId, crate::sizes::Measured>,
@@ -121,9 +124,6 @@ pub struct KubeMemory {
     pub disruptions: Vec<Disruption>,
     /// What nodes of each pool are really like.
     pub learned: BTreeMap<PoolId, Learned>,
-    /// The last configuration of pools that have machines, also after they have left the configuration.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub pools: BTreeMap<PoolId, Pool>,
     /// Pods that the scheduler does not place where they should fit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_taken: Vec<NotTaken>,

@@ -68,11 +68,11 @@ impl Memory {
             pools, needed_until, passed_over, fragmented_since, missing_since, spending, idle, announced, target,
             refused, kube,
             seed: _, serial: _, session: _, needed: _, reported: _, overrides: _, found: _, last_launch: _,
-            mark: _, sites: _, measured: _,
+            mark: _, sites: _, measured: _, known_pools: _,
         } = self;
         let KubeMemory {
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,
-            used: _, learned: _, pools: _, moves: _, seats: _,
+            used: _, learned: _, moves: _, seats: _,
         } = kube;
         [unneeded_since, unready_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
             .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))

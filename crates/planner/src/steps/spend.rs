@@ -12,7 +12,8 @@ pub(crate) fn spend(draft: &mut Draft<'_>) {
         draft.memory.spending = None;
         return;
     }
-    let machines = by_pool(&snapshot.pools, &draft.memory, draft.instances.values().filter(|i| exists(i)));
+    let former = draft.former_pools();
+    let machines = by_pool(&snapshot.pools, &former, draft.instances.values().filter(|i| exists(i)));
     let rate = machines.iter().map(|(pool, count)| pool.price.times(*count)).sum();
     let last = draft.memory.spending.unwrap_or_default();
     if rate != last.rate {

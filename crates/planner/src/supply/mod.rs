@@ -6,6 +6,7 @@ pub(crate) mod health;
 pub(crate) use failures::count_losses;
 
 use crate::draft::Draft;
+use crate::former_pools::FormerPool;
 use crate::memory::Memory;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -17,6 +18,7 @@ use ostler_packing::supply::{Allowance, PoolLimit, Supply};
 pub(crate) fn allowances<'i>(
     policy: &Policy,
     pools: &[Pool],
+    former: &[FormerPool],
     memory: &Memory,
     now: Timestamp,
     instances: impl Iterator<Item = &'i Instance>,
@@ -37,12 +39,12 @@ pub(crate) fn allowances<'i>(
     if all.is_empty() {
         return Vec::new();
     }
-    let machines = by_pool(pools, memory, instances);
+    let machines = by_pool(pools, former, instances);
     let allowance = |(limit, most): (Total, i128)| Allowance {
         left: machines.iter().fold(most, |left, &(pool, count)| {
             left.saturating_sub(share(&limit, pool).saturating_mul(count.into()))
         }),
-        each: pools.iter().map(|pool| share(&limit, pool)).collect(),
+        each: with_former(pools, former).map(|pool| share(&limit, pool)).collect(),
         limit,
     };
     all.into_iter().map(allowance).collect()
@@ -69,18 +71,32 @@ impl<'a> Draft<'a> {
     /// What the `limits` allow beside the records that count.
     pub(crate) fn allowances(&self, counts: impl Fn(&Instance) -> bool) -> Vec<Allowance> {
         let (snapshot, instances) = (self.snapshot, self.instances.values().filter(|i| counts(i)));
-        allowances(&snapshot.policy, &snapshot.pools, &self.memory, snapshot.now, instances)
+        allowances(
+            &snapshot.policy,
+            &snapshot.pools,
+            &self.former_pools(),
+            &self.memory,
+            snapshot.now,
+            instances,
+        )
     }
 
-    /// What may be launched beside the records that count. Its pools are those of the configuration.
+    /// What may be launched beside the records that count. Its pools are those of the configuration, then the former ones.
     pub(crate) fn supply(&self, counts: impl Fn(&Instance) -> bool) -> Supply {
         let limits = self.snapshot.pools.iter().map(|pool| PoolLimit {
             max: pool.max.into(),
             group: pool.node.as_ref().and_then(|node| node.group.as_deref()),
             group_max: pool.node.as_ref().and_then(|node| node.group_max),
         });
-        let mut supply = Supply::new(limits, self.snapshot.policy.max_workers.map(u64::from));
-        let places = self.pool_places();
+        let former = self.former_pools();
+        // A former pool still fills its group, but the configured ones say how large that may be.
+        let closed = former.iter().map(|FormerPool { pool, .. }| PoolLimit {
+            group: pool.node.as_ref().and_then(|node| node.group.as_deref()),
+            ..PoolLimit::default()
+        });
+        let mut supply = Supply::new(limits.chain(closed), self.snapshot.policy.max_workers.map(u64::from));
+        let mut places: BTreeMap<&PoolId, usize> = self.pool_places();
+        places.extend(former.iter().map(|one| &one.pool.id).zip(self.snapshot.pools.len()..));
         for instance in self.instances.values().filter(|i| !i.state().name().is_final() && counts(i)) {
             supply.take(places.get(instance.pool()).copied(), 1);
         }
@@ -93,16 +109,19 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// How many of the records of each pool are not final. Pools that left the configuration count if they are remembered.
+/// How many of the records of each pool are not final.
 pub(crate) fn by_pool<'p, 'i>(
     pools: &'p [Pool],
-    memory: &'p Memory,
+    former: &'p [FormerPool],
     instances: impl Iterator<Item = &'i Instance>,
 ) -> Vec<(&'p Pool, u64)> {
     let mut counts: BTreeMap<&PoolId, u64> = BTreeMap::new();
     for instance in instances.filter(|i| !i.state().name().is_final()) {
         *counts.entry(instance.pool()).or_default() += 1;
     }
-    let known = pools.iter().chain(memory.kube.pools.values());
-    known.filter_map(|pool| Some((pool, counts.remove(&pool.id)?))).collect()
+    with_former(pools, former).filter_map(|pool| Some((pool, counts.remove(&pool.id)?))).collect()
+}
+
+fn with_former<'p>(pools: &'p [Pool], former: &'p [FormerPool]) -> impl Iterator<Item = &'p Pool> {
+    pools.iter().chain(former.iter().map(|one| &one.pool))
 }

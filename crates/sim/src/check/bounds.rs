@@ -26,8 +26,9 @@ fn within(world: &World, site: &Site) -> Result<(), String> {
     for machine in new.filter(|machine| is_expected(site, machine) && !is_older_wish(site, machine)) {
         let Some(pool) = site.pool(&machine.pool) else { continue };
         let asked_at = asked_for(site, machine).map_or(world.now, Instance::since);
+        let removed = if site.has_lost_a_store { &[][..] } else { &site.removed_pools };
         if let Some(limit) =
-            limits::exceeded(site, pool, asked_at, &[], |one| counted(site, Some(&one.id), asked_at))
+            limits::exceeded(site, pool, asked_at, removed, |one| counted(site, Some(&one.id), asked_at))
         {
             return Err(format!("a new machine of pool {} exceeds {limit}", pool.id));
         }

@@ -1,7 +1,7 @@
 //! The limits that pools share, worked out independently of the planner.
 
 use crate::world::Site;
-use ostler_model::{Pool, Timestamp};
+use ostler_model::{Pool, Resources, Timestamp};
 
 /// The limit of its group, or the one of the `limits`, that a pool helps to exceed if each pool has `count` machines.
 pub(super) fn exceeded(
@@ -52,5 +52,18 @@ pub(super) fn allow(site: &Site, pool: &Pool, more: u64, now: Timestamp) -> bool
         let here = site.machines.iter().filter(|machine| machine.pool == one.id).count() as u64;
         here + if one.id == pool.id { more } else { 0 }
     };
-    exceeded(site, pool, now, &site.removed_pools, count).is_none()
+    let removed: Vec<Pool> = site.removed_pools.iter().map(|removed| at_most(site, removed)).collect();
+    exceeded(site, pool, now, &removed, count).is_none()
+}
+
+/// The most that a machine of a removed pool may count. Without the store, it could be of any configured pool.
+fn at_most(site: &Site, removed: &Pool) -> Pool {
+    let mut most = removed.clone();
+    for pool in site.setup.pools.iter().filter(|_| site.has_lost_a_store) {
+        most.price = most.price.max(pool.price);
+        let larger = pool.resources.iter().filter(|(name, amount)| *amount > most.resources.get(name));
+        let larger: Resources = larger.map(|(name, amount)| (name.clone(), amount)).collect();
+        most.resources.overwrite(&larger);
+    }
+    most
 }

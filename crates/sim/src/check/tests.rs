@@ -8,7 +8,8 @@ use ostler_config::scenario::load_scenario;
 use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect, Instance};
 use ostler_model::{
-    CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeKind, Observed, PoolId, ProviderId, WorkloadId,
+    CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeKind, Observed, PoolId, Price, ProviderId,
+    Quantity, Totals, WorkloadId,
 };
 use ostler_planner::{Note, Reason, Severity, Snapshot, Subject, plan};
 use std::path::Path;
@@ -21,8 +22,8 @@ workloads:
   train:
     kind: ray
     pools:
-      a: {provider: cloud, resources: {CPU: 1}, max: 3}
-      b: {provider: cloud, resources: {CPU: 1}, max: 3}
+      a: {provider: cloud, resources: {CPU: 1}, max: 3, price: 1}
+      b: {provider: cloud, resources: {CPU: 1}, max: 3, price: 1}
 timeline:
   - {at: 5min, event: tasks, count: 2, shape: {CPU: 1}, lasts: 50min}
 ";
@@ -100,6 +101,33 @@ fn two_records_have_one_machine() {
 fn a_maximum_is_ignored() {
     let mut simulation = at(10);
     site(&mut simulation).setup.pools.iter_mut().for_each(|pool| pool.max = 1);
+    caught(&mut simulation, "bounds");
+}
+
+/// Ostler is not told of the limit.
+#[test]
+fn a_limit_is_ignored() {
+    let cpus = Totals { resources: [("CPU", Quantity::ONE)].into_iter().collect(), ..Totals::default() };
+    let price = Totals { per_hour: Some(Price(1_000_000)), ..Totals::default() };
+    for limits in [cpus, price] {
+        let mut simulation = at(10);
+        site(&mut simulation).setup.policy.limits = Some(limits);
+        caught(&mut simulation, "bounds");
+    }
+}
+
+/// The limit allows two machines, and Ostler is told of one that allows four.
+#[test]
+fn the_machines_of_a_renamed_pool_are_not_counted() {
+    let text = SCENARIO.replace("kind: ray", "kind: ray\n    limits: {per_hour: 4}")
+        + "  - {at: 7min, event: remove_pool, pool: a, rename: c}\n"
+        + "  - {at: 9min, event: tasks, count: 1, shape: {CPU: 1}, lasts: 50min}\n";
+    let mut simulation =
+        Simulation::new(load_scenario(&text, Path::new("scenario")).expect("it is in order"));
+    pass(&mut simulation, 480).expect("nothing is wrong yet");
+    let site = site(&mut simulation);
+    assert!(site.machines.iter().any(|machine| machine.pool.as_str() == "a"));
+    site.setup.policy.limits = Some(Totals { per_hour: Some(Price(2_000_000)), ..Totals::default() });
     caught(&mut simulation, "bounds");
 }
 

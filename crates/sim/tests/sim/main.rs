@@ -3,6 +3,7 @@
 mod bad_days;
 mod cost;
 mod crash;
+mod former_pools;
 mod kube;
 mod kube_changes;
 mod kube_labels;

@@ -40,7 +40,11 @@ fn withdraw_hopeless(draft: &mut Draft<'_>) {
     let places = draft.pool_places();
     // Our policy for Ray launches into the room of machines that it removes, so it withdraws such launches itself.
     let withdraws_itself = draft.snapshot.policy.ray().is_some_and(|ray| ray.scoring == Scoring::Ray);
-    let mut supply = draft.supply(|i: &Instance| stays(i.state().name()) && draft.notices.get(i).is_none());
+    let is_of_former_pool = |i: &Instance| !places.contains_key(i.pool());
+    let mut supply = draft.supply(|i: &Instance| match i.state().name() {
+        StateName::Queued if is_of_former_pool(i) => false,
+        state => stays(state) && draft.notices.get(i).is_none(),
+    });
     let is_closed =
         |pool: &Pool| draft.snapshot.policy.kubernetes().is_some() && draft.unavailable(&pool.id).is_some();
     let closed: Vec<bool> = draft.snapshot.pools.iter().map(is_closed).collect();
@@ -52,7 +56,7 @@ fn withdraw_hopeless(draft: &mut Draft<'_>) {
             Some(pool) if supply.is_overdrawn(pool) && !withdraws_itself => EndCause::MaxTotal,
             Some(_) => continue,
         };
-        supply.give_back(pool, 1);
+        pool.into_iter().for_each(|pool| supply.give_back(pool, 1));
         draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
     }
 }

@@ -11,7 +11,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_lifecycle::{Instance, StateName};
+use ostler_lifecycle::StateName;
 use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, node_labels};
 use ostler_model::{Labels, Millis, NodeId, Pool, PoolId, Price, Quantity, Resources};
 use ostler_packing::pods::problem::PoolOption;
@@ -20,9 +20,7 @@ use ostler_packing::pods::problem::PoolOption;
 pub(super) fn options(draft: &Draft<'_>) -> Vec<PoolOption> {
     let offerings = Offerings::of(draft);
     let configured = draft.snapshot.pools.iter().map(|pool| option(draft, pool, &offerings));
-    let live = draft.instances.values().filter(|i| !i.state().name().is_final()).map(Instance::pool);
-    let gone: BTreeSet<&PoolId> = live.filter(|id| draft.pool(id).is_none()).collect();
-    configured.chain(gone.into_iter().map(|id| gone_option(draft, id))).collect()
+    configured.chain(draft.former_pools().iter().map(|former| gone_option(draft, &former.pool.id))).collect()
 }
 
 /// Once this many offerings of a pool were refused recently, the others are used last instead of being tried one by
@@ -89,7 +87,7 @@ fn cost(draft: &Draft<'_>, pool: &Pool) -> Price {
 
 /// A pool that is no longer configured: its nodes go, and none are launched.
 fn gone_option(draft: &Draft<'_>, id: &PoolId) -> PoolOption {
-    let known = draft.memory.kube.pools.get(id);
+    let known = draft.memory.known_pools.get(id);
     PoolOption {
         id: id.clone(),
         template: template(draft, id, known),
@@ -165,15 +163,9 @@ pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         (id.clone(), learned)
     };
     let seen: BTreeMap<PoolId, Learned> = ready.into_iter().map(look).collect();
-    let live = draft.instances.values().filter(|i| !i.state().name().is_final());
-    let live: BTreeSet<PoolId> = live.map(|instance| instance.pool().clone()).collect();
     let configured = draft.snapshot.pools.iter();
     let configured: BTreeMap<&PoolId, &Pool> = configured.rev().map(|pool| (&pool.id, pool)).collect();
-    let memory = &mut draft.memory.kube;
-    memory.pools.retain(|id, _| live.contains(id));
-    let of_use = configured.values().filter(|pool| live.contains(&pool.id));
-    memory.pools.extend(of_use.map(|&pool| (pool.id.clone(), pool.clone())));
-    let pools = &memory.pools;
+    let (memory, pools) = (&mut draft.memory.kube, &draft.memory.known_pools);
     memory.learned.retain(|id, learned| {
         configured.get(id).copied().or_else(|| pools.get(id)).is_some_and(|pool| is_of(learned, pool))
     });

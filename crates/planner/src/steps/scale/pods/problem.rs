@@ -140,7 +140,7 @@ fn stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
     let counts = match stage {
         Stage::Queued => configured,
         // Of a pool that was gone before anything was known of it we do not know what it will be like.
-        _ if stage.is_coming() => configured || draft.memory.kube.pools.contains_key(instance.pool()),
+        _ if stage.is_coming() => configured || draft.memory.known_pools.contains_key(instance.pool()),
         _ => node.is_some(),
     };
     if counts { stage } else { Stage::Ending }

@@ -30,7 +30,7 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     for pool in question.problem.pools.iter().filter(|pool| pool.gone) {
         draft.note(Subject::Pool(pool.id.clone()), Severity::Warning, Reason::PoolGone);
         let known =
-            draft.memory.kube.pools.get(&pool.id).map(|known| Pool { min: 0, max: 0, ..known.clone() });
+            draft.memory.known_pools.get(&pool.id).map(|known| Pool { min: 0, max: 0, ..known.clone() });
         draft.report.pools.extend(known.as_ref().map(PoolReport::new));
     }
     let cluster = question.problem.cluster;

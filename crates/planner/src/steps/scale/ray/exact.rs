@@ -1,20 +1,21 @@
 //! Asks Ray's own policy, and adds what it does not know: the `limits`, and node types that are no longer configured.
 
+use crate::former_pools::idle_timeout_of;
 use crate::supply::max_within;
-use ostler_model::{EndCause, LaunchCause, NodeKind};
+use ostler_model::{EndCause, LaunchCause, NodeKind, RayPolicy};
 use ostler_packing::decision::{Removal, Unfit};
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::ray::problem::{Decision, Machine, Problem, Unplaced};
 use ostler_packing::ray_exact::adapter;
 use ostler_packing::supply::{PoolLimit, Supply};
 
-pub(super) fn decide(problem: &Problem) -> Decision {
+pub(super) fn decide(problem: &Problem, policy: &RayPolicy) -> Decision {
     let mut decision =
         if problem.allowances.is_empty() { adapter::decide(problem) } else { within_limits(problem) };
     // Nodes whose type is no longer configured would run for ever.
+    let timeout = idle_timeout_of(None, policy);
     for (n, machine) in problem.machines.iter().enumerate() {
-        let is_idle =
-            machine.up.as_ref().zip(problem.idle_timeout).is_some_and(|(up, timeout)| up.idle > timeout);
+        let is_idle = machine.up.as_ref().zip(timeout).is_some_and(|(up, timeout)| up.idle > timeout);
         if is_idle && problem.pools.iter().all(|option| option.pool.id != machine.pool) {
             decision.removals.push(Removal { machine: MachineIx(n), cause: EndCause::Idle });
         }

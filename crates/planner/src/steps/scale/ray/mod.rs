@@ -41,7 +41,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     let question = problem(draft, policy, state);
     let mut decision = match policy.scoring {
         Scoring::Ray => ray::decide(&fractions::counted(&question.problem)),
-        Scoring::RayExact => exact::decide(&question.problem),
+        Scoring::RayExact => exact::decide(&question.problem, policy),
     };
     let own = question.demand.tasks();
     draft.displaced = decision.unplaced_tasks.iter().any(|left| left.index >= own);

@@ -4,13 +4,14 @@ use super::not_taken::NotTaken;
 use super::{displaced::displaced, fractions, memory, slices::Slices};
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
+use crate::former_pools::{self, FormerPool};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{
     CloudId, Demand, InstanceId, LaunchCause, Millis, Node, NodeKind, NodeStatus, Pool, PoolId, Quantity,
-    RayPolicy, Scoring, Task, WorkloadState,
+    RayPolicy, Resources, Scoring, Task, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::problem::{Machine, PoolOption, Problem, Up};
@@ -98,8 +99,14 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         Some((n, draft.health(pool).shortage(|| here.count())?))
     };
     let loses = pools().filter(|(_, pool)| draft.health(pool).loses_machines().is_some());
+    // Ray's own policy knows only the node types of the configuration.
+    let former = if policy.scoring == Scoring::Ray { draft.former_pools() } else { Vec::new() };
     let problem = Problem {
-        pools: pools().map(|(_, pool)| with_head(pool)).collect(),
+        former_pools: former.len(),
+        pools: pools()
+            .map(|(_, pool)| with_head(pool))
+            .chain(former.into_iter().map(|former| former_option(draft, policy, former)))
+            .collect(),
         allowances: draft.allowances(|_| true),
         shortages: pools().filter_map(shortage).collect(),
         last_resort: loses.map(|(n, _)| n).collect(),
@@ -151,6 +158,16 @@ fn option(draft: &Draft<'_>, policy: &RayPolicy, pool: &Pool) -> PoolOption {
             && (draft.unavailable(&pool.id).is_some() || !draft.is_seen(&pool.id)),
         pending_unneeded: unneeded.map(|since| now.since(since)),
     }
+}
+
+/// A former pool launches nothing, and no bound of its own removes its machines.
+fn former_option(draft: &Draft<'_>, policy: &RayPolicy, former: FormerPool) -> PoolOption {
+    let FormerPool { pool, is_unknown } = former;
+    // Work must not wait for a starting machine that may be too small for it.
+    let resources = if is_unknown { Resources::default() } else { pool.resources };
+    let idle_timeout = former_pools::idle_timeout_of(None, policy);
+    let pool = Pool { resources, min: 0, max: u32::MAX, idle_timeout, ..pool };
+    PoolOption { backing_off: true, ..option(draft, policy, &pool) }
 }
 
 /// 1 for a pool that never timed out; below that, the longer ago the better: newest 0, one ten-thousandth more
@@ -235,8 +252,7 @@ fn share_use(
             (whole.0 || up.busy, whole.1.min(up.idle), whole.2.min(up.unused))
         });
         for n in slice.iter().filter_map(place) {
-            let timeout =
-                draft.pool(&machines[n].pool).and_then(|pool| pool.idle_timeout).or(policy.idle_timeout);
+            let timeout = former_pools::idle_timeout_of(draft.pool(&machines[n].pool), policy);
             // A slice goes only as a whole, so none of its machines may make room before the timeout.
             let idle = if timeout.is_some_and(|timeout| idle > timeout) { idle } else { Millis(0) };
             if let Some(up) = &mut machines[n].up {
