@@ -85,7 +85,7 @@ pub(crate) struct PoolArgs {
 pub(crate) struct CapArgs {
     #[command(flatten)]
     pool: PoolArgs,
-    /// The most nodes that it may have, between its configured minimum and maximum
+    /// The most nodes that it may have, at least its minimum. Above its maximum, a cap has no effect
     max: u32,
 }
 

@@ -1,8 +1,9 @@
 //! The client of a running Ostler's API.
 
 use crate::args::ApiArgs;
-use crate::exit::Trouble;
+use crate::exit::{Trouble, say};
 use crate::files;
+use ostler_console::WARNING_HEADER;
 use ostler_http::Token;
 use ostler_model::WorkloadId;
 use ostler_planner::Action;
@@ -78,6 +79,9 @@ impl Api {
         let mut answer =
             answer.map_err(|error| Trouble::NoAnswer { url: url.clone(), reason: error.to_string() })?;
         if answer.status().is_success() {
+            if let Some(warning) = answer.headers().get(WARNING_HEADER).and_then(|text| text.to_str().ok()) {
+                say(&format!("warning: {warning}"));
+            }
             return Ok(());
         }
         let text = answer.body_mut().read_to_string().unwrap_or_default();

@@ -25,7 +25,7 @@ mod view;
 mod wording;
 mod words;
 
-pub use admin::{ActionError, Admin};
+pub use admin::{ActionError, Admin, WARNING_HEADER};
 pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel, ShadowCount, ShadowSavings};
 pub use search::journal_line;
 pub use stage::{Act, Dial, PodKind, Scene, Stage, Trial};

@@ -5,7 +5,7 @@ use crate::status_store::StatusStore;
 use async_trait::async_trait;
 use ostler_console::explain::LogEnd;
 use ostler_console::{ActionError, Admin, Line};
-use ostler_model::{InstanceId, Millis, PoolId, Timestamp, WorkloadId};
+use ostler_model::{InstanceId, Millis, Timestamp, WorkloadId};
 use ostler_planner::{Action, Vocabulary};
 use ostler_workload::Outcome;
 use std::collections::BTreeMap;
@@ -31,9 +31,6 @@ impl Admin for StatusStore {
     async fn act(&self, workload: WorkloadId, action: Action) -> Result<(), ActionError> {
         let unknown = || ActionError::Impossible("there is no such workload".to_owned());
         let kind = self.connections.workload(&workload).ok_or_else(unknown)?.kind;
-        if let Action::Cap { pool, max } = &action {
-            self.check_cap(&workload, pool, *max)?;
-        }
         let line = Line::note(&action.note(), Vocabulary::of_kind(kind), now()).of(&workload, now());
         let (answer, answered) = oneshot::channel();
         let request = ActionRequest { workload, action, give_up_at: now() + PATIENCE, answer };
@@ -49,27 +46,21 @@ impl Admin for StatusStore {
         }
     }
 
+    /// The status shows only the maximum that an earlier cap has left, so the configured one is compared here.
+    fn warning(&self, workload: &WorkloadId, action: &Action) -> Option<String> {
+        let Action::Cap { pool, max: cap } = action else { return None };
+        let setups = self.connections.setups();
+        let setup = setups.iter().find(|setup| setup.workload == *workload)?;
+        let max = setup.pools.iter().find(|one| one.id == *pool)?.max;
+        (*cap > max).then(|| format!("the cap has no effect, because the configured maximum is {max}"))
+    }
+
     fn log(&self, workload: &WorkloadId, instance: &InstanceId) -> Option<LogEnd> {
         let record = self.record(workload, instance)?;
         let context = self.connections.launch_context(workload, &record.pool)?;
         let log = LogEnd::read(context.provider.log_file(&record.cloud?)?)?;
         let lines = log.lines.into_iter().map(|line| without_secrets(line, &context.environment));
         Some(LogEnd { lines: lines.collect(), path: log.path })
-    }
-}
-
-impl StatusStore {
-    /// The planner sees only the maximum that an earlier cap has left, so the configured one is checked here.
-    fn check_cap(&self, workload: &WorkloadId, pool: &PoolId, cap: u32) -> Result<(), ActionError> {
-        let setups = self.connections.setups();
-        let mut pools =
-            setups.iter().filter(|setup| setup.workload == *workload).flat_map(|setup| &setup.pools);
-        match pools.find(|one| one.id == *pool).map(|one| one.max) {
-            Some(max) if cap > max => Err(ActionError::Impossible(format!(
-                "the cap is above the pool's configured maximum of {max}"
-            ))),
-            _ => Ok(()),
-        }
     }
 }
 

@@ -215,6 +215,7 @@ fn actions_steer_a_running_ostler() {
     let said = [
         format!("protect {machine}"),
         format!("drain {machine}"),
+        "cap worker 1".into(),
         "cap worker 2001".into(),
         "cap worker 1".into(),
         "cap worker 2".into(),
@@ -223,7 +224,9 @@ fn actions_steer_a_running_ostler() {
     expect![[r#"
         0 worker VM protected
         3 error: Ostler did not accept the action: The request cannot be carried out: Polars workers cannot be drained, because only the scheduler knows which are busy. [OSTLER-U016]
-        3 error: Ostler did not accept the action: The request cannot be carried out: the cap is above the pool's configured maximum of 2000. [OSTLER-U016]
+        0 pool worker capped at 1
+        0 pool worker capped at 2001
+        warning: the cap has no effect, because the configured maximum is 2000
         0 pool worker capped at 1
         0 pool worker capped at 2
         0 workload analytics paused
