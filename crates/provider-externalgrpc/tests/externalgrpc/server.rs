@@ -276,3 +276,30 @@ async fn a_state_file_of_format_1_is_read_whole() {
     launch(&provider, "k").await;
     assert_eq!(place.changes(), [""; 0], "nothing is asked for a second time");
 }
+
+/// A live run of commit e7f56f0 wrote this file: one machine adopted, one launched, one terminating, and a launch that waits.
+#[tokio::test]
+async fn a_state_file_of_format_2_is_read_whole() {
+    let place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default().with(&["a", "b", "c"]) }).await;
+    place.fleet(|fleet| (fleet.machines[2].ended, fleet.dry) = (Some(Instant::now()), true));
+    let file = &place.config.state_file;
+    std::fs::create_dir_all(file.parent().expect("a directory")).expect("it is made");
+    let now = ostler_provider::now().0.to_string();
+    let times = ["1798283677689", "1798283677178", "1798283677238"];
+    let text =
+        times.iter().fold(include_str!("format2.json").to_owned(), |text, then| text.replace(then, &now));
+    std::fs::write(file, text).expect("written");
+    let provider = place.open().await;
+    let machines = provider.list().await.expect("a listing").instances;
+    let machines: Vec<_> =
+        machines.iter().map(|it| format!("{} {:?} {:?}", it.id, it.launched_for, it.phase)).collect();
+    expect_test::expect![[r#"
+        a None Running
+        b Some(("i-2ee3a19d-2", 1)) Running
+        c Some(("i-2ee3a19d-3", 1)) Stopping"#]]
+    .assert_eq(&machines.join("\n"));
+    provider.terminate(&"c".into()).await.expect("it was accepted before");
+    place.fleet(|fleet| fleet.dry = false);
+    launch(&provider, "i-2ee3a19d-4").await;
+    assert_eq!(place.changes(), [""; 0], "nothing is asked for a second time");
+}
