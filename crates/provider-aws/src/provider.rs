@@ -282,7 +282,7 @@ impl Provider for AwsProvider {
             if !found.is_of(&self.config.site) && !is_adopted {
                 return Ok(());
             }
-            // A group that no pool names any more would replace an instance that is terminated past it.
+            // This may be a former group of the pool. If EC2 terminated the instance, the group would replace it.
             if let Some(group) = found.group() {
                 return self.groups.terminate(group, &found.id(), PATIENCE).await;
             }

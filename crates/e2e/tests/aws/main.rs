@@ -10,3 +10,4 @@ mod neighbours;
 mod ostler;
 mod queries;
 mod ray;
+mod stand_in_group;
