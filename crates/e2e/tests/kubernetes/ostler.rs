@@ -119,7 +119,7 @@ impl Ostler {
     /// What a command of `ostler` says of it, such as `status`; empty while it does not answer.
     pub(crate) fn says(&self, command: &str) -> String {
         let api = format!("http://{}", self.api);
-        let output = Command::new(ostler_binary()).args([command, "--api", &api]).output();
+        let output = Command::new(ostler_binary()).args(command.split(' ')).args(["--api", &api]).output();
         String::from_utf8_lossy(&output.expect("ostler can be started").stdout).into_owned()
     }
 

@@ -133,6 +133,15 @@ fn is_drained(node: &Node) -> bool {
     taints.into_iter().any(|taint| taint.key == "ostler.dev/drain")
 }
 
+/// Waits for a plan that gives this reason for a node or a machine.
+async fn until_explained(ostler: &Ostler, subject: &str, reason: &str) {
+    wait_until(reason, PATIENCE, async || {
+        let said = ostler.says(&format!("explain {subject}"));
+        if said.contains(reason) { Ok(()) } else { Err(format!("{said}\n{}", ostler.last_words())) }
+    })
+    .await;
+}
+
 /// Five of six nodes fit into the cheaper pool, a MachineDeployment. Then one of them is not needed, and in the end none is, but one is the
 /// minimum.
 #[tokio::test(flavor = "multi_thread")]
@@ -238,8 +247,8 @@ async fn nodes_come_and_go_with_their_machines() {
     .await;
     app(0);
     until("the minimum", &ostler, 0, &|cheap, spare| (cheap.len(), spare.len()) == (1, 0)).await;
-    tokio::time::sleep(Duration::from_secs(4)).await; // longer than a node may be unneeded
     let (cheap, _) = machines().await;
+    until_explained(&ostler, cheap.first().expect("one"), "needed for the minimum").await;
     let nodes: Api<Node> = Api::all(cluster.admin.clone());
     let last = nodes.get(cheap.first().expect("one")).await.expect("its node");
     assert!(!is_drained(&last), "it is of use\n{}", ostler.decisions());
