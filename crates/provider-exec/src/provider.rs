@@ -134,11 +134,7 @@ impl Inner {
         let _slot = slot.map_err(|error| map::failed(operation, &error.to_string()))?;
         match &self.calls {
             Calls::Command(command) => command.run(operation, request, log).await,
-            Calls::Webhook(webhook) => {
-                let answer = webhook.run(operation, request).await;
-                drop(log);
-                answer
-            }
+            Calls::Webhook(webhook) => webhook.run(operation, request).await,
         }
     }
 
@@ -161,7 +157,9 @@ impl Inner {
             self.launches.remember(token, &id)?;
             return Ok(id);
         }
-        let answer = self.call("launch", request, attempt.log).await;
+        // The attempt keeps the lock until the outcome is stored. A repetition that got it earlier would not find the id.
+        let log = attempt.log.try_clone().map_err(|error| map::failed("launch", &error.to_string()))?;
+        let answer = self.call("launch", request, log).await;
         match answer.and_then(|output| map::launched(&output)) {
             Ok(id) => {
                 self.launches.remember(token, &id)?;

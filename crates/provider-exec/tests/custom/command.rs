@@ -41,6 +41,25 @@ async fn a_lost_answer_creates_no_second_machine() {
     assert_eq!(place.calls(), "launch\nlist\n");
 }
 
+/// A repetition waits for the lock, and must find the id as soon as it has that.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_launch_is_locked_until_its_id_is_stored() {
+    let place = Place::script(r#"until [ -e "$MACHINES/go" ]; do sleep 0.05; done; echo '{"id": "m"}'"#);
+    let (provider, dir) = (place.open("ours"), place.dir.path().to_owned());
+    let repetition = tokio::task::spawn_blocking(move || {
+        let log = (0..3000).find_map(|_| {
+            std::thread::sleep(Duration::from_millis(10));
+            let log = std::fs::File::open(dir.join("ours/launches/i.1.log")).ok()?;
+            log.try_lock().is_err().then_some(log)
+        });
+        std::fs::write(dir.join("machines/go"), "").expect("a file");
+        log.expect("the launch is locked").lock().expect("the lock ends");
+        dir.join("ours/launches/i.1.id").exists()
+    });
+    assert_eq!(launch(&provider, "i").await, Ok("m".into()));
+    assert!(repetition.await.expect("it does not panic"));
+}
+
 #[tokio::test]
 async fn a_refusal_reaches_the_planner_with_its_class() {
     let place = Place::script(r#"echo '{"error": "no GPUs in zone a", "class": "out_of_capacity"}'; exit 1"#);
