@@ -43,6 +43,9 @@ def describe(error):
         if isinstance(response, dict):
             code = response.get("Error", {}).get("Code")
         inner = getattr(cause, "error", None)  # Azure
+        # The code of a failed deployment only says that one of its parts has failed.
+        while getattr(inner, "details", None) and "Deployment" in str(getattr(inner, "code", "")):
+            inner = inner.details[0]
         code = code or getattr(cause, "category", None) or getattr(inner, "code", None)
         code = code or getattr(getattr(cause, "resp", None), "status", None)  # Google
         code = code or getattr(cause, "error_code", None)  # Alibaba
@@ -99,6 +102,9 @@ class Calls:
             while look_for_s is not None:
                 found = self.cloud.find(launch.tags[TOKEN])
                 if found:
+                    failure = self.cloud.discard_if_failed(found)
+                    if failure:
+                        raise failure
                     return found
                 if time.monotonic() >= until or input_ended.wait(1):
                     break
@@ -118,7 +124,7 @@ class Calls:
             made = self.cloud.create(launch)
         except BaseException:
             found = self.cloud.find(token)
-            if found:
+            if found and not self.cloud.discard_if_failed(found):
                 return found
             raise
         # After a refusal, a node provider may return machines that it did not create, even the head.

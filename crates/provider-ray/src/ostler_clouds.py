@@ -39,6 +39,14 @@ class Launch(NamedTuple):
     labels: dict[str, str]
 
 
+class ProvisioningError(Exception):
+    """The cloud has accepted a machine, and then could not provide it."""
+
+    def __init__(self, code: str, message: str) -> None:
+        super().__init__(message)
+        self.category = code
+
+
 class Cloud:
     # The number of launches and terminations at the same time. More would only be throttled.
     calls = 16
@@ -73,6 +81,10 @@ class Cloud:
     def create(self, launch: Launch) -> list[str]:
         """Asks for one machine, and returns the ids that the node provider names, if any."""
         return create(self.provider, launch)
+
+    def discard_if_failed(self, node: str) -> ProvisioningError | None:
+        """Deletes the machine of a launch if it will never run, and returns why."""
+        return None
 
     def terminate(self, node: str) -> None:
         self.provider.terminate_nodes([node])
@@ -182,6 +194,40 @@ class Alibaba(Cloud):
                 raise
 
 
+class AzureZones:
+    """The zones of each VM size. Ray downloads the catalogue of all regions for every deployment."""
+
+    # The seconds for which an answer is used, and a failure.
+    FRESH, AGAIN = 3600, 60
+
+    def __init__(self, provider: Any) -> None:
+        self.provider = provider
+        self.lock = threading.Lock()
+        self.zones: dict[str, list[str]] = {}
+        self.expires = -float("inf")
+
+    def of(self, size: str, location: str) -> list[str]:
+        with self.lock:
+            if time.monotonic() >= self.expires:
+                try:
+                    self.zones = self.download(location)
+                    self.expires = time.monotonic() + self.FRESH
+                except Exception:
+                    # Like Ray, go on without zones if they are not known.
+                    logging.getLogger(__name__).exception("cannot read the zones of %s", location)
+                    self.expires = time.monotonic() + self.AGAIN
+            return self.zones.get(size, [])
+
+    def download(self, location: str) -> dict[str, list[str]]:
+        skus = self.provider.compute_client.resource_skus.list(filter=f"location eq '{location}'")
+        return {
+            sku.name: sorted(offer.zones or [])
+            for sku in skus
+            for offer in sku.location_info or []
+            if offer.location.lower() == location.lower()
+        }
+
+
 class Azure(Cloud):
     """Ray describes every VM of the resource group for each question, and deletes in the background."""
 
@@ -194,6 +240,10 @@ class Azure(Cloud):
         super().__init__(provider)
         self.described: dict[str, tuple[float, Machine]] = {}
         self.launches = itertools.count()
+        # The VMs whose launch has answered before their deployment ended, and those that were never provided.
+        self.awaited: set[str] = set()
+        self.discarded: set[str] = set()
+        provider._get_zones_for_vm_size = AzureZones(provider).of
         module: Any = sys.modules[type(provider).__module__]
         # Ray ends a name with four random digits. Among some hundred VMs two would get the same name, and
         # the second deployment would take over the first VM.
@@ -216,14 +266,17 @@ class Azure(Cloud):
         return [vm for vm in vms if (vm.tags or {}).get(CLUSTER) == self.provider.cluster_name]
 
     def machines(self) -> dict[str, Machine]:
-        vms = self.vms()
+        discarded, vms = set(self.discarded), self.vms()
         with futures.ThreadPoolExecutor(8) as threads:
             answers = threads.map(lambda vm: (vm.name, self.describe(vm)), vms)
             found = {node: one for node, one in answers if one}
         # A machine is gone only when its disk, network card and address are, so `ostler down` waits for them.
         deletions = dict(self.provider.terminating_nodes)
         deleting = {node for node, deletion in deletions.items() if not deletion.done()}
-        self.described = {**{node: one for node, one in self.described.items() if node in deleting}, **found}
+        described = {**{node: one for node, one in self.described.items() if node in deleting}, **found}
+        # A refused launch has no machine. If its VM cannot be deleted, that is listed again so that Ostler ends it.
+        self.described = {node: one for node, one in described.items() if node not in deleting & self.discarded}
+        self.discarded -= discarded - deleting - {vm.name for vm in vms}
         return {node: machine for node, (_, machine) in self.described.items()}
 
     def describe(self, vm: Any) -> tuple[float, Machine] | None:
@@ -237,13 +290,50 @@ class Azure(Cloud):
                 raise
             # It is being created or deleted, and the next listing tells which.
             found = {"status": ""}
-        if found["status"].startswith("deallocat"):
+        if found["status"] == "running":
+            self.awaited.discard(vm.name)
+        elif vm.name in self.awaited and self.discard_if_failed(vm.name):
+            return None
+        # A stopped VM is none of Ostler's business, but one that a launch has left behind must be terminated.
+        if found["status"].startswith("deallocat") and not (TOKEN in vm.tags and self.failure(vm.name)):
             return None
         running = found["status"] == "running" and bool(found.get("internal_ip"))
         return time.monotonic(), Machine(dict(vm.tags), running, [found["internal_ip"]] if running else [])
 
     def find(self, token: str) -> str | None:
-        return next((vm.name for vm in self.vms() if vm.tags.get(TOKEN) == token), None)
+        names = (vm.name for vm in self.vms() if vm.tags.get(TOKEN) == token)
+        return next((name for name in names if name not in self.discarded), None)
+
+    def failure(self, node: str) -> ProvisioningError | None:
+        """Why a VM does not run, if Azure has given up on it. A VM may also fail and run all the same."""
+        group = self.provider.provider_config["resource_group"]
+        try:
+            vms = self.provider.compute_client.virtual_machines
+            statuses = vms.instance_view(resource_group_name=group, vm_name=node).as_dict()["statuses"]
+        except Exception as error:
+            if type(error).__name__ != "ResourceNotFoundError":
+                raise
+            return None
+        if any(status["code"] == "PowerState/running" for status in statuses):
+            return None
+        for status in statuses:
+            if status["code"].lower().startswith("provisioningstate/failed"):
+                code = status["code"].rsplit("/", 1)[1]
+                return ProvisioningError(code, status.get("message") or "Azure could not provide the VM")
+        return None
+
+    def discard_if_failed(self, node: str) -> ProvisioningError | None:
+        failure = self.failure(node)
+        if not failure:
+            self.awaited.add(node)
+            return None
+        self.awaited.discard(node)
+        self.discarded.add(node)
+        try:
+            self.terminate(node)
+        except Exception:
+            logging.getLogger(__name__).exception("cannot delete %s", node)
+        return failure
 
     def create(self, launch: Launch) -> list[str]:
         def zones_in_turn(*arguments: Any) -> Any:

@@ -253,6 +253,8 @@ async fn slow_operations_hold_up_neither_each_other_nor_the_listing() {
                 account.with(|state| state["machines"].as_object().expect("machines by id").clone());
             let in_zone = |zone| machines.values().filter(|machine| machine["zone"] == zone).count();
             assert_eq!(["1", "2", "3"].map(in_zone), [7; 3], "machines are spread over the zones");
+            let catalogues = account.with(|state| state["catalogues"].clone());
+            assert_eq!(catalogues, json!(["location eq 'westus2'"]), "one download serves all launches");
         }
     }
 }
@@ -287,6 +289,34 @@ async fn azure_deletes_the_disk_card_and_address_of_a_machine() {
     listed(&account.open("ours")).await;
     account.hold_operations(false);
     until("the parts are gone", || account.with(|state| state["parts"] == json!([]))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_vm_that_azure_cannot_allocate_is_a_refusal_and_is_deleted() {
+    let account = Account::azure();
+    let provider = account.open("ours");
+    let is_empty = || account.workers() == 0 && account.with(|state| state["parts"] == json!([]));
+    for (name, power) in [("without-power", None), ("deallocated", Some("deallocated"))] {
+        account.with(|state| state["allocation"] = json!({"code": "AllocationFailed", "power": power}));
+        let error = launch(&provider, &account.machine(name)).await.expect_err("there is no capacity");
+        assert!(
+            error.class == FailureClass::OutOfCapacity && error.message.contains("AllocationFailed"),
+            "{error:?}"
+        );
+        assert_eq!(listed(&provider).await, []);
+        until("the VM and its parts are gone", is_empty).await;
+    }
+
+    // A VM that runs is kept, whatever its deployment says.
+    account.with(|state| state["allocation"] = json!({"code": "OSProvisioningTimedOut", "power": "running"}));
+    let id = launch(&provider, &account.machine("slow")).await.expect("a machine");
+    assert_eq!(listed(&provider).await, std::slice::from_ref(&id));
+
+    // One whose failure no launch has seen is listed, so that Ostler terminates it.
+    let failure = json!({"code": "AllocationFailed", "power": "deallocated"});
+    account.with(|state| state["machines"][id.as_str()]["failure"] = failure);
+    let machines = account.open("ours").list().await.expect("a listing").instances;
+    assert_eq!(machines.iter().map(|machine| machine.phase).collect::<Vec<_>>(), [CloudPhase::Pending]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

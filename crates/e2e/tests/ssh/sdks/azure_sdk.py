@@ -1,4 +1,11 @@
-"""Azure: a deployment makes a VM with a disk, a network card and an address, each deleted by itself."""
+"""Azure: a deployment makes a VM with a disk, a network card and an address, each deleted by itself.
+
+Beside what all accounts have:
+
+- `allocation`: makes deployments fail after they have created the VM, which stays. It has the `code` of the
+  error, and the `power` state that the VM reports, if any.
+- `catalogues`: the filter of each request for the catalogue of VM sizes.
+"""
 
 from types import SimpleNamespace as Object
 
@@ -14,9 +21,9 @@ DeploymentMode = Object(incremental="Incremental")
 
 
 class HttpResponseError(Exception):
-    def __init__(self, code):
+    def __init__(self, code, details=()):
         super().__init__(f"({code}) The request was refused.")
-        self.error = Object(code=code)
+        self.error = Object(code=code, details=list(details))
 
 
 class ResourceNotFoundError(HttpResponseError):
@@ -59,8 +66,12 @@ class VirtualMachines:
         return vm(vm_name, read(vm_name))
 
     def instance_view(self, resource_group_name, vm_name):
-        power = "running" if read(vm_name)["running"] else "starting"
-        statuses = [{"code": "ProvisioningState/succeeded"}, {"code": f"PowerState/{power}"}]
+        machine = read(vm_name)
+        provisioning, power = "succeeded", "running" if machine["running"] else "starting"
+        if machine.get("failure"):
+            provisioning, power = f"failed/{machine['failure']['code']}", machine["failure"]["power"]
+        statuses = [{"code": f"ProvisioningState/{provisioning}"}]
+        statuses += [{"code": f"PowerState/{power}"}] if power else []
         return Object(as_dict=lambda: {"statuses": statuses})
 
     def begin_delete(self, resource_group_name, vm_name):
@@ -94,13 +105,21 @@ def deploy(resource_group_name, deployment_name, parameters):
     """As Ray's template does. A VM that has the name already is changed."""
     given = {key: one["value"] for key, one in parameters["properties"]["parameters"].items()}
     with request("create") as state:
+        failure = state.get("allocation")
         for index in range(given["vmCount"]):
             name, zones = f"{given['vmName']}{index}", given["zones"]
             if len(name) > 64:
                 raise HttpResponseError("InvalidParameter")
-            account.add(state, name, given["vmTags"], zone=zones[index % len(zones)])
+            account.add(state, name, given["vmTags"], zone=zones[index % len(zones)], failure=failure)
             state["parts"] += [f"{name}-{part}" for part in ("disk", "nic", "ip")]
-    return poller()
+
+    def wait(timeout=None):
+        account.wait_for_operation()
+        if failure:
+            cause = Object(code=failure["code"], details=[])
+            raise HttpResponseError("DeploymentFailed", [Object(code="ResourceDeploymentFailure", details=[cause])])
+
+    return Object(wait=wait)
 
 
 def validate(resource_group_name, deployment_name, parameters):
@@ -108,9 +127,18 @@ def validate(resource_group_name, deployment_name, parameters):
         return poller()
 
 
+def catalogue(*, filter=None):
+    """Each size has an entry for each region. Only a filter by location is supported."""
+    with account.opened() as state:
+        state.setdefault("catalogues", []).append(filter)
+    for size in ("Standard_B1s", "Standard_D2s_v3"):
+        for location, zones in {"westus": None, "westus2": ["3", "1", "2"], "eastus": ["1"]}.items():
+            if filter in (None, f"location eq '{location}'"):
+                yield Object(name=size, location_info=[Object(location=location, zones=zones)])
+
+
 def ComputeManagementClient(credential, subscription):
-    sku = Object(name="Standard_D2s_v3", location_info=[Object(location="westus2", zones=["1", "2", "3"])])
-    skus, disks = Object(list=lambda: [sku]), Object(begin_delete=delete_part)
+    skus, disks = Object(list=catalogue), Object(begin_delete=delete_part)
     return Object(virtual_machines=VirtualMachines(), resource_skus=skus, disks=disks)
 
 
