@@ -3,8 +3,10 @@
 
 use async_trait::async_trait;
 use ostler_config::{Configuration, Overrides, load};
+use ostler_console::ReadModel;
 use ostler_daemon::{
     Claims, Connect, Connected, Connections, DaemonError, Heartbeat, Options, Providers, RealOutside,
+    StatusStore,
 };
 use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, ProviderId, WorkloadId};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError};
@@ -14,7 +16,7 @@ use ostler_workload_polars::proto::{self, scaling_service_client::ScalingService
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::{oneshot, watch};
 use tonic::transport::{Channel, Endpoint};
@@ -123,6 +125,7 @@ impl Connect for Outside {
 struct Daemon {
     rest: SocketAddr,
     grpc: SocketAddr,
+    status: Arc<OnceLock<Arc<StatusStore>>>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
@@ -150,6 +153,8 @@ providers: {{here: {{type: process, command: 'true'}}}}
         let outside = Outside(RealOutside::default(), provider.clone());
         let (path, rescue) = (dir.join("s.db"), dir.join("rescue"));
         let (stop, stopped) = oneshot::channel::<()>();
+        let status = Arc::new(OnceLock::new());
+        let shared = status.clone();
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
             runtime.expect("a runtime").block_on(async {
@@ -164,10 +169,11 @@ providers: {{here: {{type: process, command: 'true'}}}}
                 let options =
                     Options { connections, store, term, lease, claims, heartbeat, reloads, record, rescue };
                 let shutdown = async { drop(stopped.await) };
-                ostler_daemon::run(options, drop, shutdown).await.expect("it runs to its end");
+                let ready = |status| drop(shared.set(status));
+                ostler_daemon::run(options, ready, shutdown).await.expect("it runs to its end");
             });
         });
-        Self { rest, grpc, stop: Some(stop), thread: Some(thread) }
+        Self { rest, grpc, status, stop: Some(stop), thread: Some(thread) }
     }
 
     async fn rest(&self, method: &str, path: &str, body: &str) -> (u16, String) {
@@ -204,6 +210,18 @@ providers: {{here: {{type: process, command: 'true'}}}}
         let first = tokio::time::timeout(WITHIN, stream.into_inner().message()).await.expect("at once");
         assert!(first.expect("no error").is_some());
         (number("desired"), number("available"))
+    }
+
+    /// Waits until it has made so many further plans.
+    async fn plans(&self, count: usize) {
+        let newest = || Some(self.status.get()?.status().workloads.pop()?.report?.at);
+        for _ in 0..count {
+            let (before, begun) = (newest(), Instant::now());
+            while newest() == before {
+                assert!(begun.elapsed() < PATIENCE, "it plans no more");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
     }
 
     async fn until_shown(&self, client: &mut ScalingServiceClient<Channel>, wanted: (u64, u64)) {
@@ -308,8 +326,8 @@ async fn a_provider_that_chooses_itself_is_not_asked_to_spare_anybody() {
         let status = client.scale_to(request).await.expect_err("refused");
         assert_eq!(status.code(), tonic::Code::FailedPrecondition, "{status}");
     }
-    // Time for a plan and a look.
-    tokio::time::sleep(Duration::from_millis(1500)).await;
+    // The first may have begun before the requests, and the third sees what the second has done.
+    daemon.plans(3).await;
     assert_eq!(daemon.shown(&mut client).await, (3, 3));
     assert_eq!(provider.names(), names);
     // More may be asked for with somebody kept, and less with nobody.

@@ -114,13 +114,26 @@ async fn the_lease_of_a_loop_that_hangs_ends() {
         let (dir, lease) = (tempfile::tempdir().expect("a directory"), Millis(300));
         let mut store = Disk::default();
         let (renewed, term) = (store.renewed.clone(), acquire(&mut store, lease).await.expect("it is free"));
-        let (sender, _inputs) = mpsc::channel(8);
+        let (sender, mut inputs) = mpsc::channel(8);
         let status = status(dir.path());
         let store = Box::new(store);
         let started =
             StoreWriter::start(store, term, lease, Claims::default(), heartbeat.clone(), status, sender);
-        tokio::time::sleep(Duration::from_millis(3 * lease.0)).await;
+        let writer = started.expect("it starts").0;
+        if hangs {
+            // The thread considers a renewal after each job, and one is due by the second.
+            for pause in [0, lease.0] {
+                tokio::time::sleep(Duration::from_millis(pause)).await;
+                writer.load("w".into());
+                inputs.recv().await.expect("the records");
+            }
+        } else {
+            let deadline = Instant::now() + Duration::from_secs(60);
+            while !renewed.load(Ordering::Relaxed) && Instant::now() < deadline {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+        writer.stop();
         assert_eq!((renewed.load(Ordering::Relaxed), heartbeat.hangs_for().is_some()), (!hangs, hangs));
-        started.expect("it starts").0.stop();
     }
 }

@@ -3,8 +3,12 @@
 use crate::faults::about_to_drain;
 use crate::make::{Deployment, Pool};
 use crate::ostler::Ostler;
-use crate::watch::is_marked;
-use crate::world::World;
+use crate::watch::{Seen, is_marked, node_of};
+use crate::world::{PATIENCE, World};
+use ostler_kube_client::Connection;
+use ostler_model::{NodeId, Timestamp};
+use ostler_store::Store;
+use ostler_store_kubernetes::KubernetesStore;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -98,10 +102,17 @@ async fn one_that_slept_over_its_term_does_nothing_more() {
     world.finish(&[]).await;
 }
 
+/// The timer of a node, as the store in the cluster has it.
+fn unneeded_since(world: &World, node: &NodeId) -> Option<Timestamp> {
+    let connection = Connection { kubeconfig: Some(world.lab.kubeconfig().to_owned()), context: None };
+    let store = KubernetesStore::open(&connection, &world.namespace, "ostler", 1000).expect("it opens");
+    let text = store.load(&"prod".into()).expect("it can be read").memory?;
+    ostler_wire::memory_from_text(&text).expect("a memory").kube.unneeded_since.get(node).copied()
+}
+
 /// What the leader knew is not lost with it: how long a node has been unneeded, and that a pool is refused.
 #[tokio::test(flavor = "multi_thread")]
 async fn timers_and_refusals_survive_the_leader() {
-    const UNNEEDED: Duration = Duration::from_secs(20);
     let refused = Pool::of("refused", 2)
         .with("price", json!(0.01))
         .with("template", json!({"refuse": "out_of_capacity"}));
@@ -122,13 +133,26 @@ async fn timers_and_refusals_survive_the_leader() {
     assert!(refused > 0, "{}", world.report());
     world.scale("web", 1).await;
     world.until("a node is unneeded", |seen| seen.app("web").len() == 1).await;
-    tokio::time::sleep(UNNEEDED / 2).await;
+    let is_empty = |seen: &Seen, node: &str| seen.app("web").iter().all(|pod| node_of(pod) != Some(node));
+    let node = world.see(|seen| seen.nodes.keys().find(|node| is_empty(seen, node)).cloned());
+    let node = NodeId::from(node.expect("an empty node").as_str());
+    let deadline = Instant::now() + PATIENCE;
+    while unneeded_since(&world, &node).is_none() {
+        assert!(Instant::now() < deadline, "its timer is not stored\n{}", world.report());
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
     first.kill();
     world.say("the first is dead");
+    let since = unneeded_since(&world, &node);
     world.ostler.until_said(LEADS).await;
-    let leads = Instant::now();
-    world.until("the unneeded node goes", |seen| seen.pool("good").len() == 1).await;
-    assert!(leads.elapsed() < UNNEEDED * 3 / 4, "its time began anew: {:?}", leads.elapsed());
+    // A timer that began anew would be in the store for 20 s.
+    let deadline = Instant::now() + PATIENCE;
+    while world.see(|seen| seen.pool("good").len()) > 1 {
+        let now = unneeded_since(&world, &node);
+        assert!(now.is_none() || now == since, "its time began anew: {now:?} after {since:?}");
+        assert!(Instant::now() < deadline, "the unneeded node stays\n{}", world.report());
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
     world.scale("web", 2).await;
     world.until("the second pod runs again", |seen| seen.running("web") == 2).await;
     assert_eq!(refusals(&world), refused, "the refusal was forgotten\n{}", world.report());

@@ -2,10 +2,11 @@
 
 use crate::make::{Deployment, Pool};
 use crate::watch::{Seen, node_of, taints};
-use crate::world::World;
+use crate::world::{PATIENCE, World};
 use kube::ResourceExt;
-use serde_json::json;
-use std::time::Duration;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 /// They fit on two nodes only if the scheduler pairs them in the right way.
 #[tokio::test(flavor = "multi_thread")]
@@ -15,9 +16,21 @@ async fn four_steady_pods_stop_moving() {
         world.deploy(Deployment::of(name, replicas, cpu)).await;
     }
     let runs = |seen: &Seen| (seen.running("api"), seen.running("db"), seen.running("search")) == (1, 2, 1);
-    // A node goes after two seconds.
-    let rests = |seen: &Seen| seen.nodes_changed.is_some_and(|at| at.elapsed() > Duration::from_secs(10));
-    world.until("all run, and no node changes", |seen| runs(seen) && rests(seen)).await;
+    // A node goes after two seconds. Ostler has settled once it has planned ten times, over ten seconds, and nothing has changed.
+    let (mut changed, mut plans, deadline) = (None, BTreeSet::<u64>::new(), Instant::now() + PATIENCE);
+    while plans.len() < 10
+        || plans.first().zip(plans.last()).is_some_and(|(first, last)| last - first < 10_000)
+    {
+        assert!(Instant::now() < deadline, "it does not settle\n{}", world.report());
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let (all_run, now) = world.see(|seen| (runs(seen), seen.nodes_changed));
+        if !all_run || std::mem::replace(&mut changed, now) != now {
+            plans.clear();
+        } else if let Ok(status) = world.ostler.get("/api/v1/status") {
+            let status: Value = serde_json::from_str(&status).expect("it is JSON");
+            plans.extend(status["workloads"][0]["report"]["at"].as_u64());
+        }
+    }
     assert!(world.see(|seen| seen.pool("general").len()) <= 3, "{}", world.report());
     world.finish(&[]).await;
 }

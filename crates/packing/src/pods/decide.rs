@@ -10,6 +10,11 @@ use ostler_model::LaunchCause;
 
 /// Which nodes should exist for these pods. The same for any order of the lists, but for the order of the pools.
 pub fn decide(problem: &Problem<'_>) -> Decision {
+    decide_and_count(problem).0
+}
+
+/// Also counts how often a pod was checked against a node, which measures the work without a clock.
+pub fn decide_and_count(problem: &Problem<'_>) -> (Decision, u64) {
     let shapes = scale_up::shapes(problem);
     let (mut sim, grown) = scale_up::grow_whole(problem, &shapes);
     let mut launches: BTreeMap<_, u64> = BTreeMap::new();
@@ -33,7 +38,7 @@ pub fn decide(problem: &Problem<'_>) -> Decision {
     if let Some(purchase) = grown.purchase {
         purchase.quote(problem, &mut decision);
     }
-    decision
+    (decision, sim.ledger.checks.get())
 }
 
 /// Machines of an older configuration go also where their pool is at its minimum, and others follow at once.

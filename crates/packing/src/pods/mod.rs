@@ -18,4 +18,4 @@ mod scale_up;
 mod simulation;
 
 pub use binpack::floor;
-pub use decide::decide;
+pub use decide::{decide, decide_and_count};

@@ -1,6 +1,7 @@
 //! Callers that are slow, greedy or silent, and what they cost the others.
 
 use super::common::{JSON, Served, client, serve};
+use super::frozen::frozen;
 use axum::http::Request;
 use ostler_testkit::polars::client::http;
 use ostler_workload::Outcome;
@@ -8,6 +9,7 @@ use ostler_workload_polars::proto;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 use tonic::transport::{Channel, Endpoint};
 use tower::{Service, ServiceExt};
 
@@ -28,10 +30,9 @@ async fn until_closed(mut stream: TcpStream) -> (String, Duration) {
     (String::from_utf8_lossy(&said).into_owned(), begun.elapsed())
 }
 
+/// It answers without waiting for anybody's time to run out.
 async fn is_well(served: &Served) {
-    let begun = Instant::now();
-    assert_eq!(http(served.rest, "GET", "/scale_config", "", "").await.expect("an answer").0, 200);
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
+    assert_eq!(frozen(http(served.rest, "GET", "/scale_config", "", "")).await.expect("an answer").0, 200);
 }
 
 #[tokio::test]
@@ -77,24 +78,34 @@ async fn who_says_nothing_or_never_ends_a_head_is_let_go() {
     is_well(&served).await;
 }
 
+/// How many requests may be on their way.
+const PLACES: usize = 32;
 const SLOW: &str = "POST /scale_to HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 100\r\n\r\n{";
 
 /// As many may be on their way as there are places; the next is told to come again, over REST with 429.
 #[tokio::test]
 async fn slow_bodies_take_all_places_and_give_them_back() {
     let served = serve(Outcome::Accepted, |_| {});
-    let mut slow = Vec::new();
-    for _ in 0..32 {
-        slow.push(connected(&served, SLOW).await);
-    }
     let ask =
         async || http(served.rest, "POST", "/scale_to", JSON, r#"{"amount": 1}"#).await.expect("an answer").0;
+    let mut slow = JoinSet::new();
+    frozen(async {
+        for _ in 0..=PLACES {
+            let stream = connected(&served, SLOW).await;
+            slow.spawn(async { stream.peek(&mut [0]).await.map(|_| stream) });
+        }
+        // Once one of them is refused, the others have all places.
+        let mut refused = slow.join_next().await.expect("one of them").expect("no panic").expect("an answer");
+        let mut status = [0; 12];
+        refused.read_exact(&mut status).await.expect("a status");
+        assert_eq!(&status, b"HTTP/1.1 429");
+        assert_eq!(ask().await, 429);
+        assert_eq!(http(served.rest, "GET", "/scale_config", "", "").await.expect("an answer").0, 200);
+    })
+    .await;
+    let next = tokio::time::timeout(PATIENCE, slow.join_next()).await.expect("their time runs out");
+    let (said, _) = until_closed(next.expect("one of them").expect("no panic").expect("an answer")).await;
     let begun = Instant::now();
-    while ask().await != 429 {
-        assert!(begun.elapsed() < Duration::from_secs(4), "there is room for more");
-    }
-    is_well(&served).await;
-    let (said, _) = until_closed(slow.pop().expect("32 of them")).await;
     assert!(said.starts_with("HTTP/1.1 408") && said.contains("OSTLER-L028"), "{said}");
     while ask().await != 204 {
         assert!(begun.elapsed() < PATIENCE, "the places do not come back");
@@ -123,28 +134,22 @@ async fn the_same_over_grpc() {
     let served = serve(Outcome::Accepted, |_| {});
     let endpoint = Endpoint::from_shared(format!("http://{}", served.grpc)).expect("a URI");
     let channel = endpoint.connect().await.expect("it listens");
-    let slow: Vec<_> = (0..32).map(|_| tokio::spawn(endless(channel.clone()))).collect();
     let mut client = client(served.grpc).await;
     let request = || proto::ScaleToRequest { amount: 1, ..Default::default() };
-    let begun = Instant::now();
-    let refused = loop {
-        match client.scale_to(request()).await {
-            Ok(_) => assert!(begun.elapsed() < Duration::from_secs(4), "there is room for more"),
-            Err(status) => break status,
+    let mut slow = JoinSet::new();
+    frozen(async {
+        for _ in 0..=PLACES {
+            slow.spawn(endless(channel.clone()));
         }
-    };
-    assert_eq!(refused.code(), tonic::Code::Unavailable);
-    // The others are not touched by it.
-    client.scale_config(proto::ScaleConfigRequest {}).await.expect("a stream");
-    let ends = tokio::time::timeout(PATIENCE, async {
-        let mut ends = Vec::new();
-        for slow in slow {
-            ends.push(slow.await.expect("no panic"));
-        }
-        ends
-    });
-    let ends = ends.await.expect("they end");
-    let wrong = ends.iter().filter(|end| *end != DEADLINE_EXCEEDED && *end != UNAVAILABLE).count();
-    assert!(wrong == 0 && ends.iter().any(|end| end == DEADLINE_EXCEEDED), "{ends:?}");
+        // Once one of them is refused, the others have all places.
+        assert_eq!(slow.join_next().await.expect("one of them").expect("no panic"), UNAVAILABLE);
+        let refused = client.scale_to(request()).await.expect_err("there is no room");
+        assert_eq!(refused.code(), tonic::Code::Unavailable);
+        // The others are not touched by it.
+        client.scale_config(proto::ScaleConfigRequest {}).await.expect("a stream");
+    })
+    .await;
+    let ends = tokio::time::timeout(PATIENCE, slow.join_all()).await.expect("they end");
+    assert_eq!(ends, [DEADLINE_EXCEEDED; PLACES]);
     client.scale_to(request()).await.expect("there is room again");
 }

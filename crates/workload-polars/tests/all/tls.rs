@@ -1,6 +1,7 @@
 //! The service by TLS.
 
 use super::common::{Served, config, free, serve};
+use super::frozen::frozen;
 use ostler_http::{Followed, TlsFiles, Token};
 use ostler_testkit::polars::client::http;
 use ostler_workload::Outcome;
@@ -187,19 +188,21 @@ async fn slow_handshakes_end() {
     let ca = Authority::new();
     let files = Files::of(&ca.issues("localhost"), None);
     let served = served(&files);
-    let begun = Instant::now();
-    let mut slow = Vec::new();
-    for n in 0..200 {
-        let mut stream = TcpStream::connect(served.rest).await.expect("it listens");
-        if n % 2 == 0 {
-            stream.write_all(&[22, 3, 1, 2, 0, 1]).await.expect("the beginning of a greeting");
+    let begun = tokio::time::Instant::now();
+    let slow = frozen(async {
+        let mut slow = Vec::new();
+        for n in 0..200 {
+            let mut stream = TcpStream::connect(served.rest).await.expect("it listens");
+            if n % 2 == 0 {
+                stream.write_all(&[22, 3, 1, 2, 0, 1]).await.expect("the beginning of a greeting");
+            }
+            slow.push(stream);
         }
-        slow.push(stream);
-    }
-    let answer = get(served.rest, &ca.connector(None, b"http/1.1")).await.expect("an answer");
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-    assert!(begun.elapsed() < Duration::from_secs(3), "after {:?}", begun.elapsed());
-    for mut stream in slow {
+        let answer = get(served.rest, &ca.connector(None, b"http/1.1")).await.expect("an answer");
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        slow
+    });
+    for mut stream in slow.await {
         let ended = tokio::time::timeout(Duration::from_secs(10), stream.read(&mut [0; 64])).await;
         assert!(matches!(ended.expect("it is closed"), Ok(0) | Err(_)));
     }

@@ -85,6 +85,7 @@ impl<'a> Ledger<'a> {
     }
 
     fn question(&self, number: u32, at: NodeIx) -> Result<Question<'_, 'a>, No> {
+        self.checks.set(self.checks.get() + 1);
         let (Some(spec), Some(kind)) = (self.spec(number), self.kind(number)) else {
             return Err(No::UnknownSpec);
         };

@@ -35,6 +35,7 @@ pub(crate) fn ledger<'a>(cluster: &'a Cluster, off: Off, extra: &'a [PodSpec]) -
         capacity: Vec::new(),
         nominations: Vec::new(),
         log: Vec::new(),
+        checks: core::cell::Cell::new(0),
         specs,
     };
     ledger.find_plain();

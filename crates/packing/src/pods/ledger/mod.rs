@@ -68,6 +68,8 @@ pub struct Ledger<'a> {
     capacity: Vec<i64>,
     nominations: Vec<Nomination>,
     log: Vec<moves::Op>,
+    /// How often a pod has been checked against a node.
+    pub(super) checks: core::cell::Cell<u64>,
 }
 
 /// The scheduler means to place a waiting pod on a node once others have left it.

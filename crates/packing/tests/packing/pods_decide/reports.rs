@@ -6,9 +6,8 @@ use super::laws::{hold, is_quiet};
 use super::world::{NOW, World};
 use expect_test::expect;
 use ostler_model::Millis;
-use ostler_packing::pods::decide;
+use ostler_packing::pods::{decide, decide_and_count};
 use std::fmt::Write;
-use std::time::{Duration, Instant};
 
 #[test]
 fn a_broken_node_of_nobody_stops_no_pool() {
@@ -352,9 +351,9 @@ fn a_node_takes_so_many_volumes() {
 fn identical_hopeless_pods_are_decided_once() {
     let text = "pool n cpu=4 mem=16 max=0\npods 15000 web cpu=1 mem=1";
     let world = World::of(text);
-    let start = Instant::now();
-    let decision = decide(&world.problem());
-    assert!(start.elapsed() < Duration::from_secs(1));
+    let (decision, checks) = decide_and_count(&world.problem());
+    let (_, for_one) = decide_and_count(&World::of(&text.replace("15000", "1")).problem());
+    assert!(for_one > 0 && checks == for_one, "{checks} checks, and {for_one} for one pod");
     assert_eq!(decision.unplaced.len(), 1);
     assert_eq!(decision.unplaced[0].count, 15000);
     let raised = World::of(&text.replace("max=0", "max=10"));
