@@ -100,12 +100,10 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
         store = take_store => store?,
         () = &mut shutdown => return Ok(Exit::Done),
     };
-    if take_over {
-        let workers = ostler_daemon::take_over(&configuration).await.map_err(trouble)?;
-        tracing::info!(workers, "took over from Ray's autoscaler");
-    }
     let connections =
         Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
+    let takeover =
+        ostler_daemon::Takeover::begin(connections.clone(), &*store, take_over).await.map_err(trouble)?;
     let options = Options {
         connections,
         store,
@@ -131,6 +129,7 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
             tracing::info!(api = %format!("http://{address}"), store = %store_path.display(), "Ostler is running");
             status.set_adopt_options(adopt_options);
             last_status = Some(status.clone());
+            tokio::spawn(takeover.follow(status.clone()));
             standby.lead(status);
             notify_ready();
         },

@@ -1,6 +1,7 @@
 //! `ostler start` and `ostler stop`: Ostler in the background, in the place of Ray's own autoscaler, and the way back.
 
 mod monitor;
+mod notices;
 
 use crate::args::RunArgs;
 use crate::configuration::{ConfigurationArgs, Files};
@@ -50,6 +51,7 @@ pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
             .map_or_else(|error| error.to_string(), |_| "Ray's autoscaler runs again".to_owned()));
     }
     out.line(&format!("Ostler is running (process {}), with its log in {}", started?, log.display()))?;
+    out.lines(notices::first(&configuration))?;
     Ok(Exit::Done)
 }
 

@@ -4,7 +4,7 @@
 use crate::clock::now;
 use crate::error::DaemonError;
 use crate::sources::within;
-use ostler_config::{Configuration, WorkloadKind};
+use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeKind, Observed, ProviderId, Timestamp,
@@ -21,20 +21,27 @@ use std::collections::BTreeMap;
 /// # Errors
 /// [`DaemonError::Unusable`] if the cluster cannot be seen.
 pub async fn look(configuration: &Configuration) -> Result<Snapshot, DaemonError> {
-    let workload = configuration.workloads.first();
-    let Some((workload, WorkloadKind::Ray(ray))) = workload.map(|workload| (workload, &workload.kind)) else {
-        return Err(DaemonError::Unusable(
-            "`ostler snapshot` supports Ray clusters only [OSTLER-D012]".to_owned(),
-        ));
-    };
-    let (client, _) = crate::connect::ray_client(&workload.id, ray, configuration)?;
-    let client = ostler_workload_ray::Config { enable_v2: false, metrics_address: None, ..client };
+    let workload = configuration.workloads.first().ok_or_else(not_ray)?;
     let at = now();
-    let seen = within(configuration.deadlines.observe, RayWorkload::new(client).observe()).await;
-    let state =
-        seen.map_err(|failure| DaemonError::Unusable(format!("workload {}: {failure}", workload.id)))?;
+    let state = observe_ray(configuration, workload).await?;
     let pools = workload.pools.iter().map(|pool| pool.pool.clone()).collect();
     Ok(snapshot(&workload.id, workload.policy.clone(), pools, state, at))
+}
+
+/// Observes a Ray cluster once, over a connection of its own.
+pub(crate) async fn observe_ray(
+    configuration: &Configuration,
+    workload: &WorkloadConfig,
+) -> Result<WorkloadState, DaemonError> {
+    let WorkloadKind::Ray(ray) = &workload.kind else { return Err(not_ray()) };
+    let (client, _) = crate::connect::ray_client(&workload.id, ray, configuration)?;
+    let client = ostler_workload_ray::Config { enable_v2: false, metrics_address: None, ..client };
+    let seen = within(configuration.deadlines.observe, RayWorkload::new(client).observe()).await;
+    seen.map_err(|failure| DaemonError::Unusable(format!("workload {}: {failure}", workload.id)))
+}
+
+fn not_ray() -> DaemonError {
+    DaemonError::Unusable("`ostler snapshot` supports Ray clusters only [OSTLER-D012]".to_owned())
 }
 
 fn snapshot(

@@ -1,51 +1,205 @@
-//! Makes the workers of Ray's own autoscaler Ostler's, without touching what runs on them.
+//! Makes the workers that a Ray cluster has already Ostler's, without touching what runs on them.
 //!
-//! Each gets the tags of a launch, under a name that ends with the mark of the cluster. That is proof of ownership, so the first plan
-//! gives it a record like any machine that Ostler finds again.
+//! Each gets the tags of a launch, under a name that ends with the mark of the cluster. That is proof of ownership, so the next plan
+//! gives it a record like any machine that Ostler finds again. Workers on listed hosts are always taken over, because the configuration
+//! gives those hosts to Ostler. Machines of a cloud are taken over only on request, at the switch from Ray's autoscaler.
 
 use crate::clock::now;
-use crate::connections::served;
+use crate::connections::{Connections, served};
 use crate::error::DaemonError;
+use crate::inventory::Inventory;
 use crate::logins;
-use ostler_config::{Configuration, ProviderConfig};
-use ostler_model::{ClusterMark, InstanceId};
-use ostler_provider::Provider;
+use crate::look::observe_ray;
+use crate::status_store::StatusStore;
+use ostler_config::{Configuration, ProviderConfig, WorkloadConfig, WorkloadKind};
+use ostler_console::ReadModel;
+use ostler_model::{CloudId, ClusterMark, InstanceId, Node, ProviderId};
+use ostler_provider::{Provider, ProviderError};
+use ostler_provider_ray::RayNodesProvider;
+use ostler_provider_ssh::{RayCluster, SshProvider};
+use ostler_store::Store;
+use std::any::Any;
+use std::collections::BTreeSet;
 use std::error::Error;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-/// Takes over the workers of the configuration's Ray cluster, and returns how many were new to Ostler.
-///
-/// # Errors
-/// [`DaemonError::Unusable`] if the cluster or its provider does not answer.
-pub async fn take_over(configuration: &Configuration) -> Result<usize, DaemonError> {
-    workers(configuration).await.map_err(|error| {
-        DaemonError::Unusable(format!(
-            "cannot take over the workers of Ray's autoscaler: {error} [OSTLER-D031]"
-        ))
-    })
+/// A request of Ray's autoscaler outlives it. Ray itself waits this long for a machine.
+const SWITCH_LASTS: Duration = Duration::from_secs(15 * 60);
+/// The pause between two searches for workers to take over.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Takes over workers, before Ostler's first plan and while it runs.
+#[derive(Debug)]
+pub struct Takeover {
+    connections: Arc<Connections>,
+    /// When the switch from Ray's autoscaler began, if it was asked for.
+    switched_at: Option<Instant>,
+    /// The machines that had no proof of ownership then. If Ostler launches one later, that is another Ostler which still runs.
+    earlier: BTreeSet<CloudId>,
+    names: u64,
 }
 
-async fn workers(configuration: &Configuration) -> Result<usize, Box<dyn Error>> {
-    let observed = crate::look(configuration).await?.state;
-    let state = observed.and_then(|observed| observed.result.ok()).unwrap_or_default();
-    let (mark, seed, mut serial) = (ClusterMark::of(&state.session), (now().0 / 1000) as u32, 0);
-    let mut name = || {
-        serial += 1;
-        InstanceId::new(format!("i-{seed:08x}-{serial}-{mark}"))
-    };
-    let mut count = 0;
-    for (id, provider) in &configuration.providers {
-        let pools = served(configuration, id);
-        match provider {
-            ProviderConfig::Ray(config) => {
-                let provider = logins::ray_provider(config, true)?;
-                provider.configure(&pools)?;
-                count += provider.take_over(&mut name).await?;
-            }
-            ProviderConfig::Ssh(config) => {
-                count += logins::ssh_provider(config)?.take_over(&pools, &state.nodes, &mut name).await?;
-            }
-            _ => {}
+/// A Ray cluster as it was last observed.
+struct Cluster<'a> {
+    workload: &'a WorkloadConfig,
+    session: &'a str,
+    nodes: &'a [Node],
+    /// Whether its cloud may have machines to take over.
+    has_unowned: bool,
+}
+
+impl Takeover {
+    /// Takes over the workers that are there now. `is_switch`: also those in a cloud.
+    ///
+    /// # Errors
+    /// [`DaemonError::Unusable`] if this is the switch, and the cluster or its provider does not answer.
+    pub async fn begin(
+        connections: Arc<Connections>,
+        store: &dyn Store,
+        is_switch: bool,
+    ) -> Result<Self, DaemonError> {
+        let switched_at = is_switch.then(Instant::now);
+        let mut this = Self { connections, switched_at, earlier: BTreeSet::new(), names: 0 };
+        match this.first(store).await {
+            Err(error) if is_switch => Err(DaemonError::Unusable(format!(
+                "cannot take over the workers of Ray's autoscaler: {error} [OSTLER-D031]"
+            ))),
+            // Ostler may start before its cluster does.
+            _ => Ok(this),
         }
     }
-    Ok(count)
+
+    /// Takes over the workers that appear later, for as long as Ostler runs.
+    pub async fn follow(mut self, status: Arc<StatusStore>) {
+        loop {
+            tokio::time::sleep(PAUSE).await;
+            let Some(config) = self.connections.config() else { continue };
+            let workloads = self.workloads(&config);
+            if workloads.is_empty() {
+                continue;
+            }
+            for seen in status.status().workloads.into_iter().filter(|seen| seen.failure.is_none()) {
+                let workload = workloads.iter().find(|workload| workload.id == seen.workload);
+                let Some((workload, report)) = workload.zip(seen.report) else { continue };
+                let nodes: Vec<Node> = seen.nodes.into_iter().map(|line| line.node).collect();
+                let has_unowned = !report.unowned.is_empty();
+                if has_unowned {
+                    self.earlier.retain(|id| report.unowned.iter().any(|machine| machine.cloud == *id));
+                }
+                let cluster = Cluster { workload, session: &seen.session, nodes: &nodes, has_unowned };
+                if let Err(error) = self.take(&config, &cluster).await {
+                    tracing::warn!(%error, "cannot take over workers, trying again");
+                }
+            }
+        }
+    }
+
+    async fn first(&mut self, store: &dyn Store) -> Result<(), Box<dyn Error>> {
+        let Some(config) = self.connections.config() else { return Ok(()) };
+        let has_cloud = config.providers.values().any(|provider| matches!(provider, ProviderConfig::Ray(_)));
+        if self.is_switching() && has_cloud {
+            let unowned = Inventory::take(store, &self.connections).await?.unowned();
+            self.earlier = unowned.into_iter().map(|(_, machine)| machine.cloud).collect();
+        }
+        for workload in self.workloads(&config) {
+            let state = observe_ray(&config, workload).await?;
+            let cluster =
+                Cluster { workload, session: &state.session, nodes: &state.nodes, has_unowned: true };
+            self.take(&config, &cluster).await?;
+        }
+        Ok(())
+    }
+
+    fn is_switching(&self) -> bool {
+        self.switched_at.is_some_and(|at| at.elapsed() < SWITCH_LASTS)
+    }
+
+    /// The Ray clusters that may have workers to take over.
+    fn workloads<'c>(&self, config: &'c Configuration) -> Vec<&'c WorkloadConfig> {
+        let has_hosts = |workload: &WorkloadConfig| {
+            let mut providers =
+                workload.pools.iter().filter_map(|pool| config.providers.get(&pool.pool.provider));
+            providers.any(|provider| matches!(provider, ProviderConfig::Ssh(_)))
+        };
+        ray_workloads(config).filter(|workload| self.is_switching() || has_hosts(workload)).collect()
+    }
+
+    async fn take(&mut self, config: &Configuration, cluster: &Cluster<'_>) -> Result<(), ProviderError> {
+        if cluster.session.is_empty() && cluster.nodes.is_empty() {
+            return Ok(());
+        }
+        let (mark, seed, is_switching) =
+            (ClusterMark::of(cluster.session), now().0 / 1000, self.is_switching());
+        let mut workers = 0;
+        for id in config.providers.keys() {
+            let Some(provider) = self.provider(cluster.workload, id) else { continue };
+            let name = || {
+                self.names += 1;
+                InstanceId::new(format!("i-{:08x}-{}-{mark}", seed as u32, self.names))
+            };
+            if let Some(hosts) = provider.downcast_ref::<SshProvider>() {
+                let mut on_hosts = on_hosts(config, cluster.workload, id, cluster.nodes);
+                if is_switching {
+                    on_hosts.maximums.clear();
+                }
+                workers += hosts.take_over(&on_hosts, name).await?;
+            } else if let Some(cloud) = provider.downcast_ref::<RayNodesProvider>()
+                && is_switching
+                && cluster.has_unowned
+            {
+                let taken = cloud.take_over(cluster.nodes, &self.earlier, name).await?;
+                self.earlier.retain(|id| !taken.contains(id));
+                workers += taken.len();
+            }
+        }
+        if workers > 0 {
+            tracing::info!(workload = %cluster.workload.id, workers, "took over workers");
+        }
+        Ok(())
+    }
+
+    /// The running provider of this name, if the workload uses it.
+    fn provider(&self, workload: &WorkloadConfig, id: &ProviderId) -> Option<Arc<dyn Any + Send + Sync>> {
+        let pool = workload.pools.iter().find(|pool| pool.pool.provider == *id)?;
+        Some(self.connections.launch_context(&workload.id, &pool.pool.id)?.provider)
+    }
+}
+
+/// For `ostler check --live`: the listed hosts that Ostler would leave alone, because somebody else's worker runs there.
+pub async fn skipped_hosts(config: &Configuration) -> Vec<String> {
+    let mut skipped = Vec::new();
+    for (id, provider) in &config.providers {
+        // The rest of the check reports a provider or a cluster that cannot be used.
+        let ProviderConfig::Ssh(hosts) = provider else { continue };
+        let Ok(provider) = logins::ssh_provider(hosts) else { continue };
+        if provider.configure(&served(config, id)).is_err() {
+            continue;
+        }
+        let mut clusters = Vec::new();
+        for workload in ray_workloads(config) {
+            if let Ok(state) = observe_ray(config, workload).await {
+                clusters.push(on_hosts(config, workload, id, &state.nodes));
+            }
+        }
+        skipped.extend(provider.skipped(&clusters).await);
+    }
+    skipped
+}
+
+fn ray_workloads(config: &Configuration) -> impl Iterator<Item = &WorkloadConfig> {
+    config.workloads.iter().filter(|workload| matches!(workload.kind, WorkloadKind::Ray(_)))
+}
+
+fn on_hosts(
+    config: &Configuration,
+    workload: &WorkloadConfig,
+    id: &ProviderId,
+    nodes: &[Node],
+) -> RayCluster {
+    RayCluster {
+        pools: served(config, id).into_iter().filter(|pool| pool.workload == workload.id).collect(),
+        maximums: workload.pools.iter().map(|pool| (pool.pool.id.clone(), pool.pool.max)).collect(),
+        nodes: nodes.to_vec(),
+    }
 }

@@ -80,6 +80,18 @@ impl Installer {
     /// # Errors
     /// Those of [`Ssh::run`]; `OSTLER-P725`: a command failed three times.
     pub async fn install(&self, job: &Job<'_>) -> Result<(), ProviderError> {
+        self.install_if(job, || std::future::ready(Ok(()))).await
+    }
+
+    /// The same on a host that others may use too: each step runs only if `may_go_on` succeeds right before it.
+    ///
+    /// # Errors
+    /// As [`install`](Self::install).
+    pub async fn install_if<F: Future<Output = Result<(), ProviderError>>>(
+        &self,
+        job: &Job<'_>,
+        may_go_on: impl Fn() -> F,
+    ) -> Result<(), ProviderError> {
         let _end = Progress(self, job.id);
         self.say(job.id, "waiting for an installation that began before Ostler's restart");
         let log = self.log(job.id).await?;
@@ -90,7 +102,7 @@ impl Installer {
         }
         for step in job.recipe.steps(&name, job.cluster, job.variables) {
             self.say(job.id, &step.title);
-            self.take(job, &step, &log).await?;
+            self.take(job, &step, &log, &may_go_on).await?;
         }
         Ok(())
     }
@@ -150,10 +162,20 @@ impl Installer {
         }
     }
 
-    async fn take(&self, job: &Job<'_>, step: &Step, log: &File) -> Result<(), ProviderError> {
+    async fn take<F: Future<Output = Result<(), ProviderError>>>(
+        &self,
+        job: &Job<'_>,
+        step: &Step,
+        log: &File,
+        may_go_on: &impl Fn() -> F,
+    ) -> Result<(), ProviderError> {
         let mut again = AGAIN.iter();
         loop {
-            let failure = match self.try_once(job, step, log).await {
+            let tried = async {
+                may_go_on().await?;
+                self.try_once(job, step, log).await
+            };
+            let failure = match tried.await {
                 Ok(()) => return Ok(()),
                 Err(failure) => failure,
             };
@@ -285,7 +307,7 @@ fn said_since(mut log: &File, from: u64) -> String {
     String::from_utf8_lossy(&text).into_owned()
 }
 
-fn file_name(id: &CloudId) -> String {
+pub(crate) fn file_name(id: &CloudId) -> String {
     let safe = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
     id.as_str().chars().map(safe).collect()
 }

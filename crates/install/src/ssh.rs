@@ -32,6 +32,13 @@ pub struct Host {
     port: Option<u16>,
 }
 
+impl Host {
+    /// Its name or address, without the user and the port.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+}
+
 impl FromStr for Host {
     type Err = ();
 
@@ -96,8 +103,8 @@ pub enum HostKeys {
 #[derive(Debug)]
 pub struct Ssh {
     login: Login,
-    /// Where connections are shared; `None` if there is no safe place.
-    sockets: Option<PathBuf>,
+    /// Where connections are shared.
+    sockets: PathBuf,
 }
 
 impl Ssh {
@@ -128,7 +135,8 @@ impl Ssh {
         if let Some(command) = &self.login.proxy_command {
             option(format!("ProxyCommand={command}"));
         }
-        if let Some(dir) = &self.sockets {
+        // A cleaner of temporary files may have removed the directory since the last command.
+        if let Some(dir) = private(&self.sockets) {
             // A connection that was made with another key is another one.
             let mut login = DefaultHasher::new();
             self.login.hash(&mut login);
@@ -291,16 +299,20 @@ fn rsh_word(text: &str) -> String {
     if text.contains([' ', '\'']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text.to_owned() }
 }
 
-/// A directory that nobody else can write to. Sockets have short paths, so it cannot be beside the store.
-fn sockets() -> Option<PathBuf> {
-    let user = rustix::process::getuid().as_raw();
-    let dir = match std::env::var_os("XDG_RUNTIME_DIR").filter(|dir| Path::new(dir).is_dir()) {
+/// Sockets have short paths, so their directory cannot be beside the store.
+fn sockets() -> PathBuf {
+    match std::env::var_os("XDG_RUNTIME_DIR").filter(|dir| Path::new(dir).is_dir()) {
         Some(dir) => PathBuf::from(dir).join("ostler-ssh"),
-        None => PathBuf::from(format!("/tmp/ostler-ssh-{user}")),
-    };
-    let _ = std::fs::DirBuilder::new().mode(0o700).create(&dir); // it may be there
-    let found = std::fs::symlink_metadata(&dir).ok()?;
-    (found.is_dir() && found.uid() == user && found.mode() & 0o077 == 0).then_some(dir)
+        None => PathBuf::from(format!("/tmp/ostler-ssh-{}", rustix::process::getuid().as_raw())),
+    }
+}
+
+/// Creates the directory if it is missing. `None`: that fails, or somebody else could write to it.
+fn private(dir: &Path) -> Option<&Path> {
+    let _ = std::fs::DirBuilder::new().mode(0o700).create(dir); // it may be there
+    let found = std::fs::symlink_metadata(dir).ok()?;
+    let is_ours = found.uid() == rustix::process::getuid().as_raw();
+    (found.is_dir() && is_ours && found.mode() & 0o077 == 0).then_some(dir)
 }
 
 #[cfg(test)]
@@ -318,6 +330,20 @@ mod tests {
         for wrong in ["", "-oProxyCommand=x", "a b", "a:port", "a;b", "@a", "-x@a", "[a]b"] {
             assert_eq!(read(wrong), Err(()), "{wrong}");
         }
+    }
+
+    #[test]
+    fn the_directory_of_sockets_is_made_for_each_command() {
+        let parent = std::env::temp_dir().join(format!("ostler-sockets-{}", std::process::id()));
+        let login = Login { user: None, key_file: None, proxy_command: None, host_keys: HostKeys::Any };
+        let (ssh, host) = (Ssh { login, sockets: parent.join("ssh") }, "a".parse().expect("an address"));
+        let shares = || ssh.program(&host).iter().any(|word| word.starts_with("ControlPath="));
+        for _ in 0..2 {
+            std::fs::create_dir(&parent).expect("a directory");
+            assert!(shares() && ssh.sockets.is_dir());
+            std::fs::remove_dir_all(&parent).expect("a cleaner removes it");
+        }
+        assert!(!shares(), "without a place for sockets, each command connects by itself");
     }
 
     #[test]

@@ -9,5 +9,6 @@ mod map;
 mod memory;
 mod process;
 mod provider;
+mod takeover;
 
 pub use provider::{RayNodesConfig, RayNodesProvider};

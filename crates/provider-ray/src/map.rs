@@ -1,10 +1,13 @@
 //! Between Ray's node providers and the contract. Pure.
 
 use crate::memory::Tags;
-use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, InstanceId, LaunchToken};
 use ostler_provider::{LaunchSpec, ProviderError, one_line, tags};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+
+/// Among remembered tags: the token that the machine itself carries, from before it was taken over under another name.
+const REPLACES: &str = "ostler-replaces";
 
 /// One line of the script.
 #[derive(Debug, Deserialize)]
@@ -49,18 +52,36 @@ impl Machine {
         tag("ray-user-node-type").filter(|_| is_rays && tag("ray-node-type") == Some("worker"))
     }
 
-    /// `None`: it is not of this site. `remembered`: its tags, if the node provider has forgotten them.
-    pub(crate) fn read(self, site: &str, remembered: Option<Tags>) -> Option<Result<CloudInstance, String>> {
+    pub(crate) fn is_running_head(&self) -> bool {
+        self.running && self.is_head()
+    }
+
+    fn is_head(&self) -> bool {
+        self.tags.get("ray-node-type").is_some_and(|kind| kind == "head")
+    }
+
+    /// Its own tags, and the `remembered` ones that the node provider has forgotten or that replace them.
+    pub(crate) fn tags(&self, remembered: Option<Tags>) -> Tags {
         // Setting up the head as a worker would end the cluster, whatever was remembered for its id.
-        let is_head = self.tags.get("ray-node-type").is_some_and(|kind| kind == "head");
-        let remembered = remembered.filter(|_| !is_head);
-        let address = self.addresses().into_iter().next().unwrap_or_default();
-        let own = self.tags.into_iter().map(|(key, value)| {
-            let value = if is_ours(&key) { decode(&value) } else { value };
-            (key, value)
-        });
-        let mut all = remembered.unwrap_or_default();
-        all.extend(own);
+        let remembered = remembered.filter(|_| !self.is_head()).unwrap_or_default();
+        let plain = |key: &str, value: &str| if is_ours(key) { decode(value) } else { value.to_owned() };
+        let own: Tags = self.tags.iter().map(|(key, value)| (key.clone(), plain(key, value))).collect();
+        // A node provider may use an id again, so a new name holds only for the launch that it was given to.
+        if remembered.get(REPLACES).is_some_and(|token| own.get(tags::TOKEN) == Some(token)) {
+            own.into_iter().chain(remembered).collect()
+        } else {
+            remembered.into_iter().chain(own).collect()
+        }
+    }
+
+    /// The token of its launch, if it is of this site.
+    pub(crate) fn token(&self, site: &str, remembered: Option<Tags>) -> Option<LaunchToken> {
+        Some(tags::read(site, &self.tags(remembered))?.ok()?.token)
+    }
+
+    /// `None`: it is not of this site.
+    pub(crate) fn read(self, site: &str, remembered: Option<Tags>) -> Option<Result<CloudInstance, String>> {
+        let (all, address) = (self.tags(remembered), self.addresses().into_iter().next().unwrap_or_default());
         Some(match tags::read(site, &all)? {
             Ok(tagged) => Ok(CloudInstance {
                 id: self.id,
@@ -80,6 +101,15 @@ impl Machine {
             Err(why) => Err(format!("machine {}: {why}", self.id)),
         })
     }
+}
+
+/// The tags to remember for a machine that gets a new name.
+pub(crate) fn renamed(mut all: Tags, name: &InstanceId) -> Tags {
+    let token = all.insert(tags::TOKEN.to_owned(), LaunchToken::of(name, 1).to_string());
+    all.entry(REPLACES.to_owned()).or_insert(token.unwrap_or_default());
+    all.insert(tags::INSTANCE.to_owned(), name.to_string());
+    all.insert(tags::ATTEMPT.to_owned(), "1".to_owned());
+    all
 }
 
 /// The tags that `ray down` and other tools of Ray look for, and ours.

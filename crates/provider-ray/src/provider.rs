@@ -53,14 +53,14 @@ pub struct RayNodesConfig {
 
 /// Machines from a node provider of Ray.
 #[derive(Clone)]
-pub struct RayNodesProvider(Arc<Inner>);
+pub struct RayNodesProvider(pub(crate) Arc<Inner>);
 
-struct Inner {
-    config: RayNodesConfig,
+pub(crate) struct Inner {
+    pub(crate) config: RayNodesConfig,
     bridge: Bridge,
     launches: Launches,
-    memory: Memory,
-    installer: Option<Installer>,
+    pub(crate) memory: Memory,
+    pub(crate) installer: Option<Installer>,
     pools: Mutex<Vec<ServedPool>>,
     /// Our machines in the newest list, with their addresses.
     seen: Mutex<BTreeMap<CloudId, Vec<String>>>,
@@ -104,23 +104,6 @@ impl RayNodesProvider {
             seen: Mutex::default(),
             config,
         })))
-    }
-
-    /// From now on, the workers of Ray's own autoscaler count as launched by Ostler, each under a new `name`. Returns how many there are.
-    ///
-    /// # Errors
-    /// The machines cannot be listed.
-    pub async fn take_over(&self, mut name: impl FnMut() -> InstanceId) -> Result<usize, ProviderError> {
-        let mut count = 0;
-        for machine in
-            self.0.machines().await?.iter().filter(|machine| self.0.memory.tags(&machine.id).is_none())
-        {
-            if let Some(tags) = self.0.tags_for_rays(machine, &mut name) {
-                self.0.memory.remember(&machine.id, tags);
-                count += 1;
-            }
-        }
-        Ok(count)
     }
 }
 
@@ -224,7 +207,8 @@ impl Inner {
         let (mut listing, mut seen) = (Listing::default(), BTreeMap::new());
         for machine in machines {
             let (remembered, addresses) = (self.memory.tags(&machine.id), machine.addresses());
-            let assumed = self.tags_for_rays(&machine, || "".into()).filter(|_| remembered.is_none());
+            let is_unknown = remembered.is_none() && self.config.lists_rays_workers;
+            let assumed = self.tags_for_rays(&machine, || "".into()).filter(|_| is_unknown);
             let is_launched = assumed.is_none();
             match machine.read(&self.config.site, remembered.or(assumed)) {
                 Some(Ok(mut instance)) => {
@@ -242,8 +226,8 @@ impl Inner {
     }
 
     /// The tags that a worker of Ray's own autoscaler would have if Ostler had launched it.
-    fn tags_for_rays(&self, machine: &Machine, name: impl FnOnce() -> InstanceId) -> Option<Tags> {
-        let node_type = machine.rays_node_type().filter(|_| self.config.lists_rays_workers)?;
+    pub(crate) fn tags_for_rays(&self, machine: &Machine, name: impl FnOnce() -> InstanceId) -> Option<Tags> {
+        let node_type = machine.rays_node_type()?;
         let pools = self.pools.lock();
         // Its node type may have left the file since.
         let pool = pools.iter().find(|pool| pool.pool.as_str() == node_type).or(pools.first())?;
@@ -251,7 +235,7 @@ impl Inner {
         tags::write(&self.config.site, &spec, &LaunchToken::of(&spec.instance, spec.attempt)).ok()
     }
 
-    async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {
+    pub(crate) async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {
         let machines = self.bridge.call("list", json!({})).await?;
         serde_json::from_value(machines).map_err(|error| {
             let message =
@@ -272,8 +256,7 @@ impl Inner {
         let token = LaunchToken::of(&spec.instance, spec.attempt);
         let variables = variables::for_installation(id, &map::of_host(spec, index), &token);
         let recipe = Recipe::of(spec.pool.as_str(), &spec.template)?;
-        // Each host has a log of its own.
-        let id = if index == 0 { id.clone() } else { CloudId::new(format!("{id}-host-{index}")) };
+        let id = host_id(id, index);
         let cluster = &self.config.cluster_name;
         installer.install(&Job { id: &id, host, cluster, recipe: &recipe, variables: &variables }).await
     }
@@ -320,4 +303,9 @@ impl Inner {
     fn addresses(&self, id: &CloudId) -> Option<Vec<String>> {
         self.seen.lock().get(id).cloned()
     }
+}
+
+/// Each host of a machine has a log and files of its own, under this name.
+pub(crate) fn host_id(id: &CloudId, index: usize) -> CloudId {
+    if index == 0 { id.clone() } else { CloudId::new(format!("{id}-host-{index}")) }
 }

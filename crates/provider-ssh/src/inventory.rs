@@ -1,12 +1,12 @@
 //! The hosts, and what each of them does as far as we know.
 
-use crate::map::{Claim, Record};
+use crate::map::{Answer, Claim, Record};
 use crate::sharing::Wanted;
-use ostler_install::{Host, LIFE, Ssh};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass};
+use ostler_install::{Host, LIFE, Ssh, Workers};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, NodeId, WorkloadId};
 use ostler_provider::{ProviderError, tags};
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -31,6 +31,11 @@ pub(crate) struct State {
     /// A launch is claiming it.
     pub(crate) reserved: bool,
     pub(crate) wanted: Option<Wanted>,
+    pub(crate) workers: Workers,
+    /// The heads of our own clusters, wherever they run.
+    pub(crate) heads: BTreeMap<WorkloadId, NodeId>,
+    /// The host's own address, which is what a Ray node there reports.
+    pub(crate) address: Option<String>,
     looked_at: Option<Instant>,
     pub(crate) trouble: Option<ProviderError>,
 }
@@ -39,10 +44,10 @@ pub(crate) struct State {
 pub(crate) fn left_out(dir: &Path, configured: &[String]) -> BTreeSet<String> {
     let files = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let record = |file: DirEntry| serde_json::from_slice::<Record>(&std::fs::read(file.path()).ok()?).ok();
-    // The id is `TOKEN@HOST`, or only `HOST` for a worker that was taken over from Ray's autoscaler.
+    // In records of earlier releases, the id is `TOKEN@HOST`, or only `HOST` for a worker that was taken over from Ray's autoscaler.
     let host = |record: Record| {
         let id = record.claim.id.as_str();
-        id.split_once('@').map_or(id, |(_, host)| host).to_owned()
+        record.host.unwrap_or_else(|| id.split_once('@').map_or(id, |(_, host)| host).to_owned())
     };
     files.filter_map(record).map(host).filter(|name| !configured.contains(name)).collect()
 }
@@ -87,6 +92,7 @@ impl Spot {
             State { ending: true, .. } => Duration::ZERO,
             State { trouble: Some(_), .. } => UNREACHABLE,
             State { record: Some(_), .. } => USED,
+            _ if state.workers != Workers::default() => USED,
             _ => FREE,
         };
         state.looked_at.is_none_or(|at| at.elapsed() >= fresh)
@@ -97,36 +103,64 @@ impl Spot {
         let state = self.state();
         let record = state.record.as_ref().filter(|record| !record.ended)?;
         let phase = if state.ending { CloudPhase::Stopping } else { CloudPhase::Running };
-        record.claim.machine(site, &self.name, phase, state.notice())
+        // A Ray node reports the host's own address. Other workers are probed from here, where that address may lead nowhere.
+        let is_ray = state.owner().is_some_and(|(workload, _)| state.heads.contains_key(&workload));
+        let address = match &state.address {
+            Some(own) if is_ray => own,
+            Some(_) => self.host.name(),
+            None => &self.name,
+        };
+        record.claim.machine(site, &self.name, address, phase, state.notice())
     }
 
     /// Asks the host who uses it. It may have been restarted, or may not have heard of the end of its machine.
-    pub(crate) async fn look(&self, ssh: &Ssh, site: &str) {
+    pub(crate) async fn look(&self, ssh: &Ssh, site: &str) -> Result<(), ProviderError> {
         let _turn = self.turn.lock().await;
-        let answer = self.run(ssh, &["look"]).await;
-        let Ok(output) = answer else { return };
-        let mut lines = output.lines();
-        let claim = lines.next().and_then(|line| serde_json::from_str::<Claim>(line).ok());
-        let ending = lines.next() == Some("ending");
+        self.observe(ssh, site).await?;
         let unheard = {
-            let mut state = self.state();
-            let ours = claim.clone().filter(|claim| tags::read(site, &claim.tags).is_some());
-            state.taken = claim.is_some() && ours.is_none();
-            state.ending = ending;
-            let known = state.record.clone();
-            let now = ours.map(|claim| match &known {
-                Some(known) if known.claim.id == claim.id => known.clone(),
-                _ => Record { claim, ended: false },
-            });
-            if now != known {
-                state.record = now;
-                self.save(&state);
-            }
-            state.record.clone().filter(|record| record.ended && !ending)
+            let state = self.state();
+            state.record.clone().filter(|record| record.ended && !state.ending)
         };
-        if let Some(record) = unheard {
-            let _ = self.tell_end(ssh, &record.claim, Duration::ZERO).await; // it is tried again next time
+        match unheard {
+            Some(record) => self.tell_end(ssh, &record, Duration::ZERO).await,
+            None => Ok(()),
         }
+    }
+
+    /// Asks the host for its claim and its workers, and leaves the record as it is.
+    pub(crate) async fn ask(&self, ssh: &Ssh) -> Result<Answer, ProviderError> {
+        let id = self.state().record.as_ref().map(|record| record.claim.id.to_string()).unwrap_or_default();
+        let answer = Answer::read(&self.run(ssh, &["look", &id]).await?);
+        let mut state = self.state();
+        (state.workers, state.address) = (answer.workers.clone(), answer.address.clone());
+        Ok(answer)
+    }
+
+    /// Brings the record up to date with the host. The caller has the turn.
+    async fn observe(&self, ssh: &Ssh, site: &str) -> Result<(), ProviderError> {
+        let mut answer = self.ask(ssh).await?;
+        let lost = {
+            let state = self.state();
+            let is_lost = |record: &Record| !state.ending && (answer.started || state.runs(record));
+            state.record.clone().filter(|record| answer.claim.is_none() && is_lost(record))
+        };
+        if let Some(record) = lost {
+            tracing::warn!(host = %self.name, "the claim was removed while its machine runs; writing it again");
+            answer.claim = self.write_claim(ssh, &record.claim).await?;
+        }
+        let mut state = self.state();
+        let ours = answer.claim.clone().filter(|claim| tags::read(site, &claim.tags).is_some());
+        state.taken = answer.claim.is_some() && ours.is_none();
+        state.ending = answer.ending;
+        let now = ours.map(|claim| match &state.record {
+            Some(known) if known.claim.id == claim.id => known.clone(),
+            _ => Record::new(claim, &self.name),
+        });
+        if now != state.record {
+            state.record = now;
+            self.save(&state);
+        }
+        Ok(())
     }
 
     /// Tries what a machine needs on the host, without claiming it.
@@ -134,28 +168,54 @@ impl Spot {
         self.run(ssh, &["check", if needs_rsync { "rsync" } else { "" }]).await.map(drop)
     }
 
-    /// Tries to get the host for a machine. False: somebody else has it, or it cannot be reached.
-    pub(crate) async fn claim(&self, ssh: &Ssh, claim: &Claim) -> bool {
+    /// Tries to get the host for a machine. False: somebody else has it or works there, or it cannot be reached.
+    pub(crate) async fn claim(&self, ssh: &Ssh, site: &str, record: Record, stops_ray: bool) -> bool {
         let _turn = self.turn.lock().await;
-        // If the answer is lost, the host may be claimed: until it says otherwise, it has a machine that is to end.
-        self.set(Some(Record { claim: claim.clone(), ended: true }));
-        let text = serde_json::to_string(claim).unwrap_or_default();
-        let Ok(output) = self.run(ssh, &["claim", &text]).await else { return false };
-        let is_ours = serde_json::from_str::<Claim>(&output).is_ok_and(|holder| holder.id == claim.id);
-        self.set(is_ours.then(|| Record { claim: claim.clone(), ended: false }));
+        let is_free = self.observe(ssh, site).await.is_ok() && {
+            let state = self.state();
+            state.record.is_none() && !state.taken && state.stranger(Some(&record), stops_ray).is_none()
+        };
+        if !is_free {
+            return false;
+        }
+        if record.nodes.is_empty() {
+            // If the answer is lost, the host may be claimed: until it says otherwise, it has a machine that is to end. That must not
+            // happen to a worker that is being taken over.
+            self.set(Some(Record { ended: true, ..record.clone() }));
+        }
+        let Ok(holder) = self.write_claim(ssh, &record.claim).await else { return false };
+        let is_ours = holder.is_some_and(|holder| holder.id == record.claim.id);
+        self.set(is_ours.then_some(record));
         let mut state = self.state();
         state.taken = !is_ours;
         state.wanted.take_if(|_| is_ours);
         is_ours
     }
 
+    /// Returns the claim that holds afterwards.
+    async fn write_claim(&self, ssh: &Ssh, claim: &Claim) -> Result<Option<Claim>, ProviderError> {
+        let text = serde_json::to_string(claim).unwrap_or_default();
+        Ok(serde_json::from_str(&self.run(ssh, &["claim", &text]).await?).ok())
+    }
+
     /// Ends the machine on it. If the host cannot be reached, it is told later. If it answers and refuses, the worker still runs.
-    pub(crate) async fn end(&self, ssh: &Ssh, id: &CloudId, grace: Duration) -> Result<(), ProviderError> {
+    pub(crate) async fn end(
+        &self,
+        ssh: &Ssh,
+        site: &str,
+        id: &CloudId,
+        grace: Duration,
+    ) -> Result<(), ProviderError> {
         let _turn = self.turn.lock().await;
+        let observed = self.observe(ssh, site).await;
         let Some(record) = self.state().record.clone().filter(|record| record.claim.id == *id) else {
             return Ok(());
         };
-        match self.tell_end(ssh, &record.claim, grace).await {
+        let told = match observed {
+            Ok(()) => self.tell_end(ssh, &record, grace).await,
+            failed => failed,
+        };
+        match told {
             Err(error) if GONE.contains(&error.code) => {
                 self.set(Some(Record { ended: true, ..record }));
                 Ok(())
@@ -164,16 +224,24 @@ impl Spot {
         }
     }
 
-    async fn tell_end(&self, ssh: &Ssh, claim: &Claim, grace: Duration) -> Result<(), ProviderError> {
+    /// The caller has just observed the host, so that its workers are known.
+    async fn tell_end(&self, ssh: &Ssh, record: &Record, grace: Duration) -> Result<(), ProviderError> {
+        let Record { claim, nodes, .. } = record;
         let (token, grace) = (claim.token().unwrap_or_else(|| "".into()), grace.as_secs().to_string());
-        let stop = claim.stop.as_deref().unwrap_or_default();
-        self.run(ssh, &["end", claim.id.as_str(), token.as_str(), &grace, stop]).await?;
+        let nodes = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" ");
+        let mut arguments = vec!["end", claim.id.as_str(), token.as_str(), &grace, &nodes];
+        let stranger = self.state().stranger(Some(record), true);
+        match stranger {
+            None => arguments.extend(["alone", claim.stop.as_deref().unwrap_or_default()]),
+            Some(worker) => tracing::info!(host = %self.name, "leaving {worker} running"),
+        }
+        self.run(ssh, &arguments).await?;
         self.state().ending = true;
         Ok(())
     }
 
     async fn run(&self, ssh: &Ssh, arguments: &[&str]) -> Result<String, ProviderError> {
-        let script = format!("LIFE={LIFE}\n{SCRIPT}");
+        let script = format!("LIFE={LIFE}\n{}{SCRIPT}", Workers::SCRIPT);
         let answer = ssh.run(&self.host, &script, arguments, LIMIT).await;
         let mut state = self.state();
         state.looked_at = Some(Instant::now());
@@ -185,6 +253,18 @@ impl Spot {
         }
         state.trouble = trouble;
         answer
+    }
+
+    /// Changes the record, if there is one.
+    pub(crate) fn amend(&self, change: impl FnOnce(&mut Record)) {
+        let mut state = self.state();
+        let before = state.record.clone();
+        if let Some(record) = &mut state.record {
+            change(record);
+        }
+        if state.record != before {
+            self.save(&state);
+        }
     }
 
     fn set(&self, record: Option<Record>) {

@@ -1,9 +1,11 @@
 //! Who uses a host, and which machine that is. Pure.
 
-use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken};
+use ostler_install::Workers;
+use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, NodeId};
 use ostler_provider::tags::{self, Tagged};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 /// Who uses a host: one line of JSON on the host itself.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
@@ -28,6 +30,7 @@ impl Claim {
         &self,
         site: &str,
         host: &str,
+        address: &str,
         phase: CloudPhase,
         notice: Option<EndNotice>,
     ) -> Option<Result<CloudInstance, String>> {
@@ -39,7 +42,7 @@ impl Claim {
             kind: tagged.kind,
             phase,
             created_at: None,
-            address: self.address.clone().unwrap_or_else(|| host.to_owned()),
+            address: self.address.clone().unwrap_or_else(|| address.to_owned()),
             notice,
             slice: None,
             in_named_group: false,
@@ -56,4 +59,43 @@ pub(crate) struct Record {
     pub(crate) claim: Claim,
     /// Its machine was terminated, but the host does not know yet.
     pub(crate) ended: bool,
+    /// The host as the configuration names it. Earlier releases have it only in the id.
+    #[serde(default)]
+    pub(crate) host: Option<String>,
+    /// The Ray nodes that the cluster has reported for the machine.
+    #[serde(default)]
+    pub(crate) nodes: BTreeSet<NodeId>,
+}
+
+impl Record {
+    pub(crate) fn new(claim: Claim, host: &str) -> Self {
+        Self { claim, ended: false, host: Some(host.to_owned()), nodes: BTreeSet::new() }
+    }
+}
+
+/// What `host.sh look` has printed.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    pub(crate) claim: Option<Claim>,
+    pub(crate) ending: bool,
+    /// The worker of the machine that we asked about was started since the host's last restart.
+    pub(crate) started: bool,
+    /// The address at which the host has received our connection, unless that came through a tunnel.
+    pub(crate) address: Option<String>,
+    pub(crate) workers: Workers,
+}
+
+impl Answer {
+    pub(crate) fn read(output: &str) -> Self {
+        let has = |word| output.lines().any(|line| line == word);
+        let address = output.lines().find_map(|line| line.strip_prefix("address ")?.parse::<IpAddr>().ok());
+        let address = address.map(|address| address.to_canonical().to_string());
+        Self {
+            claim: output.lines().next().and_then(|line| serde_json::from_str(line).ok()),
+            ending: has("ending"),
+            started: has("started"),
+            address: address.filter(|address| !matches!(address.as_str(), "127.0.0.1" | "::1")),
+            workers: Workers::read(output),
+        }
+    }
 }

@@ -1,11 +1,12 @@
 //! The provider contract on top of an inventory.
 
 use crate::inventory::{Spot, left_out};
-use crate::map::Claim;
+use crate::map::{Claim, Record};
+use crate::occupants::stops_ray;
 use crate::sharing::{Owner, ask_for_one, priority};
 use async_trait::async_trait;
 use ostler_install::{Installer, Job, Login, Recipe, Ssh};
-use ostler_model::{CloudId, FailureClass, InstanceId, LaunchToken, Millis, Node, PoolId};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, PoolId};
 use ostler_provider::launches::{Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags, variables,
@@ -15,7 +16,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -23,7 +24,9 @@ use tokio::task::JoinSet;
 const LOOKS: usize = 32;
 /// A host that was claimed a moment ago answers at once, unless it is being restarted.
 const BOOT: Duration = Duration::from_secs(300);
-/// How long a call may take: two operations on a host, and what waits in front of them.
+/// The pause before a host is asked again whether its worker has ended.
+const PAUSE: Duration = Duration::from_secs(2);
+/// How long a call may take: a few operations on a host, and what waits in front of them.
 const ANSWERS_WITHIN: Millis = Millis::secs(60);
 
 /// Which hosts, and how to use them.
@@ -43,17 +46,17 @@ pub struct SshConfig {
 
 /// Hosts of your own.
 #[derive(Debug, Clone)]
-pub struct SshProvider(Arc<Inner>);
+pub struct SshProvider(pub(crate) Arc<Inner>);
 
 #[derive(Debug)]
-struct Inner {
-    config: SshConfig,
+pub(crate) struct Inner {
+    pub(crate) config: SshConfig,
     /// Those of the configuration, and then those that have left it and still have a machine.
-    spots: Vec<Arc<Spot>>,
-    installer: Arc<Installer>,
+    pub(crate) spots: Vec<Arc<Spot>>,
+    pub(crate) installer: Arc<Installer>,
     launches: Launches,
-    looks: Arc<Semaphore>,
-    priorities: RwLock<BTreeMap<Owner, i64>>,
+    pub(crate) looks: Arc<Semaphore>,
+    pools: RwLock<Vec<ServedPool>>,
 }
 
 impl SshProvider {
@@ -74,56 +77,8 @@ impl SshProvider {
         let spots = config.hosts.iter().chain(&left_out).map(|name| Spot::open(name, &dir).map(Arc::new));
         let spots = spots.collect::<Result<_, _>>()?;
         let looks = Arc::new(Semaphore::new(LOOKS));
-        let (installer, priorities) = (Arc::new(installer), RwLock::default());
-        Ok(Self(Arc::new(Inner { config, spots, installer, launches, looks, priorities })))
-    }
-
-    /// Claims the free hosts on which a worker among `nodes` runs already, each under a new `name`. Returns how many there are.
-    ///
-    /// # Errors
-    /// Such a host cannot be reached. Later it would pass for a free one, and its worker would be restarted.
-    pub async fn take_over(
-        &self,
-        pools: &[ServedPool],
-        nodes: &[Node],
-        mut name: impl FnMut() -> InstanceId,
-    ) -> Result<usize, ProviderError> {
-        self.0.look(|_| true).await;
-        let heads: Vec<&str> =
-            nodes.iter().filter(|node| node.head).map(|node| node.address.as_str()).collect();
-        let mut count = 0;
-        for spot in self.0.spots.iter().filter(|spot| spot.state().record.is_none() && !spot.state().taken) {
-            let found = tokio::net::lookup_host((spot.name.as_str(), 0)).await;
-            let addresses: Vec<String> =
-                found.into_iter().flatten().map(|found| found.ip().to_string()).collect();
-            let is_here = |node: &&Node| match &node.cloud {
-                Some(cloud) => cloud.as_str() == spot.name,
-                None => addresses.contains(&node.address) && !heads.contains(&node.address.as_str()),
-            };
-            let Some(node) = nodes.iter().filter(|node| !node.head && node.status.is_up()).find(is_here)
-            else {
-                continue;
-            };
-            let own = pools.iter().find(|pool| node.pool.as_ref() == Some(&pool.pool));
-            let Some(pool) = own.or(pools.first()) else { continue };
-            let spec = LaunchSpec { instance: name(), ..pool.trial() };
-            let claim = Claim {
-                // This is Ray's id for the machine, which its node reports.
-                id: CloudId::new(spot.name.as_str()),
-                tags: tags::write(
-                    &self.0.config.site,
-                    &spec,
-                    &LaunchToken::of(&spec.instance, spec.attempt),
-                )?,
-                stop: Recipe::of(pool.pool.as_str(), &pool.template)?.stop_command(),
-                address: Some(node.address.clone()),
-            };
-            if let Some(error) = spot.state().trouble.clone() {
-                return Err(error);
-            }
-            count += usize::from(spot.claim(self.0.installer.ssh(), &claim).await);
-        }
-        Ok(count)
+        let (installer, pools) = (Arc::new(installer), RwLock::default());
+        Ok(Self(Arc::new(Inner { config, spots, installer, launches, looks, pools })))
     }
 }
 
@@ -146,9 +101,7 @@ impl Provider for SshProvider {
             Recipe::of(pool.pool.as_str(), &pool.template)?;
             self.0.allowed(&pool.pool, &pool.template)?;
         }
-        let owner = |pool: &ServedPool| (pool.workload.clone(), pool.pool.clone());
-        let priorities = pools.iter().map(|pool| (owner(pool), priority(&pool.template))).collect();
-        *self.0.priorities.write() = priorities;
+        *self.0.pools.write() = pools.to_vec();
         Ok(())
     }
 
@@ -163,6 +116,7 @@ impl Provider for SshProvider {
             }
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
+        listing.warnings = self.0.spots.iter().filter_map(|spot| self.0.warning(spot)).collect();
         Ok(listing)
     }
 
@@ -175,7 +129,7 @@ impl Provider for SshProvider {
         self.0.look(|spot| !spot.was_looked_at()).await;
         if let Some(spot) = self.0.spot_of(id) {
             let grace = Duration::from_millis(self.0.config.stop_grace.0);
-            spot.end(self.0.installer.ssh(), id, grace).await?;
+            spot.end(self.0.installer.ssh(), &self.0.config.site, id, grace).await?;
         }
         Ok(())
     }
@@ -192,7 +146,7 @@ impl Provider for SshProvider {
         let recipe = Recipe::of(spec.pool.as_str(), &spec.template)?;
         let cluster = spec.workload.as_str();
         let job = Job { id, host: &spot.host, cluster, recipe: &recipe, variables: &known };
-        self.0.installer.install(&job).await
+        self.0.installer.install_if(&job, || self.0.make_way(spot, id, stops_ray(&spec.template))).await
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
@@ -234,20 +188,63 @@ impl Provider for SshProvider {
 
 impl Inner {
     /// Looks at all hosts for which that is `wanted`, some at a time.
-    async fn look(&self, wanted: impl Fn(&Spot) -> bool) {
+    pub(crate) async fn look(&self, wanted: impl Fn(&Spot) -> bool) {
         let mut looks = JoinSet::new();
         for spot in self.spots.iter().filter(|spot| wanted(spot)) {
             let (spot, slots) = (spot.clone(), self.looks.clone());
             let (site, installer) = (self.config.site.clone(), self.installer.clone());
             looks.spawn(async move {
                 let _slot = slots.acquire_owned().await;
-                spot.look(installer.ssh(), &site).await;
+                let _ = spot.look(installer.ssh(), &site).await; // the host remembers its trouble
             });
         }
         while looks.join_next().await.is_some() {}
     }
 
-    fn spot_of(&self, id: &CloudId) -> Option<&Arc<Spot>> {
+    /// Succeeds once the commands of this machine can end no Ray node or worker that they have not started themselves.
+    async fn make_way(&self, spot: &Spot, id: &CloudId, stops_ray: bool) -> Result<(), ProviderError> {
+        let refusal = |class, message| Err(ProviderError::new(class, "OSTLER-P728", message));
+        let began = Instant::now();
+        loop {
+            spot.look(self.installer.ssh(), &self.config.site).await?;
+            let found_running = {
+                let state = spot.state();
+                let Some(record) = state.record.as_ref().filter(|record| record.claim.id == *id) else {
+                    return refusal(FailureClass::Permanent, format!("machine {id} has no host any more"));
+                };
+                if let Some(worker) = state.stranger(Some(record), stops_ray) {
+                    return refusal(FailureClass::Transient, format!("{worker} runs there"));
+                }
+                state.stranger(Some(&Record::new(record.claim.clone(), &spot.name)), stops_ray)
+            };
+            // A node that was taken over is at work until it ends by itself, as it does after a restart of its head.
+            match found_running {
+                None => return Ok(()),
+                Some(_) if began.elapsed() < BOOT => tokio::time::sleep(PAUSE).await,
+                Some(worker) => return refusal(FailureClass::Permanent, format!("{worker} runs there")),
+            }
+        }
+    }
+
+    /// Why a host without a claim is not used.
+    pub(crate) fn warning(&self, spot: &Arc<Spot>) -> Option<String> {
+        let pools = self.pools.read();
+        let stops_ray = pools.iter().any(|pool| self.is_allowed(pool, spot) && stops_ray(&pool.template));
+        let state = spot.state();
+        let is_unclaimed = state.record.is_none() && !state.taken && self.config.hosts.contains(&spot.name);
+        let worker = state.stranger(None, stops_ray).filter(|_| is_unclaimed)?;
+        Some(format!(
+            "host {} is not used, because {worker} runs there. Stop that, or remove the host from the configuration",
+            spot.name
+        ))
+    }
+
+    pub(crate) fn is_allowed(&self, pool: &ServedPool, spot: &Arc<Spot>) -> bool {
+        let allowed = self.allowed(&pool.pool, &pool.template).unwrap_or_default();
+        allowed.iter().any(|other| Arc::ptr_eq(other, spot))
+    }
+
+    pub(crate) fn spot_of(&self, id: &CloudId) -> Option<&Arc<Spot>> {
         let has = |spot: &&Arc<Spot>| {
             spot.state().record.as_ref().is_some_and(|record| !record.ended && record.claim.id == *id)
         };
@@ -291,8 +288,9 @@ impl Inner {
             return Ok(id);
         }
         let owner = (spec.workload.clone(), spec.pool.clone());
+        let stops_ray = stops_ray(&spec.template);
         for spot in &spots {
-            if !reserve(spot, &owner) {
+            if !reserve(spot, &owner, stops_ray) {
                 continue;
             }
             let claim = Claim {
@@ -301,7 +299,8 @@ impl Inner {
                 stop: stop.clone(),
                 address: None,
             };
-            let is_ours = spot.claim(self.installer.ssh(), &claim).await;
+            let record = Record::new(claim.clone(), &spot.name);
+            let is_ours = spot.claim(self.installer.ssh(), &self.config.site, record, stops_ray).await;
             spot.state().reserved = false;
             if is_ours {
                 self.launches.remember(token, &claim.id)?;
@@ -310,7 +309,8 @@ impl Inner {
         }
         self.launches.forget(token);
         let mut refusal = none_free(&spots);
-        let priorities = self.priorities.read();
+        let of = |pool: &ServedPool| ((pool.workload.clone(), pool.pool.clone()), priority(&pool.template));
+        let priorities = self.pools.read().iter().map(of).collect();
         if let Some(host) = ask_for_one(&spots, &owner, priority(&spec.template), &priorities) {
             refusal.message.push_str(&format!("; {host} will be free within ten minutes"));
         }
@@ -319,10 +319,10 @@ impl Inner {
 }
 
 /// A host that seems free, for one launch alone.
-fn reserve(spot: &Spot, owner: &Owner) -> bool {
+fn reserve(spot: &Spot, owner: &Owner, stops_ray: bool) -> bool {
     let mut state = spot.state();
     let is_free = !state.reserved && state.record.is_none() && !state.taken && state.trouble.is_none();
-    let is_free = is_free && state.is_for(owner);
+    let is_free = is_free && state.is_for(owner) && state.stranger(None, stops_ray).is_none();
     state.reserved |= is_free;
     is_free
 }

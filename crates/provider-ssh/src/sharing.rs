@@ -51,7 +51,7 @@ impl State {
         Some(EndNotice { at: Some(wanted.ends_at), reason })
     }
 
-    fn owner(&self) -> Option<Owner> {
+    pub(crate) fn owner(&self) -> Option<Owner> {
         let record = self.record.as_ref().filter(|record| !record.ended)?;
         let tag = |key| record.claim.tags.get(key).map(String::as_str);
         Some((tag(tags::WORKLOAD)?.into(), tag(tags::POOL)?.into()))

@@ -1,11 +1,15 @@
 //! Ostler in front of a real Ray whose workers are on other hosts.
 
+use crate::spec;
 use ostler_e2e::{Hosts, Ostler, World, alone, ostler_binary, step};
+use ostler_provider::{LaunchSpec, tags};
+use ostler_testkit::ports::free_port;
 use ostler_testkit::ray::{Cluster, Options, environment, wait_for};
+use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 /// How a worker starts on a host that is the same machine as the head: without `ray stop`, and with directories of its own.
 fn start(cluster: &Cluster) -> String {
@@ -34,7 +38,8 @@ fn hosts_of_a_cluster_file_work_and_are_given_back() {
     let _alone = alone();
     step("a head and two hosts");
     let cluster = Cluster::start(Options::of("2.60.0"));
-    let hosts = Hosts::start(2, "");
+    let mut hosts = Hosts::start(2, "");
+    let homes = [0, 1].map(|n| hosts.host(n).home().to_owned());
     let yaml = |workers: u32| {
         format!(
             "cluster_name: e2e\nmax_workers: 2\nidle_timeout_minutes: 0.05\nprovider: {{type: local, head_ip: 127.0.0.1, worker_ips: {:?}}}\n\
@@ -72,6 +77,88 @@ fn hosts_of_a_cluster_file_work_and_are_given_back() {
     let output = world.finish(cluster.start_driver(WORK));
     assert!(output.contains("hosts worked\n") && world.ostler.count("size_unknown") > 0, "{output}");
     world.settle("");
+
+    step("workers that somebody else has started are taken over: one before Ostler starts, and one later");
+    wait_for("the hosts to be free", || (hosts.claimed() == 0).then_some(()));
+    let start_on = |home: &Path, id: &str| {
+        fs::write(home.join("installed"), "").expect("a file");
+        let mut shell = cluster.program("/bin/sh".as_ref());
+        shell.args(["-c", &format!("{} --num-cpus=2", start(&cluster))]).env("OSTLER_HOST_DIR", home);
+        shell.envs([("RAY_HEAD_IP", "127.0.0.1"), ("RAY_CLOUD_INSTANCE_ID", id), ("OSTLER_INSTANCE_ID", id)]);
+        assert!(shell.stdout(Stdio::null()).status().expect("it runs").success());
+    };
+    world.ostler.kill();
+    start_on(&homes[0], "early");
+    world.ostler.configure(&yaml(1).replace("idle_timeout_minutes: 0.05", "idle_timeout_minutes: 10"));
+    world.ostler.start();
+    world.wait_for_machines("local.cluster.node 1 running");
+    start_on(&homes[1], "late");
+    world.wait_for_machines("local.cluster.node 2 running");
+    for home in &homes {
+        assert_eq!(fs::read_to_string(home.join("installed")).expect("a file"), "", "nothing was run there");
+    }
+    world.ostler.configure(&yaml(0));
+    wait_for("the hosts to be free", || (hosts.claimed() == 0).then_some(()));
+}
+
+/// The store was on a head that has been replaced, and a request of Ray's autoscaler is still on its way.
+#[test]
+fn the_switch_takes_over_earlier_and_late_machines_and_names_the_rest() {
+    let _alone = alone();
+    let (cluster, mut hosts) = (Cluster::start(Options::of("2.60.0")), Hosts::start(3, ""));
+    let (file, names) = (cluster.dir().join("nodes.json"), hosts.names());
+    let module = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ssh/nodes.py");
+    fs::copy(module, cluster.dir().join("nodes.py")).expect("the module is copied");
+    let yaml = format!(
+        "cluster_name: e2e\nmax_workers: 3\nprovider: {{type: external, module: nodes.Nodes, hosts: {names:?}, file: {}}}\n\
+         auth: {{ssh_private_key: {}}}\nhead_node_type: head\navailable_node_types:\n  head: {{resources: {{CPU: 0}}, node_config: {{}}}}\n  \
+         cpu: {{resources: {{CPU: 1}}, node_config: {{}}, min_workers: 1}}\nworker_start_ray_commands:\n  - {}\n",
+        file.display(),
+        hosts.key().display(),
+        start(&cluster),
+    );
+    fs::write(cluster.dir().join("cluster.yaml"), yaml).expect("a file");
+    let earlier = |n: usize| {
+        let spec =
+            LaunchSpec { workload: "e2e".into(), pool: "cpu".into(), ..spec(&format!("i-00000001-{n}")) };
+        json!({"host": names[n], "tags": tags::write("e2e", &spec, &"t".into()).expect("good tags")})
+    };
+    let mut machines = json!({"earlier": earlier(0), "doubtful": earlier(1)});
+    let list = |machines: &Value| {
+        fs::write(file.with_extension("test"), machines.to_string()).expect("a file");
+        let lock = fs::File::create(file.with_extension("json.lock")).expect("a file");
+        lock.lock().and_then(|()| fs::rename(file.with_extension("test"), &file)).expect("it is replaced");
+    };
+    list(&machines);
+    fs::create_dir(hosts.host(0).home().join(".ostler")).expect("a directory");
+    fs::write(hosts.host(0).home().join(".ostler/earlier.started"), "").expect("a file");
+
+    let (api, path) = (format!("127.0.0.1:{}", free_port()), std::env::var("PATH").expect("there is a path"));
+    let ostler = |words: &[&str]| {
+        let mut command = cluster.program(ostler_binary());
+        command.env("PATH", format!("{}/bin:{path}", cluster.environment().display()));
+        let output = command.env("PYTHONPATH", cluster.dir()).current_dir(cluster.dir()).args(words).output();
+        let output = output.expect("it runs");
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    let address = cluster.address();
+    let site = ["--ray", "cluster.yaml", "--address", &address, "--store", "ostler.db"];
+    let said = ostler(&[&["start", "--take-over", "--listen", &api], &site[..]].concat());
+    assert!(said.contains("1 machine has the tags") && said.contains("--workload e2e doubtful`"), "{said}");
+
+    machines["late"] =
+        json!({"host": names[2], "tags": {"ray-node-type": "worker", "ray-user-node-type": "cpu"}});
+    list(&machines);
+    wait_for("both machines to join", || {
+        let status = ostler(&["status", "--format", "json", "--api", &format!("http://{api}")]);
+        let status: Value = serde_json::from_str(&status).ok()?;
+        let nodes = status["workloads"][0]["nodes"].as_array()?;
+        ["earlier", "late"].iter().all(|id| nodes.iter().any(|node| node["cloud"] == *id)).then_some(())
+    });
+    let said = ostler(&[&["stop"], &site[..]].concat());
+    assert!(said.contains("stopped Ostler"), "{said}");
+    let now: Value = serde_json::from_slice(&fs::read(&file).expect("a file")).expect("it is JSON");
+    assert_eq!(now, machines, "nothing was launched or terminated");
 }
 
 /// A cluster file with a node provider of one's own. The first node type cannot be set up, so the work goes to the second.

@@ -4,7 +4,7 @@ use crate::{launch, spec};
 use async_trait::async_trait;
 use ostler_e2e::Hosts;
 use ostler_install::{HostKeys, Login};
-use ostler_model::{CloudId, CloudPhase, FailureClass, Millis, Node, NodeStatus};
+use ostler_model::{CloudId, CloudPhase, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_ssh::{SshConfig, SshProvider};
@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-struct Place {
+pub(crate) struct Place {
     hosts: Mutex<Hosts>,
     dir: tempfile::TempDir,
     /// The newest provider of the suite.
@@ -22,20 +22,20 @@ struct Place {
 }
 
 impl Place {
-    fn new(count: usize) -> Self {
+    pub(crate) fn new(count: usize) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         Self { hosts: Mutex::new(Hosts::start(count, "")), dir, connected: Mutex::default() }
     }
 
-    fn hosts(&self) -> std::sync::MutexGuard<'_, Hosts> {
+    pub(crate) fn hosts(&self) -> std::sync::MutexGuard<'_, Hosts> {
         self.hosts.lock().expect("nobody failed")
     }
 
-    fn open(&self, site: &str) -> SshProvider {
+    pub(crate) fn open(&self, site: &str) -> SshProvider {
         SshProvider::open(self.config(site)).expect("a good configuration")
     }
 
-    fn config(&self, site: &str) -> SshConfig {
+    pub(crate) fn config(&self, site: &str) -> SshConfig {
         let state_dir = self.dir.path().join(site);
         let hosts = self.hosts();
         SshConfig {
@@ -100,35 +100,8 @@ impl conformance::Subject for Place {
     }
 }
 
-fn pool(name: &str, template: serde_json::Value) -> ServedPool {
+pub(crate) fn pool(name: &str, template: serde_json::Value) -> ServedPool {
     ServedPool { workload: "w".into(), pool: name.into(), template }
-}
-
-#[tokio::test]
-async fn a_host_with_a_worker_of_rays_autoscaler_is_taken_over_and_not_used_twice() {
-    let place = Place::new(2);
-    let (provider, names) = (place.open("ours"), place.hosts().names());
-    let worker = Node {
-        id: "n".into(),
-        head: false,
-        status: NodeStatus::Running,
-        idle: Millis(0),
-        total: Default::default(),
-        available: Default::default(),
-        labels: Default::default(),
-        cloud: Some(names[0].as_str().into()),
-        pool: Some("p".into()),
-        address: "10.0.0.2".into(),
-        instance_type: String::new(),
-        activity: Vec::new(),
-    };
-    let pool = ServedPool { workload: "w".into(), pool: "p".into(), template: json!(null) };
-    assert_eq!(provider.take_over(&[pool], &[worker], || "old".into()).await.expect("it answers"), 1);
-    let listed = provider.list().await.expect("a listing").instances;
-    assert_eq!((listed[0].id.as_str(), listed[0].address.as_str()), (names[0].as_str(), "10.0.0.2"));
-    assert!(launch(&provider, &spec("new")).await.expect("a free host").as_str().ends_with(&names[1]));
-    provider.terminate(&listed[0].id).await.expect("it answers");
-    ostler_testkit::ray::wait_for("the host to be free", || (place.hosts().claimed() == 1).then_some(()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,7 @@ mod clouds;
 mod clusters;
 mod hosts;
 mod nodes;
+mod occupied;
 
 use ostler_model::{CloudId, LaunchToken};
 use ostler_provider::{LaunchSpec, Provider, ProviderError, ServedPool};

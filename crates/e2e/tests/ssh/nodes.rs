@@ -1,7 +1,9 @@
 //! The node providers of Ray.
 
+use crate::occupied::{Raylet, node};
 use crate::{launch, spec};
 use async_trait::async_trait;
+use ostler_e2e::Hosts;
 use ostler_install::{HostKeys, Login};
 use ostler_model::{CloudId, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
@@ -9,7 +11,7 @@ use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
 use ostler_testkit::ray::{environment, wait_for};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -96,7 +98,6 @@ impl conformance::Subject for Place {
     }
 }
 
-/// The first launch does its work and loses the answer.
 #[tokio::test]
 async fn workers_of_rays_autoscaler_are_listed_and_can_be_taken_over() {
     let place = Place::new(Value::Null);
@@ -112,9 +113,50 @@ async fn workers_of_rays_autoscaler_are_listed_and_can_be_taken_over() {
         machines.into_iter().map(|machine| (machine.id, machine.launched_for)).collect::<Vec<_>>()
     };
     assert_eq!(listed().await, [("old".into(), None)]);
-    assert_eq!(provider.take_over(|| "first".into()).await.expect("a listing"), 1);
-    assert_eq!(provider.take_over(|| "second".into()).await.expect("a listing"), 0);
+    let take_over = async |head: &str, name: &str| {
+        let nodes = [node("head", Some(head), "10.0.0.1")];
+        provider.take_over(&nodes, &BTreeSet::new(), || name.into()).await.expect("a listing").len()
+    };
+    assert_eq!(take_over("in-another-network", "wrong").await, 0, "the name is another head's");
+    assert_eq!(take_over("head", "first").await, 1);
+    assert_eq!(take_over("head", "second").await, 0);
     assert_eq!(listed().await, [("old".into(), Some(("first".into(), 1)))]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machines_of_an_earlier_ostler_are_taken_over_only_if_they_show_that_they_are_idle() {
+    let (place, mut hosts) = (Place::new(Value::Null), Hosts::start(4, ""));
+    let open = |state: &str| {
+        let login =
+            Login { user: None, key_file: Some(hosts.key()), proxy_command: None, host_keys: HostKeys::Any };
+        let mut config =
+            place.config("ours", json!({"type": "external", "module": "nodes.Nodes"}), Millis::secs(60));
+        config.provider["hosts"] = json!(hosts.names());
+        (config.login, config.state_dir) = (Some(login), place.dir.path().join(state));
+        RayNodesProvider::open(config).expect("a good configuration")
+    };
+    let (old, new) = (open("old"), open("new"));
+    let machine =
+        |name| LaunchSpec { template: json!({"start_commands": ["echo >>~/starts"]}), ..spec(name) };
+    let mut ids = Vec::new();
+    for name in ["idle", "busy", "elsewhere", "unreachable"] {
+        let id = launch(&old, &machine(name)).await.expect("a machine");
+        old.list().await.expect("a listing");
+        old.install(&id, &machine(name)).await.expect("it is set up");
+        ids.push(id);
+    }
+    let _busy = Raylet::start(hosts.host(1).home(), "of-another-cluster", &[]);
+    // In our network, another machine has the address of this one.
+    std::fs::remove_dir_all(hosts.host(2).home().join(".ostler")).expect("it is removed");
+    hosts.host(3).halt();
+
+    let taken = new.take_over(&[], &ids.iter().cloned().collect(), || "new".into()).await;
+    assert_eq!(taken.expect("a listing"), ids[..1]);
+    let listed = new.list().await.expect("a listing").instances;
+    let names: Vec<_> = listed.iter().filter_map(|one| Some(one.launched_for.as_ref()?.0.as_str())).collect();
+    assert_eq!(names, ["new", "busy", "elsewhere", "unreachable"]);
+    new.install(&ids[0], &machine("new")).await.expect("it is set up again");
+    assert_eq!(std::fs::read_to_string(hosts.host(0).home().join("starts")).expect("it has run"), "\n\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
