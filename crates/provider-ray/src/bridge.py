@@ -13,6 +13,7 @@ import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor, wait
 
+from ostler_azure import Azure
 from ostler_clouds import CLOUDS, TOKEN, Cloud, Launch
 
 # Programs that a node provider runs, such as `ssh`, must neither read Ostler's calls nor write among the answers.
@@ -62,7 +63,7 @@ class Calls:
         from ray.autoscaler._private.providers import _get_node_provider
 
         provider = _get_node_provider(config["provider"], config["cluster_name"], use_cache=False)
-        self.cloud = CLOUDS.get(config["provider"]["type"], Cloud)(provider)
+        self.cloud = {**CLOUDS, "azure": Azure}.get(config["provider"]["type"], Cloud)(provider)
         self.config = config
         self.listing = threading.RLock()
         self.listed = None
@@ -116,7 +117,11 @@ class Calls:
                 fcntl.flock(creating, fcntl.LOCK_SH)
                 if input_ended.is_set():
                     raise ConnectionError("Ostler has stopped, so nobody would terminate the machine")
-                return self.create(launch)
+                self.cloud.launching.add(launch.tags[TOKEN])
+                try:
+                    return self.create(launch)
+                finally:
+                    self.cloud.launching.discard(launch.tags[TOKEN])
 
     def create(self, launch):
         token, before = launch.tags[TOKEN], self.listed.keys() - self.terminated

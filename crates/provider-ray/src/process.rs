@@ -18,8 +18,11 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::sync::oneshot;
 
-const SCRIPTS: [(&str, &str); 2] =
-    [("bridge.py", include_str!("bridge.py")), ("ostler_clouds.py", include_str!("ostler_clouds.py"))];
+const SCRIPTS: [(&str, &str); 3] = [
+    ("bridge.py", include_str!("bridge.py")),
+    ("ostler_azure.py", include_str!("ostler_azure.py")),
+    ("ostler_clouds.py", include_str!("ostler_clouds.py")),
+];
 /// How long importing Ray and a cloud's library may take, on a busy head.
 const START: Duration = Duration::from_secs(90);
 /// A line with 50,000 machines is shorter.

@@ -298,7 +298,14 @@ async fn a_vm_that_azure_cannot_allocate_is_a_refusal_and_is_deleted() {
     let is_empty = || account.workers() == 0 && account.with(|state| state["parts"] == json!([]));
     for (name, power) in [("without-power", None), ("deallocated", Some("deallocated"))] {
         account.with(|state| state["allocation"] = json!({"code": "AllocationFailed", "power": power}));
-        let error = launch(&provider, &account.machine(name)).await.expect_err("there is no capacity");
+        account.hold_operations(true);
+        let meanwhile = async {
+            until("the VM exists", || account.workers() == 1).await;
+            assert_eq!(listed(&provider).await, [], "it is no machine before its launch has an answer");
+            account.hold_operations(false);
+        };
+        let machine = account.machine(name);
+        let error = tokio::join!(launch(&provider, &machine), meanwhile).0.expect_err("there is no capacity");
         assert!(
             error.class == FailureClass::OutOfCapacity && error.message.contains("AllocationFailed"),
             "{error:?}"
