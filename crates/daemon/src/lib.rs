@@ -65,4 +65,4 @@ pub use sites::check_sites;
 pub use standby::Standby;
 pub use status_store::StatusStore;
 pub use store_writer::{acquire, lease, open_store};
-pub use takeover::{Takeover, skipped_hosts};
+pub use takeover::Takeover;

@@ -47,6 +47,8 @@ pub async fn check(connect: &dyn Connect, config: &Configuration) -> LiveReport 
     for id in config.providers.keys() {
         let found = provider(connect, config, id, &mut warnings).await;
         problems.extend(found.into_iter().map(|(pool, message)| of_provider(id, pool, message)));
+        let skipped = crate::takeover::skipped_hosts(config, id).await;
+        warnings.extend(skipped.into_iter().map(|message| of_provider(id, None, message)));
     }
     for workload in &config.workloads {
         let reached = reach(connect, config, workload).await;

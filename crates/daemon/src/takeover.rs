@@ -167,24 +167,20 @@ impl Takeover {
 }
 
 /// For `ostler check --live`: the listed hosts that Ostler would leave alone, because somebody else's worker runs there.
-pub async fn skipped_hosts(config: &Configuration) -> Vec<String> {
-    let mut skipped = Vec::new();
-    for (id, provider) in &config.providers {
-        // The rest of the check reports a provider or a cluster that cannot be used.
-        let ProviderConfig::Ssh(hosts) = provider else { continue };
-        let Ok(provider) = logins::ssh_provider(hosts) else { continue };
-        if provider.configure(&served(config, id)).is_err() {
-            continue;
+pub(crate) async fn skipped_hosts(config: &Configuration, id: &ProviderId) -> Vec<String> {
+    let Some(ProviderConfig::Ssh(hosts)) = config.providers.get(id) else { return Vec::new() };
+    // The rest of the check reports a provider or a cluster that cannot be used.
+    let provider = logins::ssh_provider(hosts).ok();
+    let Some(provider) = provider.filter(|provider| provider.configure(&served(config, id)).is_ok()) else {
+        return Vec::new();
+    };
+    let mut clusters = Vec::new();
+    for workload in ray_workloads(config) {
+        if let Ok(state) = observe_ray(config, workload).await {
+            clusters.push(on_hosts(config, workload, id, &state.nodes));
         }
-        let mut clusters = Vec::new();
-        for workload in ray_workloads(config) {
-            if let Ok(state) = observe_ray(config, workload).await {
-                clusters.push(on_hosts(config, workload, id, &state.nodes));
-            }
-        }
-        skipped.extend(provider.skipped(&clusters).await);
     }
-    skipped
+    provider.skipped(&clusters).await
 }
 
 fn ray_workloads(config: &Configuration) -> impl Iterator<Item = &WorkloadConfig> {

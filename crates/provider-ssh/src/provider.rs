@@ -6,14 +6,14 @@ use crate::occupants::stops_ray;
 use crate::sharing::{Owner, ask_for_one, priority};
 use async_trait::async_trait;
 use ostler_install::{Installer, Job, Login, Recipe, Ssh};
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, PoolId};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, NodeId, PoolId, WorkloadId};
 use ostler_provider::launches::{Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags, variables,
 };
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,6 +57,8 @@ pub(crate) struct Inner {
     launches: Launches,
     pub(crate) looks: Arc<Semaphore>,
     pools: RwLock<Vec<ServedPool>>,
+    /// The workers of each Ray cluster that had no machine when it was last asked.
+    pub(crate) unplaced: Mutex<BTreeMap<WorkloadId, BTreeSet<NodeId>>>,
 }
 
 impl SshProvider {
@@ -78,7 +80,15 @@ impl SshProvider {
         let spots = spots.collect::<Result<_, _>>()?;
         let looks = Arc::new(Semaphore::new(LOOKS));
         let (installer, pools) = (Arc::new(installer), RwLock::default());
-        Ok(Self(Arc::new(Inner { config, spots, installer, launches, looks, pools })))
+        Ok(Self(Arc::new(Inner {
+            config,
+            spots,
+            installer,
+            launches,
+            looks,
+            pools,
+            unplaced: Mutex::default(),
+        })))
     }
 }
 

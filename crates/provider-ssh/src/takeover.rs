@@ -33,8 +33,9 @@ impl SshProvider {
         mut name: impl FnMut() -> InstanceId,
     ) -> Result<usize, ProviderError> {
         let inner = &self.0;
-        if cluster.workers().next().is_some() {
-            inner.look(|spot| !spot.was_looked_at()).await;
+        // Free hosts are asked only now and then, so a new node without a machine is a reason to ask at once.
+        if inner.has_new_workers(cluster) {
+            inner.look(|spot| matches!(*spot.state(), State { record: None, trouble: None, .. })).await;
         }
         let mut count = 0;
         for spot in &inner.spots {
@@ -81,6 +82,15 @@ impl SshProvider {
 }
 
 impl Inner {
+    /// Has the cluster got a worker since the last call that is on none of our machines?
+    fn has_new_workers(&self, cluster: &RayCluster) -> bool {
+        let Some(pool) = cluster.pools.first() else { return false };
+        let has_no_machine = |node: &&Node| node.cloud.as_ref().is_none_or(|id| self.spot_of(id).is_none());
+        let now: BTreeSet<_> = cluster.workers().filter(has_no_machine).map(|node| node.id.clone()).collect();
+        let before = self.unplaced.lock().insert(pool.workload.clone(), now.clone());
+        !now.is_subset(&before.unwrap_or_default())
+    }
+
     /// The pool that takes over this host, with the nodes on it.
     fn candidate<'c>(
         &self,

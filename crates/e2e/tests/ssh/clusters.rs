@@ -1,5 +1,6 @@
 //! Ostler in front of a real Ray whose workers are on other hosts.
 
+use crate::occupied::Raylet;
 use crate::spec;
 use ostler_e2e::{Hosts, Ostler, World, alone, ostler_binary, step};
 use ostler_provider::{LaunchSpec, tags};
@@ -89,6 +90,14 @@ fn hosts_of_a_cluster_file_work_and_are_given_back() {
     };
     world.ostler.kill();
     start_on(&homes[0], "early");
+    let foreign = Raylet::start(&homes[1], "foreign", &[]);
+    let mut check = cluster.program(ostler_binary());
+    check.args(["check", "--live", "--ray", "cluster.yaml"]).current_dir(cluster.dir());
+    let check = check.env("RAY_ADDRESS", cluster.address()).output().expect("it runs");
+    let said = String::from_utf8_lossy(&check.stdout);
+    assert!(check.status.success() && said.matches(" is not used, because ").count() == 1, "{check:?}");
+    assert!(said.contains(&format!("host {} is not used", hosts.names()[1])), "{said}");
+    drop(foreign);
     world.ostler.configure(&yaml(1).replace("idle_timeout_minutes: 0.05", "idle_timeout_minutes: 10"));
     world.ostler.start();
     world.wait_for_machines("local.cluster.node 1 running");
