@@ -6,12 +6,14 @@
 mod connection;
 pub mod convert;
 mod error;
+mod evict;
 mod machines;
 mod names;
 mod permission;
 
 pub use connection::Connection;
 pub use error::{Cause, KubeError, reason, status};
+pub use evict::evict;
 pub use machines::{Condition, MACHINE, Machines, SITE, age, condition, created_at, now, timestamp};
 pub use names::{annotations, is_label_value, label_value, object_name, taint};
 pub use permission::{Permission, require, try_create};

@@ -33,6 +33,8 @@ use std::time::Duration;
 
 /// A change of a node is tried so often if others change it at the same time.
 const TRIES: u32 = 10;
+/// A machine that will be taken away waits no longer than this for the scheduler to see its taint.
+const RECLAIMED_SETTLE_MAX: Duration = Duration::from_secs(2);
 /// Room for a sentence in an annotation.
 const REASON_MAX: usize = 200;
 
@@ -208,7 +210,11 @@ impl Drains {
             }
             return Ok(DrainAnswer::Accepted);
         }
-        tokio::time::sleep(self.settle).await;
+        let settle = match request.cause {
+            DrainCause::Reclaimed => self.settle.min(RECLAIMED_SETTLE_MAX),
+            _ => self.settle,
+        };
+        tokio::time::sleep(settle).await;
         if let Some(why) = self.objection(node, request.cause).await? {
             self.marks.clear(node).await.map_err(failed)?;
             return Ok(DrainAnswer::Rejected(why));

@@ -6,7 +6,8 @@
 //! to work and an event says why. What belongs to the node (mirror pods, DaemonSets) stays, except for pods of DaemonSets that are
 //! annotated to be evicted: they go last.
 //!
-//! A machine that will be taken away does not go back to work: pods that may not be moved run there to the end.
+//! A machine that will be taken away does not go back to work: pods that may not be moved run there to the end. The others are
+//! evicted together, because there may be time for only one grace period.
 
 use crate::cache::{Cache, DrainFacts};
 use crate::drain::{Marks, plain};
@@ -15,19 +16,17 @@ use crate::now;
 use crate::publish::{Events, Line, On};
 use k8s_openapi::api::core::v1 as core;
 use kube::Client;
-use kube::api::{Api, PostParams};
-use ostler_kube_client::{reason, status};
+use kube::api::Api;
+use ostler_kube_client::{evict, reason, status};
 use ostler_model::kube::DrainRules;
-use ostler_model::{NodeId, Timestamp};
-use serde::de::IgnoredAny;
-use serde_json::json;
+use ostler_model::{Millis, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Nodes that are emptied at one time, first those whose time is up first.
+/// Nodes that are emptied at one time, first those whose time is up first. Those that will be taken away do not wait for a turn.
 const NODES_AT_ONCE: usize = 20;
 /// Evictions under way at one time.
 const CALLS_AT_ONCE: usize = 32;
@@ -44,6 +43,9 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 const ACCEPTED: Duration = Duration::from_secs(10);
 /// A node that was given back is let alone until the cache has seen it.
 const GIVEN_BACK: Duration = Duration::from_secs(5);
+
+/// On a machine that will be taken away, a DaemonSet pod is evicted at the latest this long before its grace period must begin.
+const SPARE: Millis = Millis::secs(5);
 
 /// What is known of a pod's eviction.
 #[derive(Debug)]
@@ -99,23 +101,12 @@ impl Evictor {
         self.given_back.retain(|_, since| at - *since < GIVEN_BACK);
         let mut drains = self.cache.drains();
         drains.retain(|drain| !self.given_back.contains_key(&drain.node.node.id));
-        drains.retain_mut(|drain| {
-            // On a node whose kubelet may be gone, nobody ends what was to be gone by now.
-            let (at, silent) = (now(), drain.node.silent);
-            let gone = |pod: &PodFacts| silent && pod.gone_by.is_some_and(|until| until < at);
-            let rules = rules(self.rules, drain);
-            let stays = |pod: &PodFacts| drain.node.reclaimed && plain(pod).hindrance(&rules, at).is_some();
-            let began = drain.node.drain_began;
-            let last = |pod: &&Arc<PodFacts>| began.is_some_and(|began| pod.stops_first(began)) && !gone(pod);
-            let daemons: Vec<_> = drain.pods.iter().filter(last).cloned().collect();
-            drain.pods.retain(|pod| !plain(pod).is_of_node() && !gone(pod) && !stays(pod));
-            if drain.pods.is_empty() {
-                drain.pods = daemons;
-            }
-            !drain.pods.is_empty() || drain.odd.is_some()
-        });
-        drains.sort_by_key(|drain| (drain.node.evict_until, drain.node.node.id.clone()));
-        drains.truncate(NODES_AT_ONCE);
+        drains.iter_mut().for_each(|drain| self.keep_leaving(drain));
+        drains.retain(|drain| !drain.pods.is_empty() || drain.odd.is_some());
+        drains
+            .sort_by_key(|drain| (!drain.node.reclaimed, drain.node.evict_until, drain.node.node.id.clone()));
+        let reclaimed = drains.iter().filter(|drain| drain.node.reclaimed).count();
+        drains.truncate(reclaimed + NODES_AT_ONCE);
         let there: BTreeSet<&Arc<str>> =
             drains.iter().flat_map(|drain| &drain.pods).map(|pod| &pod.uid).collect();
         self.tries.retain(|uid, _| there.contains(uid));
@@ -133,6 +124,25 @@ impl Evictor {
             .take_while(|pod| Some(pod.spec.eviction_order()) <= last)
             .for_each(|pod| self.evict(pod));
         !drains.is_empty() || !self.calls.is_empty()
+    }
+
+    /// Keeps only the pods that must leave before anything else happens to the node.
+    fn keep_leaving(&self, drain: &mut DrainFacts) {
+        let (at, rules, node) = (now(), rules(self.rules, drain), &drain.node);
+        // On a node whose kubelet may be gone, nobody ends what was to be gone by now.
+        let gone = |pod: &PodFacts| node.silent && pod.gone_by.is_some_and(|until| until < at);
+        let stays = |pod: &PodFacts| node.reclaimed && plain(pod).hindrance(&rules, at).is_some();
+        let last =
+            |pod: &&Arc<PodFacts>| node.drain_began.is_some_and(|began| pod.stops_first(began)) && !gone(pod);
+        let mut daemons: Vec<_> = drain.pods.iter().filter(last).cloned().collect();
+        drain.pods.retain(|pod| !plain(pod).is_of_node() && !gone(pod) && !stays(pod));
+        if !drain.pods.is_empty() {
+            let end = node.evict_until.filter(|_| node.reclaimed);
+            daemons.retain(|pod| end.is_some_and(|end| end <= at + pod.eviction.grace + SPARE));
+        }
+        drain.pods.extend(daemons);
+        // A pod that cannot be read must not keep the others on a machine that ends.
+        drain.odd.take_if(|_| node.reclaimed);
     }
 
     /// Why the node goes back to work.
@@ -179,7 +189,8 @@ impl Evictor {
     fn due<'d>(&self, drain: &'d DrainFacts) -> Vec<&'d PodFacts> {
         // Pods that are leaving hold the next wave up, those of a higher priority do not.
         let (wave, at) = (drain.pods.iter().map(|pod| pod.spec.priority).min(), Instant::now());
-        let pods = drain.pods.iter().filter(|pod| Some(pod.spec.priority) == wave && pod.gone_by.is_none());
+        let has_turn = |pod: &PodFacts| drain.node.reclaimed || Some(pod.spec.priority) == wave;
+        let pods = drain.pods.iter().filter(|pod| has_turn(pod) && pod.gone_by.is_none());
         pods.filter(|pod| self.tries.get(&pod.uid).is_none_or(|state| state.next <= at))
             .map(|pod| &**pod)
             .collect()
@@ -223,18 +234,6 @@ impl Evictor {
             Done::GaveBack { .. } => {}
         }
     }
-}
-
-/// Evicts a pod, unless another pod has taken its name. kube's own call sends the precondition as `delete_options`, which the API
-/// server ignores.
-async fn evict(pods: &Api<core::Pod>, name: &str, uid: &str) -> Result<(), kube::Error> {
-    let eviction = json!({
-        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name},
-        "deleteOptions": {"preconditions": {"uid": uid}},
-    });
-    pods.create_subresource::<_, IgnoredAny>("eviction", name, &PostParams::default(), &eviction)
-        .await
-        .map(drop)
 }
 
 /// Local storage is lost with the machine in any case.

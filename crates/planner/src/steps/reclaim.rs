@@ -61,11 +61,20 @@ fn is_urgent(draft: &Draft<'_>, serial: Serial, at: Option<Timestamp>, since: Ti
 
 /// Evicted pods have nowhere to run until the replacement is up, so a short notice is spent on waiting for it.
 fn time_to_drain(draft: &Draft<'_>, serial: Serial, notice: Millis) -> Millis {
-    let (longest, node) = (draft.snapshot.policy.drain_grace, draft.instances[&serial].state().node());
-    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return longest };
+    let longest = draft.snapshot.policy.drain_grace;
+    if draft.snapshot.kubernetes().is_none() {
+        return longest;
+    }
+    longest.min(Millis(notice.0 / 4)).max(time_to_stop(draft, serial))
+}
+
+/// How long before the end the pods of a node must be evicted to get their grace periods, whatever the drain's timeout is.
+pub(super) fn time_to_stop(draft: &Draft<'_>, serial: Serial) -> Millis {
+    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return Millis(0) };
+    let node = draft.instances[&serial].state().node();
     let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == node);
     let grace = pods.map(|pod| pod.eviction.grace).max().unwrap_or_default();
-    longest.min(Millis((notice.0 / 4).max(grace.0.saturating_add(UNTIL_EVICTED.0))))
+    Millis(grace.0.saturating_add(UNTIL_EVICTED.0))
 }
 
 /// Is everything up that was launched since the end was announced, and does nothing else speak for waiting?

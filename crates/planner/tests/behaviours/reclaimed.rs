@@ -287,3 +287,23 @@ fn pods_of_a_kubernetes_node_get_a_place_before_it_is_drained() {
     "#]],
     );
 }
+
+#[test]
+fn a_grace_period_above_the_timeout_of_drains_is_kept() {
+    use crate::scenario::{changed, cluster};
+    use ostler_lifecycle::Event;
+    use ostler_model::Millis;
+
+    let world = "
+        policy kubernetes
+        pool a cpu=4 pods=110 max=1
+        inst i1 a running ends=1210
+        pod db-0 cpu=3 on=n-i1
+        ";
+    let plan = changed(world, |snapshot| cluster(snapshot).pods[0].eviction.grace = Millis::secs(1200));
+    let deadline = plan.steps.iter().find_map(|step| match step.event {
+        Some(Event::DrainRequested { deadline, .. }) => deadline,
+        _ => None,
+    });
+    assert_eq!(deadline, Some(plan.report.at + Millis::secs(1210)), "{:?}", plan.steps);
+}

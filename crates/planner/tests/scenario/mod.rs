@@ -20,6 +20,19 @@ pub(crate) fn check(text: &str, expect: Expect) {
     expect.assert_eq(&print::plan(&snapshot, &plan));
 }
 
+/// Plans a snapshot that has been changed in ways for which the text has no words.
+pub(crate) fn changed(text: &str, change: impl FnOnce(&mut Snapshot)) -> Plan {
+    let mut snapshot = read::snapshot(text);
+    change(&mut snapshot);
+    planned(&snapshot)
+}
+
+/// The Kubernetes cluster of a snapshot.
+pub(crate) fn cluster(snapshot: &mut Snapshot) -> &mut ostler_model::kube::Cluster {
+    let state = snapshot.state.as_mut().and_then(|observed| observed.result.as_mut().ok());
+    Arc::make_mut(state.and_then(|state| state.cluster.as_mut()).expect("a cluster"))
+}
+
 /// What the records call for once the plan is committed.
 pub(crate) fn acts(text: &str, expect: Expect) {
     let mut snapshot = read::snapshot(text);

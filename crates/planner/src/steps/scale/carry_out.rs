@@ -3,6 +3,7 @@
 use crate::draft::{Draft, Serial};
 use crate::memory::LastLaunch;
 use crate::reason::Reason;
+use crate::steps::reclaim::time_to_stop;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, InstanceId, Timestamp};
@@ -71,6 +72,10 @@ fn release(draft: &Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestam
     let is_empty = cause == EndCause::Idle && policy.kubernetes().is_none();
     let end = draft.notices.get(&draft.instances[&serial]).and_then(|notice| notice.at);
     let end = end.filter(|at| *at > draft.snapshot.now).unwrap_or(Timestamp(u64::MAX));
-    let deadline = (!is_empty).then(|| end.min(draft.snapshot.now + policy.drain_grace));
+    let lasts = match cause {
+        EndCause::Reclaimed => policy.drain_grace.max(time_to_stop(draft, serial)),
+        _ => policy.drain_grace,
+    };
+    let deadline = (!is_empty).then(|| end.min(draft.snapshot.now + lasts));
     Some(Event::DrainRequested { cause, deadline })
 }
