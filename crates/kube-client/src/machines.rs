@@ -14,7 +14,7 @@ use std::fmt;
 
 /// The label that says which Ostler an object belongs to.
 pub const SITE: &str = "ostler.dev/site";
-/// The label of a node that names the object that its machine is.
+/// The annotation of a node that names the object that its machine is. Earlier releases made it a label.
 pub const MACHINE: &str = "ostler.dev/machine";
 /// Objects in one answer of the API server.
 const PAGE: u32 = 500;

@@ -4,7 +4,7 @@ use crate::Question;
 use crate::pools::Found;
 use crate::scheduler::schedule;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::kube::{Cluster, Eviction, HOSTNAME, KubeNode, Owner, Pod, Share, node_labels};
+use ostler_model::kube::{Cluster, Eviction, HOSTNAME, KubeNode, Owner, Pod, Share, ZoneLabels, node_labels};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeId, NodeKind, NodeStatus, Observed,
     Pool, Price, Resources, WorkloadPolicy, WorkloadState,
@@ -250,6 +250,7 @@ impl World {
             });
             labels.extend(shared.map(|(key, value)| (key.clone(), value.clone())));
         }
+        labels.extend(ZoneLabels::of(&self.cluster).missing(&labels));
         labels.insert(HOSTNAME.into(), name.into());
         let template = pool.node.as_deref().cloned().unwrap_or_default();
         KubeNode {

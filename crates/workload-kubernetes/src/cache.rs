@@ -2,6 +2,7 @@
 
 use crate::counts::Counts;
 use crate::map::{Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, Shared};
+use crate::object::GROUPS;
 use ostler_model::{FailureClass, NodeId};
 use ostler_workload::{ChangeSignal, WorkloadError};
 use parking_lot::{Mutex, MutexGuard};
@@ -47,6 +48,8 @@ struct State {
     /// Kinds whose first list is not complete.
     waiting: BTreeSet<&'static str>,
     troubles: BTreeMap<&'static str, Trouble>,
+    /// Why PodGroups may not be read. Ostler can do without them, and earlier releases were not granted the permission.
+    groups_denied: Option<String>,
     heard: Instant,
     session: String,
 }
@@ -66,6 +69,7 @@ impl Cache {
             version: 0,
             waiting: kinds.into_iter().chain([RELEASE]).collect(),
             troubles: BTreeMap::new(),
+            groups_denied: None,
             heard: Instant::now(),
             session: String::new(),
         };
@@ -146,6 +150,7 @@ impl Cache {
     pub(crate) fn complete(&self, kind: &'static str, release: Option<Release>) {
         let mut state = self.lock();
         state.troubles.remove(kind);
+        state.groups_denied.take_if(|_| kind == GROUPS[0].name);
         let current = release.is_none_or(|release| release == self.release());
         if current && state.waiting.remove(kind) && state.waiting.is_empty() {
             self.synced.notify_waiters();
@@ -155,11 +160,23 @@ impl Cache {
     /// A watch has failed.
     pub(crate) fn failed(&self, kind: &'static str, error: WorkloadError) {
         let (mut state, now) = (self.lock(), Instant::now());
+        if kind == GROUPS[0].name && error.class == FailureClass::Denied {
+            state.groups_denied = Some(error.message);
+            state.troubles.remove(kind);
+            state.waiting.remove(kind);
+            return self.synced.notify_waiters();
+        }
         let before = state.troubles.get(kind).filter(|trouble| now - trouble.last < WELL_AFTER);
         let since = before.map_or(now, |trouble| trouble.since);
         state.troubles.insert(kind, Trouble { since, last: now, error });
         drop(state);
         self.synced.notify_waiters();
+    }
+
+    /// What Ostler must do without.
+    pub(crate) fn warnings(&self) -> Option<String> {
+        let why = self.lock().groups_denied.clone()?;
+        Some(format!("every PodGroup is treated as a gang that needs all of its pods: {why}"))
     }
 
     /// The API server has answered.

@@ -24,7 +24,9 @@ use k8s_openapi::jiff;
 use kube::Client;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use ostler_kube_client::status;
-use ostler_model::kube::{CLOSED_TAINTS, DrainRules, Pod};
+use ostler_model::kube::{
+    CLOSED_TAINTS, DrainRules, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, Pod,
+};
 use ostler_model::{NodeId, Timestamp};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use serde_json::{Map, Value, json};
@@ -110,6 +112,17 @@ impl Marks {
             all.retain(|taint| !CLOSED_TAINTS.iter().any(|key| taint["key"] == *key));
             all.extend(keys.iter().map(|key| json!({"key": key, "effect": "PreferNoSchedule"})));
             (all != taints(object)).then(|| json!({"spec": {"taints": all}}))
+        };
+        self.edit(node, change).await.map(drop)
+    }
+
+    /// Writes the answer to a question of `ostler handover`, unless that has been withdrawn.
+    pub(crate) async fn answer(&self, node: &NodeId, answer: &HandoverAnswer) -> Result<(), kube::Error> {
+        let change = |object: &Object| {
+            let question: HandoverQuestion =
+                serde_json::from_str(annotation(object, HANDOVER_QUESTION)?).ok()?;
+            let annotations = json!({ HANDOVER_ANSWER: json!(answer).to_string() });
+            (question.id == answer.id).then(|| json!({"metadata": {"annotations": annotations}}))
         };
         self.edit(node, change).await.map(drop)
     }

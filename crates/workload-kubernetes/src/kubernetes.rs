@@ -4,13 +4,13 @@ use crate::cache::Cache;
 use crate::close::Closer;
 use crate::config::Config;
 use crate::drain::{Drains, Marks};
-use crate::error::translate;
+use crate::error::{explain, translate};
 use crate::look::Looks;
 use crate::publish::Publisher;
 use crate::{evict, requests, watch};
 use async_trait::async_trait;
 use kube::Client;
-use ostler_model::kube::PodCounts;
+use ostler_model::kube::{HandoverAnswer, PodCounts};
 use ostler_model::{NodeId, WorkloadState};
 use ostler_workload::{
     Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, Workload, WorkloadError,
@@ -87,6 +87,11 @@ impl Workload for KubernetesWorkload {
         self.publisher.publish(status).await.and(answered)
     }
 
+    async fn answer(&self, node: &NodeId, answer: &HandoverAnswer) -> Result<(), WorkloadError> {
+        let written = Marks::new(self.client.clone()).answer(node, answer).await;
+        written.map_err(|error| explain(&format!("annotate node {node}"), &error))
+    }
+
     async fn leave(&self) {
         if let Some(closer) = &self.closer {
             closer.leave().await;
@@ -98,7 +103,7 @@ impl Workload for KubernetesWorkload {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.cache.release().warning().into_iter().collect()
+        self.cache.release().warning().into_iter().chain(self.cache.warnings()).collect()
     }
 
     fn changes(&self) -> Option<Arc<ChangeSignal>> {

@@ -48,6 +48,12 @@ pub(crate) const BUFFERS: [Kind; 2] = [
     Kind { version: "v1beta1", ..of("autoscaling.x-k8s.io", "CapacityBuffer", "capacitybuffers") },
     Kind { version: "v1alpha1", ..of("autoscaling.x-k8s.io", "CapacityBuffer", "capacitybuffers") },
 ];
+/// Newest first.
+pub(crate) const GROUPS: [Kind; 3] = [
+    Kind { version: "v1beta1", ..of("scheduling.k8s.io", "PodGroup", "podgroups") },
+    Kind { version: "v1alpha3", ..of("scheduling.k8s.io", "PodGroup", "podgroups") },
+    Kind { version: "v1alpha2", ..of("scheduling.k8s.io", "PodGroup", "podgroups") },
+];
 /// Things that a CapacityBuffer may be like.
 pub(crate) const SCALABLES: [Kind; 5] = [
     of("apps", "Deployment", "deployments"),

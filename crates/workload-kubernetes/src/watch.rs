@@ -36,7 +36,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Ends the tasks when it is dropped.
 pub(crate) type Tasks = JoinSet<()>;
 
-/// The kinds that are watched if the cluster has them.
+/// The kinds that are watched if the cluster has them, and that Ostler must then be allowed to read. PodGroups are watched too.
 pub(crate) const KINDS: &[Kind] = &[
     object::PODS,
     object::NODES,
@@ -61,7 +61,7 @@ pub(crate) const KINDS: &[Kind] = &[
 
 /// Names of kinds that must have been listed before a look answers.
 pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
-    KINDS.iter().map(|kind| kind.name)
+    KINDS.iter().chain(&object::GROUPS[..1]).map(|kind| kind.name)
 }
 
 /// Kinds that are read differently from release to release.
@@ -121,6 +121,7 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
     follow.start(object::CAPACITIES, |object, _| map::capacity(object), |facts| &mut facts.capacities);
     follow.optional(&object::BUFFERS, map::buffer, |facts| &mut facts.buffers);
     follow.optional(&[object::REQUESTS], map::request, |facts| &mut facts.requests);
+    follow.optional(&object::GROUPS, map::pod_group, |facts| &mut facts.groups);
     follow.optional(&[object::DEVICE_CLASSES], map::device_class, |facts| &mut facts.devices.classes);
     follow.optional(&[object::SLICES], map::slice, |facts| &mut facts.devices.slices);
     follow.optional(&[object::DEVICE_CLAIMS], map::device_claim, |facts| &mut facts.devices.claims);

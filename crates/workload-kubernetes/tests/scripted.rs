@@ -24,6 +24,7 @@ use tokio_stream::wrappers::BroadcastStream;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const PODS: &str = "/api/v1/pods";
+const GROUPS: &str = "/apis/scheduling.k8s.io/v1beta1/podgroups";
 const BUDGETS: &str = "/apis/policy/v1/poddisruptionbudgets";
 
 struct Server {
@@ -48,10 +49,14 @@ struct Script {
 
 impl Server {
     async fn start(pods: Vec<Value>) -> Self {
+        Self::with(pods, Script::default()).await
+    }
+
+    async fn with(pods: Vec<Value>, mut script: Script) -> Self {
         let node = json!({"metadata": {"name": "n1"}, "status": {"allocatable": {"cpu": "4", "pods": "10"},
             "conditions": [{"type": "Ready", "status": "True"}]}});
-        let lists = [(PODS.to_owned(), pods), ("/api/v1/nodes".to_owned(), vec![node])].into();
-        let script = Arc::new(Mutex::new(Script { lists, ..Script::default() }));
+        script.lists.extend([(PODS.to_owned(), pods), ("/api/v1/nodes".to_owned(), vec![node])]);
+        let script = Arc::new(Mutex::new(script));
         let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = socket.local_addr().expect("an address");
         let router = Router::new().fallback(answer).with_state(script.clone());
@@ -130,8 +135,17 @@ async fn answer(State(script): State<Arc<Mutex<Script>>>, uri: Uri, body: Bytes)
         return axum::Json(version).into_response();
     }
     let mut script = script.lock().expect("no panic before");
-    if path.contains("autoscaling.x-k8s.io") || path.contains("resource.k8s.io") {
+    let has_groups = script.lists.contains_key(GROUPS);
+    if path.contains("autoscaling.x-k8s.io")
+        || path.contains("resource.k8s.io")
+        || path.contains("scheduling.k8s.io") && !has_groups
+    {
         return status(404, "NotFound");
+    }
+    if GROUPS.strip_suffix("/podgroups") == Some(path) {
+        let groups = json!({"name": "podgroups", "singularName": "podgroup", "kind": "PodGroup", "namespaced": true, "verbs": ["list", "watch"]});
+        return axum::Json(json!({"groupVersion": "scheduling.k8s.io/v1beta1", "resources": [groups]}))
+            .into_response();
     }
     if path.ends_with("/eviction") {
         let eviction: Eviction = serde_json::from_slice(&body).expect("an Eviction");
@@ -302,4 +316,85 @@ async fn an_eviction_requires_the_uid_of_its_pod() {
     server.send("/api/v1/nodes", &event("MODIFIED", &node)).await;
     server.sees("an eviction", |_| !server.script().evictions.is_empty()).await;
     assert_eq!(server.script().evictions[0].as_deref(), Some("first"));
+}
+
+/// The server never lets a pod go, so a pod that waited for another one would never be evicted.
+#[tokio::test(flavor = "multi_thread")]
+async fn on_machines_that_will_be_taken_away_no_pod_waits_for_another() {
+    const NODES: usize = 25;
+    let owned = |name: &str, kind: &str, priority: i32, node: usize| {
+        let name = format!("{name}-{node}");
+        let mut pod = pod(&name, "1");
+        pod["metadata"]["uid"] = json!(name);
+        pod["metadata"]["ownerReferences"] =
+            json!([{"apiVersion": "apps/v1", "kind": kind, "name": "o", "uid": kind, "controller": true}]);
+        pod["metadata"]["annotations"] = json!({"ostler.dev/enable-ds-eviction": "true"});
+        pod["spec"]["priority"] = json!(priority);
+        pod["spec"]["nodeName"] = json!(format!("n{node}"));
+        pod["spec"]["terminationGracePeriodSeconds"] = json!(600);
+        pod
+    };
+    let of_node = |node| {
+        [
+            owned("batch", "ReplicaSet", 0, node),
+            owned("db", "StatefulSet", 1000, node),
+            owned("logs", "DaemonSet", 0, node),
+        ]
+    };
+    let all = (1..=NODES).flat_map(of_node).chain([pod("unreadable", "lots")]);
+    let server = Server::start(all.collect()).await;
+    server.sees("the pods", |seen| pods(seen).len() == 3 * NODES).await;
+    let now = k8s_openapi::jiff::Timestamp::now();
+    let marks = json!({"ostler.dev/drain-began": now.to_string(), "ostler.dev/evict-until": (now + Duration::from_secs(600)).to_string()});
+    for n in 1..=NODES {
+        let node = json!({
+            "metadata": {"name": format!("n{n}"), "resourceVersion": "9", "annotations": marks},
+            "spec": {"taints": [{"key": "ostler.dev/drain", "value": "reclaimed", "effect": "NoSchedule"}]},
+        });
+        server.send("/api/v1/nodes", &event("MODIFIED", &node)).await;
+    }
+    let evicted = || server.script().evictions.iter().collect::<BTreeSet<_>>().len();
+    server.sees("an eviction of every pod", |_| evicted() == 3 * NODES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pod_groups_are_read_and_a_missing_permission_for_them_only_warns() {
+    let group = |name: &str, policy: Value| json!({"metadata": {"name": name, "namespace": "default"}, "spec": {"schedulingPolicy": policy}});
+    let groups = vec![
+        group("job", json!({"basic": {}})),
+        group("train", json!({"gang": {"minCount": 4}})),
+        group("unknown", json!({})),
+    ];
+    let script = Script {
+        lists: [(GROUPS.to_owned(), groups)].into(),
+        forbidden: [GROUPS.to_owned()].into(),
+        ..Script::default()
+    };
+    let server = Server::with(vec![pod("a", "1")], script).await;
+    assert_eq!(pods(&server.workload.observe().await), ["a"]);
+    let warnings = server.workload.warnings();
+    assert!(matches!(&warnings[..], [one] if one.contains("podgroups")), "{warnings:?}");
+
+    server.script().forbidden.clear();
+    let minimums = |seen: &_| cluster(seen).groups.iter().map(|group| group.min_count).collect::<Vec<_>>();
+    server.sees("the groups", |seen| minimums(seen) == [1, 4] && server.workload.warnings().is_empty()).await;
+}
+
+/// Earlier releases named the machine in a label.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_names_its_claim_in_an_annotation_or_a_label() {
+    let server = Server::start(Vec::new()).await;
+    server.sees("the node", Result::is_ok).await;
+    for (place, claim) in [("annotations", "i-1-1"), ("labels", "i-2-1")] {
+        let mut node = json!({
+            "metadata": {"name": "n1", "resourceVersion": "9", "annotations": {"karpenter.sh/do-not-disrupt": "true"}},
+            "spec": {"providerID": "aws:///a/i-0abc"},
+        });
+        node["metadata"][place]["ostler.dev/machine"] = json!(claim);
+        server.send("/api/v1/nodes", &event("MODIFIED", &node)).await;
+        let is_named = |state: &WorkloadState| state.nodes[0].cloud == Some(claim.into());
+        server
+            .sees(place, |seen| seen.as_ref().is_ok_and(is_named) && cluster(seen).nodes[0].held.is_none())
+            .await;
+    }
 }

@@ -26,7 +26,7 @@ pub use publish::{
 pub use scale_requests::{Asked, Inbox, Outcome, ScaleRequests};
 
 use async_trait::async_trait;
-use ostler_model::kube::PodCounts;
+use ostler_model::kube::{HandoverAnswer, PodCounts};
 use ostler_model::{CloudInstance, NodeId, ProviderId, WorkloadState};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -69,6 +69,11 @@ pub trait Workload: Send + Sync + Debug {
     /// again in the next pass. A generation below one that was told already is ignored. After an `Err` the
     /// state was perhaps told; events of a failed call may be given again and then show twice.
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError>;
+
+    /// Answers the question of `ostler handover` that an observation has shown on a node. Only Kubernetes has such questions.
+    async fn answer(&self, node: &NodeId, answer: &HandoverAnswer) -> Result<(), WorkloadError> {
+        Err(WorkloadError::unsupported(format!("node {node} has no question {}", answer.id)))
+    }
 
     /// Ostler stops. Takes back what only a running Ostler would take back later, as far as that works.
     async fn leave(&self) {}

@@ -9,8 +9,8 @@ use crate::pools::{Tags, check_bounds, check_pool};
 use crate::providers::Providers;
 use crate::value::Named;
 use crate::yaml::MAX_VALUES;
-use ostler_model::kube::{NodeTemplate, PODS, Taint, Terms};
-use ostler_model::{Pool, PoolId, ProviderId, Quantity, WorkloadId};
+use ostler_model::kube::{NODE_POOL, NodeTemplate, PODS, Taint, Terms};
+use ostler_model::{Labels, Pool, PoolId, ProviderId, Quantity, WorkloadId};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -131,6 +131,7 @@ impl Source<'_> {
             group_max,
             limits: settings.limits.resources.0,
             capacity: settings.capacity.0,
+            provider_labels: provider_labels(&settings.template),
         };
         let mut template = settings.template;
         let mut pool = Pool {
@@ -155,6 +156,13 @@ impl Source<'_> {
         pool.node = Some(Box::new(node));
         PoolConfig { pool, template, tags: self.tags.clone() }
     }
+}
+
+/// With the node classes of AWS and Azure, a node gets an empty NodePool label. Karpenter's own pods avoid such nodes.
+fn provider_labels(template: &Json) -> Labels {
+    let has_label =
+        matches!(template["node_class"]["group"].as_str(), Some("karpenter.k8s.aws" | "karpenter.azure.com"));
+    has_label.then(|| (NODE_POOL.into(), "".into())).into_iter().collect()
 }
 
 /// Everything that a node is created from. For other providers, only the provider knows.

@@ -306,3 +306,19 @@ providers: {{x: {{{provider}}}}}
     let first = hashes(&text("", "", external));
     assert_eq!(hashes(&text("", "", external).replace("cpu: 4", "cpu: 8").replace("a: b", "a: c")), first);
 }
+
+#[test]
+fn nodes_from_the_node_classes_of_aws_and_azure_have_an_empty_node_pool_label() {
+    let label = |group: &str| {
+        let text = format!(
+            "workloads: {{prod: {{kind: kubernetes, pools: {{general: {{provider: karpenter, max: 1, resources: {{cpu: 4}}, \
+             template: {{node_class: {{group: {group}, kind: NodeClass, name: default}}}}}}}}}}}}\n\
+             providers: {{karpenter: {{type: nodeclaims}}}}"
+        );
+        let configuration = general(&text).expect("nothing is wrong").configuration;
+        let labels = ostler_model::kube::node_labels(&configuration.workloads[0].pools[0].pool);
+        labels.get("karpenter.sh/nodepool").cloned()
+    };
+    let found = ["karpenter.k8s.aws", "karpenter.azure.com", "karpenter.kwok.sh"].map(label);
+    assert_eq!(found, [Some("".into()), Some("".into()), None]);
+}

@@ -26,6 +26,19 @@ async fn a_pod_too_large_for_every_node_brings_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_pod_group_that_is_no_gang_gets_nodes_for_a_part_of_its_pods() {
+    let mut world = World::new(&[Pool::of("general", 2)]).await;
+    let group = json!({
+        "apiVersion": "scheduling.k8s.io/v1beta1", "kind": "PodGroup", "metadata": {"name": "job"},
+        "spec": {"schedulingPolicy": {"basic": {}}},
+    });
+    world.apply(group).await;
+    world.deploy(Deployment::of("job", 3, "3").with("schedulingGroup", json!({"podGroupName": "job"}))).await;
+    world.until("two of three pods run", |seen| seen.running("job") == 2).await;
+    world.finish(&["job"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn two_pools_with_different_taints() {
     let special = Pool::of("special", 3)
         .with("taints", json!(["dedicated=special:NoSchedule"]))

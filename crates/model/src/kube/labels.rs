@@ -9,13 +9,16 @@ use alloc::sync::Arc;
 pub const OS: &str = "kubernetes.io/os";
 /// The label of a node's processor architecture.
 pub const ARCH: &str = "kubernetes.io/arch";
+/// The label that names the NodePool of one of Karpenter's nodes. On Ostler's nodes it is empty or absent.
+pub const NODE_POOL: &str = "karpenter.sh/nodepool";
 /// Google Cloud's machine series with Arm processors.
 const GOOGLE_ARM: [&str; 4] = ["t2a", "c4a", "n4a", "a4x"];
 
 /// The labels of a pool's next node: those that the pool declares, and those that the kubelet and the cloud set on every node.
 /// Unless the pool says otherwise, that is Linux, on the architecture of its instance type or else on amd64.
 pub fn node_labels(pool: &Pool) -> Labels {
-    let mut labels = pool.labels.clone();
+    let mut labels = pool.node.as_ref().map(|node| node.provider_labels.clone()).unwrap_or_default();
+    labels.extend(pool.labels.clone());
     let mut assume = |key: &str, value: &str| -> Arc<str> {
         labels.entry(key.into()).or_insert_with(|| value.into()).clone()
     };

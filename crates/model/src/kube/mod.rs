@@ -7,18 +7,21 @@
 mod budget;
 mod cost;
 mod counts;
+mod handover;
 mod labels;
 mod node;
 mod pod;
 mod policy;
 mod provisioning;
 mod selector;
+mod zones;
 
 pub use crate::calendar::Window;
 pub use budget::{Disruption, DrainBudget, DrainReason, Share};
 pub use cost::{CostPolicy, Terms};
 pub use counts::PodCounts;
-pub use labels::{ARCH, OS, architecture, node_labels};
+pub use handover::{HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, HandoverVerdict};
+pub use labels::{ARCH, NODE_POOL, OS, architecture, node_labels};
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,
@@ -32,7 +35,9 @@ pub use selector::{
     Field, LabelOperator, LabelRequirement, LabelSelector, NodeOperator, NodeRequirement, NodeSelector,
     NodeSelectorTerm,
 };
+pub use zones::{ZoneLabels, is_zone_label};
 
+use crate::id::NodeId;
 use crate::label::Labels;
 use crate::time::{Millis, Timestamp};
 use alloc::collections::BTreeMap;
@@ -72,6 +77,12 @@ pub struct Cluster {
     /// ProvisioningRequests, in the order in which they are served.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<ProvisioningRequest>,
+    /// The PodGroups that could be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<PodGroup>,
+    /// The open questions of `ostler handover`, by the node that each is written on. No plan depends on them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub questions: BTreeMap<NodeId, HandoverQuestion>,
 }
 
 impl Cluster {
@@ -100,6 +111,15 @@ pub struct Daemon {
     pub name: Arc<str>,
     /// Its pods, by place in [`Cluster::specs`]; with the tolerations that the DaemonSet controller adds.
     pub spec: u32,
+}
+
+/// A PodGroup, which pods name in [`PodSpec::group`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodGroup {
+    pub namespace: Arc<str>,
+    pub name: Arc<str>,
+    /// The scheduler places none of its pods unless this many have a place. It is 1 for a group that is not a gang.
+    pub min_count: u32,
 }
 
 /// A PodDisruptionBudget, as its status says.

@@ -85,6 +85,9 @@ pub struct NodeTemplate {
     /// What a machine counts toward `limits`, where that is more than it offers to pods.
     #[serde(default, skip_serializing_if = "super::cost::is_default")]
     pub capacity: Resources,
+    /// Labels that the provider adds to those of the pool.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub provider_labels: Labels,
 }
 
 impl KubeNode {

@@ -19,6 +19,7 @@ mod odd_looks;
 mod on_their_way;
 mod overdue;
 mod ownership;
+mod pods;
 mod priority;
 mod reclaimed;
 mod records;

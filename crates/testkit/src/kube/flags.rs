@@ -71,6 +71,9 @@ fn api_server(ports: Ports, pki: &Pki, dir: &Path) -> Vec<String> {
         format!("--service-account-signing-key-file={}", pki.file("accounts.key")),
         format!("--service-cluster-ip-range={SERVICES}"),
         "--allow-privileged=true".into(),
+        // PodGroups are served. The scheduler lacks the gate, and so places their pods one by one.
+        "--feature-gates=GenericWorkload=true".into(),
+        "--runtime-config=scheduling.k8s.io/v1beta1=true".into(),
         "--profiling=false".into(),
     ]
 }

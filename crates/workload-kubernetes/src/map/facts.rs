@@ -8,7 +8,7 @@ use super::pod::PodFacts;
 use super::policy::{BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts};
 use super::provisioning::RequestFacts;
 use super::volume::{ClaimFacts, ClassFacts, CsiFacts, VolumeFacts};
-use ostler_model::kube::Budget;
+use ostler_model::kube::{Budget, PodGroup};
 use ostler_model::{Labels, NodeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -87,6 +87,7 @@ pub struct Facts {
     pub buffers: Named<BufferFacts>,
     pub templates: Named<TemplateFacts>,
     pub requests: Named<RequestFacts>,
+    pub groups: Named<PodGroup>,
     /// Only those that publish their capacity.
     pub drivers: Named<()>,
     pub capacities: Named<CapacityFacts>,
@@ -110,7 +111,7 @@ impl Facts {
         let DeviceFacts { classes, slices, claims, templates } = &self.devices;
         let all = all.chain(of("DeviceClass", classes)).chain(of("ResourceSlice", slices));
         let all = all.chain(of("ResourceClaim", claims)).chain(of("ResourceClaimTemplate", templates));
-        let all = all.chain(of("ProvisioningRequest", &self.requests));
+        let all = all.chain(of("ProvisioningRequest", &self.requests)).chain(of("PodGroup", &self.groups));
         all.chain(of("CapacityBuffer", &self.buffers)).chain(of("PodTemplate", &self.templates)).collect()
     }
 }

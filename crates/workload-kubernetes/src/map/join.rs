@@ -108,6 +108,10 @@ impl Joiner {
         let daemon = |(name, kind)| Daemon { name, spec: place(kind) };
         let headroom = |(name, kind, count)| Headroom { name, spec: place(kind), count };
         let namespaces = facts.namespaces.iter();
+        let asked = facts
+            .nodes
+            .iter()
+            .filter_map(|(_, one)| one.question.as_ref().map(|question| (&one.node.id, question)));
         let cluster = Arc::new(Cluster {
             nodes,
             specs,
@@ -117,6 +121,8 @@ impl Joiner {
             budgets: facts.budgets.iter().map(|(_, budget)| budget.clone()).collect(),
             headroom: templates.headroom.into_iter().map(headroom).collect(),
             requests: templates.requests,
+            groups: facts.groups.iter().map(|(_, group)| group.clone()).collect(),
+            questions: asked.map(|(node, question)| (node.clone(), question.clone())).collect(),
         });
         self.kept.push_back(Kept { cluster: cluster.clone(), pods: origins, epoch: self.specs.epoch() });
         WorkloadState {

@@ -10,6 +10,7 @@ mod device_class;
 mod devices;
 mod facts;
 mod farewell;
+mod group;
 mod join;
 mod load;
 mod names;
@@ -32,6 +33,7 @@ pub use devices::{
 };
 pub use facts::{Facts, Key, Named, Odd};
 pub use farewell::{AttachmentFacts, Farewell, attachment};
+pub use group::pod_group;
 pub use join::{Joiner, workload_state};
 pub use names::*;
 pub(crate) use node::moment;

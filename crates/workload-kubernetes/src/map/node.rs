@@ -11,7 +11,10 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff;
 use ostler_kube_client::MACHINE;
-use ostler_model::kube::{CLOSED_TAINTS, INSTANCE_TYPE, KubeNode, Taint};
+use ostler_model::kube::{
+    CLOSED_TAINTS, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, INSTANCE_TYPE,
+    KubeNode, Taint,
+};
 use ostler_model::{CloudId, NodeId, PoolId, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -24,7 +27,7 @@ const CONTROL_PLANE: [&str; 2] = ["node-role.kubernetes.io/control-plane", "node
 pub struct NodeFacts {
     /// As the scheduler sees it, its attach limits not looked up yet.
     pub node: KubeNode,
-    /// Its machine: the object that a label names, or else `spec.providerID`.
+    /// Its machine: the object that an annotation or a label names, or else `spec.providerID`.
     pub cloud: Option<CloudId>,
     /// The pool that its label names.
     pub pool: Option<PoolId>,
@@ -44,6 +47,8 @@ pub struct NodeFacts {
     pub reclaimed: bool,
     /// Which of the taints of a closed node it has. They are not among those of `node`.
     pub closed: Vec<&'static str>,
+    /// What `ostler handover` asks, until it is answered.
+    pub question: Option<HandoverQuestion>,
 }
 
 /// Reads a node. What its pool promises of it is not known here: whose machine it is says its provider's id.
@@ -53,7 +58,8 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     let name = name_of(&metadata)?;
     let labels = labels(metadata.labels.clone());
     let pool = super::policy::pool(&labels);
-    let machine = labels.get(MACHINE).map(|name| CloudId::new(name.clone()));
+    let machine = labels.get(MACHINE).map(|name| &**name).or_else(|| annotation(&metadata, &[MACHINE]));
+    let machine = machine.map(CloudId::new);
     let all = spec.taints.into_iter().flatten().map(taint).collect::<Result<Vec<_>, _>>()?;
     let drain = all.iter().find(|taint| &*taint.key == DRAIN_TAINT);
     let (draining, reclaimed) =
@@ -87,6 +93,7 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
         cloud: machine.or_else(|| spec.provider_id.filter(|id| !id.is_empty()).map(CloudId::from)),
         head: CONTROL_PLANE.iter().any(|label| node.labels.contains_key(*label)),
         address: address.map(|address| address.address.into()).unwrap_or_default(),
+        question: open_question(&metadata),
         evict_until,
         drain_began,
         reclaimed,
@@ -103,6 +110,12 @@ impl NodeFacts {
     pub(super) fn instance_type(&self) -> &str {
         self.node.labels.get(INSTANCE_TYPE).map_or("", |name| name)
     }
+}
+
+fn open_question(meta: &ObjectMeta) -> Option<HandoverQuestion> {
+    let question: HandoverQuestion = serde_json::from_str(annotation(meta, &[HANDOVER_QUESTION])?).ok()?;
+    let answer = annotation(meta, &[HANDOVER_ANSWER]).and_then(|text| serde_json::from_str(text).ok());
+    answer.is_none_or(|answer: HandoverAnswer| answer.id != question.id).then_some(question)
 }
 
 fn taint(taint: core::Taint) -> Result<Taint, String> {

@@ -1,9 +1,10 @@
-//! The pods of a PodGroup start together, so they get nodes for all of them or for none.
+//! The pods of a PodGroup start together, so they get nodes only if enough of them would have a place.
 
 use super::{Grown, attempts::lies_evenly, grow, waiting};
 use crate::pods::problem::{Problem, Unplaced};
 use crate::pods::simulation::Simulation;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::PodSpec;
@@ -12,7 +13,10 @@ use ostler_model::kube::PodSpec;
 /// this many all that are incomplete are left out together.
 const ONE_BY_ONE: usize = 8;
 
-/// Finds a place for everything that waits, except for groups of which only a part would have one.
+/// The namespace and the name of a PodGroup.
+type GroupName<'a> = (&'a Arc<str>, &'a Arc<str>);
+
+/// Finds a place for everything that waits, except for groups of which too few pods would have one.
 pub(in crate::pods) fn grow_whole<'a>(
     problem: &'a Problem<'a>,
     shapes: &'a [PodSpec],
@@ -22,9 +26,10 @@ pub(in crate::pods) fn grow_whole<'a>(
         let spec = cluster.specs.get(spec as usize)?;
         Some((&spec.namespace, spec.group.as_ref()?))
     };
-    // The scheduler places further pods of a group that has started one by one.
+    let min_counts: BTreeMap<_, _> =
+        cluster.groups.iter().map(|one| ((&one.namespace, &one.name), one.min_count)).collect();
     let running = cluster.pods.iter().filter(|pod| pod.node.is_some() && !pod.terminating);
-    let started: BTreeSet<_> = running.filter_map(|pod| group(pod.spec)).collect();
+    let running = count(running.filter_map(|pod| group(pod.spec)));
     let (mut left_out, mut attempts) = (Vec::new(), 0);
     loop {
         let mut sim = Simulation::of(problem, shapes);
@@ -36,10 +41,15 @@ pub(in crate::pods) fn grow_whole<'a>(
             waiting.spreads_keep_seats = false;
             continue;
         }
-        let placed: BTreeSet<_> =
-            sim.placed.iter().filter_map(|&(pod, _)| group(cluster.pods[pod].spec)).collect();
+        let placed = sim.placed.iter().map(|&(pod, _)| &cluster.pods[pod]).filter(|pod| pod.waits());
+        let placed = count(placed.filter_map(|pod| group(pod.spec)));
         let is_partial = |left: &&Unplaced| {
-            group(left.spec).is_some_and(|one| placed.contains(&one) && !started.contains(&one))
+            let Some((one, placed)) = group(left.spec).and_then(|one| placed.get_key_value(&one)) else {
+                return false;
+            };
+            let running = running.get(one).copied().unwrap_or(0);
+            // A group that could not be read is taken to need all of its pods, until one of them runs.
+            min_counts.get(one).map_or(running == 0, |&min_count| running + placed < min_count)
         };
         let mut partial: Vec<&Unplaced> = grown.unplaced.iter().filter(is_partial).collect();
         if partial.is_empty() {
@@ -65,4 +75,12 @@ pub(in crate::pods) fn grow_whole<'a>(
             why: why[&group(spec)].clone(),
         }));
     }
+}
+
+fn count<'a>(groups: impl Iterator<Item = GroupName<'a>>) -> BTreeMap<GroupName<'a>, u32> {
+    let mut counts = BTreeMap::new();
+    for group in groups {
+        *counts.entry(group).or_default() += 1;
+    }
+    counts
 }

@@ -12,15 +12,17 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
-use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, node_labels};
+use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, ZoneLabels, node_labels};
 use ostler_model::{Labels, Millis, NodeId, Pool, PoolId, Price, Quantity, Resources};
 use ostler_packing::pods::problem::PoolOption;
 
 /// Pools of the configuration, in its order, then those that have left it and still have machines.
-pub(super) fn options(draft: &Draft<'_>) -> Vec<PoolOption> {
-    let offerings = Offerings::of(draft);
-    let configured = draft.snapshot.pools.iter().map(|pool| option(draft, pool, &offerings));
-    configured.chain(draft.former_pools().iter().map(|former| gone_option(draft, &former.pool.id))).collect()
+pub(super) fn options(draft: &Draft<'_>, cluster: &Cluster) -> Vec<PoolOption> {
+    let (offerings, zones) = (Offerings::of(draft), ZoneLabels::of(cluster));
+    let configured = draft.snapshot.pools.iter().map(|pool| option(draft, pool, &offerings, &zones));
+    configured
+        .chain(draft.former_pools().iter().map(|former| gone_option(draft, &former.pool.id, &zones)))
+        .collect()
 }
 
 /// Once this many offerings of a pool were refused recently, the others are used last instead of being tried one by
@@ -64,11 +66,11 @@ fn since_refused(draft: &Draft<'_>, pool: &Pool) -> Option<Millis> {
     Some(draft.snapshot.now.since(last))
 }
 
-fn option(draft: &Draft<'_>, pool: &Pool, offerings: &Offerings) -> PoolOption {
+fn option(draft: &Draft<'_>, pool: &Pool, offerings: &Offerings, zones: &ZoneLabels) -> PoolOption {
     let node = pool.node.as_deref().cloned().unwrap_or_default();
     PoolOption {
         id: pool.id.clone(),
-        template: template(draft, &pool.id, Some(pool)),
+        template: template(draft, &pool.id, Some(pool), zones),
         price: cost(draft, pool),
         min: pool.min,
         max: pool.max,
@@ -86,11 +88,11 @@ fn cost(draft: &Draft<'_>, pool: &Pool) -> Price {
 }
 
 /// A pool that is no longer configured: its nodes go, and none are launched.
-fn gone_option(draft: &Draft<'_>, id: &PoolId) -> PoolOption {
+fn gone_option(draft: &Draft<'_>, id: &PoolId, zones: &ZoneLabels) -> PoolOption {
     let known = draft.memory.known_pools.get(id);
     PoolOption {
         id: id.clone(),
-        template: template(draft, id, known),
+        template: template(draft, id, known, zones),
         price: known.map_or(Price::ZERO, |pool| cost(draft, pool)),
         min: 0,
         max: 0,
@@ -106,12 +108,13 @@ fn gone_option(draft: &Draft<'_>, id: &PoolId) -> PoolOption {
 
 /// A node of the pool once it takes pods: as its nodes turned out to be, else as it is declared. What is declared
 /// and never seen counts too: a device that a node shows later than the rest is waited for, not forgotten.
-fn template(draft: &Draft<'_>, id: &PoolId, pool: Option<&Pool>) -> KubeNode {
+fn template(draft: &Draft<'_>, id: &PoolId, pool: Option<&Pool>, zones: &ZoneLabels) -> KubeNode {
     let mut allocatable = pool.map(|pool| pool.resources.clone()).unwrap_or_default();
     let mut labels = pool.map(|pool| pool.labels.clone()).unwrap_or_default();
     let node = pool.and_then(|pool| pool.node.as_deref());
     let mut taints = node.map(|node| node.taints.clone()).unwrap_or_default();
-    if let Some(learned) = draft.memory.kube.learned.get(id) {
+    let learned = draft.memory.kube.learned.get(id);
+    if let Some(learned) = learned {
         allocatable.overwrite(&learned.allocatable);
         for key in &learned.lacks {
             labels.remove(key);
@@ -119,12 +122,17 @@ fn template(draft: &Draft<'_>, id: &PoolId, pool: Option<&Pool>) -> KubeNode {
         taints.extend(
             learned.taints.iter().filter(|taint| !taints.contains(taint)).cloned().collect::<Vec<_>>(),
         );
-        for (key, value) in &learned.labels {
+        // Older nodes may lack a label that the provider gives to new ones.
+        for (key, value) in learned.labels.iter().chain(node.iter().flat_map(|node| &node.provider_labels)) {
             labels.entry(key.clone()).or_insert_with(|| value.clone());
         }
     } else if let Some(pool) = pool {
         labels = node_labels(pool);
     }
+    // A storage driver labels a node only some time after it is ready, so its label counts until settled nodes lack it.
+    let mut assumed = zones.missing(&labels);
+    assumed.retain(|key, _| learned.is_none_or(|learned| !learned.lacks.contains(key)));
+    labels.extend(assumed);
     let mut template = KubeNode {
         id: NodeId::new(id.as_str()),
         labels,
@@ -156,10 +164,10 @@ pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
             ready.entry(&pool.id).or_insert((pool, Vec::new())).1.push(node);
         }
     }
-    let overhead = Overhead::of(cluster);
+    let (overhead, zones) = (Overhead::of(cluster), ZoneLabels::of(cluster));
     let look = |(id, (pool, nodes)): (&PoolId, (&Pool, Vec<&KubeNode>))| {
         let mut learned = learned(pool, &nodes, &overhead);
-        learn_nature(draft, policy, pool, &nodes, &mut learned);
+        learn_nature(draft, policy, pool, &nodes, &zones, &mut learned);
         (id.clone(), learned)
     };
     let seen: BTreeMap<PoolId, Learned> = ready.into_iter().map(look).collect();
@@ -179,6 +187,7 @@ fn learn_nature(
     policy: &KubePolicy,
     pool: &Pool,
     nodes: &[&KubeNode],
+    zones: &ZoneLabels,
     learned: &mut Learned,
 ) {
     let now = draft.snapshot.now;
@@ -208,7 +217,9 @@ fn learn_nature(
     let lacks = |(key, value): &(&Arc<str>, &Arc<str>)| {
         nodes.iter().all(|node| node.labels.get(*key) != Some(*value))
     };
-    learned.lacks = pool.labels.iter().filter(lacks).map(|(key, _)| key.clone()).collect();
+    let mut expected = zones.missing(&first.labels);
+    expected.extend(pool.labels.clone());
+    learned.lacks = expected.iter().filter(lacks).map(|(key, _)| key.clone()).collect();
 }
 
 /// Taints for a temporary condition.
@@ -222,7 +233,8 @@ fn warn(draft: &mut Draft<'_>) {
     for pool in &snapshot.pools {
         let Some(learned) = draft.memory.kube.learned.get(&pool.id) else { continue };
         let taints: Vec<String> = learned.taints.iter().map(ToString::to_string).collect();
-        let labels: Vec<String> = learned.lacks.iter().map(ToString::to_string).collect();
+        let declared = learned.lacks.iter().filter(|key| pool.labels.contains_key(*key));
+        let labels: Vec<String> = declared.map(ToString::to_string).collect();
         if !(taints.is_empty() && labels.is_empty()) {
             draft.warn(Subject::Pool(pool.id.clone()), Reason::NodesDiffer { taints, labels });
         }
@@ -238,14 +250,17 @@ pub(super) fn may_settle(
     node: &KubeNode,
     template: &KubeNode,
 ) -> bool {
-    let young = node.ready && draft.snapshot.now.since(node.ready_since) < policy.node_settle;
-    let lacks =
-        |(key, value): (&Arc<str>, &Arc<str>)| &**key != HOSTNAME && node.labels.get(key) != Some(value);
+    if !node.ready || draft.snapshot.now.since(node.ready_since) >= policy.node_settle {
+        return false;
+    }
+    // The provider's labels are there from the start, or never.
+    let declared = draft.pool(&template.id.as_str().into()).and_then(|pool| pool.node.as_deref());
+    let may_come =
+        |key: &str| key != HOSTNAME && declared.is_none_or(|node| !node.provider_labels.contains_key(key));
+    let lacks = |(key, value): (&Arc<str>, &Arc<str>)| may_come(key) && node.labels.get(key) != Some(value);
     let differs =
         node.taints.iter().any(|taint| !template.taints.contains(taint)) || template.labels.iter().any(lacks);
-    young
-        && differs
-        && !cluster.pods.iter().any(|pod| pod.node.as_ref() == Some(&node.id) && !pod.is_of_node())
+    differs && !cluster.pods.iter().any(|pod| pod.node.as_ref() == Some(&node.id) && !pod.is_of_node())
 }
 
 fn is_of(learned: &Learned, pool: &Pool) -> bool {

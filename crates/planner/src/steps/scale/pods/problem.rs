@@ -23,7 +23,7 @@ pub(super) struct Question<'a> {
 /// Asks what should be.
 pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &'q Cluster) -> Question<'q> {
     let snapshot = draft.snapshot;
-    let pools = pools::options(draft);
+    let pools = pools::options(draft, cluster);
     let (machines, serials) = machines(draft, policy, cluster, &pools);
     let ours = machines.iter().filter(|machine| machine.pool.is_some()).filter_map(|machine| machine.node);
     let newest = ours.filter_map(|node| cluster.nodes.get(node)).map(|node| node.created_at).max();

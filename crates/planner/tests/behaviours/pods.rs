@@ -1,0 +1,98 @@
+//! Pending pods that depend on more than their size: the labels of future nodes, and their PodGroups.
+
+use crate::scenario::{changed, cluster};
+use ostler_model::kube::{
+    Field, NODE_POOL, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, NodeTemplate, PodGroup,
+    VolumeNeed,
+};
+use ostler_planner::{Plan, Snapshot};
+
+const ZONES: &str = "
+    policy kubernetes speed=1000
+    pool a cpu=4 pods=110 label:topology.kubernetes.io/zone=eu-west-1a
+    pool b cpu=4 pods=110 label:topology.kubernetes.io/zone=eu-west-1b
+    pod db-0 cpu=1
+    ";
+const EBS: &str = "topology.ebs.csi.aws.com/zone";
+
+/// The pool of each new machine.
+fn bought(plan: &Plan) -> Vec<&str> {
+    plan.steps.iter().filter(|step| step.event.is_none()).map(|step| step.pool.as_str()).collect()
+}
+
+fn nodes_with(key: &str, operator: NodeOperator, values: &[&str]) -> Option<NodeSelector> {
+    let values = values.iter().map(|&value| value.into()).collect();
+    let requirements = vec![NodeRequirement { field: Field::Label(key.into()), operator, values }];
+    Some(NodeSelector(vec![NodeSelectorTerm { requirements }]))
+}
+
+fn add_disk(snapshot: &mut Snapshot, key: &str, value: &str) {
+    let nodes = nodes_with(key, NodeOperator::In, &[value]);
+    let disk = VolumeNeed::Bound { volume: "data".into(), driver: "".into(), nodes, exclusive: false };
+    cluster(snapshot).specs[0].volumes.push(disk);
+}
+
+#[test]
+fn a_disk_may_name_its_zone_with_the_label_of_its_driver() {
+    for key in [
+        EBS,
+        "topology.disk.csi.azure.com/zone",
+        "topology.gke.io/zone",
+        "failure-domain.beta.kubernetes.io/zone",
+    ] {
+        let plan = changed(ZONES, |snapshot| add_disk(snapshot, key, "eu-west-1b"));
+        assert_eq!(bought(&plan), ["b"], "{key}");
+    }
+    let plan = changed(ZONES, |snapshot| add_disk(snapshot, "topology.kubernetes.io/region", "eu-west-1"));
+    assert_eq!(bought(&plan).len(), 1);
+}
+
+#[test]
+fn a_driver_gets_time_to_label_a_node_and_a_pool_without_it_buys_no_more() {
+    let with_node = |is_new: bool| {
+        changed(&format!("{ZONES}\ninst i1 b running"), |snapshot| {
+            add_disk(snapshot, EBS, "eu-west-1b");
+            let (now, labels) = (snapshot.now, snapshot.pools[1].labels.clone());
+            let node = &mut cluster(snapshot).nodes[0];
+            node.labels = labels;
+            if is_new {
+                node.ready_since = now;
+            }
+        })
+    };
+    let (new, settled) = (with_node(true), with_node(false));
+    assert!(bought(&new).is_empty() && new.report.unplaced.is_empty(), "{new:?}");
+    assert!(bought(&settled).is_empty() && settled.report.unplaced.len() == 1, "{settled:?}");
+}
+
+#[test]
+fn a_pod_that_avoids_a_label_of_the_provider_gets_no_node() {
+    let plan = changed(ZONES, |snapshot| {
+        let provider_labels = [(NODE_POOL.into(), "".into())].into();
+        let node = Box::new(NodeTemplate { provider_labels, ..NodeTemplate::default() });
+        snapshot.pools.iter_mut().for_each(|pool| pool.node = Some(node.clone()));
+        cluster(snapshot).specs[0].node_affinity = nodes_with(NODE_POOL, NodeOperator::DoesNotExist, &[]);
+    });
+    assert!(bought(&plan).is_empty() && plan.report.unplaced.len() == 1, "{plan:?}");
+}
+
+#[test]
+fn a_pod_group_needs_room_only_for_its_minimum() {
+    let world = "
+        policy kubernetes speed=1000
+        pool a cpu=4 pods=110 max=2
+        pod job-1 cpu=3
+        pod job-2 cpu=3
+        pod job-3 cpu=3
+        ";
+    let nodes = |min_count: Option<u32>| {
+        let plan = changed(world, |snapshot| {
+            let cluster = cluster(snapshot);
+            cluster.specs[0].group = Some("job".into());
+            let group = |min_count| PodGroup { namespace: "shop".into(), name: "job".into(), min_count };
+            cluster.groups.extend(min_count.map(group));
+        });
+        bought(&plan).len()
+    };
+    assert_eq!([Some(1), Some(2), Some(3), None].map(nodes), [2, 2, 0, 0]);
+}
