@@ -12,6 +12,7 @@ extern crate std;
 mod effects;
 mod engine;
 mod input;
+mod joined;
 mod output;
 mod requests;
 mod workload_session;

@@ -301,7 +301,7 @@ impl WorkloadSession {
         };
         let mut instances: Vec<Instance> = self.records.values().cloned().collect();
         instances.sort_by_cached_key(Instance::serial);
-        Snapshot {
+        let mut snapshot = Snapshot {
             now,
             workload: workload.clone(),
             policy: self.setup.policy.clone(),
@@ -311,7 +311,9 @@ impl WorkloadSession {
             reports: self.reports.clone(),
             instances,
             memory: self.memory.clone(),
-        }
+        };
+        crate::joined::name_machines(&mut snapshot);
+        snapshot
     }
 
     /// Takes over what a plan wrote.

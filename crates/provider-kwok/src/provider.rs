@@ -110,7 +110,7 @@ impl KwokProvider {
             notice: None,
             slice: None,
             in_named_group: false,
-            joined_as: None,
+            joined_as: Some(name.clone()),
             cannot_end: None,
             created_at,
             address: node::host_address(&name),

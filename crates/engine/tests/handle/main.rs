@@ -1,6 +1,7 @@
 //! Inputs in, outputs out, as text: `>` is what happened, the lines below it are what the engine asks for.
 
 mod clocks;
+mod joined;
 mod requests;
 mod script;
 
