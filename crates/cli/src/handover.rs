@@ -5,7 +5,7 @@ use crate::init::ConnectionArgs;
 use crate::out::Out;
 use crate::run::{runtime, signalled, trouble};
 use clap::{ArgGroup, Args};
-use ostler_provider_nodeclaims::handover::Handover;
+use ostler_provider_nodeclaims::handover::{Handover, WAY_BACK};
 use std::time::Duration;
 
 /// Arguments of `ostler handover`.
@@ -48,9 +48,13 @@ pub(crate) fn handover(args: HandoverArgs, out: &mut Out) -> Result<Exit, Troubl
     if let Some(why) = &outcome.stopped {
         out.line(&format!("Stopped: {why}"))?;
     }
-    if outcome.stopped.is_none() && (keep_nodes || outcome.left.is_empty()) {
-        return Ok(Exit::Done);
+    let is_done = outcome.stopped.is_none() && (keep_nodes || outcome.left.is_empty());
+    if !is_done {
+        out.line("Repeat the command to continue.")?;
     }
-    out.line("Repeat the command to continue.")?;
-    Ok(Exit::No)
+    // With --keep-nodes, nobody has checked that an Ostler runs.
+    if outcome.has_stopped_pools && (!is_done || keep_nodes) {
+        out.line(&format!("{WAY_BACK}."))?;
+    }
+    Ok(if is_done { Exit::Done } else { Exit::No })
 }

@@ -16,6 +16,7 @@ mod connections;
 mod custom;
 mod error;
 mod executor;
+mod handover;
 mod heartbeat;
 mod idle_stop;
 mod installs;

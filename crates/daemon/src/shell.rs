@@ -5,6 +5,7 @@ use crate::clock::{now, until};
 use crate::connections::Connections;
 use crate::error::DaemonError;
 use crate::executor::Executor;
+use crate::handover::Handovers;
 use crate::heartbeat::{BEAT_EVERY, Heartbeat};
 use crate::idle_stop::IdleHooks;
 use crate::kubernetes::Claims;
@@ -101,6 +102,7 @@ pub async fn run(
         vanishing: BTreeMap::new(),
         early_listings: Some(BTreeMap::new()),
         idle_hooks: IdleHooks::default(),
+        handovers: Handovers::default(),
         request_broker,
         status,
         store_writer,
@@ -161,6 +163,7 @@ struct Shell {
     planning: Planning,
     publisher: Publisher,
     idle_hooks: IdleHooks,
+    handovers: Handovers,
     sources: Sources,
     /// The snapshot of each workload's newest plan, to be saved if the plan turns out to be bad.
     snapshots: BTreeMap<WorkloadId, Arc<Snapshot>>,
@@ -322,6 +325,9 @@ impl Shell {
         };
         if let Some(config) = config {
             self.idle_hooks.follow(config, &plan.report);
+        }
+        if let Some(snapshot) = self.snapshots.get(workload) {
+            self.handovers.follow(&self.connections, snapshot);
         }
         let pools: Vec<_> = config.into_iter().flat_map(|w| &w.pools).map(|p| p.pool.clone()).collect();
         let letter = published(state, &plan.report, &pools, records.into_values(), events);

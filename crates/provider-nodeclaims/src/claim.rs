@@ -4,7 +4,7 @@ use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value, taint};
-use ostler_model::kube::INSTANCE_TYPE;
+use ostler_model::kube::{ARCH, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, ZONE};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, ProviderError, tags};
 use serde::{Deserialize, Serialize};
@@ -12,13 +12,26 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 pub(crate) const POOL: &str = "ostler.dev/pool";
-/// Azure's provider lists only machines whose claim had this label, and Karpenter deletes an unlisted claim as soon as its node is not
-/// ready. The empty value names no NodePool; AWS's provider sets it too.
-pub(crate) const NODE_POOL: &str = "karpenter.sh/nodepool";
 pub(crate) const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 pub(crate) const AZURE: &str = "karpenter.azure.com";
 /// When Karpenter ends the machine at the latest, whatever still runs on it.
 const ENDS_AT: &str = "karpenter.sh/nodeclaim-termination-timestamp";
+
+/// The labels in the domains of Kubernetes that come from the machine. Others there, such as a node's role, are the user's.
+const OF_MACHINE: [&str; 12] = [
+    ARCH,
+    HOSTNAME,
+    INSTANCE_TYPE,
+    OS,
+    ZONE,
+    "topology.kubernetes.io/region",
+    "node.kubernetes.io/windows-build",
+    "beta.kubernetes.io/arch",
+    "beta.kubernetes.io/instance-type",
+    "beta.kubernetes.io/os",
+    "failure-domain.beta.kubernetes.io/zone",
+    "failure-domain.beta.kubernetes.io/region",
+];
 
 pub(crate) fn kind() -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodeClaim"))
@@ -75,9 +88,14 @@ pub(crate) fn claim(
         spec.labels.iter().map(text).partition(|(key, _)| is_set_by_karpenter(key));
     labels.extend(user_labels(&spec.tags));
     labels.insert(POOL.to_owned(), label_value(pool));
-    labels.insert(MACHINE.to_owned(), name.to_owned());
-    labels.insert(NODE_POOL.to_owned(), chosen.get(NODE_POOL).cloned().unwrap_or_default());
+    // Azure's provider lists only machines whose claim had this label, and Karpenter deletes an unlisted claim as soon as its node is
+    // not ready. Elsewhere, the label would only make Karpenter search for a NodePool without a name.
+    let node_pool =
+        chosen.get(NODE_POOL).cloned().or_else(|| (template.node_class.group == AZURE).then(String::new));
+    labels.extend(node_pool.map(|name| (NODE_POOL.to_owned(), name)));
     let mut annotations = template.annotations;
+    // This is not a label, because AWS's provider makes a launch template for each set of labels.
+    annotations.insert(MACHINE.to_owned(), name.to_owned());
     annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
     annotations.insert(DO_NOT_DISRUPT.to_owned(), "true".to_owned());
 
@@ -110,11 +128,11 @@ pub(crate) fn claim(
     Ok(object)
 }
 
-/// Zones, instance types and the like are chosen by requirements. Karpenter accepts no labels for them.
+/// Zones, instance types and the like are chosen by requirements. Any other requirement would never become a label of the node.
 pub(crate) fn is_set_by_karpenter(key: &str) -> bool {
     let domain = key.split_once('/').map_or("", |(domain, _)| domain);
-    let is_in = |parent: &str| domain == parent || domain.ends_with(&format!(".{parent}"));
-    ["kubernetes.io", "k8s.io", "karpenter.sh"].into_iter().any(is_in)
+    OF_MACHINE.contains(&key)
+        || domain.ends_with(".karpenter.sh")
         || domain.starts_with("karpenter.")
         || key.starts_with("eks.amazonaws.com/instance-")
 }
@@ -166,6 +184,7 @@ pub(crate) fn machine(
         (false, true) => CloudPhase::Running,
         (false, false) => CloudPhase::Pending,
     };
+    let node = claim.data["status"]["nodeName"].as_str().filter(|name| !name.is_empty());
     Some(Ok(CloudInstance {
         id: CloudId::new(claim.name_any()),
         workload: tagged.workload,
@@ -176,10 +195,10 @@ pub(crate) fn machine(
         notice: (is_deleted && !is_ours_to_end).then(|| notice(claim)),
         slice: None,
         in_named_group: false,
-        joined_as: None,
+        joined_as: node.map(str::to_owned),
         cannot_end: None,
         created_at: created_at(claim),
-        address: claim.data["status"]["nodeName"].as_str().unwrap_or_default().to_owned(),
+        address: node.unwrap_or_default().to_owned(),
     }))
 }
 
@@ -268,15 +287,32 @@ mod tests {
             }"#]]
         .assert_eq(&format!("{:#}", made.data["spec"]));
         let labels: Vec<_> = made.labels().iter().map(|(key, value)| format!("{key}={value}")).collect();
-        assert_eq!(
-            labels,
-            [
-                "karpenter.sh/nodepool=",
-                "ostler.dev/machine=i-1-1",
-                "ostler.dev/pool=general.spot",
-                "team=blue"
-            ]
-        );
+        assert_eq!(labels, ["ostler.dev/pool=general.spot", "team=blue"]);
+    }
+
+    #[test]
+    fn the_users_labels_in_the_domains_of_kubernetes_reach_the_node() {
+        let own = [
+            "node-role.kubernetes.io/worker",
+            "node-restriction.kubernetes.io/team",
+            "node.kubernetes.io/workload-type",
+            "example.k8s.io/tier",
+        ];
+        let spec = LaunchSpec { labels: own.map(|key| (key.into(), "yes".into())).into(), ..spec("") };
+        let made = claim("cloud", "i-1-1", &spec, &"i-1.1".into()).expect("a good template");
+        assert!(own.iter().all(|key| made.labels().contains_key(*key)), "{:?}", made.labels());
+        assert_eq!(made.data["spec"]["requirements"], json!([]));
+    }
+
+    #[test]
+    fn claims_of_one_pool_have_the_same_labels_and_name_their_node() {
+        let [first, mut second] = ["i-1-1", "i-2-1"]
+            .map(|name| claim("cloud", name, &spec("m7.large"), &name.into()).expect("a good template"));
+        assert_eq!(first.labels(), second.labels());
+        assert_eq!(second.annotations()[MACHINE], "i-2-1");
+        second.data["status"] = json!({"nodeName": "ip-10-0-0-2"});
+        let joined_as = |claim| machine("cloud", claim, false).expect("ours").expect("readable").joined_as;
+        assert_eq!((joined_as(&first), joined_as(&second)), (None, Some("ip-10-0-0-2".to_owned())));
     }
 
     #[test]

@@ -13,6 +13,7 @@ const PAGE: &str = include_str!("../../../../docs/providers/karpenter.md");
 const PATIENCE: Duration = Duration::from_secs(180);
 /// The pods that the disruption budget keeps.
 const AVAILABLE: usize = 2;
+const WAY_BACK: &str = "`ostler handover --to-karpenter --keep-nodes`";
 
 /// The commands under a heading of the page.
 fn printed(heading: &str) -> Vec<&'static str> {
@@ -43,6 +44,11 @@ impl Shell<'_> {
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert_eq!(output.status.code(), Some(code), "{line}:\n{text}");
         text
+    }
+
+    async fn fails(&self, line: &str, parts: &[&str]) {
+        let text = self.run(line, 1).await;
+        assert!(parts.iter().all(|part| text.contains(part)), "{line} does not say {parts:?}:\n{text}");
     }
 
     fn kubectl(&self, arguments: &str) -> String {
@@ -76,6 +82,18 @@ fn node_pool(name: &str, mut spec: Value) -> Value {
         "requirements": [one_of("node.kubernetes.io/instance-type", "c-4x-amd64-linux"), one_of("karpenter.sh/capacity-type", "on-demand")],
     }});
     json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": name}, "spec": spec})
+}
+
+/// A Deployment whose pods request nothing, in a namespace of which `ready` counts no pods.
+fn small(name: &str, replicas: u32, annotations: Value, node_selector: Value) -> Value {
+    let labels = json!({"app.kubernetes.io/name": name});
+    json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name, "namespace": "ostler"},
+        "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": {
+            "metadata": {"labels": labels, "annotations": annotations},
+            "spec": {"nodeSelector": node_selector, "containers": [{"name": "c", "image": "none"}]},
+        }},
+    })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,10 +147,11 @@ async fn there_and_back(shell: &Shell<'_>) {
         panic!("the page has other commands");
     };
 
-    let refused = shell.run(there, 1).await;
-    assert!(refused.contains("NodePool general does not let pods be moved"), "{refused}");
-    shell.run(back, 0).await;
-    shell.kubectl(r#"patch nodepool general --type=merge -p {"spec":{"disruption":{"consolidationPolicy":"WhenEmptyOrUnderutilized"}}}"#);
+    let consolidate = |policy: &str| {
+        let patch = json!({"spec": {"disruption": {"consolidationPolicy": policy}}});
+        shell.kubectl(&format!("patch nodepool general --type=merge -p {patch}"));
+    };
+    consolidate("WhenEmptyOrUnderutilized");
     let before = settings();
 
     shell.run(convert, 0).await;
@@ -141,10 +160,12 @@ async fn there_and_back(shell: &Shell<'_>) {
     assert!(estimate.contains("with Ostler 0.20 for 2 nodes"), "{estimate}");
     let converted = std::fs::read_to_string(&file).expect("a configuration");
 
-    // Without Ostler, nobody launches a node. The drain is undone, and the pods come back.
-    let early = shell.run(&format!("{there} --timeout 8s"), 1).await;
-    assert!(early.contains("Repeat the command"), "{early}");
-    assert!(!shell.kubectl("get nodes").contains("SchedulingDisabled"));
+    // Without Ostler, nobody would launch a node, so nothing changes.
+    let pods = shell.kubectl("get pods -o name");
+    shell.fails(&format!("{there} --timeout 1s"), &["no Ostler has answered"]).await;
+    assert_eq!((shell.kubectl("get pods -o name"), settings()), (pods, before.clone()));
+
+    assert!(shell.run(&format!("{there} --keep-nodes"), 0).await.contains(WAY_BACK));
     shell.run(convert, 0).await;
     assert_eq!(
         std::fs::read_to_string(&file).expect("a configuration"),
@@ -154,14 +175,47 @@ async fn there_and_back(shell: &Shell<'_>) {
 
     std::fs::write(&file, converted + "api: {listen: '127.0.0.1:0'}\n").expect("a file");
     let mut ostler = shell.command(run).spawn().expect("Ostler starts");
+    consolidate("WhenEmpty");
+    shell.fails(there, &["NodePool general does not let pods be moved"]).await;
+    consolidate("WhenEmptyOrUnderutilized");
+    a_pod_that_is_not_created_again_stops_it(shell, there).await;
+
+    // Ostler's own pods move despite their annotation. A pod that only Karpenter has nodes for keeps its node.
+    shell.cluster.apply(&small("ostler", 2, json!({"ostler.dev/do-not-disrupt": "true"}), json!({})));
+    shell.cluster.apply(&small("pinned", 1, json!({}), json!({"karpenter.sh/nodepool": "general"})));
+    shell.kubectl("wait -n ostler deployment --all --for=jsonpath={.status.readyReplicas} --timeout=180s");
+    let pinned = "get pods -n ostler -o name -l app.kubernetes.io/name=pinned";
+    let pod = shell.kubectl(pinned);
+    shell.fails(there, &["1 retired, 1 left", "pod ostler/pinned-", "would get no node from Ostler"]).await;
+    assert_eq!(shell.kubectl(pinned), pod);
+    shell.kubectl("delete -n ostler deployment pinned --cascade=foreground");
     shell.run(there, 0).await;
+    shell.kubectl("delete -n ostler deployment ostler --cascade=foreground");
     assert_eq!(shell.kubectl(&theirs), "");
     shell.kubectl("scale deployment web --replicas=5");
     shell.until_ready(5).await;
     assert!(shell.kubectl(&theirs).is_empty() && shell.kubectl(&ours).lines().count() >= 3);
 
     ostler.kill().await.expect("Ostler stops");
+    shell.cluster.karpenter().kill();
+    let pods = shell.kubectl("get pods -o name");
+    shell.fails(&format!("{back} --timeout 1s"), &["Karpenter has not noticed"]).await;
+    assert_eq!(shell.kubectl("get pods -o name"), pods);
+    shell.cluster.karpenter().revive();
     shell.run(back, 0).await;
     shell.until_ready(5).await;
     assert_eq!((shell.kubectl(&ours), settings()), (String::new(), before));
+}
+
+/// The namespace has a Pod Security level that its running pods do not meet.
+async fn a_pod_that_is_not_created_again_stops_it(shell: &Shell<'_>, there: &str) {
+    shell.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted");
+    let said = ["0 retired", "has not created its evicted pods again", WAY_BACK];
+    shell.fails(&format!("{there} --timeout 5s"), &said).await;
+    assert!(!shell.kubectl("get nodes").contains("SchedulingDisabled"));
+    shell.fails(there, &["0 retired", "has only 2 of its 3 pods"]).await;
+    shell.kubectl("label namespace default pod-security.kubernetes.io/enforce-");
+    // A change makes the ReplicaSet try again without waiting for its back-off.
+    shell.kubectl("annotate replicasets --all example.com/again=true");
+    shell.until_ready(3).await;
 }

@@ -33,7 +33,7 @@ pub(crate) struct Cluster {
     pub(crate) admin: Client,
     account: PathBuf,
     _kubelets: KwokProvider,
-    karpenter: Controller,
+    karpenter: std::sync::Mutex<Controller>,
     _turn: MutexGuard<'static, ()>,
 }
 
@@ -41,7 +41,7 @@ impl Cluster {
     pub(crate) async fn new() -> Self {
         let turn = TURN.lock().await;
         let lab = Lab::start().await;
-        let karpenter = Controller::karpenter(&lab).await;
+        let karpenter = Controller::karpenter(&lab).await.into();
         for manifest in ["rbac.yaml", "karpenter.yaml"] {
             let text =
                 std::fs::read_to_string(format!("{}/../../deploy/{manifest}", env!("CARGO_MANIFEST_DIR")));
@@ -79,8 +79,12 @@ impl Cluster {
         claims.iter().map(ResourceExt::name_any).collect()
     }
 
+    pub(crate) fn karpenter(&self) -> std::sync::MutexGuard<'_, Controller> {
+        self.karpenter.lock().expect("no panic before")
+    }
+
     pub(crate) fn karpenter_log(&self) -> String {
-        let log = self.karpenter.log();
+        let log = self.karpenter().log();
         let lines: Vec<_> = log.lines().collect();
         lines[lines.len().saturating_sub(15)..].join("\n")
     }
@@ -236,6 +240,18 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
     crate::crash(&mut ostler).await;
     until("a node for each pod", 3, &|claims| claims.len() == 3).await;
     assert!(ostler.decisions().contains("scarce"), "the cheaper pool was refused:\n{}", ostler.decisions());
+
+    let named = cluster.lab.kubectl(&["get", "nodeclaims,nodes", "-o", "name", "-l", "ostler.dev/machine"]);
+    assert!(
+        named.status.success() && named.stdout.is_empty(),
+        "no label differs from claim to claim: {named:?}"
+    );
+    wait_until("every claim names its node", PATIENCE, async || {
+        let machines = checked.list().await.expect("a listing").instances;
+        let joined = machines.iter().filter(|machine| machine.joined_as.is_some()).count();
+        if joined == 3 { Ok(()) } else { Err(format!("{machines:?}")) }
+    })
+    .await;
 
     let before = cluster.claims().await;
     let lost = before.first().expect("three").clone();

@@ -6,9 +6,10 @@ mod budget;
 mod names;
 mod offerings;
 mod pool;
-mod requirement;
+pub(crate) mod requirement;
 mod types;
 
+pub(crate) use pool::is_of_cloud;
 pub use types::{InstanceType, read as instance_types, read_prices};
 
 use kube::api::ListParams;

@@ -214,6 +214,11 @@ fn removal(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
     Ok(())
 }
 
+/// Whether Karpenter or the cloud gives nodes this label.
+pub(crate) fn is_of_cloud(key: &str) -> bool {
+    is_set_by_karpenter(key) || CLOUD_LABELS.iter().any(|prefix| key.starts_with(prefix))
+}
+
 type Variant<'a> = Vec<(&'a str, &'a str)>;
 
 /// The labels of all nodes, and the combinations of those that the NodePool sets as pods need them.
@@ -228,8 +233,7 @@ fn labels<'a>(
     labels.insert(NODE_POOL_LABEL.to_owned(), label_value(name(source.object)).into());
     let mut variants = vec![Variant::new()];
     for key in requirements.iter().map(|one| &*one.key).collect::<BTreeSet<_>>() {
-        let is_of_cloud =
-            is_set_by_karpenter(key) || CLOUD_LABELS.iter().any(|prefix| key.starts_with(prefix));
+        let is_of_cloud = is_of_cloud(key);
         let is_offered = !is_plain && (describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key));
         match listed(requirements, key).as_deref() {
             _ if is_offered || labels.contains_key(key) => {}

@@ -17,10 +17,10 @@ const ALIASES: [(&str, &str); 4] = [
 ];
 
 #[derive(Debug, Clone)]
-pub(super) struct Requirement {
-    pub(super) key: String,
-    pub(super) operator: &'static str,
-    pub(super) values: Vec<String>,
+pub(crate) struct Requirement {
+    pub(crate) key: String,
+    pub(crate) operator: &'static str,
+    pub(crate) values: Vec<String>,
 }
 
 pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, Invalid> {
@@ -45,13 +45,22 @@ pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, Invalid>
         if !one["minValues"].is_null() {
             source.note(&format!("`minValues` of {key} is left out. Ostler asks for one offering at a time, and tries others if it is refused"));
         }
-        let key = ALIASES.iter().find(|(old, _)| *old == key).map_or(key, |(_, new)| new);
-        all.push(Requirement { key: key.to_owned(), operator, values });
+        all.extend(Requirement::of(one));
     }
     Ok(all)
 }
 
 impl Requirement {
+    /// `None` if it has no key, or an unknown operator.
+    pub(crate) fn of(written: &Value) -> Option<Self> {
+        let key = written["key"].as_str()?;
+        Some(Self {
+            key: ALIASES.iter().find(|(old, _)| *old == key).map_or(key, |(_, new)| new).to_owned(),
+            operator: OPERATORS.into_iter().find(|operator| written["operator"] == *operator)?,
+            values: written["values"].as_array().into_iter().flatten().map(text).collect(),
+        })
+    }
+
     /// `None` if that cannot be told.
     pub(super) fn is_met_by(&self, label: &Label) -> Option<bool> {
         let own = match label {
@@ -81,13 +90,13 @@ impl Requirement {
 }
 
 /// Whether all requirements on a label allow this value.
-pub(super) fn allow(requirements: &[Requirement], key: &str, value: &str) -> bool {
+pub(crate) fn allow(requirements: &[Requirement], key: &str, value: &str) -> bool {
     let label = Label::Is(value.to_owned());
     requirements.iter().filter(|one| one.key == key).all(|one| one.is_met_by(&label) == Some(true))
 }
 
 /// The values that the requirements list for a label and allow; `None` if they list none.
-pub(super) fn listed<'a>(requirements: &'a [Requirement], key: &str) -> Option<Vec<&'a str>> {
+pub(crate) fn listed<'a>(requirements: &'a [Requirement], key: &str) -> Option<Vec<&'a str>> {
     let values = &requirements.iter().find(|one| one.key == key && one.operator == "In")?.values;
     Some(values.iter().map(String::as_str).filter(|value| allow(requirements, key, value)).collect())
 }
