@@ -20,11 +20,15 @@ pub(crate) fn check(text: &str, expect: Expect) {
     expect.assert_eq(&print::plan(&snapshot, &plan));
 }
 
-/// Plans a snapshot that has been changed in ways for which the text has no words.
+/// Plans a snapshot that has been changed in ways for which the text has no words. Only the audit judges the plan, because
+/// a Kubernetes pool is remembered one plan after its first launch.
 pub(crate) fn changed(text: &str, change: impl FnOnce(&mut Snapshot)) -> Plan {
     let mut snapshot = read::snapshot(text);
     change(&mut snapshot);
-    planned(&snapshot)
+    let plan = plan(&snapshot);
+    let findings = ostler_audit::check(&snapshot, &plan);
+    assert!(findings.is_empty(), "the audit found {findings:?} in\n{}", print::plan(&snapshot, &plan));
+    plan
 }
 
 /// The Kubernetes cluster of a snapshot.
