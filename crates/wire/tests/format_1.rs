@@ -1,8 +1,8 @@
 //! Stores, recordings and a history of format 1 still open, with everything in them. Commit 3fd5612 wrote those in
-//! `format_1`, and a live run of commit 784708c those in the folder of that name.
+//! `format_1`, and live runs of commits 784708c and e7f56f0 those in the folders of these names.
 
 use ostler_lifecycle::Instance;
-use ostler_model::{InstanceId, Millis, PoolId, WorkloadId};
+use ostler_model::{InstanceId, Millis, PoolId, Price, WorkloadId};
 use ostler_planner::{Memory, Report, plan};
 use ostler_store::{HISTORY_KEPT, History, SqliteStore, Store};
 use ostler_wire::{Recording, memory_from_text, record_from_text};
@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 const WORKLOADS: [&str; 3] = ["kubernetes", "polars", "ray"];
-const RELEASES: [&str; 2] = [".", "784708c"];
+const RELEASES: [&str; 3] = [".", "784708c", "e7f56f0"];
+const LIVE_RUNS: [&str; 2] = ["784708c", "e7f56f0"];
 
 fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format_1").join(name)
@@ -63,23 +64,47 @@ fn timers_back_offs_and_overrides_keep_their_effect() {
             report.target.clone(),
         )
     };
-    for workload in WORKLOADS {
-        let Recording { snapshot, plan: recorded, .. } = recording(&format!("784708c/{workload}"));
-        assert_eq!(
-            effects(&plan(&snapshot).report),
-            effects(&recorded.expect("a plan").report),
-            "{workload}"
-        );
+    for name in LIVE_RUNS.into_iter().flat_map(|release| WORKLOADS.map(|kind| format!("{release}/{kind}"))) {
+        let Recording { snapshot, plan: recorded, .. } = recording(&name);
+        assert_eq!(effects(&plan(&snapshot).report), effects(&recorded.expect("a plan").report), "{name}");
+    }
+}
+
+#[test]
+fn the_pools_that_kubernetes_remembered_are_still_known() {
+    for release in LIVE_RUNS {
+        let known = recording(&format!("{release}/kubernetes")).snapshot.memory.known_pools;
+        assert_eq!(known.get(&PoolId::from("general")).map(|pool| pool.price), Some(Price(200_000)));
+    }
+}
+
+/// That release did not store the pools of Ray and Polars. Their machines cost 0.1 an hour each.
+#[test]
+fn a_pool_that_is_renamed_with_the_upgrade_still_counts() {
+    for (workload, old, machines) in [("ray", "small", 1), ("polars", "worker", 2)] {
+        let launches = |per_hour: u64| {
+            let mut snapshot = recording(&format!("e7f56f0/{workload}")).snapshot;
+            let pool = snapshot.pools.iter_mut().find(|pool| pool.id.as_str() == old).expect("the pool");
+            (pool.id, pool.min, pool.max) = ("renamed".into(), 8, 8);
+            snapshot.policy.limits.as_mut().expect("limits").per_hour = Some(Price(per_hour));
+            plan(&snapshot).changed.iter().filter(|record| record.pool().as_str() == "renamed").count()
+        };
+        assert_eq!([machines, machines + 1].map(|room| launches(room * 100_000)), [0, 1], "{workload}");
     }
 }
 
 #[test]
 fn the_history_opens_with_its_numbers_and_pictures() {
-    let (_directory, path) = copy("784708c/store.history");
+    history_opens("784708c", r#""ready":8"#);
+    history_opens("e7f56f0", r#""ready":6"#);
+}
+
+fn history_opens(release: &str, ready: &str) {
+    let (_directory, path) = copy(&format!("{release}/store.history"));
     let history = History::open(Some(&path)).expect("it opens");
     let moments = history.numbers(HISTORY_KEPT, Millis(1)).expect("it can be read");
     let [(at, numbers)] = &moments[..] else { panic!("one moment: {moments:?}") };
-    assert!(numbers.contains(r#""ready":8"#) && numbers.contains(r#""price":700000"#), "{numbers}");
+    assert!(numbers.contains(ready) && numbers.contains(r#""price":700000"#), "{numbers}");
     let picture = history.picture(*at).expect("it can be read").expect("a picture");
     assert!(picture.starts_with(b"\x1f\x8b"), "the page expects gzip");
 }
