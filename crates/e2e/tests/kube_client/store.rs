@@ -39,23 +39,28 @@ async fn the_contract_of_a_store_is_kept() {
     });
 }
 
-/// A live run of commit 784708c wrote these ConfigMaps: a snapshot, and one commit after it.
+/// Live runs of two releases wrote these ConfigMaps: the first a snapshot and one commit after it, the second only commits.
 #[tokio::test(flavor = "multi_thread")]
 async fn config_maps_of_format_1_open_whole() {
     let world = World::shared().await;
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/tests/format_1/784708c/configmaps.json");
-    world.lab.create(sample.as_ref());
-    let store = KubernetesStore::open(&connection(&world), "default", "ostler", 5000).expect("it opens");
-    for (workload, version, records) in [("kubernetes", 6, 4), ("polars", 288, 8), ("ray", 10, 5)] {
-        let found = store.load(&workload.into()).expect("it can be read");
-        assert_eq!((found.version, found.instances.len()), (version, records), "{workload}");
-        for (_, text) in &found.instances {
-            ostler_wire::record_from_text(text).expect("a record");
+    for (release, name, workloads, entries) in [
+        ("784708c", "ostler", [("kubernetes", 6, 4), ("polars", 288, 8), ("ray", 10, 5)], 626),
+        ("e7f56f0", "released", [("kubernetes", 14, 3), ("polars", 9, 3), ("ray", 5, 2)], 38),
+    ] {
+        let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/tests/format_1");
+        world.lab.create(format!("{samples}/{release}/configmaps.json").as_ref());
+        let store = KubernetesStore::open(&connection(&world), "default", name, 5000).expect("it opens");
+        for (workload, version, records) in workloads {
+            let found = store.load(&workload.into()).expect("it can be read");
+            assert_eq!((found.version, found.instances.len()), (version, records), "{release} {workload}");
+            for (_, text) in &found.instances {
+                ostler_wire::record_from_text(text).expect("a record");
+            }
+            ostler_wire::memory_from_text(&found.memory.expect("a memory")).expect("it can be read");
         }
-        ostler_wire::memory_from_text(&found.memory.expect("a memory")).expect("it can be read");
+        let journal = store.journal(&JournalQuery { limit: 1000, ..JournalQuery::default() });
+        assert_eq!(journal.expect("it can be read").len(), entries, "{release}");
     }
-    let journal = store.journal(&JournalQuery { limit: 1000, ..JournalQuery::default() });
-    assert_eq!(journal.expect("it can be read").len(), 626);
 }
 
 /// A text that looks random, in which nothing repeats.
