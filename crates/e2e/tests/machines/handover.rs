@@ -178,15 +178,19 @@ async fn there_and_back(shell: &Shell<'_>) {
     consolidate("WhenEmpty");
     shell.fails(there, &["NodePool general does not let pods be moved"]).await;
     consolidate("WhenEmptyOrUnderutilized");
+
+    // Ostler's own pods are on Karpenter's nodes, since there are no others yet. They move despite their annotation.
+    let until_all_run = "wait -n ostler deployment --all --for=condition=Available --timeout=180s";
+    shell.cluster.apply(&small("ostler", 2, json!({"ostler.dev/do-not-disrupt": "true"}), json!({})));
+    shell.kubectl(until_all_run);
     a_pod_that_is_not_created_again_stops_it(shell, there).await;
 
-    // Ostler's own pods move despite their annotation. A pod that only Karpenter has nodes for keeps its node.
-    shell.cluster.apply(&small("ostler", 2, json!({"ostler.dev/do-not-disrupt": "true"}), json!({})));
+    // A pod that only Karpenter has nodes for keeps its node.
     shell.cluster.apply(&small("pinned", 1, json!({}), json!({"karpenter.sh/nodepool": "general"})));
-    shell.kubectl("wait -n ostler deployment --all --for=jsonpath={.status.readyReplicas} --timeout=180s");
+    shell.kubectl(until_all_run);
     let pinned = "get pods -n ostler -o name -l app.kubernetes.io/name=pinned";
     let pod = shell.kubectl(pinned);
-    shell.fails(there, &["1 retired, 1 left", "pod ostler/pinned-", "would get no node from Ostler"]).await;
+    shell.fails(there, &["retired, 1 left", "pod ostler/pinned-", "would get no node from Ostler"]).await;
     assert_eq!(shell.kubectl(pinned), pod);
     shell.kubectl("delete -n ostler deployment pinned --cascade=foreground");
     shell.run(there, 0).await;
@@ -213,7 +217,7 @@ async fn a_pod_that_is_not_created_again_stops_it(shell: &Shell<'_>, there: &str
     let said = ["0 retired", "has not created its evicted pods again", WAY_BACK];
     shell.fails(&format!("{there} --timeout 5s"), &said).await;
     assert!(!shell.kubectl("get nodes").contains("SchedulingDisabled"));
-    shell.fails(there, &["0 retired", "has only 2 of its 3 pods"]).await;
+    shell.fails(there, &["has only 2 of its 3 pods"]).await;
     shell.kubectl("label namespace default pod-security.kubernetes.io/enforce-");
     // A change makes the ReplicaSet try again without waiting for its back-off.
     shell.kubectl("annotate replicasets --all example.com/again=true");
