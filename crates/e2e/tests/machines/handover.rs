@@ -152,6 +152,9 @@ async fn there_and_back(shell: &Shell<'_>) {
         shell.kubectl(&format!("patch nodepool general --type=merge -p {patch}"));
     };
     consolidate("WhenEmptyOrUnderutilized");
+    // A NodePool that had no limits is restored with an empty set of them, so the comparison begins after one round.
+    shell.run(&format!("{there} --keep-nodes"), 0).await;
+    shell.run(&format!("{back} --keep-nodes"), 0).await;
     let before = settings();
 
     shell.run(convert, 0).await;
