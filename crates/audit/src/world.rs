@@ -5,8 +5,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State, StateName};
-use ostler_model::{CloudId, EndNotice, InstanceId, Node, NodeId, Pool, PoolId, WorkloadState};
-use ostler_planner::{Plan, Snapshot, Step};
+use ostler_model::{
+    CloudId, CloudInstance, EndNotice, InstanceId, Node, NodeId, Pool, PoolId, WorkloadState,
+};
+use ostler_planner::{Memory, Plan, Snapshot, Step};
 
 /// What the promises look at.
 pub(crate) struct World<'a> {
@@ -18,6 +20,9 @@ pub(crate) struct World<'a> {
     pub(crate) moved: Vec<Option<State>>,
     pub(crate) nodes: BTreeMap<&'a NodeId, &'a Node>,
     notices: BTreeMap<(&'a CloudId, &'a PoolId), &'a EndNotice>,
+    pub(crate) machines_by_id: BTreeMap<(&'a CloudId, &'a PoolId), &'a CloudInstance>,
+    /// The machines that nodes name.
+    pub(crate) hosts: BTreeSet<&'a CloudId>,
     pub(crate) state: Option<&'a WorkloadState>,
 }
 
@@ -43,8 +48,24 @@ impl<'a> World<'a> {
         let observed = snapshot.state.as_ref().and_then(|observed| observed.result.as_ref().ok());
         let nodes = observed.into_iter().flat_map(|state| state.nodes.iter().map(|node| (&node.id, node)));
         let listed = snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
+        let machines_by_id = listed.clone().map(|one| ((&one.id, &one.pool), one)).collect();
+        let hosts = observed
+            .iter()
+            .flat_map(|state| state.nodes.iter().filter_map(|node| node.cloud.as_ref()))
+            .collect();
         let notices = listed.filter_map(|one| Some(((&one.id, &one.pool), one.notice.as_ref()?))).collect();
-        Ok(Self { snapshot, plan, before, after, moved, nodes: nodes.collect(), notices, state: observed })
+        Ok(Self {
+            snapshot,
+            plan,
+            before,
+            after,
+            moved,
+            nodes: nodes.collect(),
+            notices,
+            machines_by_id,
+            hosts,
+            state: observed,
+        })
     }
 
     /// Workers whose machine exists or has been asked for, in all and of one pool.
@@ -60,6 +81,25 @@ impl<'a> World<'a> {
     /// Has `ostler down` given running work its time? From then on, machines end whatever is on them.
     pub(crate) fn shutdown_is_due(&self) -> bool {
         self.snapshot.policy.shutdown.is_some_and(|deadline| deadline <= self.snapshot.now)
+    }
+
+    /// The memory after the plan.
+    pub(crate) fn memory(&self) -> &'a Memory {
+        self.plan.memory.as_ref().unwrap_or(&self.snapshot.memory)
+    }
+
+    /// The machine of a record, if it is listed.
+    pub(crate) fn machine(&self, record: &Instance) -> Option<&'a CloudInstance> {
+        self.machines_by_id.get(&(record.state().cloud()?, record.pool())).copied()
+    }
+
+    /// Does a node name this machine, or, for Ray, have its address and name none?
+    pub(crate) fn has_node(&self, machine: &CloudInstance) -> bool {
+        let is_matched = |node: &&Node| node.cloud.is_none() && !node.head && node.address == machine.address;
+        self.hosts.contains(&machine.id)
+            || self.snapshot.policy.ray().is_some()
+                && !machine.address.is_empty()
+                && self.nodes.values().any(is_matched)
     }
 
     /// What the provider has announced for the machine of this record.
@@ -154,7 +194,8 @@ fn born(made: &Instance, snapshot: &Snapshot) -> Result<Instance, String> {
         }
         (Some(StateName::Allocated), None, Some(cloud)) => {
             Ok(Instance::adopted(id, serial, pool, made.kind(), cloud.clone(), snapshot.now)
-                .named(Some(made.name())))
+                .named(Some(made.name()))
+                .launched_with(made.launch_hash()))
         }
         _ => Err(format!("{} begins neither queued nor allocated", made.id())),
     }

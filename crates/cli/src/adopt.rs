@@ -1,4 +1,4 @@
-//! `ostler adopt`: an operator vouches for machines that have no other proof of ownership.
+//! `ostler adopt`: an operator vouches for machines that nothing else ties to the cluster.
 
 use crate::api::Api;
 use crate::args::{ApiArgs, Format};
@@ -10,8 +10,8 @@ use crate::run::{runtime, start_log, trouble};
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Overrides};
 use ostler_daemon::{Connections, Inventory, RealOutside};
-use ostler_model::{CloudId, WorkloadId};
-use ostler_planner::{Action, UnownedMachine};
+use ostler_model::{CloudId, PoolId, WorkloadId};
+use ostler_planner::{Action, HeldMachine};
 use ostler_store::{Store, Term};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(crate) struct AdoptArgs {
     /// Adopt only machines of this workload
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
-    /// Adopt all machines that have no proof of ownership
+    /// Adopt all machines that Ostler leaves alone because they may belong to another cluster
     #[arg(long)]
     all: bool,
     /// The provider's ids of the machines, as `ostler status` shows them
@@ -64,7 +64,8 @@ async fn in_store(
     let connections =
         Connections::new(Arc::new(RealOutside::default()), configuration.clone()).map_err(trouble)?;
     let mut inventory = Inventory::take(store, &connections).await.map_err(trouble)?;
-    adopt_each(args, inventory.unowned(), out, |workload, machine| {
+    let unowned = inventory.unowned().into_iter().map(|(workload, one)| (workload, one.cloud, one.pool));
+    adopt_each(args, unowned.chain(inventory.held()).collect(), out, |workload, machine| {
         inventory.adopt(store, term, &connections, (workload, machine)).map_err(trouble)
     })
 }
@@ -76,40 +77,41 @@ fn through_api(args: &AdoptArgs, configuration: &Configuration, out: &mut Out) -
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
     let api = Api::new(&ApiArgs { api: format!("http://{address}"), token_file: Some(token_file) })?;
-    let unowned = api.status()?.workloads.into_iter().flat_map(|status| {
-        let machines = status.report.into_iter().flat_map(|report| report.unowned);
-        machines.map(move |machine| (status.workload.clone(), machine))
-    });
-    adopt_each(args, unowned.collect(), out, |workload, machine| {
-        api.act(workload, &Action::Adopt(machine.clone()))
-    })
+    let mut waiting = Vec::new();
+    for status in api.status()?.workloads {
+        let Some(report) = status.report else { continue };
+        let unowned = report.unowned.into_iter().map(|one| (one.cloud, one.pool));
+        let held = report.held.into_iter().filter(HeldMachine::is_adoptable).map(|one| (one.cloud, one.pool));
+        waiting.extend(unowned.chain(held).map(|(machine, pool)| (status.workload.clone(), machine, pool)));
+    }
+    adopt_each(args, waiting, out, |workload, machine| api.act(workload, &Action::Adopt(machine.clone())))
 }
 
-/// Adopts nothing if one of the named machines is not among the unowned ones: the ids may be meant for another cluster.
+/// Adopts nothing if one of the named machines is not among those that are left alone: the ids may be meant for another cluster.
 fn adopt_each(
     args: &AdoptArgs,
-    mut unowned: Vec<(WorkloadId, UnownedMachine)>,
+    mut waiting: Vec<(WorkloadId, CloudId, PoolId)>,
     out: &mut Out,
     mut adopt: impl FnMut(&WorkloadId, &CloudId) -> Result<(), Trouble>,
 ) -> Result<Exit, Trouble> {
-    unowned.retain(|(workload, machine)| {
+    waiting.retain(|(workload, machine, _)| {
         args.workload.as_deref().is_none_or(|name| name == workload.as_str())
-            && (args.all || args.machines.iter().any(|id| id == machine.cloud.as_str()))
+            && (args.all || args.machines.iter().any(|id| id == machine.as_str()))
     });
-    let is_unknown = |id: &&String| unowned.iter().all(|(_, machine)| machine.cloud.as_str() != *id);
+    let is_unknown = |id: &&String| waiting.iter().all(|(_, machine, _)| machine.as_str() != *id);
     if let Some(id) = args.machines.iter().find(is_unknown) {
         out.line(&format!(
             "nothing adopted: {id} is managed already, or no provider lists it for this configuration"
         ))?;
         return Ok(Exit::No);
     }
-    if unowned.is_empty() {
+    if waiting.is_empty() {
         out.line("nothing adopted: no machine lacks proof of ownership")?;
         return Ok(Exit::No);
     }
-    for (workload, machine) in &unowned {
-        adopt(workload, &machine.cloud)?;
-        out.line(&format!("adopted {} into pool {} of workload {workload}", machine.cloud, machine.pool))?;
+    for (workload, machine, pool) in &waiting {
+        adopt(workload, machine)?;
+        out.line(&format!("adopted {machine} into pool {pool} of workload {workload}"))?;
     }
     Ok(Exit::Done)
 }

@@ -8,7 +8,7 @@ use crate::run::{runtime, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Diagnostic, Diagnostics, Overrides, Severity, load, load_ray};
 use ostler_daemon::{LiveProblem, LiveReport, RealOutside};
-use ostler_store::SqliteStore;
+use ostler_store::{SqliteStore, Store};
 use serde::Serialize;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -120,8 +120,12 @@ fn sentence(problem: &LiveProblem) -> String {
 fn live(configuration: &Configuration, launch: bool) -> Result<LiveReport, Trouble> {
     let outside = RealOutside::for_check();
     runtime()?.block_on(async {
-        let mut report = ostler_daemon::check(&outside, configuration).await;
-        report.problems.extend(lost_machines(configuration));
+        // A store that does not exist yet has no machines to lose.
+        let path = configuration.store.kubernetes.is_none().then_some(&configuration.store.path);
+        let store = path.and_then(|path| SqliteStore::open_to_read(path).ok());
+        let store = store.as_ref().map(|store| store as &dyn Store);
+        let mut report = ostler_daemon::check(&outside, configuration, store).await;
+        report.problems.extend(store.and_then(|store| lost_machines(store, configuration)));
         if launch && report.problems.iter().all(|problem| problem.kind != "provider") {
             let scratch = Scratch::new().map_err(trouble)?;
             report.problems.extend(ostler_daemon::try_launches(&outside, configuration, &scratch.0).await);
@@ -130,13 +134,11 @@ fn live(configuration: &Configuration, launch: bool) -> Result<LiveReport, Troub
     })
 }
 
-/// A store that does not exist yet has no machines to lose.
-fn lost_machines(configuration: &Configuration) -> Option<LiveProblem> {
-    let path = configuration.store.kubernetes.is_none().then_some(&configuration.store.path)?;
-    let error = ostler_daemon::check_sites(&SqliteStore::open_to_read(path).ok()?, configuration).err()?;
+fn lost_machines(store: &dyn Store, configuration: &Configuration) -> Option<LiveProblem> {
+    let error = ostler_daemon::check_sites(store, configuration).err()?;
     Some(LiveProblem {
         kind: "store",
-        name: path.display().to_string(),
+        name: configuration.store.path.display().to_string(),
         pool: None,
         message: error.to_string(),
     })

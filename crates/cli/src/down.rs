@@ -237,7 +237,7 @@ fn summary(
     let unowned = outcome
         .unowned
         .iter()
-        .filter_map(|(workload, machines)| unowned_notice(workload, machines, &options, false));
+        .filter_map(|(workload, report)| unowned_notice(workload, report, &options, false));
     let unreadable =
         outcome.unreadable.iter().map(|why| format!("a machine with Ostler's tags was left alone: {why}"));
     let elsewhere = elsewhere.iter().map(|(workload, count)| {

@@ -83,6 +83,7 @@ impl ReadModel for Crowd {
         let nodes = (0..MACHINES).filter(|n| n % 50 != 7).map(|n| self.node(n));
         let report = Report {
             unowned: Vec::new(),
+            held: Vec::new(),
             at,
             hold: None,
             overrides: ostler_planner::Overrides::default(),

@@ -11,6 +11,7 @@ pub mod explain;
 mod guard;
 mod japanese;
 mod language;
+mod left_alone;
 mod metrics;
 mod page;
 mod picture;
@@ -20,16 +21,15 @@ mod routes;
 mod search;
 mod stage;
 mod stream;
-mod unowned;
 mod view;
 mod wording;
 mod words;
 
 pub use admin::{ActionError, Admin, WARNING_HEADER};
+pub use left_alone::{left_alone, shell_word, unowned_notice};
 pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel, ShadowCount, ShadowSavings};
 pub use search::journal_line;
 pub use stage::{Act, Dial, PodKind, Scene, Stage, Trial};
-pub use unowned::{shell_word, unowned_notice};
 pub use view::{
     DemandView, MachineView, NodeView, PoolView, ProviderView, View, WorkloadView, demand_views, view,
 };

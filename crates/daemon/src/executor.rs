@@ -9,9 +9,10 @@ use ostler_config::Deadlines;
 use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect};
 use ostler_model::{
-    CloudId, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, LaunchToken, Millis, NodeId,
-    Timestamp, WorkloadId,
+    CloudId, ClusterMark, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, LaunchToken, Millis,
+    NodeId, Timestamp, WorkloadId,
 };
+use ostler_provider::variables::SESSION;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,7 +127,10 @@ impl Executor {
         let config = self.connections.config();
         let known = config.iter().flat_map(|config| &config.workloads).find(|known| known.id == *workload);
         let limit = known.map_or(Millis(0), |workload| workload.policy.timeouts.install);
-        let spec = context.spec(effect.instance.clone(), attempt);
+        let mut spec = context.spec(effect.instance.clone(), attempt);
+        if let Some(session) = self.connections.workload(workload).and_then(|one| one.workload.session()) {
+            spec.environment.insert(SESSION.to_owned(), ClusterMark::of(&session).to_string());
+        }
         self.installs.run(context.provider, cloud.clone(), spec, limit).await
     }
 

@@ -7,7 +7,7 @@ use crate::store_writer::{decode, encode};
 use crate::strays;
 use ostler_engine::Setup;
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, CloudInstance, Observed, WorkloadId};
+use ostler_model::{CloudId, CloudInstance, Observed, PoolId, WorkloadId};
 use ostler_planner::{Action, Listings, Memory, TargetStatus, UnownedMachine};
 use ostler_store::{Store, Term};
 
@@ -47,10 +47,15 @@ impl Inventory {
         Ok(Self { workloads, listings })
     }
 
-    /// The listed machines of configured workloads that an Ostler has launched, with or without proof of ownership.
+    /// The listed machines of configured workloads that an Ostler has launched, with or without proof of ownership, or
+    /// that an operator has adopted.
     pub fn launched(&self) -> impl Iterator<Item = &CloudInstance> {
         let listed = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
-        listed.filter(|machine| machine.launched_for.is_some() && self.stored(&machine.workload).is_some())
+        listed.filter(|machine| {
+            let stored = self.stored(&machine.workload);
+            stored
+                .is_some_and(|stored| machine.launched_for.is_some() || stored.memory.is_adopted(&machine.id))
+        })
     }
 
     /// The records of all workloads.
@@ -69,6 +74,19 @@ impl Inventory {
                 .map(move |machine| (workload.clone(), machine))
         };
         self.workloads.iter().flat_map(of).collect()
+    }
+
+    /// The machines that waited for an operator when Ostler stopped, with their pools.
+    pub fn held(&self) -> Vec<(WorkloadId, CloudId, PoolId)> {
+        let mut held = Vec::new();
+        for stored in &self.workloads {
+            let status = stored.status(&self.listings);
+            let machines = status.held().filter(|(cloud, _)| !stored.memory.is_adopted(cloud));
+            held.extend(
+                machines.map(|(cloud, pool)| (stored.setup.workload.clone(), cloud.clone(), pool.clone())),
+            );
+        }
+        held
     }
 
     /// Writes to the store that an operator has adopted a machine.

@@ -48,6 +48,7 @@ mod strays;
 mod takeover;
 mod vanishing;
 mod words;
+mod wrong_cluster;
 
 pub use connect::RealOutside;
 pub use connections::{Connect, Connected, Connections, Providers};

@@ -4,9 +4,11 @@ use crate::connections::{Connect, Connected, LaunchContext, served};
 use crate::error::DaemonError;
 use crate::promises;
 use crate::sources::within;
+use crate::wrong_cluster;
 use ostler_config::{Configuration, PoolConfig, WorkloadConfig};
-use ostler_model::{Failure, FailureClass, Millis, PoolId, ProviderId};
+use ostler_model::{CloudInstance, Failure, FailureClass, Millis, PoolId, ProviderId, WorkloadState};
 use ostler_provider::{Problem, Provider};
+use ostler_store::Store;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -40,19 +42,30 @@ pub struct LiveReport {
     pub warnings: Vec<LiveProblem>,
 }
 
-/// Connects to every provider and workload and asks whether it can be used. Launches nothing.
-pub async fn check(connect: &dyn Connect, config: &Configuration) -> LiveReport {
+/// Connects to every provider and workload and asks whether it can be used. Launches nothing. `store` is the
+/// configuration's, if it can be read.
+pub async fn check(connect: &dyn Connect, config: &Configuration, store: Option<&dyn Store>) -> LiveReport {
     let mut problems = Vec::from_iter(crate::kubernetes::check_store(config).await);
-    let mut warnings = Vec::new();
+    let (mut warnings, mut listed) = (Vec::new(), BTreeMap::new());
     for id in config.providers.keys() {
-        let found = provider(connect, config, id, &mut warnings).await;
+        let found = match opened(connect, config, id) {
+            Ok(opened) => {
+                let found = provider(&opened, config, id, &mut warnings).await;
+                listed.extend(peek(&*opened, config, id).await.map(|machines| (id.clone(), machines)));
+                found
+            }
+            Err(message) => vec![(None, message)],
+        };
         problems.extend(found.into_iter().map(|(pool, message)| of_provider(id, pool, message)));
         let skipped = crate::takeover::skipped_hosts(config, id).await;
         warnings.extend(skipped.into_iter().map(|message| of_provider(id, None, message)));
     }
     for workload in &config.workloads {
-        let reached = reach(connect, config, workload).await;
-        problems.extend(reached.err().map(|message| of_workload(workload, message)));
+        let problem = match reach(connect, config, workload).await {
+            Ok(state) => wrong_cluster::find(config, workload, state, &listed, store).await,
+            Err(message) => Some(message),
+        };
+        problems.extend(problem.map(|message| of_workload(workload, message)));
     }
     for (name, file) in
         [("token_file", &config.api.token_file), ("admin_token_file", &config.api.admin_token_file)]
@@ -95,16 +108,21 @@ pub async fn try_launches(connect: &dyn Connect, config: &Configuration, scratch
     problems
 }
 
+async fn peek(
+    provider: &dyn Provider,
+    config: &Configuration,
+    id: &ProviderId,
+) -> Option<Vec<CloudInstance>> {
+    let pools = served(config, id);
+    within(config.deadlines.list, async { Ok::<_, Failure>(provider.peek(&pools).await) }).await.ok()?
+}
+
 async fn provider(
-    connect: &dyn Connect,
+    provider: &Arc<dyn Provider>,
     config: &Configuration,
     id: &ProviderId,
     warnings: &mut Vec<LiveProblem>,
 ) -> Vec<(Option<PoolId>, String)> {
-    let provider = match opened(connect, config, id) {
-        Ok(provider) => provider,
-        Err(message) => return vec![(None, message)],
-    };
     let limit = Millis(provider.capabilities().answers_within.0.max(config.deadlines.list.0));
     let pools = served(config, id);
     let checked =
@@ -160,7 +178,7 @@ async fn reach(
     connect: &dyn Connect,
     config: &Configuration,
     workload: &WorkloadConfig,
-) -> Result<(), String> {
+) -> Result<WorkloadState, String> {
     let connected = connect.workload(config, &workload.id);
     let connected = connected.map_err(|error| text(&error, &format!("workload {}: ", workload.id)))?;
     let permitted = async { Ok::<_, Failure>(crate::kubernetes::check_workload(workload).await) };
@@ -170,7 +188,7 @@ async fn reach(
         connected.workload.machines(&pool.pool.provider, Some(&[]));
     }
     let seen = within(config.deadlines.observe, connected.workload.observe()).await;
-    seen.map(drop).map_err(|failure| failure.message)
+    seen.map_err(|failure| failure.message)
 }
 
 /// Which part it is about is said once.

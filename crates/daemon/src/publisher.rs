@@ -6,7 +6,7 @@ use crate::notices;
 use crate::sources::within;
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{Demand, EndCause, LaunchCause, Pool, PoolId, Timestamp, WorkloadId, WorkloadState};
-use ostler_planner::Report;
+use ostler_planner::{HoldReason, Report};
 use ostler_workload::{Event, FailedLaunch, PendingInstance, PendingLaunch, Published};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -122,6 +122,10 @@ pub(crate) fn published<'i>(
         closing: notices::closing(report),
         requests: report.pods.iter().flat_map(|pods| pods.requests.clone()).collect(),
         status: notices::status(report),
+        former_head: match &report.hold {
+            Some(HoldReason::OtherCluster { former_head, .. }) => former_head.clone(),
+            _ => None,
+        },
         ..Published::default()
     };
     let mut pending: BTreeMap<&PoolId, (u32, Timestamp)> = BTreeMap::new();

@@ -4,22 +4,34 @@ use crate::error::DaemonError;
 use crate::store_writer::{decode, host_name};
 use ostler_config::{Configuration, PolarsConfig, ProviderConfig, WorkloadConfig, WorkloadKind};
 use ostler_lifecycle::StateName;
+use ostler_model::whereabouts::Vantage;
 use ostler_model::{ClusterMark, Ownership, ProviderId};
 use ostler_store::Store;
+use std::os::unix::fs::MetadataExt;
+use std::time::UNIX_EPOCH;
 
 /// What the planner needs to tell the workload's machines from those of other clusters.
 pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ownership {
     let shared = config.providers.keys().filter(|id| is_shared(config, id));
-    let groups = workload.pools.iter().filter(|pool| {
-        matches!(config.providers.get(&pool.pool.provider), Some(ProviderConfig::Aws(_)))
-            && pool.template["auto_scaling_group"].is_string()
-    });
+    let is_private =
+        |provider: &ProviderConfig| matches!(provider, ProviderConfig::Process(_) | ProviderConfig::Kwok(_));
+    let reachable = config.providers.iter().filter(|(_, provider)| !is_private(provider));
+    let vantage = |endpoint: String| Vantage {
+        host: ClusterMark::of(&this_host()),
+        endpoint,
+        store: store_file(config),
+    };
     let site =
         |pool: &ostler_config::PoolConfig| Some((pool.pool.id.clone(), site(config, &pool.pool.provider)?));
     Ownership {
         sites: workload.pools.iter().filter_map(site).collect(),
         shared: shared.cloned().collect(),
-        exclusive_pools: groups.map(|pool| pool.pool.id.clone()).collect(),
+        reachable: reachable.map(|(id, _)| id.clone()).collect(),
+        vantage: match &workload.kind {
+            WorkloadKind::Ray(ray) => Some(vantage(ray.address.clone())),
+            WorkloadKind::Polars(service, _) => Some(vantage(service_address(service))),
+            WorkloadKind::Kubernetes(_) => None,
+        },
         mark: match &workload.kind {
             WorkloadKind::Polars(service, _) => Some(service_mark(service)),
             WorkloadKind::Ray(_) | WorkloadKind::Kubernetes(_) => None,
@@ -107,15 +119,30 @@ pub(crate) fn may_omit_machines(provider: &ProviderConfig) -> bool {
     )
 }
 
-/// Polars' protocol has no cluster id, but only one service can listen on a port of a host. Host names repeat, so the
-/// machine id and the network namespace are part of the host's identity.
+/// Polars' protocol has no cluster id, but only one service can listen on a port of a host.
 fn service_mark(service: &PolarsConfig) -> ClusterMark {
+    ClusterMark::of(&format!("{} {}", this_host(), service_address(service)))
+}
+
+fn service_address(service: &PolarsConfig) -> String {
+    let rest = service.rest.as_ref().map(|rest| rest.listen);
+    rest.or(service.grpc.as_ref().map(|grpc| grpc.listen))
+        .map(|address| address.to_string())
+        .unwrap_or_default()
+}
+
+/// Host names repeat, so the machine id and the network namespace are part of the host's identity.
+fn this_host() -> String {
     let machine = std::fs::read_to_string("/etc/machine-id").unwrap_or_default();
     let network = std::fs::read_link("/proc/self/ns/net").unwrap_or_default();
-    let rest = service.rest.as_ref().map(|rest| rest.listen);
-    let address = rest.or(service.grpc.as_ref().map(|grpc| grpc.listen)).map(|address| address.to_string());
-    let (host, machine, network) = (host_name(), machine.trim(), network.display());
-    ClusterMark::of(&format!("{host} {machine} {network} {}", address.unwrap_or_default()))
+    format!("{} {} {}", host_name(), machine.trim(), network.display())
+}
+
+/// A file keeps its inode and its time of birth when it is renamed or its volume is mounted elsewhere. A copy does not.
+fn store_file(config: &Configuration) -> Option<ClusterMark> {
+    let file = std::fs::metadata(&config.store.path).ok().filter(|_| config.store.kubernetes.is_none())?;
+    let born = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    Some(ClusterMark::of(&format!("{} {}", file.ino(), born.as_nanos())))
 }
 
 #[cfg(test)]
@@ -134,6 +161,9 @@ mod tests {
         );
         let ownership = ownership(&config, &config.workloads[0]);
         assert_eq!(ownership.shared, ["aws".into(), "default".into(), "same".into()].into());
-        assert_eq!(ownership.exclusive_pools, ["group".into()].into());
+        assert_eq!(
+            ownership.reachable,
+            ["aws".into(), "chosen".into(), "default".into(), "same".into()].into()
+        );
     }
 }

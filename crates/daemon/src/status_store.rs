@@ -7,7 +7,7 @@ use crate::heartbeat::Heartbeat;
 use crate::savings::{self, History};
 use crate::shadow::Counted;
 use ostler_config::WorkloadConfig;
-use ostler_console::{Counters, JournalLine, ReadModel, Wording, unowned_notice};
+use ostler_console::{Counters, JournalLine, ReadModel, Wording, left_alone};
 use ostler_engine::Input;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::Cluster;
@@ -382,12 +382,7 @@ impl ReadModel for StatusStore {
         for (workload, plan) in
             workloads.iter().filter_map(|one| Some((&one.status.workload, one.plan.as_ref()?)))
         {
-            notices.extend(unowned_notice(
-                workload,
-                &plan.report.unowned,
-                &state.adopt_options,
-                !takes_actions,
-            ));
+            notices.extend(left_alone(workload, &plan.report, &state.adopt_options, !takes_actions));
         }
         let savings: BTreeMap<_, _> =
             state.savings.iter().map(|(id, history)| (id.clone(), history.lines.clone())).collect();

@@ -3,6 +3,7 @@
 use crate::docker::Docker;
 use crate::ssh::LIFE;
 use ostler_model::FailureClass;
+use ostler_provider::variables::SESSION;
 use ostler_provider::{ProviderError, quote};
 use serde::Deserialize;
 use serde_json::Value;
@@ -105,7 +106,7 @@ impl Recipe {
         steps.extend(numbered("setup command", &self.setup_commands, inside));
         // In one go, and noted on the machine: once the worker has been started, nothing of this may be repeated.
         let mut start: Vec<String> = self.start_commands.iter().map(|command| inside(command)).collect();
-        start.push(format!("printf %s \"{LIFE}\" >~/.ostler/{name}.started"));
+        start.push(format!("printf %s {} >~/.ostler/{name}.started", started_for(variables)));
         start.push(format!("rm -f ~/.ostler/{name}.env"));
         let title = "start commands".to_owned();
         steps.push(Step { title, work: Work::Run(format!("sh -c {}", quote(&start.join(" && ")))) });
@@ -128,19 +129,26 @@ impl Recipe {
 }
 
 /// A script that puts the variables on the machine, where only its user can read them. It prints `started` if the worker has been started
-/// already.
+/// already, for this session of the cluster or, while that is not known, for any.
 pub(crate) fn environment(name: &str, variables: &BTreeMap<String, String>) -> String {
     let lines: String =
         variables.iter().map(|(name, value)| format!("export {name}={}\n", quote(value))).collect();
+    let started_for = started_for(variables);
     format!(
         r#"umask 077
 mkdir -p ~/.ostler && cd ~/.ostler || exit
 find . -type f -mtime +7 -exec rm -f {{}} +
-if [ "$(cat {name}.started 2>/dev/null)" = "{LIFE}" ]; then echo started; exit 0; fi
+case $(cat {name}.started 2>/dev/null) in {started_for}*) echo started; exit 0 ;; esac
 cat >{name}.env <<'END OF VARIABLES'
 {lines}END OF VARIABLES
 "#
     )
+}
+
+/// A shell word for this boot of the machine and this session of the cluster.
+fn started_for(variables: &BTreeMap<String, String>) -> String {
+    let session = variables.get(SESSION).map(|session| quote(&format!(" {session}"))).unwrap_or_default();
+    format!("\"{LIFE}\"{session}")
 }
 
 fn numbered(what: &str, commands: &[String], run: impl Fn(&str) -> String) -> Vec<Step> {

@@ -79,6 +79,13 @@ impl Instance {
         self
     }
 
+    /// The same for a machine that goes on under a new record, and is outdated when it would have been under the old one.
+    #[must_use]
+    pub fn launched_with(mut self, launch_hash: &str) -> Self {
+        Arc::make_mut(&mut self.0).launch_hash = launch_hash.into();
+        self
+    }
+
     /// Replaces times after `now` by `now`. They were taken before the clock was set back, and timeouts that start at
     /// them would last too long.
     pub fn not_after(&mut self, now: Timestamp) {

@@ -26,6 +26,7 @@ pub mod shared_map;
 pub mod target;
 pub mod time;
 pub mod totals;
+pub mod whereabouts;
 
 pub use cause::{EndCause, LaunchCause};
 pub use cloud::{CloudInstance, CloudPhase, EndNotice, TAG_PREFIX};

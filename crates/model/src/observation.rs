@@ -7,6 +7,7 @@ use crate::label::Labels;
 use crate::node::Node;
 use crate::pool::Pool;
 use crate::time::Timestamp;
+use crate::whereabouts::{FormerHead, Head};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -40,6 +41,12 @@ pub struct WorkloadState {
     /// Another autoscaler that runs for this workload. Ray only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_autoscaler: Option<OtherAutoscaler>,
+    /// Where the head is, once it has registered. Ray only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub head: Option<Head>,
+    /// Whether the head of an earlier session still listens, if a plan has asked that. Ray only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_head: Option<FormerHead>,
     /// Pods, and nodes as the scheduler sees them. Kubernetes only. Shared, because it is large and never changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<Arc<Cluster>>,

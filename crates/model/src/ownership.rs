@@ -2,6 +2,7 @@
 
 use crate::cloud::CloudInstance;
 use crate::id::{PoolId, ProviderId};
+use crate::whereabouts::Vantage;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use core::fmt;
@@ -13,8 +14,12 @@ use serde::{Deserialize, Serialize};
 pub struct Ownership {
     /// Providers that may also list machines of other clusters under the same names.
     pub shared: BTreeSet<ProviderId>,
-    /// Pools of those providers whose machines are this cluster's anyway, such as a named Auto Scaling group.
-    pub exclusive_pools: BTreeSet<PoolId>,
+    /// Providers that the Ostler of another cluster can reach too, so that a wrong or copied setting shows its machines.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub reachable: BTreeSet<ProviderId>,
+    /// From where Ostler sees the cluster. `None` for Kubernetes, which says itself who it is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vantage: Option<Vantage>,
     /// The mark of a cluster that reports no session from which it could be derived.
     pub mark: Option<ClusterMark>,
     /// Where the provider of each pool finds its machines, in words.
@@ -29,7 +34,7 @@ impl Ownership {
 
     /// Could this machine belong to another cluster?
     pub fn needs_proof(&self, provider: &ProviderId, machine: &CloudInstance) -> bool {
-        self.shared.contains(provider) && !self.exclusive_pools.contains(&machine.pool)
+        self.shared.contains(provider) && !machine.in_named_group
     }
 }
 

@@ -216,6 +216,11 @@ impl Policy {
         pools.iter().map(|pool| Pool { min: self.min_at(pool, now), ..pool.clone() }).collect()
     }
 
+    /// Does Ostler set up the machines of this pool, which do not join by themselves?
+    pub fn sets_up(&self, pool: &PoolId) -> bool {
+        self.install && !self.joining_pools.contains(pool)
+    }
+
     /// Is every decision to be Ray's own?
     pub fn is_ray_exact(&self) -> bool {
         self.ray().is_some_and(|ray| ray.scoring == Scoring::RayExact)

@@ -34,7 +34,7 @@ pub enum Action {
     },
     /// Go back to the configured maximum.
     Uncap(PoolId),
-    /// Manage this machine, although nothing else proves that it belongs to the workload.
+    /// Manage this machine like any other, although nothing else proves that it belongs to the observed cluster.
     Adopt(CloudId),
 }
 
@@ -50,7 +50,7 @@ pub struct Overrides {
     pub protected: BTreeSet<InstanceId>,
     /// Lowered maximums.
     pub caps: BTreeMap<PoolId, u32>,
-    /// Adopted machines that have no record yet.
+    /// Adopted machines that have no record yet, or whose workload is still held.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub adopted: BTreeSet<CloudId>,
 }
@@ -116,7 +116,10 @@ impl TargetStatus<'_> {
                 return Err("the cap is below the minimum of the pool");
             }
             Action::Cap { pool, max } => drop(overrides.caps.insert(pool.clone(), *max)),
-            Action::Adopt(id) if !self.machines().any(|(_, machine)| machine.id == *id) => {
+            Action::Adopt(id)
+                if !self.machines().any(|(_, machine)| machine.id == *id)
+                    && !self.held().any(|(held, _)| held == id) =>
+            {
                 return Err("no provider lists such a machine for this workload");
             }
             Action::Adopt(id) => drop(overrides.adopted.insert(id.clone())),

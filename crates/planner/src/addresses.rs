@@ -6,7 +6,7 @@ use alloc::borrow::Cow;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::{CloudId, CloudInstance, CloudPhase, Node, NodeId, NodeStatus, PoolId};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, Node, NodeStatus, PoolId};
 
 /// Gives each Ray node without `RAY_CLOUD_INSTANCE_ID` the id of the one machine that has its address.
 pub(crate) fn match_nodes(mut snapshot: Cow<'_, Snapshot>) -> Cow<'_, Snapshot> {
@@ -57,8 +57,9 @@ fn matches(snapshot: &Snapshot) -> Vec<(usize, CloudId, PoolId)> {
     matched.map(|(n, (cloud, pool))| (n, cloud.clone(), pool.clone())).collect()
 }
 
-/// Machines that have the address of a live node which is not known to run elsewhere, each with such a node.
-pub(crate) fn occupied(snapshot: &Snapshot) -> BTreeMap<(CloudId, PoolId), NodeId> {
+/// Machines that have the address of a live node which is not known to run elsewhere, each with such a node. A worker
+/// comes before the head.
+pub(crate) fn occupied(snapshot: &Snapshot) -> BTreeMap<(&CloudId, &PoolId), &Node> {
     let listed: BTreeSet<&CloudId> = machines(snapshot).map(|machine| &machine.id).collect();
     let may_be_anywhere = |node: &&Node| match &node.cloud {
         // Every machine of a cluster on one host has this address.
@@ -67,13 +68,12 @@ pub(crate) fn occupied(snapshot: &Snapshot) -> BTreeMap<(CloudId, PoolId), NodeI
         None => true,
     };
     let live = nodes(snapshot).iter().filter(|node| is_live(node) && !node.address.is_empty());
-    let at: BTreeSet<(&str, &NodeId)> =
-        live.filter(may_be_anywhere).map(|node| (node.address.as_str(), &node.id)).collect();
-    let at: BTreeMap<&str, &NodeId> = at.into_iter().collect();
-    let occupied = |machine: &CloudInstance| {
-        Some(((machine.id.clone(), machine.pool.clone()), (*at.get(machine.address.as_str())?).clone()))
-    };
-    machines(snapshot).filter_map(occupied).collect()
+    let mut live: Vec<&Node> = live.filter(may_be_anywhere).collect();
+    live.sort_by_key(|node| (!node.head, &node.id));
+    let at: BTreeMap<&str, &Node> = live.into_iter().map(|node| (node.address.as_str(), node)).collect();
+    machines(snapshot)
+        .filter_map(|one| Some(((&one.id, &one.pool), *at.get(one.address.as_str())?)))
+        .collect()
 }
 
 const fn is_live(node: &Node) -> bool {

@@ -1,5 +1,7 @@
 //! The working copy that the steps change.
 
+use crate::evidence::members::Members;
+use crate::evidence::{Evidence, Hold, Intent, evidence};
 use crate::goes_at::GoesAt;
 use crate::memory::Memory;
 use crate::notices::Notices;
@@ -13,11 +15,11 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::cell::OnceCell;
-use ostler_lifecycle::{Event, Instance, StateName};
+use ostler_lifecycle::{Event, Instance};
 use ostler_model::{
-    CloudId, CloudInstance, EndCause, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId,
-    Timestamp,
+    CloudId, CloudInstance, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId, Timestamp,
 };
+use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::Closed;
 use ostler_packing::ray::problem::Keep;
 
@@ -32,8 +34,12 @@ pub(crate) struct Draft<'a> {
     pub(crate) report: Report,
     looks: Looks<'a>,
     nodes: BTreeMap<&'a NodeId, &'a Node>,
-    /// See [`Self::possible_node`]. Few plans need it.
-    occupied: OnceCell<BTreeMap<(CloudId, PoolId), NodeId>>,
+    /// Few plans need it.
+    members: OnceCell<Members<'a>>,
+    /// Machines that wait for an operator, and why.
+    pub(crate) held: BTreeMap<Serial, Reason>,
+    /// Held machines from which no node is expected any more.
+    pub(crate) written_off: BTreeSet<Serial>,
     pub(crate) notices: Notices<'a>,
     /// Something on machines that are on their way out has no place elsewhere.
     pub(crate) displaced: bool,
@@ -65,7 +71,9 @@ impl<'a> Draft<'a> {
             memory: snapshot.memory.clone(),
             report: Report::new(snapshot),
             looks: Looks::of(snapshot),
-            occupied: OnceCell::new(),
+            members: OnceCell::new(),
+            held: BTreeMap::new(),
+            written_off: BTreeSet::new(),
             notices: Notices::of(&snapshot.listings, &snapshot.policy),
             displaced: false,
             odd: BTreeSet::new(),
@@ -78,14 +86,12 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Applies an event to a record. If the event is illegal, the record stays as it is and the fault is reported. A
-    /// machine that may have a node which nobody has drained is not terminated, whichever step asks for it.
+    /// Applies an event to a record. If the event is illegal, the record stays as it is and the fault is reported. It
+    /// also stays if the event could end work and there is no evidence against that, whichever step asks for it.
     pub(crate) fn apply(&mut self, serial: Serial, event: Event, reason: Reason) {
         let now = self.snapshot.now;
-        if matches!(event, Event::TerminationRequested { cause } if cause != EndCause::Reclaimed)
-            && let Some(node) = self.possible_node(serial)
-        {
-            return self.explain(serial, None, Some(Reason::NodeUnmatched { node }));
+        if Intent::of(&event).is_some_and(|intent| self.evidence(serial, intent).is_err()) {
+            return;
         }
         let Some(instance) = self.instances.get_mut(&serial) else { return };
         let (id, pool) = (instance.id().clone(), instance.pool().clone());
@@ -99,6 +105,28 @@ impl<'a> Draft<'a> {
                 Severity::Error,
                 Reason::Illegal { message: error.to_string() },
             ),
+        }
+    }
+
+    /// Asks the rule for ending machines, and takes note of a hold.
+    pub(crate) fn evidence(&mut self, serial: Serial, intent: Intent) -> Result<Evidence, Hold> {
+        evidence(self, serial, intent).inspect_err(|hold| self.hold(serial, hold))
+    }
+
+    pub(crate) fn hold(&mut self, serial: Serial, hold: &Hold) {
+        self.held.extend(hold.reason().map(|reason| (serial, reason)));
+    }
+
+    pub(crate) fn members(&self) -> &Members<'a> {
+        self.members.get_or_init(|| Members::of(self.snapshot))
+    }
+
+    /// How far the machine is, as policies should see it.
+    pub(crate) fn stage(&self, instance: &Instance) -> Stage {
+        if self.written_off.contains(&instance.serial()) {
+            Stage::Ending
+        } else {
+            self.notices.stage(instance)
         }
     }
 
@@ -184,20 +212,6 @@ impl<'a> Draft<'a> {
     /// The node of a record, if the workload lists it.
     pub(crate) fn node_of(&self, instance: &Instance) -> Option<&'a Node> {
         self.nodes.get(instance.state().node()?).copied()
-    }
-
-    /// A live node with the address of this record's machine, if no node has joined for the record. Once the deadline of
-    /// `ostler down` has passed, it spares the machine no longer.
-    pub(crate) fn possible_node(&self, serial: Serial) -> Option<NodeId> {
-        use StateName::{Allocated, AllocationTimedOut, InstallFailed, Installing};
-        let instance = self.instances.get(&serial)?;
-        if !matches!(instance.state().name(), Allocated | Installing | AllocationTimedOut | InstallFailed)
-            || self.snapshot.policy.shutdown_is_due(self.snapshot.now)
-        {
-            return None;
-        }
-        let occupied = self.occupied.get_or_init(|| crate::addresses::occupied(self.snapshot));
-        occupied.get(&(instance.state().cloud()?.clone(), instance.pool().clone())).cloned()
     }
 
     /// Listed nodes that no record names, in order of their ids.

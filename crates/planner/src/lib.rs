@@ -11,6 +11,7 @@ extern crate std;
 mod action;
 mod addresses;
 mod draft;
+mod evidence;
 mod fleet;
 mod former_pools;
 mod goes_at;
@@ -30,14 +31,14 @@ mod worker_stays;
 
 pub use action::{Action, Overrides};
 pub use memory::{
-    Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory, RefusedRequest,
-    Replacing, Smaller, TakenTurn, Timers,
+    Identity, Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory,
+    RefusedRequest, Replacing, Smaller, TakenTurn, Timers,
 };
 pub use ostler_packing::pods::problem::Keep as NodeStays;
 pub use ownership::UnownedMachine;
 pub use plan::{Note, Plan, Severity, Step, Subject, plan};
 pub use reason::{HoldReason, REASONS, Reason, ReasonDoc, Vocabulary};
-pub use report::{DemandReport, InstanceReport, PodsReport, PoolReport, Report, TargetReport};
+pub use report::{DemandReport, HeldMachine, InstanceReport, PodsReport, PoolReport, Report, TargetReport};
 pub use scale_request::{Refusal as ScaleRefusal, Verdict};
 pub use sizes::Measured;
 pub use snapshot::Snapshot;

@@ -1,4 +1,4 @@
-//! Ends that providers have announced: spot interruptions, maintenance, time limits.
+//! What providers have announced of their machines: that they will end, or that they cannot be ended.
 
 use crate::fleet;
 use crate::target_status::Listings;
@@ -9,19 +9,37 @@ use ostler_packing::fleet::Stage;
 
 /// By machine and pool, since ids are unique within a provider only.
 #[derive(Clone)]
-pub(crate) struct Notices<'a>(BTreeMap<(&'a CloudId, &'a PoolId), &'a EndNotice>);
+pub(crate) struct Notices<'a> {
+    ends: BTreeMap<(&'a CloudId, &'a PoolId), &'a EndNotice>,
+    refusals: BTreeMap<(&'a CloudId, &'a PoolId), &'a str>,
+}
 
 impl<'a> Notices<'a> {
-    /// Ray's autoscaler knows of none, so its exact decisions ignore them.
+    /// Ray's autoscaler knows of no announced ends, so its exact decisions ignore them.
     pub(crate) fn of(listings: &'a Listings, policy: &Policy) -> Self {
         let machines = listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-        let announced = machines.filter(|_| !policy.is_ray_exact());
-        Self(announced.filter_map(|one| Some(((&one.id, &one.pool), one.notice.as_ref()?))).collect())
+        let announced = machines.clone().filter(|_| !policy.is_ray_exact());
+        Self {
+            ends: announced.filter_map(|one| Some(((&one.id, &one.pool), one.notice.as_ref()?))).collect(),
+            refusals: machines
+                .filter_map(|one| Some(((&one.id, &one.pool), one.cannot_end.as_deref()?)))
+                .collect(),
+        }
+    }
+
+    /// Would the provider refuse to terminate the machine of this record?
+    pub(crate) fn cannot_end(&self, instance: &Instance) -> bool {
+        instance.state().cloud().is_some_and(|cloud| self.refusals.contains_key(&(cloud, instance.pool())))
+    }
+
+    /// The pools with such machines, each with one of the provider's reasons.
+    pub(crate) fn pools_that_cannot_shrink(&self) -> BTreeMap<&'a PoolId, &'a str> {
+        self.refusals.iter().map(|(&(_, pool), &why)| (pool, why)).collect()
     }
 
     /// What was announced for the machine of this record.
     pub(crate) fn get(&self, instance: &Instance) -> Option<&'a EndNotice> {
-        self.0.get(&(instance.state().cloud()?, instance.pool())).copied()
+        self.ends.get(&(instance.state().cloud()?, instance.pool())).copied()
     }
 
     /// How far the machine is, as policies should see it. One that will be taken away is no capacity any longer, so what

@@ -3,6 +3,7 @@
 //! A machine that needs proof is ours if this store launched it or has a record of it, if its name ends with the mark of
 //! our cluster, if its node is in our cluster, if the Polars scheduler names it, or if an operator adopted it.
 
+use crate::evidence::cluster::View;
 use crate::memory::Memory;
 use crate::snapshot::Snapshot;
 use crate::target_status::TargetStatus;
@@ -34,7 +35,7 @@ pub struct UnownedMachine {
 pub(crate) struct IdParts<'a> {
     pub(crate) seed: u32,
     pub(crate) serial: u64,
-    mark: Option<&'a str>,
+    pub(crate) mark: Option<&'a str>,
 }
 
 impl<'a> IdParts<'a> {
@@ -59,6 +60,12 @@ impl<'a> TargetStatus<'a> {
     /// The workers that have the workload's tags and no proof of ownership, in order of their providers and ids.
     pub fn unowned(&self) -> Vec<UnownedMachine> {
         reported(&self.unproven())
+    }
+
+    /// The machines on record that waited for an operator in the last plan, with their pools.
+    pub fn held(&self) -> impl Iterator<Item = (&'a CloudId, &'a PoolId)> {
+        let held = self.instances.iter().filter(|record| self.memory.identity.held.contains(record.id()));
+        held.filter_map(|record| Some((record.state().cloud()?, record.pool())))
     }
 
     /// Every listed machine of the workload, with its provider.
@@ -144,8 +151,9 @@ fn reported(unproven: &[(&ProviderId, &CloudInstance)]) -> Vec<UnownedMachine> {
     unowned.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// The snapshot without the machines that lack proof, and those of them that are reported.
-pub(crate) fn separate(snapshot: &Snapshot) -> (Cow<'_, Snapshot>, Vec<UnownedMachine>) {
+/// The snapshot without the machines that lack proof, and those of them that are reported. A disputed cluster proves
+/// nothing: its machines would stay on record after the mistake is corrected.
+pub(crate) fn separate<'s>(snapshot: &'s Snapshot, view: &View) -> (Cow<'s, Snapshot>, Vec<UnownedMachine>) {
     if snapshot.policy.ownership.shared.is_empty() {
         return (Cow::Borrowed(snapshot), Vec::new());
     }
@@ -157,7 +165,7 @@ pub(crate) fn separate(snapshot: &Snapshot) -> (Cow<'_, Snapshot>, Vec<UnownedMa
         memory: &snapshot.memory,
         instances: snapshot.instances.iter().collect(),
         listings: &snapshot.listings,
-        state: snapshot.state.as_ref(),
+        state: snapshot.state.as_ref().filter(|_| !matches!(view, View::Disputed(_))),
     };
     let unproven = status.unproven();
     if unproven.is_empty() {

@@ -2,6 +2,7 @@
 
 use crate::addresses;
 use crate::draft::Draft;
+use crate::evidence::cluster::{self, View};
 use crate::former_pools;
 use crate::memory::{KubeMemory, Memory};
 use crate::ownership;
@@ -13,7 +14,7 @@ use crate::steps;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};
-use ostler_model::{InstanceId, NodeId, PoolId, ProviderId, WorkloadState};
+use ostler_model::{InstanceId, NodeId, PoolId, ProviderId, Timestamp, WorkloadState};
 use serde::{Deserialize, Serialize};
 
 /// What should happen. It is committed as a whole or not at all.
@@ -107,40 +108,33 @@ pub enum Severity {
 /// Plans one workload. It never fails, and the order of the lists in the snapshot does not matter. Planning again after
 /// a plan was applied changes nothing, except at a limit: there the next plan may add to this one.
 ///
-/// A workload that cannot be observed gets an empty plan. If a provider cannot be listed, its pools stay as they are.
+/// A workload that cannot be observed gets an empty plan, and one that may be another cluster only has its records
+/// follow the providers. If a provider cannot be listed, its pools stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
-    let (snapshot, unowned) = ownership::separate(snapshot);
+    let view = cluster::view(snapshot);
+    let (snapshot, unowned) = ownership::separate(snapshot, &view);
     let snapshot = addresses::match_nodes(snapshot);
     let sizes = Sizes::of(&snapshot);
     let snapshot = &*sizes.fill(snapshot);
     let mut draft = Draft::new(snapshot);
     draft.report.unowned = unowned;
     if snapshot.policy.shutdown.is_some() {
-        return shut_down(draft);
+        return shut_down(draft, &view);
     }
     let Some((state, seen_at)) = snapshot.seen() else {
         return draft.unobserved();
     };
     // First what was observed, then what follows from it.
-    steps::session(&mut draft, state);
+    steps::session(&mut draft, state, &view);
     steps::machines(&mut draft, state);
-    steps::nodes(&mut draft, state, seen_at);
-    steps::outcomes(&mut draft);
-    steps::overdue(&mut draft);
-    if draft.has_cancelled_a_drain() {
-        // Another node may have started on the machine meanwhile.
-        steps::nodes(&mut draft, state, seen_at);
+    match &view {
+        View::Disputed(dispute) => steps::dispute(&mut draft, dispute),
+        _ => {
+            steps::confirm(&mut draft, &view);
+            decide(&mut draft, state, seen_at, sizes);
+        }
     }
-    steps::drain(&mut draft, seen_at);
-    steps::scale(&mut draft, state, seen_at);
-    sizes.review(&mut draft);
-    steps::terminate(&mut draft);
-    steps::launch(&mut draft);
-    steps::reclaim(&mut draft, seen_at);
-    steps::install(&mut draft);
-    steps::review_overrides(&mut draft);
-    steps::say(&mut draft);
-    steps::idle_stop(&mut draft, state, seen_at);
+    steps::report_holds(&mut draft);
     steps::spend(&mut draft);
     steps::forget(&mut draft);
     former_pools::remember(&mut draft);
@@ -150,23 +144,51 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
     draft.finish()
 }
 
-/// Ends everything. While the workload cannot be observed, its machines have until the deadline.
-fn shut_down(mut draft: Draft<'_>) -> Plan {
+/// The steps that rely on the observed cluster being the right one.
+fn decide(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp, sizes: Sizes) {
+    steps::nodes(draft, state, seen_at);
+    steps::outcomes(draft);
+    steps::overdue(draft);
+    if draft.has_cancelled_a_drain() {
+        // Another node may have started on the machine meanwhile.
+        steps::nodes(draft, state, seen_at);
+    }
+    steps::take_back(draft);
+    steps::drain(draft, seen_at);
+    steps::scale(draft, state, seen_at);
+    sizes.review(draft);
+    steps::terminate(draft);
+    steps::launch(draft);
+    steps::reclaim(draft, seen_at);
+    steps::install(draft);
+    steps::review_overrides(draft);
+    steps::say(draft);
+    steps::idle_stop(draft, state, seen_at);
+}
+
+/// Ends everything. While their cluster cannot be observed, the machines have until the deadline.
+fn shut_down(mut draft: Draft<'_>, view: &View) -> Plan {
     let snapshot = draft.snapshot;
     let due = snapshot.policy.shutdown_is_due(snapshot.now);
-    if let Some((state, seen_at)) = snapshot.seen() {
-        steps::session(&mut draft, state);
-        steps::machines(&mut draft, state);
+    let unobserved = WorkloadState::default();
+    if let Some((state, _)) = snapshot.seen() {
+        steps::session(&mut draft, state, view);
+    }
+    let seen = snapshot.seen().filter(|_| !matches!(view, View::Disputed(_)));
+    steps::machines(&mut draft, seen.map_or(&unobserved, |(state, _)| state));
+    if let Some((state, seen_at)) = seen {
+        steps::confirm(&mut draft, view);
         steps::nodes(&mut draft, state, seen_at);
-    } else {
-        steps::machines(&mut draft, &WorkloadState::default());
+    } else if let View::Disputed(dispute) = view {
+        draft.report.hold = Some(dispute.why.clone());
     }
     steps::outcomes(&mut draft);
-    if due || snapshot.seen().is_some() {
+    if due || seen.is_some() {
         steps::overdue(&mut draft);
     }
     steps::shutdown(&mut draft, due);
     steps::terminate(&mut draft);
+    steps::report_holds(&mut draft);
     steps::spend(&mut draft);
     steps::forget(&mut draft);
     former_pools::remember(&mut draft);

@@ -43,6 +43,9 @@ pub struct Report {
     /// Machines with its tags that are left alone, because they may belong to another cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unowned: Vec<UnownedMachine>,
+    /// Machines on record that would be terminated or set up, if Ostler could tell that nothing runs on them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<HeldMachine>,
     /// Demand that fits nowhere.
     pub unplaced: Vec<DemandReport>,
     /// Records that are wrong.
@@ -59,6 +62,26 @@ pub struct Report {
     /// What Ostler would do now. Shadow mode only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub would: Vec<String>,
+}
+
+/// A machine that is left alone because work may run on it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldMachine {
+    /// Its record.
+    pub instance: InstanceId,
+    /// The provider's id.
+    pub cloud: CloudId,
+    pub pool: PoolId,
+    /// What it costs for an hour; zero if its pool has no price.
+    pub price: Price,
+    pub reason: Reason,
+}
+
+impl HeldMachine {
+    /// Does `ostler adopt` end the hold? It does not if a node of this cluster may run on the machine.
+    pub const fn is_adoptable(&self) -> bool {
+        !matches!(self.reason, Reason::NodeUnmatched { .. })
+    }
 }
 
 /// Pending pods, and what happens to them.
@@ -193,6 +216,7 @@ impl Report {
             pools: snapshot.pools.iter().map(PoolReport::new).collect(),
             instances: Vec::new(),
             unowned: Vec::new(),
+            held: Vec::new(),
             unplaced: Vec::new(),
             faults: Vec::new(),
             target: None,
@@ -212,6 +236,7 @@ impl Report {
             pools: Vec::new(),
             instances: Vec::new(),
             unowned: Vec::new(),
+            held: Vec::new(),
             unplaced: Vec::new(),
             faults: Vec::new(),
             target: None,
@@ -219,6 +244,11 @@ impl Report {
             last_launch: None,
             would: Vec::new(),
         }
+    }
+
+    /// What a machine of this pool costs for an hour; zero if that is not known.
+    pub fn price_of(&self, pool: &PoolId) -> Price {
+        self.pools.iter().find(|one| one.pool == *pool).map_or(Price::ZERO, |one| one.price)
     }
 
     /// Fills in the records as they are after the plan, and the counts of the pools.

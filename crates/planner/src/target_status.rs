@@ -85,7 +85,7 @@ impl TargetStatus<'_> {
                 keep,
                 may_be_busy: stays.is_some(),
                 listed: !keep && request.is_some_and(|request| request.delete.contains(name)),
-                unseen: !self.is_seen(instance),
+                unseen: !self.is_seen(instance) || notices.cannot_end(instance),
             });
             records.push(*instance);
         }

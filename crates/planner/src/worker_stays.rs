@@ -49,6 +49,14 @@ impl Draft<'_> {
         self.why_worker_stays(serial, None) == Some(WorkerStays::Kept)
     }
 
+    /// Has the scheduler just asked for fewer workers, or asked to delete this one?
+    pub(crate) fn is_released(&self, serial: Serial) -> bool {
+        let names = Names::of_listings(&self.snapshot.listings, &self.snapshot.workload);
+        let name = names.of(&self.instances[&serial]);
+        self.memory.target.as_ref().is_some_and(|target| target.request.delete.contains(name))
+            || self.memory.why_worker_stays(name, None, self.snapshot.now).is_none()
+    }
+
     /// May a query run on this worker, which has not answered or is to end since then?
     pub(crate) fn may_be_busy(&self, serial: Serial, since: Timestamp) -> bool {
         self.why_worker_stays(serial, Some(since)).is_some()

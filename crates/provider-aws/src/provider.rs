@@ -11,7 +11,9 @@ use crate::market;
 use crate::runs::Runs;
 use crate::strays;
 use async_trait::async_trait;
-use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, WorkloadId};
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, WorkloadId,
+};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, now, tags,
 };
@@ -97,6 +99,17 @@ impl AwsProvider {
             unpriced: Mutex::default(),
             known: Mutex::default(),
         })
+    }
+
+    /// The instances of this site, and the members of these groups, that have not ended.
+    async fn alive(&self, groups: &[&str]) -> Result<Vec<Instance>, ProviderError> {
+        let alive = ["pending", "running", "stopping", "stopped", "shutting-down"];
+        let mut instances = self.instances(("instance-state-name", &alive)).await?;
+        if !groups.is_empty() {
+            let members = self.groups.members(groups).await?;
+            instances.extend(members.into_iter().filter(|one| !one.is_of(&self.config.site)));
+        }
+        Ok(instances)
     }
 
     /// Instances of this site that one more filter accepts, those that have ended recently, too.
@@ -214,14 +227,8 @@ impl Provider for AwsProvider {
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let alive = ["pending", "running", "stopping", "stopped", "shutting-down"];
-        let mut instances = self.instances(("instance-state-name", &alive)).await?;
         let groups = self.pools.lock().clone();
-        if !groups.is_empty() {
-            let names: Vec<&str> = groups.keys().map(String::as_str).collect();
-            let members = self.groups.members(&names).await?;
-            instances.extend(members.into_iter().filter(|one| !one.is_of(&self.config.site)));
-        }
+        let instances = self.alive(&groups.keys().map(String::as_str).collect::<Vec<_>>()).await?;
         let (notices, warnings) = self.events.update(&instances).await;
         let adopted = self.groups.adopted();
         let ours = Ours { site: &self.config.site, groups: &groups, adopted: &adopted, now: now() };
@@ -234,6 +241,17 @@ impl Provider for AwsProvider {
         listing.warnings.extend(self.unpriced.lock().iter().map(unpriced));
         self.groups.correct(&groups, &instances, &mut listing).await?;
         Ok(listing)
+    }
+
+    async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+        self.configure(pools).ok()?;
+        let groups = self.pools.lock().clone();
+        let instances = self.alive(&groups.keys().map(String::as_str).collect::<Vec<_>>()).await.ok()?;
+        let adopted = self.groups.adopted();
+        let ours = Ours { site: &self.config.site, groups: &groups, adopted: &adopted, now: now() };
+        let mut listing = map::listing(&ours, &instances, &BTreeMap::new());
+        strays::separate(&ours, &instances, &mut listing);
+        Some(listing.instances)
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {

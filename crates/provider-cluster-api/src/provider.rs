@@ -10,7 +10,7 @@ use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, Node
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
 };
-use ostler_replicas::{Scaler, launched_for};
+use ostler_replicas::{Ledger, Scaler, launched_for};
 use parking_lot::{Mutex, RwLock};
 use std::fmt;
 use std::sync::Arc;
@@ -118,7 +118,7 @@ impl ClusterApiProvider {
                 id,
                 notice: None,
                 slice: None,
-                in_named_group: false,
+                in_named_group: true,
                 joined_as: node.map(str::to_owned),
                 cannot_end: cannot_shrink.clone().filter(|_| !is_ending),
                 created_at: created_at(machine),
@@ -226,6 +226,19 @@ impl Provider for ClusterApiProvider {
         });
         let blocker = group.blocker().map(|why| format!("no machine is removed while {why}"));
         on_delete.into_iter().chain(blocker).collect()
+    }
+
+    async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+        let mut listing = Listing::default();
+        for pool in pools {
+            let group = self.place.group(&pool.pool, &pool.template).await.ok()?;
+            self.add_machines(
+                pool,
+                &State { group, ledger: Ledger::default(), cannot_shrink: None },
+                &mut listing,
+            );
+        }
+        Some(listing.instances)
     }
 
     fn details(&self, _: &CloudId) -> Option<String> {

@@ -5,9 +5,9 @@ use crate::map;
 use crate::recent::Recent;
 use crate::webhook::{Webhook, WebhookConfig};
 use async_trait::async_trait;
-use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::launches::{Launches, complete};
-use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, tags};
+use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags};
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -119,6 +119,10 @@ impl Provider for ExecProvider {
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         let (inner, id) = (self.0.clone(), id.clone());
         complete(async move { inner.terminate(&id).await }).await
+    }
+
+    async fn peek(&self, _: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+        Some(self.list().await.ok()?.instances)
     }
 
     fn details(&self, _: &CloudId) -> Option<String> {

@@ -264,7 +264,7 @@ fn describe(group: &Group, id: &CloudId, seen: &Seen, record: &Record) -> CloudI
         phase: if record.ledger.machines.contains_key(id) { seen.phase } else { CloudPhase::Stopping },
         notice: None,
         slice: None,
-        in_named_group: false,
+        in_named_group: true,
         joined_as: None,
         cannot_end: None,
         created_at: None,

@@ -85,7 +85,7 @@ impl State {
                 },
                 notice: None,
                 slice: (worker.replica != worker.name).then(|| worker.replica.clone()),
-                in_named_group: false,
+                in_named_group: true,
                 joined_as: None,
                 cannot_end: (!is_ending && self.naming_group(&worker.group).is_none()).then(|| {
                     format!(

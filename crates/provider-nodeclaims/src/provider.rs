@@ -8,7 +8,7 @@ use kube::{ResourceExt, discovery};
 use ostler_kube_client::{
     Cause, Connection, KubeError, Machines, Permission, condition, is_label_value, object_name, require,
 };
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, PoolId};
+use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, PoolId};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
 use std::fmt;
 use std::time::Duration;
@@ -201,6 +201,10 @@ impl Provider for NodeClaimsProvider {
             return vec![Problem { pool: None, error }];
         }
         Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await
+    }
+
+    async fn peek(&self, _: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+        Some(self.list().await.ok()?.instances)
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {

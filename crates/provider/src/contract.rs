@@ -61,7 +61,7 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
     /// Makes a running machine join its workload, for providers whose machines do not do that [by themselves](Capabilities::joins_by_itself).
     ///
     /// `Ok` means that the workload's program has been started. The call is repeated after a crash, and must not disturb a program that
-    /// already runs. It may take minutes. Dropping the future stops it.
+    /// already runs for the same [session](crate::variables::SESSION). It may take minutes. Dropping the future stops it.
     async fn install(&self, id: &CloudId, spec: &LaunchSpec) -> Result<(), ProviderError> {
         let _ = (id, spec);
         Ok(())
@@ -80,6 +80,13 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
     async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
         let _ = pool;
         Vec::new()
+    }
+
+    /// The machines of these pools, if they can be listed without any change while another Ostler manages them.
+    /// `ostler check --live` compares them with the nodes of their workload.
+    async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+        let _ = pools;
+        None
     }
 
     /// Asks whether such a launch would be accepted, without launching anything. `ostler check --live` asks this for each pool in which

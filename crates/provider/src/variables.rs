@@ -16,6 +16,8 @@ pub const INSTANCE: &str = "OSTLER_INSTANCE_ID";
 pub const ATTEMPT: &str = "OSTLER_ATTEMPT";
 /// `head` or `worker`.
 pub const KIND: &str = "OSTLER_NODE_KIND";
+/// A hash of the cluster's session. Only the commands that set up a machine get it.
+pub const SESSION: &str = "OSTLER_SESSION";
 
 /// Resources that have a variable, and an option of `ray start`, of their own.
 const NAMED: [&str; 4] = ["CPU", "GPU", "memory", "object_store_memory"];

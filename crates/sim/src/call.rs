@@ -1,5 +1,6 @@
 //! Calls of Ostler to the world outside, and what the world does about them.
 
+use crate::cluster::AnyCluster;
 use crate::world::{World, named_all, named_id, split};
 use ostler_engine::Source;
 use ostler_lifecycle::{Act, Effect, Instance};
@@ -64,6 +65,7 @@ impl World {
                 let gone = || Failure::new(FailureClass::Permanent, "no such workload");
                 let site = self.sites.get_mut(&workload);
                 let result = site.map_or_else(|| Err(gone()), |site| site.cluster.observe(now));
+                let result = result.map(|state| self.shown_state(&workload, state));
                 (now, Reply::Workload(workload, Observed { at, result }))
             }
             Call::Look(Source::Provider(provider), at) => {
@@ -81,6 +83,7 @@ impl World {
 
     fn commit(&mut self, commit: &Commit, plan: &Plan) -> Reply {
         let (written, result) = self.stores.commit(self.now, commit);
+        self.judge_drains(&commit.workload, plan);
         if let Some(site) = self.sites.get_mut(&commit.workload).filter(|_| written) {
             for id in &plan.forgotten {
                 site.records.remove(id);
@@ -105,8 +108,9 @@ impl World {
                 let seen = |machine: &CloudInstance| !self.hidden.contains(&machine.pool);
                 let machines = result.map(|listing| listing.instances.into_iter().filter(seen).collect());
                 let mut result = machines.map(|machines| named_all(provider, machines));
-                if let (Ok(machines), Some(theirs)) = (&mut result, self.neighbours.get(provider)) {
-                    machines.extend_from_slice(theirs);
+                if let Ok(machines) = &mut result {
+                    self.shown_machines(provider, machines);
+                    machines.extend(self.neighbours.get(provider).into_iter().flatten().cloned());
                 }
                 Answer { at, result }
             }
@@ -116,14 +120,24 @@ impl World {
 
     fn act(&mut self, workload: &WorkloadId, effect: &Effect) -> (Timestamp, EffectOutcome) {
         let now = self.now;
+        if let Some(outcome) = self.intercept(workload, effect) {
+            return (now, outcome);
+        }
         match &effect.act {
             Act::Launch { token, attempt } => {
                 let answer = self.launch(workload, effect, token, *attempt);
                 let launched = |_| EffectOutcome::Launched { listed_by: now };
                 (answer.at, answer.result.map_or_else(failed, launched))
             }
-            // Nodes of this world join by themselves.
-            Act::Install { .. } => (now, EffectOutcome::Done),
+            Act::Install { cloud, .. } => {
+                self.turn();
+                let is_for_another = self.mistakes.misdirects(workload);
+                if let Some(AnyCluster::Ray(ray)) = self.sites.get_mut(workload).map(|site| &mut site.cluster)
+                {
+                    ray.set_up(now, cloud, is_for_another);
+                }
+                (now, EffectOutcome::Done)
+            }
             Act::Drain { node, cause, deadline } => {
                 self.turn();
                 let request = DrainRequest {

@@ -71,6 +71,7 @@ impl Simulation {
         if self.shell.is_none() {
             return;
         }
+        let found = self.world.mistakes.found(found);
         if late_calls {
             self.ghosts.insert(self.life);
         }

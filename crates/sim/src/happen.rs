@@ -56,6 +56,8 @@ impl World {
         match event {
             Event::Bounds(_) | Event::RemovePool(_) | Event::Outdate(_) => {
                 site.reconfigure(event);
+                self.mistakes.configure(workload, site);
+                site.configured();
                 site.reconfigured_at = now;
                 now
             }
@@ -148,7 +150,6 @@ impl Site {
         let removed = |id: &PoolId| matches!(event, Event::RemovePool(RemovePool { pool, rename: None, .. }) if id.as_str() == pool);
         self.setup.pools.retain(|pool| !removed(&pool.id));
         self.removed_pools.retain(|former| self.setup.pools.iter().all(|pool| pool.id != former.id));
-        self.configured();
     }
 }
 

@@ -15,6 +15,7 @@ mod end;
 mod expect;
 mod happen;
 pub mod kube;
+mod mistakes;
 mod operator;
 pub mod polars;
 mod random;
@@ -30,6 +31,7 @@ mod world;
 
 pub use crash::{CrashMode, CrashPoint};
 pub use end::End;
+pub use mistakes::Careless;
 pub use ostler_config::scenario::{Change, Scenario, load_changed_scenario, load_scenario};
 pub use score::Score;
 pub use simulation::{Broken, Simulation};

@@ -37,7 +37,7 @@ impl Simulation {
         }
     }
 
-    fn send(&mut self, workload: &WorkloadId, action: Action) {
+    pub(crate) fn send(&mut self, workload: &WorkloadId, action: Action) {
         let (clock, is_awake) = (self.clock(), self.world.now >= self.paused_until);
         if let Some(shell) = self.shell.as_mut().filter(|_| is_awake) {
             let input = shell.act(clock, workload, action);

@@ -102,8 +102,18 @@ impl Shell {
 
     /// The scheduler of a Polars cluster asks for workers.
     pub(crate) fn ask(&mut self, now: Timestamp, workload: &WorkloadId, scale_to: ScaleRequest) -> Input {
+        self.asked.insert(self.requests + 1, workload.clone());
+        self.ask_for_another(now, workload, scale_to)
+    }
+
+    /// The scheduler of another cluster asks, and nobody here hears the answer.
+    pub(crate) fn ask_for_another(
+        &mut self,
+        now: Timestamp,
+        workload: &WorkloadId,
+        scale_to: ScaleRequest,
+    ) -> Input {
         self.requests += 1;
-        self.asked.insert(self.requests, workload.clone());
         let request = Request { id: self.requests, ask: Ask::ScaleTo(scale_to), give_up_at: now + PATIENCE };
         Input::Asked { workload: workload.clone(), request }
     }

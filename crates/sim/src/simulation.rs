@@ -199,6 +199,7 @@ impl Simulation {
         self.crashes.clear();
         self.queue.retain(|_, next| !matches!(next, Next::Happen(_)));
         self.run_until(self.world.now.max(self.paused_until))?;
+        self.end_mistake();
         self.world.heal();
         self.trace.say(self.world.now, || "all faults end".to_owned());
         self.quiet(quiet, within)?;
@@ -260,6 +261,7 @@ impl Simulation {
                 self.world.turn();
                 self.serve_schedulers();
                 self.take_back_actions();
+                self.follow_mistakes();
                 let beat = self.scenario.speed.poll.0 / 5;
                 self.at(now + Millis(beat.clamp(200, 6000)), Next::Beat);
             }
@@ -310,6 +312,7 @@ impl Simulation {
                 self.world.troubled_until = self.world.troubled_until.max(self.paused_until);
             }
             Event::Operate(order) => happening.workload.iter().for_each(|id| self.operate(id, order)),
+            Event::Mistake(mistake) => self.make_mistake(n, happening.workload.as_ref(), mistake),
             Event::Clock(Clock { forward, back, .. }) => {
                 self.skew = self.skew.saturating_add_unsigned(forward.0).saturating_sub_unsigned(back.0);
                 self.world.troubled_until = self.world.troubled_until.max(self.world.now);
@@ -405,7 +408,10 @@ impl Simulation {
                     if let Some(site) = self.world.sites.get(&workload) {
                         self.trace.decided(now, &workload, &plan, Vocabulary::of(&site.setup.policy));
                     }
-                    if let Some(AnyCluster::Kube(cluster)) = self.cluster(&workload) {
+                    self.world.mistakes.published(&workload, &plan);
+                    if !self.world.mistakes.misdirects(&workload)
+                        && let Some(AnyCluster::Kube(cluster)) = self.cluster(&workload)
+                    {
                         cluster.close(now, &plan.report);
                     }
                     if let Some(notes) = &mut self.notes {
@@ -454,7 +460,8 @@ impl Simulation {
             while let Some(AnyCluster::Polars(polars)) = self.cluster(&workload)
                 && let Some(call) = polars.call(now)
             {
-                let shell = self.shell.as_mut().filter(|_| awake);
+                let shell =
+                    self.shell.as_mut().filter(|_| awake && !self.world.mistakes.misdirects(&workload));
                 let answer = match (call, shell) {
                     (scheduler::Call::ScaleTo { amount, keep, delete }, Some(shell)) => {
                         self.trace

@@ -3,6 +3,7 @@
 
 use crate::cluster::AnyCluster;
 use crate::kube::VirtualKube;
+use crate::mistakes::Mistakes;
 use crate::store::Stores;
 use ostler_config::scenario::{Habits, Scenario};
 use ostler_engine::Setup;
@@ -36,6 +37,7 @@ pub struct World {
     pub(crate) clouds: BTreeMap<ProviderId, FakeCloud>,
     /// Machines of another Ostler that the clouds list too, with the same tags.
     pub(crate) neighbours: BTreeMap<ProviderId, Vec<CloudInstance>>,
+    pub(crate) mistakes: Mistakes,
     pub(crate) stores: Stores,
     pub(crate) refusing: BTreeMap<(WorkloadId, PoolId), (Timestamp, FailureClass)>,
     pub(crate) unlisted: BTreeMap<ProviderId, Timestamp>,
@@ -146,6 +148,7 @@ impl World {
             odd_until: START,
             clouds: clouds.collect(),
             neighbours: BTreeMap::new(),
+            mistakes: Mistakes::of(scenario),
             stores: Stores::default(),
             refusing: BTreeMap::new(),
             unlisted: BTreeMap::new(),
@@ -155,6 +158,7 @@ impl World {
             changes: 0,
             seen: Vec::new(),
         };
+        world.configure_for_mistakes();
         world.sites.values_mut().for_each(Site::configured);
         world.advance(START);
         world
@@ -166,6 +170,7 @@ impl World {
             sites: self.sites.clone(),
             clouds: self.clouds.clone(),
             neighbours: self.neighbours.clone(),
+            mistakes: self.mistakes.clone(),
             stores: self.stores.fork(),
             refusing: self.refusing.clone(),
             unlisted: self.unlisted.clone(),
@@ -206,7 +211,7 @@ impl World {
     pub fn turn(&mut self) {
         self.look_around();
         for site in self.sites.values_mut() {
-            site.cluster.advance(self.now, &site.machines, &self.ended);
+            site.cluster.advance(self.now, &self.mistakes.joining(&site.machines), &self.ended);
             if self.measure_use {
                 site.in_use = site.cluster.in_use();
             }

@@ -81,6 +81,7 @@ fn upgrade(value: &mut Value) {
             move_price(map);
             name_kind(map);
             move_known_pools(map);
+            mark_group_members(map);
             map.values_mut().for_each(upgrade);
         }
         _ => {}
@@ -126,6 +127,23 @@ fn name_kind(policy: &mut Map<String, Value>) {
     }
 }
 
+/// The snapshots of release 0.2.0 name the pools that need no proof of ownership, and not their machines.
+fn mark_group_members(snapshot: &mut Map<String, Value>) {
+    let ownership = snapshot.get_mut("policy").and_then(|policy| policy.get_mut("ownership"));
+    let pools =
+        ownership.and_then(Value::as_object_mut).and_then(|ownership| ownership.remove("exclusive_pools"));
+    let (Some(Value::Array(pools)), Some(Value::Object(listings))) = (pools, snapshot.get_mut("listings"))
+    else {
+        return;
+    };
+    let lists = listings.values_mut().filter_map(|listing| listing.pointer_mut("/result/Ok")?.as_array_mut());
+    for machine in lists.flatten().filter_map(Value::as_object_mut) {
+        if machine.get("pool").is_some_and(|pool| pools.contains(pool)) {
+            machine.insert("in_named_group".to_owned(), true.into());
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -157,6 +175,20 @@ mod tests {
         assert_eq!(
             read["pools"],
             serde_json::json!([{"price":7,"node":{"taints":[]}},{"node":null},{"node":{}}])
+        );
+    }
+
+    #[test]
+    fn machines_that_needed_no_proof_in_0_2_0_still_need_none() {
+        let snapshot = serde_json::json!({
+            "format": 1,
+            "policy": {"ownership": {"exclusive_pools": ["group"]}},
+            "listings": {"aws": {"result": {"Ok": [{"pool": "group"}, {"pool": "plain"}]}}},
+        });
+        let read: Value = from_text("the snapshot", &snapshot.to_string()).expect("it is of this format");
+        assert_eq!(
+            read["listings"]["aws"]["result"]["Ok"],
+            serde_json::json!([{"pool": "group", "in_named_group": true}, {"pool": "plain"}])
         );
     }
 

@@ -2,6 +2,7 @@
 
 use crate::config::{Config, MESSAGE_BYTES_MAX};
 use crate::events::{EventLog, LogLayout};
+use crate::head::located;
 use crate::link::{Caller, odd, refused};
 use crate::map::hex;
 use crate::proto::autoscaler::GetClusterStatusRequest;
@@ -12,6 +13,7 @@ use crate::proto::gcs::{
     CheckAliveRequest, GcsNodeInfo, GetAllNodeInfoRequest, GetClusterIdRequest, InternalKvGetRequest,
     InternalKvPutRequest, NodeSelector,
 };
+use ostler_model::whereabouts::Head;
 use ostler_workload::WorkloadError;
 use std::path::PathBuf;
 
@@ -31,6 +33,8 @@ pub(crate) struct Greeting {
     pub(crate) layout: Option<LogLayout>,
     /// Address of the head; drivers on it show log lines without saying where they come from.
     pub(crate) head_address: String,
+    /// Where the head was at that time, if it had registered.
+    pub(crate) head: Option<Head>,
     /// The event log, if it is on this host.
     pub(crate) log: Option<EventLog>,
 }
@@ -52,8 +56,8 @@ pub(crate) async fn greet(config: &Config, mut caller: Caller) -> Result<(Caller
         session_dir.filter(|_| config.events_to_log).and_then(|dir| EventLog::of(&dir, layout.is_some()));
     let report_floor = report_floor(config, &caller).await?;
     tracing::info!(address = config.address, ray_version, "connected to Ray's GCS");
-    let head_address = head.node_manager_address;
-    Ok((caller, Greeting { ray_version, report_floor, layout, head_address, log }))
+    let (head, head_address) = (located(&head), head.node_manager_address);
+    Ok((caller, Greeting { ray_version, report_floor, layout, head_address, head, log }))
 }
 
 async fn cluster_id(
@@ -95,7 +99,7 @@ async fn enable_v2(config: &Config, caller: &Caller) -> Result<(), WorkloadError
 }
 
 /// The head that is alive; empty if it has not registered yet.
-async fn head(config: &Config, caller: &Caller) -> Result<GcsNodeInfo, WorkloadError> {
+pub(crate) async fn head(config: &Config, caller: &Caller) -> Result<GcsNodeInfo, WorkloadError> {
     let request = GetAllNodeInfoRequest { node_selectors: vec![NodeSelector { is_head_node: true }] };
     let mut client = Nodes::new(caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let asked = client.get_all_node_info(caller.request(request)).await;

@@ -9,6 +9,7 @@ pub mod config;
 mod error;
 mod events;
 mod greeting;
+mod head;
 mod link;
 pub mod map;
 mod monitor;
@@ -19,4 +20,5 @@ pub mod report;
 
 pub use auth::{Token, TokenSource};
 pub use config::{Config, Tls};
+pub use head::ask_former_head;
 pub use ray::RayWorkload;

@@ -32,6 +32,8 @@ pub fn workload_state(state: ray::ClusterResourceState) -> WorkloadState {
         nodes: nodes.into(),
         demand: Demand { tasks: merged(tasks), gangs, floors },
         other_autoscaler: None,
+        head: None,
+        former_head: None,
         cluster: None,
         skipped: bounded(skipped),
     }

@@ -3,6 +3,8 @@
 use crate::config::{Config, MESSAGE_BYTES_MAX};
 use crate::error::permanent;
 use crate::events;
+use crate::greeting;
+use crate::head::{ask_former_head, located};
 use crate::link::{Link, Session, odd};
 use crate::map::{self, unhex};
 use crate::others::Others;
@@ -13,6 +15,7 @@ use crate::proto::autoscaler::{
 };
 use crate::report::autoscaling_state;
 use async_trait::async_trait;
+use ostler_model::whereabouts::Head;
 use ostler_model::{NodeId, Timestamp, WorkloadState};
 use ostler_workload::{
     Capabilities, DrainAnswer, DrainCause, DrainRequest, Published, Workload, WorkloadError,
@@ -32,6 +35,10 @@ pub struct RayWorkload {
     told: AtomicU64,
     /// The address of the head as other nodes see it, once it has been looked at.
     head: Mutex<Option<String>>,
+    /// The name of the session that was observed last.
+    session: Mutex<Option<String>>,
+    /// The raylet of an earlier head, while the plans ask about it.
+    former_head: Mutex<Option<String>>,
     others: tokio::sync::Mutex<Others>,
 }
 
@@ -42,6 +49,8 @@ impl RayWorkload {
             link: Link::new(config),
             told: AtomicU64::new(0),
             head: Mutex::default(),
+            session: Mutex::default(),
+            former_head: Mutex::default(),
             others: Default::default(),
         }
     }
@@ -49,6 +58,15 @@ impl RayWorkload {
     /// The version of Ray that answers, e.g. `2.60.0`.
     pub async fn ray_version(&self) -> Result<String, WorkloadError> {
         self.link.session().await.map(|session| session.greeting.ray_version.clone())
+    }
+
+    /// A head that registered after the greeting is asked for each time.
+    async fn locate_head(&self) -> Result<Option<Head>, WorkloadError> {
+        let session = self.link.session().await?;
+        match &session.greeting.head {
+            Some(head) => Ok(Some(head.clone())),
+            None => Ok(located(&greeting::head(self.link.config(), &session.caller).await?)),
+        }
     }
 
     async fn report(&self, status: &Published) -> Result<(), WorkloadError> {
@@ -111,6 +129,12 @@ impl Workload for RayWorkload {
         let head = state.nodes.iter().find(|node| node.head && node.status.is_up());
         if let Some(head) = head.filter(|head| !head.address.is_empty()) {
             *self.head.lock() = Some(head.address.clone());
+            state.head = self.locate_head().await?;
+        }
+        *self.session.lock() = Some(state.session.clone());
+        let former_head = self.former_head.lock().clone();
+        if let Some(raylet) = former_head {
+            state.former_head = Some(ask_former_head(&raylet).await);
         }
         Ok(state)
     }
@@ -141,7 +165,12 @@ impl Workload for RayWorkload {
         variables
     }
 
+    fn session(&self) -> Option<String> {
+        self.session.lock().clone()
+    }
+
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
+        self.former_head.lock().clone_from(&status.former_head);
         if status.generation < self.told.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());
         }

@@ -90,6 +90,11 @@ pub trait Workload: Send + Sync + Debug {
         BTreeMap::new()
     }
 
+    /// The session of the last observation, if a machine has to be set up again when that changes. Answers at once.
+    fn session(&self) -> Option<String> {
+        None
+    }
+
     /// What a person should know, such as that the workload is newer than Ostler. `ostler status` shows it. Answers at once.
     fn warnings(&self) -> Vec<String> {
         Vec::new()

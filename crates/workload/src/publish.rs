@@ -30,6 +30,8 @@ pub struct Published {
     pub closing: Vec<Closing>,
     /// The answer to each ProvisioningRequest, by its unique id.
     pub requests: Vec<(String, Provisioning)>,
+    /// `HOST:PORT` of an earlier head's raylet. The next observations are to say whether it still listens.
+    pub former_head: Option<String>,
     /// The whole status as text, for people; empty: nothing to say.
     pub status: String,
 }

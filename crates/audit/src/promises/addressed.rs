@@ -8,11 +8,16 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State};
 use ostler_model::{EndCause, Node, NodeStatus};
 
-/// Machines that the plan terminates as if they had no node, while a live node that is not known to run on another
+/// Machines that the plan terminates or sets up as if they had no node, while a live node that is not known to run on another
 /// machine has their address.
 pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let ended = world.moves().filter(|(_, event, from)| ends_without_a_node(event, from));
-    let ended: BTreeSet<_> = ended.filter_map(|(step, _, from)| Some((from.cloud()?, &step.pool))).collect();
+    // The value says whether the head counts: it may share its host with a worker that is set up beside it.
+    let ended: BTreeMap<_, _> = ended
+        .filter_map(|(step, event, from)| {
+            Some(((from.cloud()?, &step.pool), *event != Event::InstallStarted))
+        })
+        .collect();
     if ended.is_empty() || world.shutdown_is_due() {
         return Vec::new();
     }
@@ -29,9 +34,12 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let live =
         world.nodes.values().filter(|node| !matches!(node.status, NodeStatus::Dead | NodeStatus::Drained));
     let unplaced = live.filter(|node| !node.address.is_empty() && !is_placed(node));
-    let at: BTreeMap<_, _> = unplaced.map(|node| (&node.address, &node.id)).collect();
-    let ended = machines.filter(|machine| ended.contains(&(&machine.id, &machine.pool)));
-    let found = ended.filter_map(|machine| Some((&machine.id, at.get(&machine.address)?)));
+    let at: BTreeMap<_, _> = unplaced.map(|node| ((&node.address, node.head), &node.id)).collect();
+    let found = machines.filter_map(|machine| {
+        let head_counts = *ended.get(&(&machine.id, &machine.pool))?;
+        let head = at.get(&(&machine.address, true)).filter(|_| head_counts);
+        Some((&machine.id, at.get(&(&machine.address, false)).or(head)?))
+    });
     found
         .map(|(machine, node)| format!("machine {machine} would be ended while node {node} has its address"))
         .collect()
@@ -39,7 +47,8 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
 
 fn ends_without_a_node(event: &Event, from: &State) -> bool {
     use State::{Allocated, AllocationTimedOut, InstallFailed, Installing};
-    matches!(event, Event::TerminationRequested { cause } if *cause != EndCause::Reclaimed)
+    let ends = matches!(event, Event::TerminationRequested { cause } if *cause != EndCause::Reclaimed);
+    (ends || *event == Event::InstallStarted)
         && matches!(
             from,
             Allocated { .. } | Installing { .. } | AllocationTimedOut { .. } | InstallFailed { .. }

@@ -4,7 +4,9 @@ mod addressed;
 mod bounds;
 mod budgets;
 mod busy;
+mod cluster;
 mod drained;
+mod evidence;
 mod held;
 mod ids;
 mod kept;
@@ -35,8 +37,18 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "addressed_machines_stay",
-        says: "No machine is terminated as one without a node while a live node has its address.",
+        says: "No machine is terminated as one without a node, or set up, while a live node has its address.",
         judge: addressed::judge,
+    },
+    Promise {
+        code: "cluster_is_ours",
+        says: "Nothing is decided in a cluster with another identity while machines may be at work in the former one.",
+        judge: cluster::judge,
+    },
+    Promise {
+        code: "ends_need_evidence",
+        says: "A missing node counts only against a machine of the observed cluster, and no machine is drained that its provider cannot remove.",
+        judge: evidence::judge,
     },
     Promise {
         code: "kept_workers_stay",

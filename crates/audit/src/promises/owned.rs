@@ -49,7 +49,7 @@ fn is_proven(world: &World<'_>, machine: &CloudInstance) -> bool {
         || has_joined()
 }
 
-fn is_our_name(world: &World<'_>, name: &InstanceId) -> bool {
+pub(super) fn is_our_name(world: &World<'_>, name: &InstanceId) -> bool {
     let memory = &world.snapshot.memory;
     let session = world.state.map_or(&memory.session, |state| &state.session);
     let of_session = (!session.is_empty()).then(|| ClusterMark::of(session));

@@ -5,7 +5,7 @@ use ostler_console::{MachineView, ReadModel, view};
 use ostler_daemon::{Connections, StatusStore};
 use ostler_lifecycle::StateName;
 use ostler_model::{CloudInstance, CloudPhase, Millis, NodeKind, WorkloadId};
-use ostler_planner::UnownedMachine;
+use ostler_planner::Report;
 use ostler_wire::Status;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,7 +35,8 @@ pub(super) struct Outcome {
     /// Machines that stay because Ostler did not launch them.
     pub(super) kept: usize,
     pub(super) left: Vec<MachineView>,
-    pub(super) unowned: Vec<(WorkloadId, Vec<UnownedMachine>)>,
+    /// The last reports that name machines without proof of ownership.
+    pub(super) unowned: Vec<(WorkloadId, Report)>,
     /// Machines with damaged tags.
     pub(super) unreadable: Vec<String>,
 }
@@ -60,8 +61,9 @@ impl Watch {
                 status.workloads.iter().filter_map(|one| Some((&one.workload, one.report.as_ref()?)));
             let records = reports.clone().flat_map(|(_, report)| &report.instances);
             outcome.kept = records.filter(|record| record.kept.is_some()).count();
+            let with_unowned = reports.filter(|(_, report)| !report.unowned.is_empty());
             outcome.unowned =
-                reports.map(|(workload, report)| (workload.clone(), report.unowned.clone())).collect();
+                with_unowned.map(|(workload, report)| (workload.clone(), report.clone())).collect();
             let progress = if !outcome.left.is_empty() {
                 progress(
                     &status,
@@ -88,7 +90,7 @@ impl Watch {
     async fn confirm(&self, outcome: &mut Outcome) -> Result<(), String> {
         let listings = self.connections.list_all().await.map_err(|error| error.to_string())?;
         outcome.unreadable = listings.values().flat_map(|listing| listing.skipped.clone()).collect();
-        let unowned = outcome.unowned.iter().flat_map(|(_, machines)| machines);
+        let unowned = outcome.unowned.iter().flat_map(|(_, report)| &report.unowned);
         let unowned: BTreeSet<_> = unowned.map(|machine| &machine.cloud).collect();
         let is_left = |machine: &&CloudInstance| {
             let is_worker = machine.launched_for.is_some() && machine.kind == NodeKind::Worker;

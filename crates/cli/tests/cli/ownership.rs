@@ -84,3 +84,33 @@ fn machines_can_be_adopted_while_ostler_is_stopped() {
     assert!(code == 0 && said.contains("3 machines terminated"), "{said}");
     assert_eq!(cloud.machines(), [""; 0]);
 }
+
+#[test]
+fn a_copy_of_the_store_ends_no_worker_until_an_operator_adopts_them() {
+    let (cloud, production) = with_workers();
+    let mut staging = Site::on(&cloud);
+    staging.edit("max: 2000", "max: 2000, price: 0.5");
+    std::fs::create_dir(staging.path("store")).expect("a directory");
+    std::fs::copy(production.path("store/ostler.db"), staging.path("store/ostler.db")).expect("a copy");
+    let (code, said) = staging.call("check --live ostler.yaml");
+    assert!(code == 1 && said.contains("the store is a copy") && said.contains("[OSTLER-D019]"), "{said}");
+
+    staging.start();
+    staging.ask(0, &[]);
+    let asked_at = staging.report()["at"].clone();
+    staging.until("a plan after the request", || staging.report()["at"] != asked_at);
+    assert_eq!((staging.report()["hold"]["hold"].as_str(), staging.running()), (Some("store_copied"), 3));
+    let (status, metrics) = (staging.call("status").1, staging.get("/metrics"));
+    assert!(status.contains("3 machines") && status.contains("at a cost of 1.5 per hour"), "{status}");
+    let labels = r#"{workload="analytics",reason="of_other_cluster"}"#;
+    for line in [format!("ostler_machines_held{labels} 3"), format!("held_price_per_hour{labels} 1.5")] {
+        assert!(metrics.contains(&line), "{metrics}");
+    }
+
+    staging.stop();
+    assert_eq!(staging.call(adopt_command(&status)).0, 0);
+    staging.start();
+    staging.until("the end of the hold", || staging.report()["hold"].is_null());
+    staging.scale_to(0);
+    assert_eq!(cloud.machines(), [""; 0]);
+}

@@ -41,6 +41,12 @@ settings! {
         stops: Millis [0..=DAY] = "1s";
         /// Machines have another id until they are running.
         renames: bool = false;
+        /// Its pools are groups that the configuration names, such as Auto Scaling groups.
+        groups: bool = false;
+        /// It says which Kubernetes node each machine has joined as, like Cluster API.
+        knows_nodes: bool = false;
+        /// Its machines join a Ray cluster only when Ostler sets them up, as over SSH.
+        sets_up: bool = false;
     }
 
     /// How fast things are.
@@ -391,6 +397,19 @@ settings! {
         lasts: Millis = "1min";
     }
 
+    /// An operator gets one thing wrong, and corrects it later. Another mistake in that time is left out.
+    struct Mistake("event: mistake") {
+        /// When.
+        when: When = flat;
+        /// `wrong_cluster`: Ostler is restarted with the address or kubeconfig of an empty cluster. `copied_store`: it runs for
+        /// other clusters on a copy of its store. `second_site`: the provider also lists the busy machines of a cluster with
+        /// the same file. `busy_host`: a new machine is a host on which somebody has started a Ray worker. `cannot_shrink`:
+        /// the provider refuses to terminate machines. `wrong_account`: it lists no machines and launches none.
+        kind: MistakeKind = required;
+        /// For how long.
+        lasts: Millis = "2min";
+    }
+
     /// The clock of Ostler's host is changed.
     struct Clock("event: clock") {
         /// When.
@@ -431,6 +450,7 @@ one_of! {
         Pause(Pause) = "pause";
         Clock(Clock) = "clock";
         Operate(Operate) = "operator";
+        Mistake(Mistake) = "mistake";
     }
 }
 
@@ -449,6 +469,17 @@ pub enum Operation {
     Protect,
     Drain,
     Cap,
+}
+
+/// What an operator gets wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MistakeKind {
+    WrongCluster,
+    CopiedStore,
+    SecondSite,
+    BusyHost,
+    CannotShrink,
+    WrongAccount,
 }
 
 /// A method of a provider.
@@ -522,6 +553,14 @@ choices! {
         ("protect", Operation::Protect),
         ("drain", Operation::Drain),
         ("cap", Operation::Cap),
+    ];
+    MistakeKind: [
+        ("wrong_cluster", MistakeKind::WrongCluster),
+        ("copied_store", MistakeKind::CopiedStore),
+        ("second_site", MistakeKind::SecondSite),
+        ("busy_host", MistakeKind::BusyHost),
+        ("cannot_shrink", MistakeKind::CannotShrink),
+        ("wrong_account", MistakeKind::WrongAccount),
     ];
     ProviderCall: [
         ("launch", ProviderCall::Launch),

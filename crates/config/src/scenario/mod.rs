@@ -9,10 +9,10 @@ mod write;
 
 pub use change::Change;
 pub use events::{
-    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, DaemonSet, Event, Expect, Found, Hang, Kill,
-    NeverJoin, NotReady, Operate, Operation, Outage, Outdate, Pause, PlacementGroup, Pods, ProviderCall,
-    Query, Reclaim, Refuse, RejectDrains, Rejoin, RemovePool, ReplaceHead, RequestResources, Restart,
-    Scoring, Silence, Speed, StoreFault, StoreTrouble, Tasks, When,
+    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, DaemonSet, Event, Expect, Found, Hang, Kill, Mistake,
+    MistakeKind, NeverJoin, NotReady, Operate, Operation, Outage, Outdate, Pause, PlacementGroup, Pods,
+    ProviderCall, Query, Reclaim, Refuse, RejectDrains, Rejoin, RemovePool, ReplaceHead, RequestResources,
+    Restart, Scoring, Silence, Speed, StoreFault, StoreTrouble, Tasks, When,
 };
 pub use flow::flow;
 pub use habits::Habits;
@@ -221,7 +221,11 @@ impl Targets<'_> {
             Event::Tasks(_)
             | Event::PlacementGroup(_)
             | Event::RequestResources(_)
+            | Event::Mistake(Mistake { kind: MistakeKind::BusyHost, .. })
             | Event::ReplaceHead(_) => |kind| matches!(kind, WorkloadKind::Ray(_)),
+            Event::Mistake(Mistake { kind: MistakeKind::WrongCluster, .. }) => {
+                |kind| !matches!(kind, WorkloadKind::Polars(..))
+            }
             Event::Pods(_) | Event::DaemonSet(_) | Event::NotReady(_) => {
                 |kind| matches!(kind, WorkloadKind::Kubernetes(_))
             }

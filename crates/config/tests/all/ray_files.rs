@@ -183,7 +183,8 @@ fn rays_variables_are_honoured() {
             joining_pools: {},
             ownership: Ownership {
                 shared: {},
-                exclusive_pools: {},
+                reachable: {},
+                vantage: None,
                 mark: None,
                 sites: {},
             },

@@ -4,8 +4,8 @@ use super::Kind::{Counter, Gauge, Histogram};
 use super::{Facts, Metric, Samples};
 use crate::view::demand_views;
 use ostler_lifecycle::StateName;
-use ostler_model::NodeStatus;
 use ostler_model::kube::PodCounts;
+use ostler_model::{NodeStatus, Price};
 use ostler_planner::Reason;
 use ostler_wire::NodeStatusLine;
 use std::collections::BTreeMap;
@@ -104,6 +104,8 @@ metrics! {
             s.add(&[workload.workload.as_str()], workload.report.as_ref().map_or(0, |report| report.unowned.len()) as f64);
         }
     };
+    "ostler_machines_held" Gauge ["workload", "reason"] "Machines that are left alone because Ostler cannot tell whether work runs on them, including those without proof of ownership. The label has the reason code." => |f, s| held(f, s, |_| 1.0);
+    "ostler_machines_held_price_per_hour" Gauge ["workload", "reason"] "What those machines cost in an hour, from the configured prices." => |f, s| held(f, s, |price| price.0 as f64 / 1_000_000.0);
     "ostler_pool_machines" Gauge ["workload", "pool", "state"] "Machines of the pool by state, without terminated ones." => |f, s| {
         pools(f, s, |s, names, pool| {
             for (state, &count) in &pool.states {
@@ -179,6 +181,22 @@ metrics! {
 
 /// States in which there is no machine to pay for yet.
 const BEFORE_A_MACHINE: &[StateName] = &[StateName::Queued, StateName::Requested];
+
+/// Adds up a value of each machine that is left alone, by reason.
+fn held(facts: &Facts, samples: &mut Samples, value: fn(Price) -> f64) {
+    for workload in &facts.status.workloads {
+        let Some(report) = &workload.report else { continue };
+        let unowned = Reason::owner_unknown(&[]).code();
+        let unowned = report.unowned.iter().map(|one| (unowned, report.price_of(&one.pool)));
+        let mut sums: BTreeMap<&str, f64> = BTreeMap::new();
+        for (code, price) in report.held.iter().map(|one| (one.reason.code(), one.price)).chain(unowned) {
+            *sums.entry(code).or_default() += value(price);
+        }
+        for (code, sum) in sums {
+            samples.add(&[workload.workload.as_str(), code], sum);
+        }
+    }
+}
 
 fn by_status(nodes: &[NodeStatusLine]) -> BTreeMap<&'static str, u32> {
     // A status without nodes is a zero, not a gap.

@@ -358,6 +358,8 @@ pub enum Keep {
     TooManyUnready,
     /// Its provider or pool cannot be seen.
     Unseen,
+    /// Its provider would refuse to terminate it.
+    CannotRemove,
     /// Removing nodes is switched off.
     Off,
     /// Somebody else is replacing the nodes of its pool.

@@ -1,7 +1,9 @@
 //! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
 
+mod identity;
 mod timers;
 
+pub use identity::Identity;
 pub use timers::Timers;
 
 use crate::action::Overrides;
@@ -15,8 +17,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec, Taint};
 use ostler_model::{
-    ClusterMark, InstanceId, Labels, NodeId, Pool, PoolId, Price, Resources, Shape, Spending, Target,
-    Timestamp,
+    CloudId, ClusterMark, InstanceId, Labels, NodeId, Pool, PoolId, Price, Resources, Shape, Spending,
+    Target, Timestamp,
 };
 use ostler_packing::pods::problem::{Seats, Turn};
 use ostler_packing::quote::Quote;
@@ -37,6 +39,9 @@ pub struct Memory {
     pub sites: BTreeMap<PoolId, String>,
     /// The session of the workload's control plane that was observed last.
     pub session: String,
+    /// Which cluster the machines belong to.
+    #[serde(default, skip_serializing_if = "Identity::is_empty")]
+    pub identity: Identity,
     /// The recent failures of each pool.
     pub pools: BTreeMap<PoolId, PoolMemory>,
     /// The last configuration of pools that have machines, also after they have left the configuration.
@@ -297,9 +302,8 @@ pub struct Smaller {
     pub at: Timestamp,
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde wants a reference")]
-const fn is_zero(number: &u32) -> bool {
-    *number == 0
+fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
+    *number == N::default()
 }
 
 impl Memory {
@@ -308,6 +312,11 @@ impl Memory {
         if let Some(target) = self.target.as_mut().filter(|target| until.since(target.accepted_at) > FRESH) {
             target.request.delete.clear();
         }
+    }
+
+    /// Has an operator adopted this machine?
+    pub fn is_adopted(&self, machine: &CloudId) -> bool {
+        self.identity.adopted.contains(machine) || self.overrides.adopted.contains(machine)
     }
 
     /// No worker is terminated for the last request any more.

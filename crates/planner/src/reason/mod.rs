@@ -107,6 +107,24 @@ pub enum Reason {
         /// That node.
         node: NodeId,
     },
+    /// The machine is left alone because the observed cluster may not be its own.
+    OfOtherCluster,
+    /// The machine has joined a cluster, and the observed one does not have its node.
+    JoinedElsewhere {
+        /// What its provider calls the node.
+        node: String,
+    },
+    /// The machine has no node, and nothing ties it to the observed cluster.
+    ClusterUnconfirmed,
+    /// The provider would refuse to terminate machines of a pool, so their nodes are not drained.
+    CannotRemove {
+        /// What the provider says.
+        why: String,
+    },
+    /// A machine whose node was lost with the head is set up for the new one.
+    SetUpAgain,
+    /// The provider did not terminate the machine, and its node is in use again.
+    TerminationTakenBack,
     /// The workload drains the node.
     NodeDraining,
     /// All that was on the node has left.
@@ -387,6 +405,22 @@ pub enum HoldReason {
     },
     /// The workload has no head that is up.
     NoHead,
+    /// The workload has another session than the machines on record, and is not known to have restarted.
+    OtherCluster {
+        session: String,
+        /// The session of the machines.
+        former: String,
+        /// `HOST:PORT` of the raylet of their head, which the workload is to check. Ray only.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        former_head: Option<String>,
+    },
+    /// Machines have joined a cluster, and the workload has none of their nodes.
+    NodesElsewhere {
+        /// One of those nodes.
+        node: String,
+    },
+    /// The store is a copy, and serves a Polars scheduler at another place than the original.
+    StoreCopied,
     /// An operator paused scaling.
     Paused,
     /// Another autoscaler launches nodes for the workload.

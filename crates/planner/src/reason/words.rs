@@ -68,6 +68,24 @@ impl Reason {
                      or terminate the machine at its provider"
                 )
             }
+            Self::OfOtherCluster => "left alone: it may be at work in another cluster".to_string(),
+            Self::JoinedElsewhere { node } => {
+                format!(
+                    "left alone: it has joined as node {node}, but {} has no node of its pool",
+                    words.cluster()
+                )
+            }
+            Self::ClusterUnconfirmed => {
+                format!(
+                    "left alone: it has no node in {}, and may be at work in another cluster",
+                    words.cluster()
+                )
+            }
+            Self::CannotRemove { why } => format!("its {node}s cannot be removed at the moment: {why}"),
+            Self::SetUpAgain => "the head was restarted, setting the machine up again".to_string(),
+            Self::TerminationTakenBack => {
+                format!("the machine was not terminated, so its {node} is used again")
+            }
             Self::NodeDraining => "draining".to_string(),
             Self::NodeDrained => "drained".to_string(),
             Self::NodeBack => "drain was cancelled".to_string(),
@@ -223,6 +241,21 @@ impl HoldReason {
             Self::Unobserved { failure: None } => format!("{cluster} has not been observed yet"),
             Self::Paused => "scaling is paused".to_string(),
             Self::NoHead => format!("{cluster} has no running head node"),
+            Self::OtherCluster { session, former, .. } => {
+                let setting = if words == Vocabulary::Ray { "address" } else { "kubeconfig" };
+                format!(
+                    "this is another cluster ({session}) than the one that the machines joined ({former}); check the \
+                     workload's {setting}"
+                )
+            }
+            Self::NodesElsewhere { node } => format!(
+                "this is another cluster than the one that the machines joined: it has none of their nodes, such as \
+                 {node}; check the workload's kubeconfig"
+            ),
+            Self::StoreCopied => {
+                "the store is a copy from another host or port, and its workers may serve another scheduler"
+                    .to_string()
+            }
             Self::OtherAutoscaler { name } => {
                 format!("{name} launches nodes for {cluster} too; stop it, or stop this Ostler")
             }
@@ -341,6 +374,7 @@ impl Vocabulary {
             NodeStays::DrainFailed => "its last drain failed",
             NodeStays::TooManyUnready => "not ready, but too many nodes are not ready at once",
             NodeStays::Unseen => "its provider cannot be reached",
+            NodeStays::CannotRemove => "its provider cannot remove it at the moment",
             NodeStays::Off => "scale-down is disabled",
             NodeStays::Rollout { node, taint } => {
                 return format!("its pool is being rolled: node {node} has the taint {taint}");

@@ -19,8 +19,9 @@ pub(crate) fn install(draft: &mut Draft<'_>) {
         .collect();
     let waiting = draft.serials(|i| {
         let up = i.state().cloud().is_some_and(|cloud| running.contains(cloud));
-        let joins = draft.snapshot.policy.joining_pools.contains(i.pool());
-        up && !joins && i.kind() == NodeKind::Worker && i.state().name() == StateName::Allocated
+        up && draft.snapshot.policy.sets_up(i.pool())
+            && i.kind() == NodeKind::Worker
+            && i.state().name() == StateName::Allocated
     });
     for serial in waiting {
         draft.apply(serial, Event::InstallStarted, Reason::InstallBegins);

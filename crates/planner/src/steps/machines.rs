@@ -4,6 +4,7 @@
 //! Otherwise an old listing would end what was launched after it.
 
 use crate::draft::{Draft, Serial};
+use crate::evidence::members;
 use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
@@ -30,7 +31,7 @@ pub(crate) fn machines(draft: &mut Draft<'_>, state: &WorkloadState) {
     review_unowned(draft, &machines);
 }
 
-/// Reports machines without proof of ownership. An operator's adoption is forgotten once a record has replaced it as proof.
+/// Reports machines without proof of ownership. An operator's adoption is forgotten once its machine is gone.
 fn review_unowned(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     if !draft.report.unowned.is_empty() {
         let reason = Reason::owner_unknown(&draft.report.unowned);
@@ -41,10 +42,10 @@ fn review_unowned(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     {
         return;
     }
-    let owners = draft.owners();
-    let unrecorded = machines.iter().filter(|machine| owners.of(&machine.id, &machine.pool).is_none());
-    let unrecorded: BTreeSet<&CloudId> = unrecorded.map(|machine| &machine.id).collect();
-    draft.memory.overrides.adopted.retain(|id| unrecorded.contains(id));
+    let listed = machines.iter().map(|machine| &machine.id);
+    let recorded = draft.instances.values().filter_map(|record| record.state().cloud());
+    let existing: BTreeSet<&CloudId> = listed.chain(recorded).collect();
+    draft.memory.overrides.adopted.retain(|id| existing.contains(id));
 }
 
 /// The usual case, in which there is nothing to do.
@@ -206,7 +207,7 @@ fn end_vanished(draft: &mut Draft<'_>, machines: &[&CloudInstance], state: &Work
 }
 
 /// Creates records for our machines that have none: their launch was given up, or the store was lost.
-/// From then on they are treated like any other.
+/// Those that may be another cluster's are noted as unconfirmed.
 fn adopt(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let owners = draft.owners();
     let is_owned = |machine: &CloudInstance| owners.of(&machine.id, &machine.pool).is_some();
@@ -219,6 +220,10 @@ fn adopt(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
     let ended = just_ended(draft);
     let waiting = draft.instances.values().filter(|i| i.state().name() == StateName::Queued);
     let queued: BTreeMap<InstanceId, Serial> = waiting.map(|i| (i.id().clone(), i.serial())).collect();
+    let listings = draft.snapshot.listings.iter();
+    let listed = listings.flat_map(|(id, listing)| listing.result.iter().flatten().map(move |one| (one, id)));
+    let unowned = listed.filter(|(machine, _)| !is_owned(machine));
+    let providers: BTreeMap<_, _> = unowned.map(|(one, provider)| ((&one.id, &one.pool), provider)).collect();
     for machine in machines {
         let ours = machine.kind == NodeKind::Worker && machine.phase != CloudPhase::Stopping;
         let owned = is_owned(machine)
@@ -235,6 +240,11 @@ fn adopt(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
             machine.id.clone(),
             draft.snapshot.now,
         );
+        if providers.get(&(&machine.id, &machine.pool)).is_some_and(|provider| {
+            members::needs_confirmation(draft.snapshot, &draft.memory, provider, machine)
+        }) {
+            draft.memory.identity.unconfirmed.insert(instance.id().clone());
+        }
         let name = machine.launched_for.as_ref().map(|(name, _)| name);
         draft.create(instance.named(name), Reason::MachineAdopted);
         if let Some((record, _)) = &machine.launched_for {

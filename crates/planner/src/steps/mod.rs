@@ -2,24 +2,27 @@
 //!
 //! 1. `session`: is it still the same control plane?
 //! 2. `machines`: what the providers list, against our records.
-//! 3. `nodes`: what the workload lists, against our records.
-//! 4. `outcomes`: how effects ended.
-//! 5. `overdue`: records that do not move on.
-//! 6. `scale`: which machines should exist for what the workload asks for.
-//! 7. `terminate`: machines whose node is gone.
-//! 8. `launch`: which queued launches may go.
-//! 9. `reclaim`: machines that their provider will take away.
-//! 10. `install`: machines that are up and must be prepared.
-//! 11. `say`: what is wrong and stays wrong.
-//! 12. `idle_stop`: has the whole cluster been idle for long enough?
-//! 13. `spend`: what the month has cost.
-//! 14. `forget`: final records that have been kept for long enough.
+//! 3. `holds`: which machines are known to belong to this cluster.
+//! 4. `nodes`: what the workload lists, against our records.
+//! 5. `outcomes`: how effects ended.
+//! 6. `overdue`: records that do not move on.
+//! 7. `scale`: which machines should exist for what the workload asks for.
+//! 8. `terminate`: machines whose node is gone.
+//! 9. `launch`: which queued launches may go.
+//! 10. `reclaim`: machines that their provider will take away.
+//! 11. `install`: machines that are up and must be prepared.
+//! 12. `say`: what is wrong and stays wrong.
+//! 13. `idle_stop`: has the whole cluster been idle for long enough?
+//! 14. `spend`: what the month has cost.
+//! 15. `forget`: final records that have been kept for long enough.
 //!
 //! `overrides` begins the drains that operators asked for before `scale`, and reviews the other actions before `say`.
 //!
-//! `ostler down` replaces steps 6 to 12 by `shutdown` and `terminate`.
+//! `ostler down` replaces steps 7 to 13 by `shutdown` and `terminate`. While the observed cluster may be another one,
+//! steps 3 to 13 are left out.
 
 mod forget;
+mod holds;
 mod idle_stop;
 mod install;
 mod launch;
@@ -37,6 +40,7 @@ mod spend;
 mod terminate;
 
 pub(crate) use forget::{KEEP_FOR, forget};
+pub(crate) use holds::{confirm, dispute, report_holds};
 pub(crate) use idle_stop::idle_stop;
 pub(crate) use install::install;
 pub(crate) use launch::launch;
@@ -51,4 +55,4 @@ pub(crate) use scale::scale;
 pub(crate) use session::session;
 pub(crate) use shutdown::shutdown;
 pub(crate) use spend::spend;
-pub(crate) use terminate::terminate;
+pub(crate) use terminate::{take_back, terminate};

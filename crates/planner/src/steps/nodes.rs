@@ -2,6 +2,8 @@
 
 use super::scale::pods::Promises;
 use crate::draft::{Draft, Serial};
+use crate::evidence::{Hold, Intent};
+use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -28,7 +30,7 @@ pub(crate) fn nodes(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Times
     follow_known(draft, &not_up);
     super::scale::pods::follow_drains(draft, state, seen_at);
     join_new(draft, state);
-    lose_missing(draft, &not_up, state, seen_at);
+    lose_missing(draft, &not_up, seen_at);
 }
 
 /// Records that know their node.
@@ -187,11 +189,7 @@ pub(super) fn joined(draft: &mut Draft<'_>, serial: Serial, node: &Node) {
 /// The workload was restarted on the same machine. As in Ray, the new node gets a new record, and the old record ends
 /// without terminating the machine.
 fn replaced(draft: &mut Draft<'_>, old: Serial, node: &Node) {
-    let Some(cloud) = draft.instances[&old].state().cloud().cloned() else { return };
-    let pool = draft.instances[&old].pool().clone();
-    let (serial, id) = draft.memory.next_id();
-    let new = Instance::adopted(id, serial, pool, NodeKind::Worker, cloud, draft.snapshot.now);
-    draft.create(new.named(Some(draft.instances[&old].name())), Reason::MachineAdopted);
+    let Some(serial) = successor(draft, old, Reason::MachineAdopted) else { return };
     draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
     if draft.instances[&old].state().name() != StateName::Drained {
         draft.apply(old, Event::NodeGone { cause: EndCause::Replaced }, Reason::NodeReplaced);
@@ -199,31 +197,60 @@ fn replaced(draft: &mut Draft<'_>, old: Serial, node: &Node) {
     draft.apply(old, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
 }
 
+/// A new record for the machine of this one. The lifecycle has no way back, so that is how a machine begins again.
+pub(super) fn successor(draft: &mut Draft<'_>, old: Serial, reason: Reason) -> Option<Serial> {
+    let old = draft.instances[&old].clone();
+    let cloud = old.state().cloud()?.clone();
+    let (serial, id) = draft.memory.next_id();
+    let new = Instance::adopted(id, serial, old.pool().clone(), NodeKind::Worker, cloud, draft.snapshot.now);
+    draft.create(new.named(Some(old.name())).launched_with(old.launch_hash()), reason);
+    Some(serial)
+}
+
 /// Records whose node has been missing from the workload's list for too long.
-fn lose_missing(draft: &mut Draft<'_>, not_up: &[Serial], state: &WorkloadState, seen_at: Timestamp) {
+fn lose_missing(draft: &mut Draft<'_>, not_up: &[Serial], seen_at: Timestamp) {
     let wait = draft.snapshot.policy.timeouts.node_missing;
     let mut missing = BTreeMap::new();
     for &serial in not_up {
         let instance = &draft.instances[&serial];
         let is_missing = instance.state().node().is_some() && draft.node_of(instance).is_none();
-        // Whatever a node of unknown status on its machine is, the machine is not left over.
-        let cloud = instance.state().cloud();
-        let odd = !draft.odd.is_empty()
-            && state.nodes.iter().any(|node| node.cloud.as_ref() == cloud && draft.is_odd(&node.id));
-        if !is_missing || instance.kind() != NodeKind::Worker || odd || !draft.is_observed(instance) {
+        if !is_missing || instance.kind() != NodeKind::Worker || !draft.is_observed(instance) {
             continue;
         }
         let id = instance.id().clone();
         let since = draft.memory.missing_since.get(&id).copied().unwrap_or(draft.snapshot.now);
         let after = seen_at.since(since);
-        if after >= wait && draft.may_be_busy(serial, since + wait) {
-            draft.note(Subject::Instance(id.clone()), Severity::Warning, Reason::KeptUnready { after });
-            missing.insert(id, since);
-        } else if after >= wait {
-            draft.apply(serial, Event::NodeGone { cause: EndCause::NodeLost }, Reason::NodeLost { after });
-        } else {
-            missing.insert(id, since);
+        match draft.evidence(serial, Intent::End(EndCause::NodeLost)) {
+            // Whatever that node is, the machine's own is not missing.
+            Err(Hold::UnknownStatus) => {}
+            _ if after < wait => drop(missing.insert(id, since)),
+            Ok(_) if can_be_set_up_again(draft, serial) => set_up_again(draft, serial),
+            Ok(_) => {
+                draft.apply(serial, Event::NodeGone { cause: EndCause::NodeLost }, Reason::NodeLost { after })
+            }
+            Err(_) => {
+                draft.note(Subject::Instance(id.clone()), Severity::Warning, Reason::KeptUnready { after });
+                missing.insert(id, since);
+            }
         }
     }
     *draft.memory.missing_since = missing;
+}
+
+/// Did the node go with a restart of its head, and does its pool still want such a machine?
+fn can_be_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
+    let (policy, instance) = (&draft.snapshot.policy, &draft.instances[&serial]);
+    let is_current = draft.pool(instance.pool()).is_some_and(|pool| !fleet::is_outdated(instance, pool));
+    serial <= draft.memory.identity.session_since
+        && instance.state().name() == StateName::Running
+        && policy.sets_up(instance.pool())
+        && policy.shutdown.is_none()
+        && is_current
+        && draft.notices.get(instance).is_none()
+}
+
+/// The step `install` does the rest.
+fn set_up_again(draft: &mut Draft<'_>, old: Serial) {
+    successor(draft, old, Reason::SetUpAgain);
+    draft.apply(old, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
 }

@@ -1,21 +1,19 @@
 //! Handles records that have been in a state for too long. The rules and defaults are those of Ray 2.60.0.
 
 use crate::draft::{Draft, Serial};
+use crate::evidence::{Hold, Intent};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use crate::supply::health::backoff;
 use alloc::collections::BTreeMap;
 use ostler_lifecycle::{Event, StateName, due_effect};
-use ostler_model::kube::Pod;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, Failure, FailureClass, Millis, Node, NodeStatus, PoolId, Timeouts,
-    Timestamp,
+    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Millis, PoolId, Timeouts, Timestamp,
 };
 
 /// Moves each overdue record on.
 pub(crate) fn overdue(draft: &mut Draft<'_>) {
     let timeouts = draft.snapshot.policy.timeouts.clone();
-    let blind = sees_few_nodes(draft);
     let waiting = draft.serials(|i| !i.state().name().is_final() && i.state().name() != StateName::Running);
     if waiting.is_empty() {
         return;
@@ -23,9 +21,6 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
     let started = started(draft);
     for serial in waiting {
         let instance = &draft.instances[&serial];
-        if blind && instance.state().name() == StateName::Allocated {
-            continue;
-        }
         // Whatever the listing would have shown, a provider that cannot be listed did not get to show it.
         let listed_at = draft.looked_at(instance.pool());
         let judged_by_listing = matches!(
@@ -67,55 +62,22 @@ fn started<'a>(draft: &Draft<'a>) -> BTreeMap<(&'a CloudId, &'a PoolId), Option<
     machines.filter_map(start).collect()
 }
 
-/// Are so many nodes of a Kubernetes cluster not ready that a new one cannot be blamed for it?
-fn sees_few_nodes(draft: &Draft<'_>) -> bool {
-    let kubernetes = draft.snapshot.kubernetes();
-    kubernetes.is_some_and(|(policy, cluster)| policy.too_many_unready(cluster).is_some())
-}
-
 /// The most doublings: from four minutes to half an hour.
 const DOUBLINGS: u32 = 3;
 
 /// How long the node of this record may take to start. If slow machines were always given up after the same time, they
 /// would be replaced for ever.
-fn start_limit(draft: &Draft<'_>, serial: Serial, timeouts: &Timeouts) -> Millis {
-    let pool = draft.instances[&serial].pool();
-    let limit = draft.snapshot.policy.start_timeouts.get(pool).unwrap_or(&timeouts.allocate);
+pub(super) fn start_limit(draft: &Draft<'_>, serial: Serial) -> Millis {
+    let (policy, pool) = (&draft.snapshot.policy, draft.instances[&serial].pool());
+    let limit = policy.start_timeouts.get(pool).unwrap_or(&policy.timeouts.allocate);
     let late = draft.memory.pools.get(pool).map_or(0, |memory| memory.late);
     backoff(*limit, 1 + late.min(DOUBLINGS), Millis(u64::MAX))
 }
 
 fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeouts) {
-    let timeouts = &Timeouts { allocate: start_limit(draft, serial, timeouts), ..timeouts.clone() };
     match draft.instances[&serial].state().name() {
         StateName::Requested if after > timeouts.request => ask_again(draft, serial, after, timeouts),
-        StateName::Allocated if after > timeouts.allocate && draft.is_protected(serial) => {
-            let id = draft.instances[&serial].id().clone();
-            draft.note(Subject::Instance(id), Severity::Warning, Reason::KeptUnready { after });
-        }
-        StateName::Allocated
-            if after > timeouts.allocate
-                && let Some(node) = takes_pods(draft, serial) =>
-        {
-            stay_as_it_is(draft, serial, node, after);
-        }
-        StateName::Allocated
-            if after > timeouts.allocate
-                && let Some(node) = draft.possible_node(serial) =>
-        {
-            let (id, reason) = (draft.instances[&serial].id().clone(), Reason::NodeUnmatched { node });
-            draft.explain(serial, None, Some(reason.clone()));
-            draft.warn(Subject::Instance(id), reason);
-        }
-        // A node whose status we do not know is there, and may be at work.
-        StateName::Allocated if after > timeouts.allocate && !has_odd_node(draft, serial) => {
-            let instance = &draft.instances[&serial];
-            let memory = draft.memory.pools.entry(instance.pool().clone()).or_default();
-            // Machines that started together are late once.
-            memory.late += u32::from(memory.timed_out_at.is_none_or(|at| at <= instance.since()));
-            memory.timed_out_at = Some(draft.snapshot.now);
-            draft.apply(serial, Event::AllocationTimedOut, Reason::NodeNeverJoined { after });
-        }
+        StateName::Allocated if after > start_limit(draft, serial) => never_joined(draft, serial, after),
         StateName::Installing if after > timeouts.install => {
             let failure = overdue_failure("preparing the machine", after);
             draft.apply(serial, Event::InstallFailed { failure }, Reason::InstallOverdue { after });
@@ -131,32 +93,39 @@ fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeout
     }
 }
 
-/// The node on its machine, if pods already run on it.
-fn takes_pods<'a>(draft: &Draft<'a>, serial: Serial) -> Option<&'a Node> {
-    let cloud = draft.instances.get(&serial)?.state().cloud()?;
-    let (state, _) = draft.snapshot.seen()?;
-    let node = state.nodes.iter().find(|node| node.cloud.as_ref() == Some(cloud))?;
-    let mut pods = state.cluster.as_ref()?.pods.iter();
-    let works = |pod: &Pod| pod.node.as_ref() == Some(&node.id) && pod.is_movable();
-    pods.any(works).then_some(node)
+fn never_joined(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
+    let instance = draft.instances[&serial].clone();
+    match draft.evidence(serial, Intent::End(EndCause::NeverJoined)) {
+        Ok(_) => {
+            let memory = draft.memory.pools.entry(instance.pool().clone()).or_default();
+            // Machines that started together are late once.
+            memory.late += u32::from(memory.timed_out_at.is_none_or(|at| at <= instance.since()));
+            memory.timed_out_at = Some(draft.snapshot.now);
+            draft.apply(serial, Event::AllocationTimedOut, Reason::NodeNeverJoined { after });
+        }
+        Err(Hold::Kept) => {
+            draft.note(
+                Subject::Instance(instance.id().clone()),
+                Severity::Warning,
+                Reason::KeptUnready { after },
+            );
+        }
+        Err(Hold::HasPods) => stay_as_it_is(draft, serial, after),
+        Err(_) => {}
+    }
 }
 
 /// The node lacks something that its pool declares, but is not terminated under its pods. It is used as it is, and
 /// other pools come first.
-fn stay_as_it_is(draft: &mut Draft<'_>, serial: Serial, node: &Node, after: Millis) {
+fn stay_as_it_is(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
     let (id, pool) = (draft.instances[&serial].id().clone(), draft.instances[&serial].pool().clone());
-    if matches!(node.status, NodeStatus::Running | NodeStatus::Idle) {
+    if let Some(node) = draft.members().node_on(&draft.instances[&serial]).filter(|node| node.status.is_up())
+    {
         super::nodes::joined(draft, serial, node);
     } else {
         draft.note(Subject::Instance(id), Severity::Warning, Reason::KeptUnready { after });
     }
     draft.memory.pools.entry(pool).or_default().timed_out_at = Some(draft.snapshot.now);
-}
-
-fn has_odd_node(draft: &Draft<'_>, serial: Serial) -> bool {
-    let cloud = draft.instances[&serial].state().cloud();
-    let odd = |node: &Node| node.cloud.as_ref() == cloud && draft.is_odd(&node.id);
-    !draft.odd.is_empty() && draft.snapshot.seen().is_some_and(|(state, _)| state.nodes.iter().any(odd))
 }
 
 /// A machine that comes late from the old attempt is claimed or adopted, see `machines`.

@@ -1,27 +1,51 @@
 //! Notices that the control plane was replaced, and reports what could not be understood.
 
 use crate::draft::Draft;
+use crate::evidence::cluster::View;
 use crate::ownership;
 use crate::plan::{Severity, Subject};
-use crate::reason::Reason;
+use crate::reason::{HoldReason, Reason};
 use ostler_model::WorkloadState;
 
-/// Reports a new control plane, and records that could not be understood.
-pub(crate) fn session(draft: &mut Draft<'_>, state: &WorkloadState) {
+/// Follows the workload to a new control plane, unless that may be another cluster's. Reports records that could not be
+/// understood.
+pub(crate) fn session(draft: &mut Draft<'_>, state: &WorkloadState, view: &View) {
+    let was_disputed =
+        core::mem::replace(&mut draft.memory.identity.disputed, matches!(view, View::Disputed(_)));
+    if let View::Disputed(dispute) = view {
+        if dispute.why == HoldReason::StoreCopied && !was_disputed {
+            (draft.memory.target, draft.memory.found, draft.memory.refused) = (None, None, None);
+        }
+        // The nodes have had no chance to be listed.
+        draft.memory.missing_since.clear();
+        return;
+    }
     if draft.memory.session != state.session {
         if !draft.memory.session.is_empty() {
             let reason = Reason::SessionChanged { session: state.session.clone() };
             draft.announce(Subject::Workload, Severity::Warning, reason);
             // Its nodes have yet to register with the new control plane.
             draft.memory.missing_since.clear();
+            draft.memory.identity.session_since = draft.memory.serial;
         }
         draft.memory.session = state.session.clone();
+        draft.memory.identity.head = None;
     }
+    remember_whereabouts(draft, state);
     draft.memory.mark = ownership::mark(&draft.snapshot.policy, &draft.memory, Some(state));
     remember_sites(draft);
     for record in &state.skipped {
         let reason = Reason::Unreadable { record: record.clone() };
         draft.note(Subject::Record(record.clone()), Severity::Warning, reason);
+    }
+}
+
+/// `ostler down` may run on another host than the Ostler that comes after it.
+fn remember_whereabouts(draft: &mut Draft<'_>, state: &WorkloadState) {
+    let (policy, identity) = (&draft.snapshot.policy, &mut draft.memory.identity);
+    if policy.shutdown.is_none() {
+        identity.vantage.clone_from(&policy.ownership.vantage);
+        identity.head = state.head.clone().or(identity.head.take());
     }
 }
 

@@ -11,7 +11,8 @@ use ostler_packing::ray::problem::Keep;
 
 const CAUSE: EndCause = EndCause::Shutdown;
 
-/// Drains nodes, and terminates what has no node or has had its time. Machines that somebody else launched stay.
+/// Drains nodes, and terminates what has no node or has had its time. Machines that somebody else launched stay,
+/// unless an operator has adopted them.
 pub(crate) fn shutdown(draft: &mut Draft<'_>, due: bool) {
     let hold = hold(draft).filter(|_| !due);
     if let Some(why) = &hold {
@@ -39,6 +40,9 @@ pub(crate) fn shutdown(draft: &mut Draft<'_>, due: bool) {
 
 /// Why nodes cannot be drained at the moment, if they cannot.
 pub(super) fn hold(draft: &Draft<'_>) -> Option<HoldReason> {
+    if draft.memory.identity.disputed && draft.report.hold.is_some() {
+        return draft.report.hold.clone();
+    }
     let Some((state, _)) = draft.snapshot.seen() else {
         let look = draft.snapshot.state.as_ref();
         return Some(HoldReason::Unobserved {
@@ -49,10 +53,11 @@ pub(super) fn hold(draft: &Draft<'_>) -> Option<HoldReason> {
     (draft.snapshot.policy.head_pool().is_some() && !head_up).then_some(HoldReason::NoHead)
 }
 
-/// Machines that carry the token of a launch.
+/// Machines that carry the token of a launch, and those that an operator has adopted.
 fn launched(draft: &Draft<'_>) -> BTreeSet<(CloudId, PoolId)> {
     let listed = draft.snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-    let launched = listed.filter(|machine| machine.launched_for.is_some());
+    let launched =
+        listed.filter(|machine| machine.launched_for.is_some() || draft.memory.is_adopted(&machine.id));
     launched.map(|machine| (machine.id.clone(), machine.pool.clone())).collect()
 }
 
@@ -77,7 +82,6 @@ fn end(draft: &mut Draft<'_>, serial: Serial, due: bool) {
     // Polars has no drains: its scheduler names the workers that are busy.
     let drains = snapshot.policy.polars().is_none();
     match instance.state().name() {
-        _ if !due && !drains && draft.is_protected(serial) => {}
         Running | Draining if due || !drains => draft.apply(serial, terminate, reason),
         DrainRequested | UndrainRequested if due => {
             draft.apply(serial, Event::DrainCancelled, reason.clone());

@@ -1,16 +1,42 @@
 //! Terminates machines whose node is gone or never came up.
 
+use super::nodes::successor;
 use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{CloudId, EndCause, PoolId};
+use ostler_model::{CloudId, CloudPhase, EndCause, Node, NodeStatus, PoolId};
 
 /// Drained, AllocationTimedOut, InstallFailed and TerminationFailed → Terminating.
 pub(crate) fn terminate(draft: &mut Draft<'_>) {
     end_leftovers(draft);
     report_failures(draft);
+}
+
+/// Puts machines back to work that their provider did not terminate. The evidence for that termination no longer holds
+/// if the node has work again, and a drained Kubernetes node would only stand empty.
+pub(crate) fn take_back(draft: &mut Draft<'_>) {
+    let policy = &draft.snapshot.policy;
+    if policy.polars().is_some() || policy.shutdown.is_some() {
+        return;
+    }
+    let has_failed = |i: &Instance| {
+        i.state().name() == StateName::TerminationFailed && i.state().end_cause() != Some(EndCause::Reclaimed)
+    };
+    for old in draft.serials(has_failed) {
+        let (instance, members) = (&draft.instances[&old], draft.members());
+        let runs = members.machine(instance).is_some_and(|machine| machine.phase == CloudPhase::Running);
+        let is_of_use = |node: &&Node| match node.status {
+            NodeStatus::Running => true,
+            NodeStatus::Drained => draft.notices.cannot_end(instance),
+            _ => false,
+        };
+        let Some(node) = members.node_on(instance).filter(|_| runs).filter(is_of_use) else { continue };
+        let Some(serial) = successor(draft, old, Reason::TerminationTakenBack) else { continue };
+        draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
+        draft.apply(old, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
+    }
 }
 
 /// Shows the failure at each machine that its provider does not terminate, and once for each pool.
@@ -47,7 +73,7 @@ fn end_leftovers(draft: &mut Draft<'_>) {
         if machine.is_some_and(|machine| in_use.contains(&machine)) {
             let event = Event::MachineGone { cause: EndCause::Replaced };
             draft.apply(serial, event, Reason::MachineOwnedByOther);
-        } else if !draft.is_protected(serial) || draft.snapshot.policy.shutdown_is_due(draft.snapshot.now) {
+        } else {
             let cause = instance.state().end_cause().unwrap_or(EndCause::NodeDead);
             draft.apply(serial, Event::TerminationRequested { cause }, Reason::MachineLeftOver);
         }

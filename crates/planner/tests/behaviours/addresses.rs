@@ -42,7 +42,7 @@ fn such_a_machine_is_not_terminated_for_a_maximum_either() {
         "inst i1 a allocated address=10.0.0.1",
         "node n1 - cloud=other address=10.0.0.1",
     ];
-    assert_eq!(codes(&lines), [""; 0]);
+    assert_eq!(codes(&lines), ["node_unmatched"]);
 }
 
 #[test]

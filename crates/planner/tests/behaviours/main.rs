@@ -8,6 +8,7 @@ mod actions;
 mod addresses;
 mod decisions;
 mod docs;
+mod evidence;
 mod faults;
 mod gangs;
 mod labels;

@@ -9,7 +9,7 @@ mod read;
 mod world;
 
 use expect_test::Expect;
-use ostler_model::ScaleRequest;
+use ostler_model::{Millis, ScaleRequest};
 use ostler_planner::{Action, Plan, ScaleRefusal, Snapshot, TargetStatus, Vocabulary, plan};
 use std::sync::Arc;
 
@@ -72,6 +72,22 @@ pub(crate) fn after(text: &str, actions: &[Action]) -> Result<Plan, &'static str
     }
     snapshot.pools = snapshot.pools.iter().map(|pool| snapshot.memory.overrides.capped(pool)).collect();
     Ok(planned(&snapshot))
+}
+
+/// Plans, lets an operator act, and plans again after so many seconds in which nothing has changed.
+pub(crate) fn later(text: &str, seconds: u64, actions: &[Action]) -> Plan {
+    let mut snapshot = read::snapshot(text);
+    let first = planned(&snapshot);
+    world::apply(&mut snapshot, &first);
+    for action in actions {
+        let plan = status(&snapshot).act(action).expect("the action is possible");
+        world::apply(&mut snapshot, &plan);
+    }
+    let now = snapshot.now + Millis::secs(seconds);
+    snapshot.now = now;
+    snapshot.state.iter_mut().for_each(|state| state.at = now);
+    snapshot.listings.values_mut().for_each(|listing| listing.at = now);
+    planned(&snapshot)
 }
 
 fn status(snapshot: &Snapshot) -> TargetStatus<'_> {

@@ -3,13 +3,17 @@
 //! ```text
 //! policy ray-exact speed=50 concurrent=4 max=10 idle=60 pending_idle=30 install replace_outdated no_head_pool
 //! policy shared=p                    other clusters may use provider p with the same tags
+//! policy reachable=p                 another Ostler can reach it
+//! vantage HOST ENDPOINT store=a      from where Ostler sees the cluster
+//! was HOST ENDPOINT store=a raylet=10.0.0.1:40     and from where it last did
+//! raylet 10.0.0.2:50 open|closed|silent            the head, and the port of the former one
 //! policy shutdown=30                 `ostler down`; work has 30 s more
 //! timeouts request=5 retries=1 allocate=5 install=5 drain=5 terminate=5 node_missing=0 warn=5
 //! head idle=0 | no head | head pool=a CPU=4 free:CPU=1 | head2 dead (one more)
 //! pool a CPU=4 GPU=1 min=1 max=5 idle=60 priority=2 hash=h2 provider=p label:zone=x
 //! inst i1 a running age=100 ...      a record; see `Builder::inst`
 //! node n9 a idle=10 cloud=c9 CPU=4   a node without a record
-//! machine c9 a provider=p phase=pending for=i1.2 kind=head
+//! machine c9 a provider=p phase=pending for=i1.2 kind=head joined=NODE stuck
 //! listing p at=-5 | listing p failed=transient | listing p none
 //! look at=-5 | unobserved denied | unobserved
 //! task 3 CPU=1 in:zone=x,y or notin:zone=z
@@ -31,6 +35,7 @@
 //! `ends=120`: its provider will take it away in two minutes; `ends=soon`: it does not say when.
 
 mod demand;
+mod whereabouts;
 
 use super::kube::{self, PodLine};
 use demand::{gang, tasks};
@@ -222,6 +227,9 @@ impl Builder {
             }),
             "report" => self.report(words),
             "memory" => self.memory(words),
+            "vantage" | "was" | "raylet" => {
+                whereabouts::line(&mut self.snapshot, &mut self.state, verb, words)
+            }
             "session" => self.state.session = words.at(0).into(),
             "other" => {
                 let (name, launches) = (words.at(0).into(), words.has("launches"));
@@ -254,6 +262,7 @@ impl Builder {
             policy.start_timeouts.insert(pool.into(), Millis::secs(limit.parse().expect("seconds")));
         }
         policy.ownership.shared.extend(words.get("shared").map(ProviderId::from));
+        policy.ownership.reachable.extend(words.get("reachable").map(ProviderId::from));
         policy.install |= words.has("install");
         policy.shutdown = words.get("shutdown").map(time);
         policy.replace_outdated |= words.has("replace_outdated");
@@ -369,8 +378,8 @@ impl Builder {
             }),
             slice: words.get("slice").map(String::from),
             in_named_group: false,
-            joined_as: None,
-            cannot_end: None,
+            joined_as: words.get("joined").map(String::from),
+            cannot_end: words.has("stuck").then(|| "a rollout".to_owned()),
             created_at: words.get("started").map(time),
             address: words.get("address").unwrap_or_default().into(),
         };

@@ -4,6 +4,7 @@
 mod demand;
 mod faults;
 mod features;
+mod mistakes;
 mod neighbour;
 mod shorten;
 pub mod steady;
@@ -14,6 +15,7 @@ pub use shorten::shorten;
 use crate::random::Random;
 use crate::simulation::{Broken, Simulation};
 use features::Features;
+use mistakes::Mistakes;
 use ostler_config::scenario::{Event, Happening, load_scenario};
 use ostler_model::Millis;
 use std::fmt::Write as _;
@@ -31,21 +33,22 @@ const WITHIN: Millis = Millis::secs(3600);
 /// The scenario of a seed. Each seed chooses which kinds of trouble there are at all: that finds more than days on
 /// which everything goes wrong.
 pub fn scenario(seed: u64) -> String {
-    day(seed, Features::of(seed))
+    day(seed, Features::of(seed), Mistakes::of(seed))
 }
 
-/// The same day without optional features, such as limits and schedules.
+/// The same day without optional features, such as limits and schedules, and without mistakes.
 pub fn plain_scenario(seed: u64) -> String {
-    day(seed, Features::none())
+    day(seed, Features::none(), Mistakes::none())
 }
 
-fn day(seed: u64, mut features: Features) -> String {
+fn day(seed: u64, mut features: Features, mut mistakes: Mistakes) -> String {
     let mut text = format!("seed: {seed}\nend: {TROUBLE_S}s\n");
-    let facts = world::write(&mut text, &mut Random::stream(seed, "world"), &mut features);
+    let facts = world::write(&mut text, &mut Random::stream(seed, "world"), &mut features, &mut mistakes);
     text.push_str("timeline:\n");
     demand::write(&mut text, &mut Random::stream(seed, "demand"), &facts, &mut features);
     faults::write(&mut text, seed, &facts);
     features.operators(&mut text, &facts);
+    mistakes.write(&mut text, &facts);
     text
 }
 

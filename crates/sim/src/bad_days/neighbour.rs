@@ -3,7 +3,7 @@
 use crate::simulation::{Broken, Simulation};
 use crate::world::{START, World, named_all};
 use ostler_config::scenario::Scenario;
-use ostler_model::{CloudId, CloudInstance, ClusterMark, Millis, Ownership, Timestamp};
+use ostler_model::{CloudId, CloudInstance, ClusterMark, Millis, Timestamp};
 
 /// One day in so many has a neighbour.
 const EVERY: u64 = 8;
@@ -33,8 +33,9 @@ pub(super) fn run_beside(first: &mut Simulation) -> Result<(), Broken> {
 
 fn share_clouds(world: &mut World, identity: &str) {
     for site in world.sites.values_mut() {
-        let (shared, mark) = (world.clouds.keys().cloned().collect(), Some(ClusterMark::of(identity)));
-        site.setup.policy.ownership = Ownership { shared, mark, ..Ownership::default() };
+        let ownership = &mut site.setup.policy.ownership;
+        (ownership.shared, ownership.mark) =
+            (world.clouds.keys().cloned().collect(), Some(ClusterMark::of(identity)));
     }
 }
 

@@ -1,10 +1,10 @@
 //! Providers, workloads and pools. The time limits are short, so that little of a scenario is waiting.
 
-use super::{Facts, Features, PoolFacts, line};
+use super::{Facts, Features, Mistakes, PoolFacts, line};
 use crate::random::Random;
 
 const RAY: &str = "launch_backoff: 5s, launch_backoff_max: 30s, drain_grace: 20s, \
-    timeouts: {request: 30s, allocate: 60s, drain_request: 20s, terminate: 30s}";
+    timeouts: {request: 30s, allocate: 60s, install: 60s, drain_request: 20s, terminate: 30s}";
 const KUBERNETES: &str = "launch_backoff: 5s, launch_backoff_max: 30s, launch_timeout: 30s, node_timeout: 90s, \
     terminate_timeout: 30s, node_settle: 60s";
 const POLARS: &str = "launch_backoff: 5s, launch_backoff_max: 30s, launch_timeout: 30s, terminate_timeout: 30s, \
@@ -13,7 +13,12 @@ const POLARS: &str = "launch_backoff: 5s, launch_backoff_max: 30s, launch_timeou
 /// The settings of a workload beside its pools.
 type Settings = fn(&mut Random, &mut Features) -> String;
 
-pub(super) fn write(text: &mut String, random: &mut Random, features: &mut Features) -> Facts {
+pub(super) fn write(
+    text: &mut String,
+    random: &mut Random,
+    features: &mut Features,
+    mistakes: &mut Mistakes,
+) -> Facts {
     let (low, high) = (random.between(0, 50), random.between(50, 2500));
     let restart = random.between(100, 6000);
     line(text, format_args!("speed: {{poll: 5s, call: {low}ms, call_max: {high}ms, restart: {restart}ms}}"));
@@ -23,7 +28,7 @@ pub(super) fn write(text: &mut String, random: &mut Random, features: &mut Featu
         let (appears, boots, stops) = (random.between(0, 3), random.between(0, 20), random.between(0, 10));
         let renames = random.chance(20);
         let times = format!("appears: {appears}s, boots: {boots}s, stops: {stops}s");
-        line(text, format_args!("  {name}: {{{times}, renames: {renames}}}"));
+        line(text, format_args!("  {name}: {{{times}, renames: {renames}{}}}", mistakes.provider()));
     }
     text.push_str("workloads:\n");
     let mut facts = Facts { providers, pools: Vec::new() };

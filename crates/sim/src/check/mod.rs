@@ -4,6 +4,7 @@
 mod again;
 mod bounds;
 mod busy;
+mod harmless;
 mod legal;
 mod limits;
 mod minimum;
@@ -48,6 +49,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
         Box::new(owned::Owned::default()),
         Box::new(owner::Owner::default()),
         Box::new(busy::Busy::default()),
+        Box::new(harmless::Harmless),
         Box::new(minimum::Minimum::default()),
         Box::new(neglected::Neglected::default()),
         Box::new(wasted::Wasted::default()),

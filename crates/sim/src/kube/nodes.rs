@@ -52,6 +52,11 @@ impl VirtualKube {
         self.draining.insert(node, Drain { from: Timestamp(u64::MAX), until: Timestamp(u64::MAX) });
     }
 
+    /// The name of a machine's node, once that has been ready.
+    pub(crate) fn node_of(&self, now: Timestamp, machine: &CloudId) -> Option<String> {
+        self.members.get(machine).filter(|member| member.is_ready(now)).map(|member| member.node.to_string())
+    }
+
     /// Is any node marked for a drain?
     pub fn is_draining(&self) -> bool {
         !self.draining.is_empty()

@@ -38,6 +38,10 @@ pub struct VirtualRay {
     reserved: BTreeSet<PoolId>,
     /// Machines that run, with the time at which their node joins (`None`: never).
     met: BTreeMap<CloudId, (PoolId, Option<Timestamp>)>,
+    /// Pools whose machines join only when Ostler sets them up.
+    set_up_pools: BTreeSet<PoolId>,
+    /// Their machines that can join, with the session that each was last set up for.
+    set_up_for: BTreeMap<CloudId, Option<u32>>,
     drained_for: BTreeMap<NodeId, EndCause>,
     joined: u64,
     session: u32,
@@ -68,6 +72,8 @@ impl VirtualRay {
             head_pool: None,
             reserved: BTreeSet::new(),
             met: BTreeMap::new(),
+            set_up_pools: BTreeSet::new(),
+            set_up_for: BTreeMap::new(),
             drained_for: BTreeMap::new(),
             joined: 0,
             session: 1,
@@ -85,6 +91,31 @@ impl VirtualRay {
     /// Its nodes, dead ones too for a while.
     pub fn nodes(&self) -> impl Iterator<Item = &VirtualNode> {
         self.nodes.values()
+    }
+
+    /// Where the head's raylet listens. Every other new head is on a new host.
+    pub(crate) fn raylet(&self) -> String {
+        format!("10.0.0.{}:{}", 1 + self.session / 2 % 200, 40_000 + self.session % 20_000)
+    }
+
+    /// Runs the start commands on a machine, unless they have run for this session. They stop the node that is there.
+    pub(crate) fn set_up(&mut self, now: Timestamp, cloud: &CloudId, is_for_another: bool) {
+        let session = (!is_for_another).then_some(self.session);
+        match self.set_up_for.get_mut(cloud) {
+            Some(before) if *before != session => *before = session,
+            _ => return,
+        }
+        let lives = |node: &&VirtualNode| {
+            node.cloud.as_ref() == Some(cloud) && !matches!(node.life, Life::Dead { .. })
+        };
+        for id in self.nodes.values().filter(lives).map(|node| node.id.clone()).collect::<Vec<_>>() {
+            // A node of an earlier session is of no use to this head.
+            self.die(&id, now, is_for_another.then_some(EndCause::NodeLost));
+        }
+        if let Some((pool, joins_at)) = self.met.get_mut(cloud) {
+            let boot = self.pools.get(pool).map_or(Millis(0), |(_, habits)| habits.boot);
+            *joins_at = session.map(|_| now + boot);
+        }
     }
 
     fn finish_work(&mut self, now: Timestamp) {
@@ -122,7 +153,9 @@ impl VirtualRay {
                 let habits =
                     self.pools.get(&machine.pool).map(|(_, habits)| habits.clone()).unwrap_or_default();
                 let joins = !habits.never_ready && !self.trouble.takes_never_join();
-                let joins_at = joins.then_some(now + habits.boot);
+                let waits = joins && self.set_up_pools.contains(&machine.pool);
+                self.set_up_for.extend(waits.then(|| (machine.id.clone(), None)));
+                let joins_at = (joins && !waits).then_some(now + habits.boot);
                 self.met.insert(machine.id.clone(), (machine.pool.clone(), joins_at));
             }
         }
@@ -220,6 +253,8 @@ impl Cluster for VirtualRay {
             let habits = habits.get(&pool.id).cloned().unwrap_or_default();
             self.pools.insert(pool.id.clone(), (pool.clone(), habits));
         }
+        self.set_up_pools
+            .extend(setup.pools.iter().map(|pool| pool.id.clone()).filter(|id| setup.policy.sets_up(id)));
         self.head_pool = setup.policy.head_pool().cloned();
         self.reserved = setup.policy.ray().map(|ray| ray.reserved.clone()).unwrap_or_default();
         let (total, labels) = self.made_of(self.head_pool.as_ref());
@@ -265,8 +300,7 @@ impl Cluster for VirtualRay {
             nodes: nodes.into(),
             demand: work::demand(&self.work, self.open, now - self.speed.reports),
             skipped,
-            other_autoscaler: None,
-            cluster: None,
+            ..WorkloadState::default()
         })
     }
 

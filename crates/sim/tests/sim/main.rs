@@ -8,6 +8,7 @@ mod kube;
 mod kube_changes;
 mod kube_labels;
 mod kube_reports;
+mod mistakes;
 mod recorded;
 mod reports;
 mod scenario;

@@ -22,6 +22,13 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Ostler has not scaled workload {{ $labels.workload }} for 15 minutes: {{ $labels.reason }}."}
+      - alert: OstlerMachinesHeld
+        expr: ostler_machines_held_price_per_hour and ostler_machines_held > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Ostler leaves machines of workload {{ $labels.workload }} alone ({{ $labels.reason }}). They cost {{ $value }} per hour."
+          description: "`ostler status` names them, and the `ostler adopt` command that settles it."
       - alert: OstlerDemandUnplaced
         expr: ostler_demand_unplaced > 0
         for: 15m

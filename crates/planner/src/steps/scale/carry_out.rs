@@ -34,10 +34,11 @@ pub(crate) fn quote(draft: &mut Draft<'_>, quote: Option<Quote>) {
 
 /// Removes a machine in the way that its state allows. `seen_at`: when the workload was observed.
 pub(crate) fn remove(draft: &mut Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestamp) {
-    // Protection does not stop a provider from taking a machine away.
-    if cause != EndCause::Reclaimed
-        && draft.memory.overrides.protected.contains(draft.instances[&serial].id())
-    {
+    let instance = &draft.instances[&serial];
+    let must_stay =
+        draft.memory.overrides.protected.contains(instance.id()) || draft.notices.cannot_end(instance);
+    // Neither stops a provider from taking a machine away.
+    if must_stay && cause != EndCause::Reclaimed {
         return;
     }
     let event = match draft.instances[&serial].state().name() {

@@ -3,8 +3,8 @@
 use crate::draft::{Draft, Serial};
 use crate::reason::Reason;
 use alloc::collections::BTreeSet;
-use ostler_lifecycle::{Event, StateName};
-use ostler_model::{Node, NodeId, NodeStatus, Timestamp, WorkloadState};
+use ostler_lifecycle::{Event, Instance, StateName};
+use ostler_model::{EndCause, Node, NodeId, NodeStatus, Timestamp, WorkloadState};
 
 /// Compares records with the drain marks on their nodes. Observations that are older than the record's state are
 /// ignored.
@@ -20,6 +20,10 @@ pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, seen_a
             StateName::Draining if !going => {
                 remember_failed_drain(draft, serial);
                 draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
+            }
+            // The node would only stand empty until its provider can remove it.
+            StateName::DrainRequested | StateName::Draining if must_stay(draft, instance) => {
+                draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
             }
             StateName::UndrainRequested if !marked.contains(node) && !going => {
                 draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
@@ -46,6 +50,12 @@ pub(crate) fn follow_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accep
         remember_failed_drain(draft, serial);
         draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
     }
+}
+
+/// A drain before an announced end or a shutdown goes on, even if the provider cannot terminate the machine.
+fn must_stay(draft: &Draft<'_>, instance: &Instance) -> bool {
+    draft.notices.cannot_end(instance)
+        && !matches!(instance.state().end_cause(), Some(EndCause::Reclaimed | EndCause::Shutdown))
 }
 
 /// After a failed drain, a node is left alone for a while.

@@ -136,7 +136,7 @@ fn replacing(draft: &Draft<'_>) -> BTreeSet<InstanceId> {
 
 fn stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
     let configured = draft.pool(instance.pool()).is_some();
-    let stage = draft.notices.stage(instance);
+    let stage = draft.stage(instance);
     let counts = match stage {
         Stage::Queued => configured,
         // Of a pool that was gone before anything was known of it we do not know what it will be like.
@@ -170,6 +170,9 @@ fn keep(
     }
     if draft.memory.overrides.protected.contains(instance.id()) {
         return Some(Keep::Held);
+    }
+    if draft.notices.cannot_end(instance) {
+        return Some(Keep::CannotRemove);
     }
     // It cannot be drained before the next observation, so its pods must not take the room of others.
     if is_outdated(draft, instance)

@@ -292,9 +292,11 @@ fn machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machin
         instance: instance.id().clone(),
         pool: instance.pool().clone(),
         kind: instance.kind(),
-        stage: draft.notices.stage(instance),
+        stage: draft.stage(instance),
         outdated: draft.pool(instance.pool()).is_some_and(|pool| is_outdated(instance, pool)),
-        keep: !draft.is_seen(instance.pool()) || draft.memory.overrides.protected.contains(instance.id()),
+        keep: !draft.is_seen(instance.pool())
+            || draft.notices.cannot_end(instance)
+            || draft.memory.overrides.protected.contains(instance.id()),
         up: node.map(|node| Up { idle: idle(draft, policy, instance, node), ..up(node) }),
     }
 }

@@ -1,0 +1,136 @@
+//! Machines that Ostler cannot place in a cluster: when that ends, and what an operator is told until then.
+
+use super::overdue::start_limit;
+use crate::draft::{Draft, Serial};
+use crate::evidence::cluster::{Dispute, View};
+use crate::evidence::{Hold, members};
+use crate::plan::{Severity, Subject};
+use crate::reason::Reason;
+use crate::report::HeldMachine;
+use alloc::collections::BTreeSet;
+use alloc::string::ToString;
+use ostler_lifecycle::{Instance, StateName};
+use ostler_model::{CloudId, InstanceId, PoolId, fingerprint};
+
+/// Takes note of what ties machines to the observed cluster: their nodes, those of their kin, and an operator's word.
+pub(crate) fn confirm(draft: &mut Draft<'_>, view: &View) {
+    if matches!(view, View::Switched) {
+        leave_former_cluster(draft);
+    }
+    take_adoptions(draft);
+    let identity = &draft.memory.identity;
+    if identity.unconfirmed.is_empty() && !identity.awaits_a_node {
+        return;
+    }
+    draft.memory.identity.awaits_a_node &= !draft.members().any_has_node();
+    let (identity, pools) = (&draft.memory.identity, members::doubtful_pools(draft));
+    let is_unconfirmed = |record: &&Instance| {
+        let is_adopted = record.state().cloud().is_some_and(|cloud| identity.adopted.contains(cloud));
+        (identity.unconfirmed.contains(record.id()) || pools.contains(record.pool()) && is_starting(record))
+            && !record.state().name().is_final()
+            && !is_adopted
+            && !draft.members().confirm(record)
+    };
+    let unconfirmed =
+        draft.instances.values().filter(is_unconfirmed).map(|record| record.id().clone()).collect();
+    draft.memory.identity.unconfirmed = unconfirmed;
+    hold_overdue(draft);
+}
+
+/// Is its machine there, and waiting for a node?
+fn is_starting(record: &Instance) -> bool {
+    matches!(record.state().name(), StateName::Allocated | StateName::Installing)
+}
+
+/// Machines that are on their way may still join the former cluster. And if this store is a copy, the original goes on
+/// launching machines with its seed, so this one takes another.
+fn leave_former_cluster(draft: &mut Draft<'_>) {
+    let (snapshot, memory) = (draft.snapshot, &mut draft.memory);
+    let place = snapshot.policy.ownership.vantage.as_ref().map(|one| (one.host.to_string(), &one.endpoint));
+    memory.seed = fingerprint(&(memory.seed, &memory.session, place));
+    if snapshot.policy.polars().is_none() {
+        let on_their_way =
+            draft.instances.values().filter(|i| is_starting(i) || i.state().name() == StateName::Requested);
+        memory.identity.unconfirmed.extend(on_their_way.map(|record| record.id().clone()));
+        memory.identity.awaits_a_node = true;
+    }
+}
+
+/// An adoption is kept with the record for as long as the machine exists, because `ostler down` must end it too.
+fn take_adoptions(draft: &mut Draft<'_>) {
+    let memory = &mut draft.memory;
+    if memory.overrides.adopted.is_empty() && memory.identity.adopted.is_empty() {
+        return;
+    }
+    let recorded: BTreeSet<&CloudId> =
+        draft.instances.values().filter_map(|one| one.state().cloud()).collect();
+    memory.identity.adopted.extend(memory.overrides.adopted.extract_if(.., |cloud| recorded.contains(cloud)));
+    memory.identity.adopted.retain(|cloud| recorded.contains(cloud));
+}
+
+/// An unconfirmed machine is held as soon as it is too old to be starting, not only when its record is.
+fn hold_overdue(draft: &mut Draft<'_>) {
+    let unconfirmed = &draft.memory.identity.unconfirmed;
+    let doubtful: BTreeSet<PoolId> = members::doubtful_pools(draft).into_iter().cloned().collect();
+    for serial in draft.serials(|i| i.state().name() == StateName::Allocated && unconfirmed.contains(i.id()))
+    {
+        let instance = &draft.instances[&serial];
+        let created = draft.members().machine(instance).and_then(|machine| machine.created_at);
+        let age = draft.snapshot.now.since(created.map_or(instance.since(), |at| at.min(instance.since())));
+        let is_overdue = age > start_limit(draft, serial) || draft.snapshot.policy.sets_up(instance.pool());
+        let Some(hold) = members::doubt(draft, instance).filter(|_| is_overdue) else { continue };
+        // In a doubtful pool, a machine that took its place would only be held as well.
+        if hold == Hold::Unconfirmed && !doubtful.contains(instance.pool()) {
+            draft.written_off.insert(serial);
+        }
+        draft.hold(serial, &hold);
+    }
+}
+
+/// Holds the whole workload, and names the machines that it is held for.
+pub(crate) fn dispute(draft: &mut Draft<'_>, Dispute { why, machines }: &Dispute) {
+    let is_at_stake = |one: &Instance| {
+        one.state().cloud().is_some_and(|cloud| machines.contains(&(cloud.clone(), one.pool().clone())))
+    };
+    for serial in draft.serials(is_at_stake) {
+        draft.hold(serial, &Hold::OtherCluster);
+    }
+    draft.report.hold = Some(why.clone());
+    draft.note(Subject::Workload, Severity::Warning, Reason::WorkloadHeld { why: why.clone() });
+}
+
+/// Reports the held machines with their prices, and the pools that cannot shrink.
+pub(crate) fn report_holds(draft: &mut Draft<'_>) {
+    let mut adoptable: BTreeSet<InstanceId> = BTreeSet::new();
+    for (serial, reason) in core::mem::take(&mut draft.held) {
+        let Some(machine) = held_machine(draft, serial, &reason) else { continue };
+        draft.explain(serial, None, Some(reason.clone()));
+        match reason {
+            Reason::NodeUnmatched { .. } => draft.warn(Subject::Instance(machine.instance.clone()), reason),
+            // The workload's hold says it.
+            Reason::OfOtherCluster => {}
+            _ => draft.note(Subject::Pool(machine.pool.clone()), Severity::Warning, reason),
+        }
+        adoptable.extend(machine.is_adoptable().then(|| machine.instance.clone()));
+        draft.report.held.push(machine);
+    }
+    draft.memory.identity.held = adoptable;
+    for (pool, why) in draft.notices.pools_that_cannot_shrink() {
+        let reason = Reason::CannotRemove { why: why.into() };
+        let report = draft.report.pools.iter_mut().find(|report| report.pool == *pool);
+        report.into_iter().for_each(|report| report.reasons.push(reason.clone()));
+        draft.warn(Subject::Pool(pool.clone()), reason);
+    }
+}
+
+/// `None` if a later step has ended the machine on evidence.
+fn held_machine(draft: &Draft<'_>, serial: Serial, reason: &Reason) -> Option<HeldMachine> {
+    let record = draft.instances.get(&serial).filter(|one| one.state().name() != StateName::Terminating)?;
+    Some(HeldMachine {
+        instance: record.id().clone(),
+        cloud: record.state().cloud()?.clone(),
+        pool: record.pool().clone(),
+        price: draft.report.price_of(record.pool()),
+        reason: reason.clone(),
+    })
+}

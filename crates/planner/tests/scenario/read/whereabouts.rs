@@ -1,0 +1,26 @@
+//! The lines that say where Ostler and the head are, and were.
+
+use super::Words;
+use ostler_model::whereabouts::{FormerHead, Head, Port, Vantage};
+use ostler_model::{ClusterMark, WorkloadState};
+use ostler_planner::Snapshot;
+
+pub(super) fn line(snapshot: &mut Snapshot, state: &mut WorkloadState, verb: &str, words: &Words<'_>) {
+    let identity = &mut snapshot.memory.identity;
+    let head = |raylet: &str| Head { raylet: raylet.into(), is_local: false };
+    let vantage = || Vantage {
+        host: ClusterMark::of(words.at(0)),
+        endpoint: words.at(1).into(),
+        store: words.get("store").map(ClusterMark::of),
+    };
+    match verb {
+        "vantage" => snapshot.policy.ownership.vantage = Some(vantage()),
+        "was" => (identity.vantage, identity.head) = (Some(vantage()), words.get("raylet").map(head)),
+        _ => {
+            state.head = Some(head(words.at(0)));
+            let ports = [("open", Port::Open), ("closed", Port::Closed), ("silent", Port::Silent)];
+            let answer = ports.into_iter().find(|(word, _)| words.has(word)).zip(identity.head.clone());
+            state.former_head = answer.map(|((_, port), former)| FormerHead { raylet: former.raylet, port });
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! An operator gets one thing wrong, and corrects it later. The real clusters go on working meanwhile.
+//!
+//! This file begins and ends mistakes. [`shown`] is what Ostler sees during one, and [`calls`] what becomes of its calls.
+
+mod calls;
+mod shown;
+
+use crate::cluster::AnyCluster;
+use crate::simulation::Simulation;
+use crate::world::{Site, World};
+use ostler_config::scenario::{Cloud, Event, Found, Mistake, MistakeKind, Scenario};
+use ostler_model::whereabouts::Vantage;
+use ostler_model::{ClusterMark, InstanceId, Millis, ProviderId, ScaleRequest, Timestamp, WorkloadId};
+use ostler_planner::{Action, HeldMachine};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An operator who has corrected a mistake reads `ostler status` again after this time.
+const READS_STATUS_AFTER: Millis = Millis::secs(20);
+
+/// The mistakes of a scenario.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Mistakes {
+    /// The scenario has some. Only then do its clusters say who and where they are.
+    can_happen: bool,
+    /// One at a time is in force.
+    active: Option<Active>,
+    pub(crate) clouds: BTreeMap<ProviderId, Cloud>,
+    /// Machines that never join the real cluster, by the records that they were launched for.
+    astray: BTreeSet<InstanceId>,
+    /// The former head that the last plan of each workload asks about.
+    asked_about: BTreeMap<WorkloadId, String>,
+    /// Ostler has lost its store, or has taken another cluster for its own. Only then may it need an operator's word.
+    has_lost_track: bool,
+    /// What Ostler did to others, or in vain.
+    pub(crate) harm: Option<String>,
+    /// A provider that does not say what it knows, as a test of the checks.
+    pub(crate) careless: Option<Careless>,
+}
+
+#[derive(Debug, Clone)]
+struct Active {
+    kind: MistakeKind,
+    workload: WorkloadId,
+    /// The number of its event.
+    number: usize,
+    since: Timestamp,
+    until: Timestamp,
+    /// For `busy_host`: the launch that got that host.
+    occupied: Option<InstanceId>,
+}
+
+/// What a provider gets wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Careless {
+    /// It takes every machine with the tags of a pool for a member of the pool's group.
+    ClaimsByName,
+    /// It does not say which machines have joined a cluster.
+    HidesNodes,
+    /// It does not say that it cannot terminate machines.
+    HidesRefusals,
+}
+
+impl Mistakes {
+    pub(crate) fn of(scenario: &Scenario) -> Self {
+        let can_happen = scenario.timeline.iter().any(|one| matches!(one.event, Event::Mistake(_)));
+        Self { can_happen, clouds: scenario.providers.clone(), ..Self::default() }
+    }
+
+    /// The mistake of this kind, if it is in force for the workload.
+    fn is(&self, kind: MistakeKind, workload: &WorkloadId) -> Option<&Active> {
+        let applies = |active: &&Active| active.workload == *workload || kind == MistakeKind::CopiedStore;
+        self.active.as_ref().filter(|active| active.kind == kind).filter(applies)
+    }
+
+    /// Does Ostler talk to another cluster than the workload's real one?
+    pub(crate) fn misdirects(&self, workload: &WorkloadId) -> bool {
+        self.is(MistakeKind::WrongCluster, workload).or(self.is(MistakeKind::CopiedStore, workload)).is_some()
+    }
+
+    /// What the next Ostler finds. Trouble with the original store is out of sight while a copy of it runs.
+    pub(crate) fn found(&mut self, found: Found) -> Found {
+        let runs_a_copy = self.active.as_ref().is_some_and(|active| active.kind == MistakeKind::CopiedStore);
+        self.has_lost_track |= found != Found::All && !runs_a_copy;
+        if runs_a_copy { Found::All } else { found }
+    }
+
+    /// Puts into a workload's settings what the daemon derives from its providers and its host.
+    pub(crate) fn configure(&self, id: &WorkloadId, site: &mut Site) {
+        let (pools, policy) = (&site.setup.pools, &mut site.setup.policy);
+        let with = |has: fn(&Cloud) -> bool| {
+            self.clouds.iter().filter(move |(_, cloud)| has(cloud)).map(|(id, _)| id)
+        };
+        if policy.ray().is_some() && with(|cloud| cloud.sets_up).next().is_some() {
+            let joining =
+                pools.iter().filter(|pool| with(|cloud| !cloud.sets_up).any(|id| *id == pool.provider));
+            (policy.install, policy.joining_pools) = (true, joining.map(|pool| pool.id.clone()).collect());
+        }
+        policy.ownership.shared.extend(with(|cloud| cloud.groups).cloned());
+        if !self.can_happen {
+            return;
+        }
+        policy.ownership.reachable = self.clouds.keys().cloned().collect();
+        let host = ClusterMark::of(if self.is(MistakeKind::CopiedStore, id).is_some() {
+            "clone"
+        } else {
+            "original"
+        });
+        let endpoint =
+            if self.is(MistakeKind::WrongCluster, id).is_some() { "other:6379" } else { "head:6379" };
+        let vantage = Vantage { host, endpoint: endpoint.to_owned(), store: Some(host) };
+        policy.ownership.vantage = policy.kubernetes().is_none().then_some(vantage);
+    }
+}
+
+impl World {
+    /// Lets every provider make this error.
+    pub fn make_providers_careless(&mut self, careless: Careless) {
+        self.mistakes.careless = Some(careless);
+    }
+
+    pub(crate) fn configure_for_mistakes(&mut self) {
+        for (id, site) in &mut self.sites {
+            self.mistakes.configure(id, site);
+        }
+    }
+}
+
+impl Simulation {
+    /// A mistake is left out if another one is in force, or while Ostler does not run.
+    pub(crate) fn make_mistake(&mut self, number: usize, workload: Option<&WorkloadId>, mistake: &Mistake) {
+        let workload = workload.or(self.world.sites.keys().next()).cloned();
+        let Some(workload) =
+            workload.filter(|_| self.world.mistakes.active.is_none() && self.shell.is_some())
+        else {
+            return;
+        };
+        let (kind, since, until) = (mistake.kind, self.world.now, self.world.now + mistake.lasts);
+        self.world.troubled_until = self.world.troubled_until.max(until);
+        self.world.mistakes.active = Some(Active { kind, workload, number, since, until, occupied: None });
+        if kind == MistakeKind::CopiedStore {
+            self.world.stores.back_up(number);
+        }
+        if matches!(kind, MistakeKind::WrongCluster | MistakeKind::CopiedStore) {
+            self.world.configure_for_mistakes();
+            self.restart(number, Found::All, false);
+        }
+    }
+
+    /// What the operator and the other cluster do as time passes.
+    pub(crate) fn follow_mistakes(&mut self) {
+        let Some(active) = self.world.mistakes.active.clone() else { return self.settle_holds() };
+        let has_switched = |site: &Site| site.memory.session == shown::OTHER_SESSION;
+        self.world.mistakes.has_lost_track |= self.world.sites.values().any(has_switched);
+        if self.shell.is_none() {
+            return;
+        }
+        if self.world.now >= active.until {
+            self.correct(&active);
+        } else if active.kind == MistakeKind::CopiedStore && self.world.now >= self.paused_until {
+            self.ask_for_no_workers();
+        }
+    }
+
+    /// When the faults of a day end, so does its mistake.
+    pub(crate) fn end_mistake(&mut self) {
+        if let Some(active) = &mut self.world.mistakes.active {
+            active.until = active.until.min(self.world.now);
+        }
+    }
+
+    fn correct(&mut self, active: &Active) {
+        self.trace.say(self.world.now, || "the operator corrects the mistake".to_owned());
+        self.world.mistakes.active = None;
+        self.world.troubled_until = self.world.troubled_until.max(self.world.now);
+        self.world.configure_for_mistakes();
+        match active.kind {
+            MistakeKind::WrongCluster => self.restart(active.number, Found::All, false),
+            MistakeKind::CopiedStore => self.restart(active.number, Found::Old, false),
+            _ => {}
+        }
+    }
+
+    /// The scheduler of a second Polars cluster has no queries.
+    fn ask_for_no_workers(&mut self) {
+        let polars =
+            self.world.sites.iter().filter(|(_, site)| matches!(site.cluster, AnyCluster::Polars(_)));
+        let workloads: Vec<WorkloadId> = polars.map(|(id, _)| id.clone()).collect();
+        for workload in workloads {
+            let clock = self.clock();
+            if let Some(input) =
+                self.shell.as_mut().map(|one| one.ask_for_another(clock, &workload, ScaleRequest::default()))
+            {
+                self.tell(input);
+            }
+        }
+    }
+
+    /// Runs the command that `ostler status` shows, but only where Ostler cannot know better.
+    fn settle_holds(&mut self) {
+        if !self.world.mistakes.has_lost_track || !self.world.is_calm(READS_STATUS_AFTER) {
+            return;
+        }
+        let held = self.plans.iter().flat_map(|(id, plan)| {
+            let machines = plan.report.held.iter().filter(|one| HeldMachine::is_adoptable(one));
+            machines.map(|one| (id.clone(), one.cloud.clone()))
+        });
+        for (workload, machine) in held.collect::<Vec<_>>() {
+            self.world.troubled_until = self.world.now;
+            self.send(&workload, Action::Adopt(machine));
+        }
+    }
+}
