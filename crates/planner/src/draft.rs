@@ -3,6 +3,7 @@
 use crate::evidence::members::Members;
 use crate::evidence::{Evidence, Hold, Intent, evidence};
 use crate::goes_at::GoesAt;
+use crate::looks::Looks;
 use crate::memory::Memory;
 use crate::notices::Notices;
 use crate::plan::{Note, Plan, Severity, Step, Subject};
@@ -17,7 +18,7 @@ use alloc::vec::Vec;
 use core::cell::OnceCell;
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{
-    CloudId, CloudInstance, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId, Timestamp,
+    CloudId, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId, Timestamp,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::Closed;
@@ -32,7 +33,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) instances: BTreeMap<Serial, Instance>,
     pub(crate) memory: Memory,
     pub(crate) report: Report,
-    looks: Looks<'a>,
+    pub(crate) looks: Looks<'a>,
     nodes: BTreeMap<&'a NodeId, &'a Node>,
     /// Few plans need it.
     members: OnceCell<Members<'a>>,
@@ -243,10 +244,7 @@ impl<'a> Draft<'a> {
 
     /// When the pool's provider was looked at, if that look succeeded.
     pub(crate) fn looked_at(&self, pool: &PoolId) -> Option<Timestamp> {
-        match self.pool(pool) {
-            Some(pool) => at(self.snapshot.listings.get(&pool.provider)?),
-            None => self.looks.removed.get(pool).copied().or(self.looks.all),
-        }
+        self.looks.at(pool)
     }
 
     /// The plan for a workload that cannot be observed: nothing is decided, and that is reported.
@@ -350,39 +348,4 @@ impl Owners {
         let rest = &self.0[self.0.partition_point(|(id, ..)| id < cloud)..];
         &rest[..rest.iter().take_while(|(id, ..)| id == cloud).count()]
     }
-}
-
-/// When the machines of each pool were last listed.
-#[derive(Clone)]
-struct Looks<'a> {
-    pools: BTreeMap<&'a PoolId, &'a Pool>,
-    /// Pools that the configuration no longer has: when a provider that lists machines of it was looked at.
-    removed: BTreeMap<&'a PoolId, Timestamp>,
-    /// The oldest listing, if all succeeded. Machines of a removed pool are in none of them if they are gone.
-    all: Option<Timestamp>,
-}
-
-impl<'a> Looks<'a> {
-    fn of(snapshot: &'a Snapshot) -> Self {
-        // Of two pools with one name the first counts.
-        let pools: BTreeMap<_, _> = snapshot.pools.iter().rev().map(|pool| (&pool.id, pool)).collect();
-        let mut removed: BTreeMap<&PoolId, Timestamp> = BTreeMap::new();
-        for observed in snapshot.listings.values() {
-            let machines = observed.result.iter().flatten();
-            for machine in machines.filter(|machine| !pools.contains_key(&machine.pool)) {
-                let seen = removed.entry(&machine.pool).or_insert(observed.at);
-                *seen = observed.at.min(*seen);
-            }
-        }
-        let looked = |pool: &Pool| snapshot.listings.contains_key(&pool.provider);
-        let complete = snapshot.pools.iter().all(looked);
-        let looks: Option<Vec<Timestamp>> = snapshot.listings.values().map(at).collect();
-        let all = looks.filter(|_| complete).and_then(|looks| looks.into_iter().min());
-        Self { pools, removed, all }
-    }
-}
-
-/// When a successful listing began.
-fn at(observed: &Observed<Vec<CloudInstance>>) -> Option<Timestamp> {
-    observed.result.is_ok().then_some(observed.at)
 }

@@ -15,6 +15,7 @@ mod evidence;
 mod fleet;
 mod former_pools;
 mod goes_at;
+mod looks;
 mod memory;
 mod notices;
 mod ownership;

@@ -25,7 +25,9 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         let is_here = world.snapshot.policy.polars().is_none()
             && (world.hosts.contains(cloud) || world.machine(record).is_some_and(|one| world.has_node(one)));
         let is_starting = world.machine(record).is_some_and(|one| one.phase < CloudPhase::Running);
-        !is_here && !is_starting && !memory.overrides.adopted.contains(cloud)
+        let is_gone = world.machine(record).is_none()
+            && world.after.get(record.id()).is_none_or(|after| after.state().name().is_final());
+        !is_here && !is_starting && !is_gone && !memory.overrides.adopted.contains(cloud)
     };
     let Some(record) = world.before.values().find(is_left_behind) else { return Vec::new() };
     let decides = world.events().any(|(_, event)| {

@@ -5,6 +5,7 @@
 
 use super::members::{self, Members};
 use crate::fleet;
+use crate::looks::Looks;
 use crate::memory::Identity;
 use crate::reason::HoldReason;
 use crate::snapshot::Snapshot;
@@ -34,7 +35,9 @@ pub(crate) struct Dispute {
 }
 
 pub(crate) fn view(snapshot: &Snapshot) -> View {
-    let Some((state, _)) = snapshot.seen() else { return View::Same };
+    // At the deadline of `ostler down` every machine ends, in whichever cluster it is.
+    let seen = snapshot.seen().filter(|_| !snapshot.policy.shutdown_is_due(snapshot.now));
+    let Some((state, _)) = seen else { return View::Same };
     if let Some(dispute) = joined_elsewhere(snapshot) {
         return View::Disputed(dispute);
     }
@@ -128,9 +131,13 @@ fn left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, PoolId)> {
         CloudPhase::Running => true,
         CloudPhase::Stopping => false,
     };
+    let looks = Looks::of(snapshot);
+    let may_exist = |record: &Instance| {
+        !looks.has_vanished(record, members.node_on(record).is_some_and(|node| node.status.is_up()))
+    };
     let is_left = |record: &&Instance| {
         fleet::stage(record.state().name()) != Stage::Ending
-            && members.machine(record).is_none_or(may_work)
+            && members.machine(record).map_or_else(|| may_exist(record), may_work)
             && (is_polars || members.node_on(record).is_none())
             && !memory.identity.unconfirmed.contains(record.id())
     };

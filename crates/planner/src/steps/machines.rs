@@ -185,15 +185,9 @@ fn end_vanished(draft: &mut Draft<'_>, machines: &[&CloudInstance], state: &Work
     let there: BTreeSet<(&CloudId, &PoolId)> = machines.iter().map(|m| (&m.id, &m.pool)).collect();
     for serial in draft.serials(|i| i.state().cloud().is_some()) {
         let instance = &draft.instances[&serial];
-        let Some(looked_at) = draft.looked_at(instance.pool()) else { continue };
         let is_there = |cloud| there.contains(&(cloud, instance.pool()));
         let gone = instance.state().cloud().is_some_and(|cloud| !is_there(cloud));
-        // A pool may have left the configuration together with its provider, and nobody lists its machines then.
-        let unlisted = draft.pool(instance.pool()).is_none();
-        // Ray and Kubernetes list dead nodes as up for a while, but a Polars worker answers for itself.
-        let answers = draft.snapshot.policy.polars().is_some();
-        let alive = (unlisted || answers) && is_up(instance);
-        if gone && !alive && looked_at > instance.since() {
+        if gone && draft.looks.has_vanished(instance, is_up(instance)) {
             // For a machine that we asked to end this is the good end, and the record keeps its own cause.
             let announced = draft.memory.announced.contains_key(instance.id()).then_some(EndCause::Reclaimed);
             let event = Event::MachineGone { cause: announced.unwrap_or(EndCause::Vanished) };
