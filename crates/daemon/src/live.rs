@@ -4,7 +4,7 @@ use crate::connections::{Connect, Connected, LaunchContext, served};
 use crate::error::DaemonError;
 use crate::promises;
 use crate::sources::within;
-use crate::wrong_cluster;
+use crate::wrong_cluster::{self, Sign};
 use ostler_config::{Configuration, PoolConfig, WorkloadConfig};
 use ostler_model::{CloudInstance, Failure, FailureClass, Millis, PoolId, ProviderId, WorkloadState};
 use ostler_provider::{Problem, Provider};
@@ -61,11 +61,14 @@ pub async fn check(connect: &dyn Connect, config: &Configuration, store: Option<
         warnings.extend(skipped.into_iter().map(|message| of_provider(id, None, message)));
     }
     for workload in &config.workloads {
-        let problem = match reach(connect, config, workload).await {
-            Ok(state) => wrong_cluster::find(config, workload, state, &listed, store).await,
-            Err(message) => Some(message),
-        };
-        problems.extend(problem.map(|message| of_workload(workload, message)));
+        match reach(connect, config, workload).await {
+            Ok(state) => match wrong_cluster::find(config, workload, state, &listed, store).await {
+                Some(Sign::Held(message)) => problems.push(of_workload(workload, message)),
+                Some(Sign::Switched(message)) => warnings.push(of_workload(workload, message)),
+                None => {}
+            },
+            Err(message) => problems.push(of_workload(workload, message)),
+        }
     }
     for (name, file) in
         [("token_file", &config.api.token_file), ("admin_token_file", &config.api.admin_token_file)]

@@ -11,20 +11,35 @@ use ostler_store::Store;
 use ostler_workload_ray::ask_former_head;
 use std::collections::BTreeMap;
 
-/// Why Ostler would leave the workload's machines alone, if it would. `listed` has the providers that can be listed
-/// without a change.
+/// A sign that the observed cluster is the wrong one.
+pub(crate) enum Sign {
+    /// Ostler would leave machines alone.
+    Held(String),
+    /// Ostler would go on, as it must in a cluster that was made anew.
+    Switched(String),
+}
+
+/// `listed` has the providers that can be listed without a change.
 pub(crate) async fn find(
     config: &Configuration,
     workload: &WorkloadConfig,
     mut state: WorkloadState,
     listed: &BTreeMap<ProviderId, Vec<CloudInstance>>,
     store: Option<&dyn Store>,
-) -> Option<String> {
+) -> Option<Sign> {
     let stored = store.and_then(|store| store.load(&workload.id).ok()).unwrap_or_default();
     let (instances, memory) = decode(&workload.id, &stored);
     if let Some(head) = memory.identity.head.as_ref().filter(|_| memory.session != state.session) {
         state.former_head = Some(ask_former_head(&head.raylet).await);
     }
+    let is_other = state.cluster.is_some() && !memory.session.is_empty() && memory.session != state.session;
+    let switched = is_other.then(|| {
+        format!(
+            "this is another cluster ({}) than the one that the store was last used with ({}); check the workload's \
+             kubeconfig [OSTLER-D019]",
+            state.session, memory.session
+        )
+    });
     let at = now();
     let listing = |(provider, machines): (&ProviderId, &Vec<CloudInstance>)| {
         let own = machines.iter().filter(|machine| machine.workload == workload.id).map(dated);
@@ -42,7 +57,8 @@ pub(crate) async fn find(
         memory,
     };
     verdict(&plan(&snapshot).report, Vocabulary::of(&snapshot.policy))
-        .map(|text| format!("{text} [OSTLER-D019]"))
+        .map(|text| Sign::Held(format!("{text} [OSTLER-D019]")))
+        .or(switched.map(Sign::Switched))
 }
 
 /// A check cannot wait for a node to join, so a machine of unknown age that no Ostler has launched counts as old.
