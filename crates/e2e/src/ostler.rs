@@ -77,6 +77,11 @@ impl<'a> Ostler<'a> {
         fs::write(&path, yaml).expect("the configuration can be written");
         self.arguments.splice(1..3, ["--file".into(), path.display().to_string()]);
     }
+    /// From the next start on, it is given this address of a GCS.
+    pub fn use_address(&mut self, address: &str) {
+        let flag = self.arguments.iter().position(|word| word == "--address").expect("it has an address");
+        address.clone_into(&mut self.arguments[flag + 1]);
+    }
     /// Starts it. Its log goes on where it ended.
     pub fn start(&mut self) {
         let path = self.dir.join("ostler.log");

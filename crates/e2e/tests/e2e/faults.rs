@@ -80,3 +80,47 @@ fn a_head_that_is_replaced_is_served_again() {
     assert!(world.finish(driver).contains("sum 1"));
     world.settle("base 1 running");
 }
+
+#[test]
+fn another_head_ends_no_worker_until_the_first_is_gone() {
+    let _alone = alone();
+    step("two heads, and work on the first");
+    let (first, other) = (Cluster::start(Options::of(NEWEST)), Cluster::start(Options::of(NEWEST)));
+    let types = ["small: {resources: {CPU: 1}, max_workers: 2}"];
+    let mut world = World::start(&first, &pools(&first, "max_workers: 2", &types));
+    let gate = Gate::new(&first, "work");
+    let driver = first.start_driver(&gate.script(HOLD));
+    world.settle("small 1 running");
+    let machine = world.machines().into_keys().next().expect("a machine");
+    let restart_at = |world: &mut World<'_>, cluster: &Cluster| {
+        world.ostler.kill();
+        world.ostler.use_address(&cluster.address());
+        world.ostler.start();
+        world.ostler.wait_until_ready();
+    };
+
+    step("Ostler is given the other head's address");
+    restart_at(&mut world, &other);
+    world.ostler.wait_for_entry("held_other_cluster");
+    let status = world.ostler.call(&["status"]).out;
+    assert!(status.contains("ostler adopt") && status.contains(&machine), "{status}");
+    let file = first.dir().join("cluster.yaml").display().to_string();
+    let check = world.ostler.call(&["check", "--live", "--ray", &file, "--address", &other.address()]);
+    assert!(
+        check.code == Some(1) && format!("{}{}", check.out, check.talk).contains("OSTLER-D019"),
+        "{check:?}"
+    );
+
+    step("the address is corrected");
+    restart_at(&mut world, &first);
+    gate.open();
+    assert!(world.finish(driver).contains("sum 1"));
+    world.settle("small 1 running");
+    assert_eq!(world.machines().into_keys().collect::<Vec<_>>(), [machine]);
+
+    step("the first head is really replaced by the other");
+    first.kill_head();
+    restart_at(&mut world, &other);
+    world.ostler.wait_for_entry("session_changed");
+    world.wait_for_machines("");
+}

@@ -258,11 +258,12 @@ fn in_namespaces(script: &str) -> (String, String) {
 #[test]
 fn a_cluster_goes_from_ray_up_to_ray_down() {
     let _alone = alone();
-    step("`ray up` twice, work on two hosts, `ostler down`, `ray down`");
+    step("twice `ray up` and work on two hosts, then `ostler down` and `ray down`");
     let (said, all) = in_namespaces("up.sh");
-    for part in ["stopped Ostler (process", "2 workers worked", "2 machines terminated"] {
+    for part in ["stopped Ostler (process", "has kept the machines", "2 machines terminated"] {
         assert!(said.contains(part), "{part} is missing in {all}");
     }
+    assert_eq!(said.matches("2 workers worked").count(), 2, "{all}");
     assert_eq!(said.matches("stopped Ray's autoscaler").count(), 2, "{all}");
     assert!(said.ends_with("nodes that are left: {}\n"), "{all}");
 }

@@ -73,7 +73,12 @@ actors = [Work.remote() for _ in range(2)]
 print(len(set(ray.get([actor.where.remote() for actor in actors]))), "workers worked")
 END
 ray up --yes --no-config-cache changed.yaml
+ray exec changed.yaml "python $here/work.py"
+machines() { python -c 'import json; print(*sorted(json.load(open("nodes.json"))))'; }
+before=$(machines)
 ray up --yes --no-config-cache changed.yaml
-ray exec changed.yaml "python $here/work.py && ostler down --yes --ray ~/ray_bootstrap_config.yaml"
+ray exec changed.yaml "python $here/work.py"
+[ "$(machines)" = "$before" ] && echo "the second ray up has kept the machines"
+ray exec changed.yaml "ostler down --yes --ray ~/ray_bootstrap_config.yaml"
 ray down --yes changed.yaml
 echo "nodes that are left: $(cat nodes.json)"
