@@ -318,11 +318,9 @@ fn run_due(now: Timestamp, session: &mut WorkloadSession, outputs: &mut Vec<Outp
     if session.setup.policy.is_shadow() {
         return;
     }
-    // In a cluster that may be another one, a drain would hit a node of the same name, and a new machine would join it.
-    let is_disputed = session.memory.identity.disputed;
-    let records =
-        session.records.values().filter(|one| !is_disputed || one.state().name() == StateName::Terminating);
-    let due = session.effects.due(records, now);
+    let mut effects = core::mem::take(&mut session.effects);
+    let due = effects.due(session.records.values().filter(|record| session.may_act_on(record)), now);
+    session.effects = effects;
     for effect in due.now {
         outputs.push(Output::Run { workload: session.setup.workload.clone(), effect });
     }

@@ -5,6 +5,7 @@ use crate::engine::ADJUSTMENT;
 use crate::input::{Request, Setup};
 use crate::requests::Answered;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
@@ -25,6 +26,8 @@ pub(crate) struct WorkloadSession {
     pub(crate) records: BTreeMap<InstanceId, Instance>,
     pub(crate) memory: Memory,
     pub(crate) state: Option<Observed<WorkloadState>>,
+    /// The session that the last successful look showed.
+    seen_session: Option<String>,
     pub(crate) reports: Vec<EffectReport>,
     pub(crate) effects: Effects,
     /// When to list providers before their next poll.
@@ -87,6 +90,7 @@ impl WorkloadSession {
             records: BTreeMap::new(),
             memory: Memory::default(),
             state: None,
+            seen_session: None,
             reports: Vec::new(),
             effects: Effects::default(),
             list_at: None,
@@ -160,7 +164,7 @@ impl WorkloadSession {
             self.correct_times(now);
         }
         self.was_deaf(now);
-        self.state = None;
+        (self.state, self.seen_session) = (None, None);
         self.ahead = Millis(0);
         self.reports.clear();
         self.effects = Effects::default();
@@ -197,7 +201,23 @@ impl WorkloadSession {
         };
         let known = self.state.as_ref().and_then(version);
         self.noticed(known.is_some() && known == version(&look));
+        if let Ok(state) = &look.result {
+            self.seen_session = Some(state.session.clone());
+        }
         self.state = Some(look);
+    }
+
+    /// May the effect of this record run now? It was decided for the cluster in the memory, and Ostler may since have
+    /// been given another address.
+    pub(crate) fn may_act_on(&self, record: &Instance) -> bool {
+        match record.state().name() {
+            StateName::Terminating => true,
+            // A new machine would join the other cluster.
+            _ if self.memory.identity.disputed => false,
+            StateName::Requested => true,
+            // A setup would take a busy machine from its cluster, and a drain would hit a node of the same name.
+            _ => self.memory.session.is_empty() || self.seen_session.as_ref() == Some(&self.memory.session),
+        }
     }
 
     /// What has just happened would otherwise be in the future until our clock has caught up, and nothing would be old
