@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State};
-use ostler_model::{CloudInstance, CloudPhase, EndCause};
+use ostler_model::{CloudInstance, CloudPhase, ClusterMark, EndCause};
 use ostler_planner::Step;
 
 /// Machines that the plan ends or sets up for lack of a node, although they may have one in another cluster, and drains
@@ -75,7 +75,11 @@ fn is_confirmed(world: &World<'_>, record: &Instance, machine: &CloudInstance) -
         Some(store) => store_of(other) == Some(store),
         None => other.pool == machine.pool,
     };
+    // Until Ostler follows to another session, its cluster is the one in the memory.
+    let mark = format!("-{}", ClusterMark::of(&world.memory().session));
+    let has_our_mark = machine.launched_for.as_ref().is_some_and(|(name, _)| name.as_str().ends_with(&mark));
     world.has_node(machine)
+        || has_our_mark
         || is_ours_by_provider
         || is_launched_here
         || was_on_record

@@ -13,7 +13,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::whereabouts::{Port, Vantage, host_of, is_loopback};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, NodeKind, PoolId, WorkloadPolicy, WorkloadState};
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, NodeKind, PoolId, ProviderId, WorkloadPolicy, WorkloadState,
+};
 use ostler_packing::fleet::Stage;
 
 /// The observed cluster, as against the one that the store knows.
@@ -62,6 +64,7 @@ pub(crate) fn view(snapshot: &Snapshot) -> View {
     let must_wait = match why {
         // The evidence for a restart is yet to come.
         HoldReason::NoHead => true,
+        HoldReason::OtherCluster { former_head: Some(ref raylet), .. } => port_of(raylet, state).is_none(),
         // No node will ever show whose worker comes of such a launch.
         HoldReason::StoreCopied => {
             snapshot.instances.iter().any(|record| is_being_launched(snapshot, record))
@@ -91,14 +94,18 @@ fn is_restart(identity: &Identity, vantage: Option<&Vantage>, state: &WorkloadSt
     if !same_host && is_loopback(&old.raylet) {
         return false;
     }
-    let asked = state.former_head.as_ref().filter(|former| former.raylet == old.raylet);
-    match asked.map(|former| former.port) {
+    match port_of(&old.raylet, state) {
         _ if old.raylet == new.raylet => true,
         Some(Port::Closed) => true,
         // A name may lead to a replacement, but a loopback port may be a tunnel that leads anywhere.
         Some(Port::Silent) => same_way && (!is_loopback(&now.endpoint) || old.is_local && new.is_local),
         Some(Port::Open) | None => false,
     }
+}
+
+/// `None` until the workload has tried this former head.
+fn port_of(raylet: &str, state: &WorkloadState) -> Option<Port> {
+    state.former_head.as_ref().filter(|former| former.raylet == raylet).map(|former| former.port)
 }
 
 /// Is the store a copy that serves at another place, to a scheduler that has not named any of its workers?
@@ -132,9 +139,12 @@ fn left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, PoolId)> {
         CloudPhase::Stopping => false,
     };
     let looks = Looks::of(snapshot);
-    let may_exist = |record: &Instance| {
-        !looks.has_vanished(record, members.node_on(record).is_some_and(|node| node.status.is_up()))
+    let is_up = |record: &Instance| {
+        members
+            .node_on(record)
+            .is_some_and(|node| node.status.is_up() && record.state().node() == Some(&node.id))
     };
+    let may_exist = |record: &Instance| !looks.has_vanished(record, is_up(record));
     let is_left = |record: &&Instance| {
         fleet::stage(record.state().name()) != Stage::Ending
             && members.machine(record).map_or_else(|| may_exist(record), may_work)
@@ -143,12 +153,15 @@ fn left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, PoolId)> {
     };
     let machine_of = |record: &Instance| Some((record.state().cloud()?.clone(), record.pool().clone()));
     let recorded: BTreeSet<_> = snapshot.instances.iter().filter_map(machine_of).collect();
-    // The original of a copied store has gone on launching machines under the same names.
-    let has_our_name =
-        |one: &&CloudInstance| one.launched_for.iter().any(|(name, _)| memory.serial_of(name).is_some());
-    let listed = snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten());
-    let newer =
-        listed.filter(has_our_name).filter(|one| may_work(one) && (is_polars || !members.has_node(one)));
+    // The original of a copied store has gone on launching machines. No node shows whose a Polars worker is.
+    let would_be_ours = |provider: &ProviderId, one: &CloudInstance| {
+        one.launched_for.iter().any(|(name, _)| memory.serial_of(name).is_some())
+            || is_polars && !snapshot.policy.ownership.needs_proof(provider, one)
+    };
+    let listed = snapshot.listings.iter().flat_map(|(provider, listing)| {
+        listing.result.iter().flatten().filter(move |one| would_be_ours(provider, one))
+    });
+    let newer = listed.filter(|one| may_work(one) && (is_polars || !members.has_node(one)));
     let newer =
         newer.map(|one| (one.id.clone(), one.pool.clone())).filter(|machine| !recorded.contains(machine));
     let machines = snapshot.instances.iter().filter(is_left).filter_map(machine_of).chain(newer);

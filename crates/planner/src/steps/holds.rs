@@ -77,7 +77,10 @@ fn hold_overdue(draft: &mut Draft<'_>) {
         let instance = &draft.instances[&serial];
         let created = draft.members().machine(instance).and_then(|machine| machine.created_at);
         let age = draft.snapshot.now.since(created.map_or(instance.since(), |at| at.min(instance.since())));
-        let is_overdue = age > start_limit(draft, serial) || draft.snapshot.policy.sets_up(instance.pool());
+        // The limit grows with each late machine, which must not make a held one count as starting again.
+        let was_held = draft.memory.identity.held.contains(instance.id());
+        let is_overdue =
+            was_held || age > start_limit(draft, serial) || draft.snapshot.policy.sets_up(instance.pool());
         let Some(hold) = members::doubt(draft, instance).filter(|_| is_overdue) else { continue };
         // In a doubtful pool, a machine that took its place would only be held as well.
         if hold == Hold::Unconfirmed && !doubtful.contains(instance.pool()) {

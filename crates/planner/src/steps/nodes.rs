@@ -97,13 +97,19 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
                 draft.apply(serial, Event::NodeDraining, Reason::NodeDraining);
             }
             (NodeStatus::Dead, StateName::Allocated | StateName::Installing)
-                if machines.died_here(node.cloud.as_ref()) =>
+                if machines.died_here(node.cloud.as_ref()) && !is_set_up_twice(draft, serial) =>
             {
                 draft.apply(serial, Event::NodeGone { cause: EndCause::NodeDead }, Reason::NodeDead);
             }
             _ => {}
         }
     }
+}
+
+/// A setup that a restart of the head has interrupted runs again, and itself stops the node that it had started.
+fn is_set_up_twice(draft: &Draft<'_>, serial: Serial) -> bool {
+    draft.instances[&serial].state().name() == StateName::Installing
+        && serial <= draft.memory.identity.session_since
 }
 
 /// Is the record's own node gone, and must the machine stay for this new one?
@@ -123,6 +129,8 @@ fn is_left_by_its_node(draft: &Draft<'_>, serial: Serial, node: &Node, up: &BTre
         Some(EndCause::NodeDead | EndCause::NodeLost | EndCause::NodeDraining) => {
             matches!(state.name(), StateName::Draining | StateName::Drained)
         }
+        // Its termination was held, and the node has shown up after all.
+        Some(_) if matches!(state.name(), StateName::InstallFailed | StateName::AllocationTimedOut) => true,
         Some(_) => false,
     };
     wanted && state.node().is_none_or(|node| !up.contains(node))
@@ -191,7 +199,8 @@ pub(super) fn joined(draft: &mut Draft<'_>, serial: Serial, node: &Node) {
 fn replaced(draft: &mut Draft<'_>, old: Serial, node: &Node) {
     let Some(serial) = successor(draft, old, Reason::MachineAdopted) else { return };
     draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
-    if draft.instances[&old].state().name() != StateName::Drained {
+    let state = draft.instances[&old].state();
+    if state.node().is_some() && state.name() != StateName::Drained {
         draft.apply(old, Event::NodeGone { cause: EndCause::Replaced }, Reason::NodeReplaced);
     }
     draft.apply(old, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);

@@ -37,7 +37,11 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
         if instance.state().name() == StateName::Requested {
             after = listed_at.map_or(Millis(0), |listed_at| listed_at.since(asked_at));
         }
-        // A node may have come up since the last look, and have work; or its machine may have got another id.
+        // A node may have come up since the last look, and have work.
+        if instance.state().name() == StateName::Installing {
+            after = draft.snapshot.seen().map_or(after, |(_, seen_at)| seen_at.since(asked_at));
+        }
+        // So it may here, or the machine may have got another id.
         if instance.state().name() == StateName::Allocated {
             let seen = draft.snapshot.seen().map(|(_, seen_at)| seen_at).min(listed_at);
             after = seen.map_or(Millis(0), |seen_at| seen_at.since(asked_at));

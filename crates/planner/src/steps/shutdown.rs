@@ -30,6 +30,10 @@ pub(crate) fn shutdown(draft: &mut Draft<'_>, due: bool) {
         }
     }
     draft.report.hold = hold;
+    if due {
+        // No machine waits for its node any longer.
+        draft.memory.missing_since.clear();
+    }
     // A later start must not bring the Polars workers back. While some are left, the request names the busy ones.
     let is_left =
         |one: &Instance| !one.state().name().is_final() && one.state().name() != StateName::Terminating;
