@@ -2,7 +2,7 @@
 
 use crate::call::{Call, Reply};
 use crate::check::{self, Check};
-use crate::cluster::AnyCluster;
+use crate::cluster::{AnyCluster, Progress};
 use crate::crash::CrashPoint;
 use crate::polars::{self, scheduler};
 use crate::random::Random;
@@ -210,19 +210,31 @@ impl Simulation {
     }
 
     fn quiet(&mut self, quiet: Millis, within: Millis) -> Result<(), Broken> {
-        let begin = self.world.now;
-        let mut busy_at = begin;
+        let mut begin = self.world.now;
+        let (mut busy_at, mut served) = (begin, self.served_requests());
         while self.world.now.since(self.changed_at.max(busy_at)) < quiet {
             if self.has_work() {
                 busy_at = self.world.now;
             }
             if self.world.now.since(begin) > within {
+                // A long queue on a node of a removed pool may outlast the limit, with nothing for Ostler to do.
+                let is_worked_off = core::mem::replace(&mut served, self.served_requests()) < served
+                    && self.world.now.since(self.changed_at) >= Millis(within.0 / 2);
+                if is_worked_off {
+                    begin = self.world.now;
+                    continue;
+                }
                 let what = format!("no quiet {within} after all faults have ended");
                 return Err(Broken { at: self.world.now, check: "quiet", what });
             }
             self.run_until(self.world.now + Millis::secs(5))?;
         }
         Ok(())
+    }
+
+    fn served_requests(&self) -> usize {
+        let requests = self.world.sites.values().flat_map(|site| site.cluster.served(self.world.now));
+        requests.filter(|request| request.progress != Progress::Waiting).count()
     }
 
     /// Does anything wait that can be served, or start, or run that comes to its end?

@@ -32,10 +32,10 @@ pub(super) fn run_beside(first: &mut Simulation) -> Result<(), Broken> {
 }
 
 fn share_clouds(world: &mut World, identity: &str) {
+    world.mistakes.mark = Some(ClusterMark::of(identity));
     for site in world.sites.values_mut() {
         let ownership = &mut site.setup.policy.ownership;
-        (ownership.shared, ownership.mark) =
-            (world.clouds.keys().cloned().collect(), Some(ClusterMark::of(identity)));
+        (ownership.shared, ownership.mark) = (world.clouds.keys().cloned().collect(), world.mistakes.mark);
     }
 }
 

@@ -69,5 +69,6 @@ pub(crate) fn asked_for<'s>(site: &'s Site, machine: &CloudInstance) -> Option<&
     let (id, attempt) = machine.launched_for.as_ref()?;
     let record = site.records.get(id)?;
     let waits = record.state().name() == StateName::Requested;
-    (waits && record.attempt() == *attempt).then_some(record)
+    // A restored store may use an id again for another pool.
+    (waits && record.attempt() == *attempt && *record.pool() == machine.pool).then_some(record)
 }

@@ -65,13 +65,14 @@ impl World {
         let cloud = site.pool(&effect.pool).and_then(|pool| self.mistakes.clouds.get(&pool.provider));
         let (in_a_group, knows_nodes) =
             cloud.map_or((false, false), |cloud| (cloud.groups, cloud.knows_nodes));
+        let cannot_know = site.cannot_know_better(&effect.pool) || self.mistakes.loses_the_store(self.now);
         let is_astray = match &site.cluster {
             _ if !self.mistakes.misdirects(workload) => false,
             AnyCluster::Kube(_) if knows_nodes => false,
             // These join the real cluster whichever one Ostler observes. With a new store and an empty pool, no autoscaler
             // can tell that from a machine that never joins, so such a machine does not join here.
-            AnyCluster::Kube(_) => site.cannot_know_better(&effect.pool),
-            AnyCluster::Ray(_) if in_a_group => site.cannot_know_better(&effect.pool),
+            AnyCluster::Kube(_) => cannot_know,
+            AnyCluster::Ray(_) if in_a_group => cannot_know,
             // Ostler tells them where to join.
             AnyCluster::Ray(_) | AnyCluster::Polars(_) => true,
         };

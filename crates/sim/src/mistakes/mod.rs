@@ -31,6 +31,10 @@ pub(crate) struct Mistakes {
     asked_about: BTreeMap<WorkloadId, String>,
     /// Ostler has lost its store, or has taken another cluster for its own. Only then may it need an operator's word.
     has_lost_track: bool,
+    /// When a restart finds no store, or an old one.
+    store_losses: Vec<Timestamp>,
+    /// The mark of the real clusters, if a neighbour shares their clouds.
+    pub(crate) mark: Option<ClusterMark>,
     /// What Ostler did to others, or in vain.
     pub(crate) harm: Option<String>,
     /// A provider that does not say what it knows, as a test of the checks.
@@ -63,7 +67,16 @@ pub enum Careless {
 impl Mistakes {
     pub(crate) fn of(scenario: &Scenario) -> Self {
         let can_happen = scenario.timeline.iter().any(|one| matches!(one.event, Event::Mistake(_)));
-        Self { can_happen, clouds: scenario.providers.clone(), ..Self::default() }
+        let losses = scenario.timeline.iter().filter_map(|one| match &one.event {
+            Event::Restart(restart) if restart.records != Found::All => Some(crate::START + restart.when.at),
+            _ => None,
+        });
+        Self {
+            can_happen,
+            clouds: scenario.providers.clone(),
+            store_losses: losses.collect(),
+            ..Self::default()
+        }
     }
 
     /// The mistake of this kind, if it is in force for the workload.
@@ -75,6 +88,12 @@ impl Mistakes {
     /// Does Ostler talk to another cluster than the workload's real one?
     pub(crate) fn misdirects(&self, workload: &WorkloadId) -> bool {
         self.is(MistakeKind::WrongCluster, workload).or(self.is(MistakeKind::CopiedStore, workload)).is_some()
+    }
+
+    /// Will the store be lost before the mistake is corrected?
+    fn loses_the_store(&self, now: Timestamp) -> bool {
+        let until = self.active.as_ref().map_or(now, |active| active.until);
+        self.store_losses.iter().any(|at| (now..=until).contains(at))
     }
 
     /// What the next Ostler finds. Trouble with the original store is out of sight while a copy of it runs.
@@ -96,6 +115,9 @@ impl Mistakes {
             (policy.install, policy.joining_pools) = (true, joining.map(|pool| pool.id.clone()).collect());
         }
         policy.ownership.shared.extend(with(|cloud| cloud.groups).cloned());
+        let of_the_other = |own: ClusterMark| ClusterMark::of(&format!("another cluster than {own}"));
+        policy.ownership.mark =
+            self.mark.map(|own| if self.misdirects(id) { of_the_other(own) } else { own });
         if !self.can_happen {
             return;
         }
@@ -126,7 +148,8 @@ impl World {
 }
 
 impl Simulation {
-    /// A mistake is left out if another one is in force, or while Ostler does not run.
+    /// A mistake is left out if another one is in force, or while Ostler does not run. A store that has not been written
+    /// yet cannot be copied.
     pub(crate) fn make_mistake(&mut self, number: usize, workload: Option<&WorkloadId>, mistake: &Mistake) {
         let workload = workload.or(self.world.sites.keys().next()).cloned();
         let Some(workload) =
@@ -134,6 +157,12 @@ impl Simulation {
         else {
             return;
         };
+        let is_unwritten = |site: &Site| {
+            site.setup.policy.ownership.vantage.is_some() && site.memory.identity.vantage.is_none()
+        };
+        if mistake.kind == MistakeKind::CopiedStore && self.world.sites.values().any(is_unwritten) {
+            return;
+        }
         let (kind, since, until) = (mistake.kind, self.world.now, self.world.now + mistake.lasts);
         self.world.troubled_until = self.world.troubled_until.max(until);
         self.world.mistakes.active = Some(Active { kind, workload, number, since, until, occupied: None });
@@ -202,7 +231,13 @@ impl Simulation {
         }
         let held = self.plans.iter().flat_map(|(id, plan)| {
             let machines = plan.report.held.iter().filter(|one| HeldMachine::is_adoptable(one));
-            machines.map(|one| (id.clone(), one.cloud.clone()))
+            let real = self.world.sites.get(id).map_or(&[][..], |site| &site.machines);
+            let own =
+                plan.report.unowned.iter().filter(|one| real.iter().any(|machine| machine.id == one.cloud));
+            machines
+                .map(|one| &one.cloud)
+                .chain(own.map(|one| &one.cloud))
+                .map(|cloud| (id.clone(), cloud.clone()))
         });
         for (workload, machine) in held.collect::<Vec<_>>() {
             self.world.troubled_until = self.world.now;
