@@ -1,5 +1,6 @@
 //! Nodes from the MachineDeployments and MachineSets of a real Cluster API, and from another API group.
 
+mod holds;
 mod obstacles;
 mod openshift;
 mod rig;

@@ -9,7 +9,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 
 impl Cluster {
-    fn run(&self, arguments: &[&str]) -> String {
+    pub(super) fn run(&self, arguments: &[&str]) -> String {
         let done = self.lab.kubectl(&[&["-n", self.namespace], arguments].concat());
         assert!(done.status.success(), "{arguments:?}: {done:?}");
         String::from_utf8_lossy(&done.stdout).into_owned()
@@ -25,7 +25,11 @@ impl Cluster {
         self.run(&["patch", "machine", machine, "--type=merge", "-p", &change.to_string()]);
     }
 
-    async fn until_machines(&self, what: &str, so: impl Fn(&BTreeSet<String>) -> bool) -> BTreeSet<String> {
+    pub(super) async fn until_machines(
+        &self,
+        what: &str,
+        so: impl Fn(&BTreeSet<String>) -> bool,
+    ) -> BTreeSet<String> {
         wait_until(what, PATIENCE, async || {
             let names = self.names("general").await;
             if so(&names) { Ok(()) } else { Err(format!("{names:?}")) }
