@@ -65,9 +65,10 @@ pub(crate) fn view(snapshot: &Snapshot) -> View {
         // The evidence for a restart is yet to come.
         HoldReason::NoHead => true,
         HoldReason::OtherCluster { former_head: Some(ref raylet), .. } => port_of(raylet, state).is_none(),
-        // No node will ever show whose worker comes of such a launch.
+        // No node will ever show whose worker comes of such a launch, or is missing from a list that failed.
         HoldReason::StoreCopied => {
             snapshot.instances.iter().any(|record| is_being_launched(snapshot, record))
+                || snapshot.listings.values().any(|listing| listing.result.is_err())
         }
         _ => false,
     };

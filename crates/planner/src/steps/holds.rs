@@ -5,12 +5,12 @@ use crate::draft::{Draft, Serial};
 use crate::evidence::cluster::{Dispute, View};
 use crate::evidence::{Hold, members};
 use crate::plan::{Severity, Subject};
-use crate::reason::Reason;
+use crate::reason::{HoldReason, Reason};
 use crate::report::HeldMachine;
 use alloc::collections::BTreeSet;
 use alloc::string::ToString;
-use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudId, InstanceId, PoolId, fingerprint};
+use ostler_lifecycle::{Event, Instance, StateName};
+use ostler_model::{CloudId, EndCause, Failure, FailureClass, InstanceId, PoolId, fingerprint};
 
 /// Takes note of what ties machines to the observed cluster: their nodes, those of their kin, and an operator's word.
 pub(crate) fn confirm(draft: &mut Draft<'_>, view: &View) {
@@ -48,11 +48,29 @@ fn leave_former_cluster(draft: &mut Draft<'_>) {
     let (snapshot, memory) = (draft.snapshot, &mut draft.memory);
     let place = snapshot.policy.ownership.vantage.as_ref().map(|one| (one.host.to_string(), &one.endpoint));
     memory.seed = fingerprint(&(memory.seed, &memory.session, place));
-    if snapshot.policy.polars().is_none() {
-        let on_their_way =
-            draft.instances.values().filter(|i| is_starting(i) || i.state().name() == StateName::Requested);
-        memory.identity.unconfirmed.extend(on_their_way.map(|record| record.id().clone()));
+    let is_on_its_way = |one: &&Instance| {
+        is_starting(one) || matches!(one.state().name(), StateName::Queued | StateName::Requested)
+    };
+    if snapshot.policy.polars().is_some() {
+        give_up_launches(draft);
+    } else {
+        memory
+            .identity
+            .unconfirmed
+            .extend(draft.instances.values().filter(is_on_its_way).map(|one| one.id().clone()));
         memory.identity.awaits_a_node = true;
+    }
+}
+
+/// The original of a copied store sends the same launches, and no node will show whose Polars worker comes of them.
+fn give_up_launches(draft: &mut Draft<'_>) {
+    let reason = Reason::WorkloadHeld { why: HoldReason::StoreCopied };
+    for serial in draft.serials(|one| one.state().name() == StateName::Queued) {
+        draft.apply(serial, Event::Withdrawn { cause: EndCause::PendingIdle }, reason.clone());
+    }
+    for serial in draft.serials(|one| one.state().name() == StateName::Requested) {
+        let failure = Failure::new(FailureClass::Transient, "the launch was copied with the store");
+        draft.apply(serial, Event::LaunchFailed { failure }, reason.clone());
     }
 }
 
