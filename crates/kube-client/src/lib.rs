@@ -15,5 +15,6 @@ pub use connection::Connection;
 pub use error::{Cause, KubeError, reason, status};
 pub use evict::evict;
 pub use machines::{Condition, MACHINE, Machines, SITE, age, condition, created_at, now, timestamp};
-pub use names::{annotations, is_label_value, label_value, object_name, taint};
+pub use names::{annotations, is_label_value, object_name, taint};
+pub use ostler_model::kube::label_value;
 pub use permission::{Permission, require, try_create};

@@ -1,10 +1,11 @@
 //! Texts as Kubernetes wants them.
 
 use k8s_openapi::api::core::v1::Taint;
+use ostler_model::kube::label_value;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
-/// Names of objects that may become host names, and values of labels.
+/// Names of objects that may become host names.
 const LENGTH_MAX: usize = 63;
 
 /// The name of the object that is created for a launch. It is the launch token as far as possible; another token always gives another
@@ -23,16 +24,9 @@ pub fn object_name(token: &str) -> String {
     }
 }
 
-/// The closest valid value of a label.
-pub fn label_value(text: &str) -> String {
-    let valid = |c: char| if is_label_char(c) { c } else { '.' };
-    let text: String = text.chars().map(valid).take(LENGTH_MAX).collect();
-    text.trim_matches(['-', '_', '.']).to_owned()
-}
-
 /// Whether a text can be the value of a label as it is. An empty one is not accepted.
 pub fn is_label_value(text: &str) -> bool {
-    text.len() <= LENGTH_MAX && text.chars().all(is_label_char) && has_good_ends(text)
+    !text.is_empty() && label_value(text) == text
 }
 
 /// Tags as annotations. Names of annotations may have a domain, and otherwise the same characters as values of labels.
@@ -52,10 +46,6 @@ pub fn taint(text: &str) -> Option<Taint> {
         effect: effect.to_owned(),
         time_added: None,
     })
-}
-
-fn is_label_char(c: char) -> bool {
-    c.is_ascii_alphanumeric() || "-_.".contains(c)
 }
 
 fn has_good_ends(text: &str) -> bool {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub(crate) const POOL: &str = "ostler.dev/pool";
+pub(crate) const POOL: &str = ostler_model::kube::OWN_POOL;
 pub(crate) const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 pub(crate) const AZURE: &str = "karpenter.azure.com";
 /// When Karpenter ends the machine at the latest, whatever still runs on it.

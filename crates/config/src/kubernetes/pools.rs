@@ -9,7 +9,7 @@ use crate::pools::{Tags, check_bounds, check_pool};
 use crate::providers::Providers;
 use crate::value::Named;
 use crate::yaml::MAX_VALUES;
-use ostler_model::kube::{NODE_POOL, NodeTemplate, PODS, Taint, Terms};
+use ostler_model::kube::{NODE_POOL, NodeTemplate, OWN_POOL, PODS, Taint, Terms, label_value};
 use ostler_model::{Labels, Pool, PoolId, ProviderId, Quantity, WorkloadId};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,7 +131,7 @@ impl Source<'_> {
             group_max,
             limits: settings.limits.resources.0,
             capacity: settings.capacity.0,
-            provider_labels: provider_labels(&settings.template),
+            provider_labels: provider_labels(&id, &settings.template),
         };
         let mut template = settings.template;
         let mut pool = Pool {
@@ -158,11 +158,13 @@ impl Source<'_> {
     }
 }
 
-/// With the node classes of AWS and Azure, a node gets an empty NodePool label. Karpenter's own pods avoid such nodes.
-fn provider_labels(template: &Json) -> Labels {
-    let has_label =
+/// With the node classes of AWS and Azure, a node gets its pool's label and an empty NodePool label. Pods that must not
+/// depend on an autoscaler, such as Karpenter's own, avoid nodes by them.
+fn provider_labels(pool: &PoolId, template: &Json) -> Labels {
+    let has_labels =
         matches!(template["node_class"]["group"].as_str(), Some("karpenter.k8s.aws" | "karpenter.azure.com"));
-    has_label.then(|| (NODE_POOL.into(), "".into())).into_iter().collect()
+    let labels = [(NODE_POOL.into(), "".into()), (OWN_POOL.into(), label_value(pool.as_str()).into())];
+    labels.into_iter().filter(|_| has_labels).collect()
 }
 
 /// Everything that a node is created from. For other providers, only the provider knows.

@@ -317,6 +317,8 @@ fn nodes_from_the_node_classes_of_aws_and_azure_have_an_empty_node_pool_label() 
         );
         let configuration = general(&text).expect("nothing is wrong").configuration;
         let labels = ostler_model::kube::node_labels(&configuration.workloads[0].pools[0].pool);
+        let own = labels.get("ostler.dev/pool").map(|pool| &**pool);
+        assert_eq!(own, labels.contains_key("karpenter.sh/nodepool").then_some("general"));
         labels.get("karpenter.sh/nodepool").cloned()
     };
     let found = ["karpenter.k8s.aws", "karpenter.azure.com", "karpenter.kwok.sh"].map(label);

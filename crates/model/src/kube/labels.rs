@@ -3,6 +3,7 @@
 use super::INSTANCE_TYPE;
 use crate::label::Labels;
 use crate::pool::Pool;
+use alloc::string::String;
 use alloc::sync::Arc;
 
 /// The label of a node's operating system.
@@ -11,8 +12,18 @@ pub const OS: &str = "kubernetes.io/os";
 pub const ARCH: &str = "kubernetes.io/arch";
 /// The label that names the NodePool of one of Karpenter's nodes. On Ostler's nodes it is empty or absent.
 pub const NODE_POOL: &str = "karpenter.sh/nodepool";
+/// The label with which Ostler names the pool of a node that it creates.
+pub const OWN_POOL: &str = "ostler.dev/pool";
+const VALUE_LENGTH_MAX: usize = 63;
 /// Google Cloud's machine series with Arm processors.
 const GOOGLE_ARM: [&str; 4] = ["t2a", "c4a", "n4a", "a4x"];
+
+/// The closest valid value of a label.
+pub fn label_value(text: &str) -> String {
+    let valid = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '.' };
+    let text: String = text.chars().map(valid).take(VALUE_LENGTH_MAX).collect();
+    text.trim_matches(['-', '_', '.']).into()
+}
 
 /// The labels of a pool's next node: those that the pool declares, and those that the kubelet and the cloud set on every node.
 /// Unless the pool says otherwise, that is Linux, on the architecture of its instance type or else on amd64.

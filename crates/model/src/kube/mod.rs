@@ -21,7 +21,7 @@ pub use budget::{Disruption, DrainBudget, DrainReason, Share};
 pub use cost::{CostPolicy, Terms};
 pub use counts::PodCounts;
 pub use handover::{HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, HandoverVerdict};
-pub use labels::{ARCH, NODE_POOL, OS, architecture, node_labels};
+pub use labels::{ARCH, NODE_POOL, OS, OWN_POOL, architecture, label_value, node_labels};
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,
