@@ -1,16 +1,16 @@
 //! Every promise finds the plan that breaks it, and says nothing of the good one.
 
+mod evidence;
 mod fixture;
 
 use expect_test::{Expect, expect};
 use fixture::*;
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
-use ostler_model::whereabouts::Vantage;
 use ostler_model::{
-    CloudInstance, CloudPhase, ClusterMark, Demand, EndCause, Failure, FailureClass, Floor, LaunchCause,
-    Node, NodeKind, NodeStatus, Observed, Policy, Pool, Price, Quantity, RayPolicy, Resources, ScaleRequest,
-    Shape, Target, Task, Timestamp, Totals, WorkloadPolicy, WorkloadState,
+    CloudInstance, CloudPhase, Demand, EndCause, Failure, FailureClass, Floor, LaunchCause, Node, NodeKind,
+    NodeStatus, Observed, Policy, Pool, Price, Quantity, RayPolicy, Resources, ScaleRequest, Shape, Target,
+    Task, Timestamp, Totals, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Reason, Snapshot, Step, plan};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ fn a_good_plan_is_clean_and_does_something() {
 
 #[test]
 fn every_promise_has_a_test_here() {
-    let source = include_str!("main.rs");
+    let source = [include_str!("main.rs"), include_str!("evidence.rs")].concat();
     for promise in ostler_audit::PROMISES {
         assert!(source.contains(&format!("[{}]", promise.code)), "{} is never broken", promise.code);
     }
@@ -583,63 +583,6 @@ fn a_launch_above_the_maximum_of_a_group() {
         |snapshot, plan| launch(snapshot, plan, 9, "b", LaunchCause::Demand),
         expect![[r#"
             group g has 4 machines, at most 2 [bounds_kept]
-        "#]],
-    );
-}
-
-#[test]
-fn a_decision_in_another_cluster() {
-    let elsewhere = |snapshot: &mut Snapshot| {
-        let vantage = |endpoint: &str| Vantage {
-            host: ClusterMark::of("host"),
-            endpoint: endpoint.into(),
-            store: None,
-        };
-        snapshot.memory.identity.vantage = Some(vantage("first:6379"));
-        snapshot.policy.ownership.vantage = Some(vantage("second:6379"));
-        snapshot.memory.session = "first".into();
-    };
-    check(
-        elsewhere,
-        |snapshot, plan| {
-            let event = Event::NodeGone { cause: EndCause::NodeLost };
-            add(snapshot, plan, "i1", event, Reason::NodeLost { after: ostler_model::Millis(0) });
-        },
-        expect![[r#"
-            the cluster would be taken for that of i1, which may be at work in another [cluster_is_ours]
-        "#]],
-    );
-}
-
-#[test]
-fn an_end_or_a_drain_without_evidence() {
-    let doubtful = |snapshot: &mut Snapshot| {
-        let machines = snapshot.listings.values_mut().flat_map(|listing| listing.result.iter_mut()).next();
-        let machines = machines.expect("a listing");
-        machines[0].cannot_end = Some("a rollout".into());
-        machines.push(CloudInstance {
-            id: "found".into(),
-            launched_for: None,
-            pool: "b".into(),
-            ..machine("i9")
-        });
-    };
-    check(
-        doubtful,
-        |snapshot, plan| {
-            drain(snapshot, plan, "i1", EndCause::MaxPerPool);
-            add(snapshot, plan, "i-00000000-4", Event::InstallStarted, Reason::InstallBegins);
-        },
-        expect![[r#"
-            i1 would be drained, and its provider cannot remove it [ends_need_evidence]
-            i-00000000-4 may belong to another cluster, and would go by install_started [ends_need_evidence]
-        "#]],
-    );
-    check(
-        doubtful,
-        |_, plan| plan.memory.as_mut().expect("it has changed").identity.unconfirmed.clear(),
-        expect![[r#"
-            i-00000000-4 would count as this cluster's, and nothing ties its machine to it [ends_need_evidence]
         "#]],
     );
 }

@@ -1,0 +1,65 @@
+//! Decisions about machines that may be at work in another cluster.
+
+use crate::fixture::*;
+use expect_test::expect;
+use ostler_lifecycle::Event;
+use ostler_model::whereabouts::Vantage;
+use ostler_model::{CloudInstance, ClusterMark, EndCause};
+use ostler_planner::{Reason, Snapshot};
+
+#[test]
+fn a_decision_in_another_cluster() {
+    let elsewhere = |snapshot: &mut Snapshot| {
+        let vantage = |endpoint: &str| Vantage {
+            host: ClusterMark::of("host"),
+            endpoint: endpoint.into(),
+            store: None,
+        };
+        snapshot.memory.identity.vantage = Some(vantage("first:6379"));
+        snapshot.policy.ownership.vantage = Some(vantage("second:6379"));
+        snapshot.memory.session = "first".into();
+    };
+    check(
+        elsewhere,
+        |snapshot, plan| {
+            let event = Event::NodeGone { cause: EndCause::NodeLost };
+            add(snapshot, plan, "i1", event, Reason::NodeLost { after: ostler_model::Millis(0) });
+        },
+        expect![[r#"
+            the cluster would be taken for that of i1, which may be at work in another [cluster_is_ours]
+        "#]],
+    );
+}
+
+#[test]
+fn an_end_or_a_drain_without_evidence() {
+    let doubtful = |snapshot: &mut Snapshot| {
+        let machines = snapshot.listings.values_mut().flat_map(|listing| listing.result.iter_mut()).next();
+        let machines = machines.expect("a listing");
+        machines[0].cannot_end = Some("a rollout".into());
+        machines.push(CloudInstance {
+            id: "found".into(),
+            launched_for: None,
+            pool: "b".into(),
+            ..machine("i9")
+        });
+    };
+    check(
+        doubtful,
+        |snapshot, plan| {
+            drain(snapshot, plan, "i1", EndCause::MaxPerPool);
+            add(snapshot, plan, "i-00000000-4", Event::InstallStarted, Reason::InstallBegins);
+        },
+        expect![[r#"
+            i1 would be drained, and its provider cannot remove it [ends_need_evidence]
+            i-00000000-4 may belong to another cluster, and would go by install_started [ends_need_evidence]
+        "#]],
+    );
+    check(
+        doubtful,
+        |_, plan| plan.memory.as_mut().expect("it has changed").identity.unconfirmed.clear(),
+        expect![[r#"
+            i-00000000-4 would count as this cluster's, and nothing ties its machine to it [ends_need_evidence]
+        "#]],
+    );
+}
