@@ -1,7 +1,7 @@
 //! Machines that die, providers that refuse, heads that are replaced.
 
 use crate::versions::NEWEST;
-use ostler_e2e::{Gate, World, alone, pools, step};
+use ostler_e2e::{Gate, World, alone, ostler_binary, pools, step};
 use ostler_testkit::ray::{Cluster, Options};
 
 /// Keeps one CPU in use until the gate opens; Ray may try the task again when its machine dies.
@@ -104,12 +104,17 @@ fn another_head_ends_no_worker_until_the_first_is_gone() {
     world.ostler.wait_for_entry("held_other_cluster");
     let status = world.ostler.call(&["status"]).out;
     assert!(status.contains("ostler adopt") && status.contains(&machine), "{status}");
-    let file = first.dir().join("cluster.yaml").display().to_string();
-    let check = world.ostler.call(&["check", "--live", "--ray", &file, "--address", &other.address()]);
-    assert!(
-        check.code == Some(1) && format!("{}{}", check.out, check.talk).contains("OSTLER-D019"),
-        "{check:?}"
-    );
+    // A check has no flags for the address and the store, and takes them from the environment.
+    let state = other.dir().join(".local/state/ostler");
+    std::fs::create_dir_all(&state).expect("a directory");
+    std::os::unix::fs::symlink(first.dir().join("ostler.db"), state.join("e2e.db")).expect("a link");
+    let mut check = other.program(ostler_binary());
+    check
+        .env_remove("XDG_STATE_HOME")
+        .args(["check", "--live", "--ray"])
+        .arg(first.dir().join("cluster.yaml"));
+    let check = check.output().expect("it can be started");
+    assert!(check.status.code() == Some(1) && format!("{check:?}").contains("OSTLER-D019"), "{check:?}");
 
     step("the address is corrected");
     restart_at(&mut world, &first);
