@@ -326,6 +326,10 @@ async fn metrics_for_a_scraper() {
         # TYPE ostler_machines_unowned gauge
         ostler_machines_unowned{workload="batch"} 0.0
         ostler_machines_unowned{workload="demo"} 0.0
+        # HELP ostler_machines_held Machines that are left alone because Ostler cannot tell whether work runs on them, including those without proof of ownership. The label has the reason code.
+        # TYPE ostler_machines_held gauge
+        # HELP ostler_machines_held_price_per_hour What those machines cost in an hour, from the configured prices.
+        # TYPE ostler_machines_held_price_per_hour gauge
         # HELP ostler_pool_machines Machines of the pool by state, without terminated ones.
         # TYPE ostler_pool_machines gauge
         ostler_pool_machines{workload="demo",pool="head",state="running"} 1.0
