@@ -246,6 +246,11 @@ fn lose_missing(draft: &mut Draft<'_>, not_up: &[Serial], seen_at: Timestamp) {
     *draft.memory.missing_since = missing;
 }
 
+/// Will the machine be set up again unless its node comes back by itself?
+pub(super) fn awaits_setup(draft: &Draft<'_>, instance: &Instance) -> bool {
+    draft.memory.missing_since.contains_key(instance.id()) && can_be_set_up_again(draft, instance.serial())
+}
+
 /// Did the node go with a restart of its head, and does its pool still want such a machine?
 fn can_be_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
     let (policy, instance) = (&draft.snapshot.policy, &draft.instances[&serial]);

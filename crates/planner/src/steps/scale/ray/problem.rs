@@ -5,6 +5,7 @@ use super::{displaced::displaced, fractions, memory, slices::Slices};
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
 use crate::former_pools::{self, FormerPool};
+use crate::steps::nodes::awaits_setup;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
@@ -288,13 +289,16 @@ fn left_machines(draft: &Draft<'_>) -> BTreeSet<CloudId> {
 
 fn machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machine {
     let node = draft.node_of(instance).filter(|node| node.status.is_up());
+    // It is on its way to the new head, so no other machine is bought for the same work.
+    let awaits_setup = awaits_setup(draft, instance);
     Machine {
         instance: instance.id().clone(),
         pool: instance.pool().clone(),
         kind: instance.kind(),
-        stage: draft.stage(instance),
+        stage: if awaits_setup { Stage::Installing } else { draft.stage(instance) },
         outdated: draft.pool(instance.pool()).is_some_and(|pool| is_outdated(instance, pool)),
-        keep: !draft.is_seen(instance.pool())
+        keep: awaits_setup
+            || !draft.is_seen(instance.pool())
             || draft.notices.cannot_end(instance)
             || draft.memory.overrides.protected.contains(instance.id()),
         up: node.map(|node| Up { idle: idle(draft, policy, instance, node), ..up(node) }),
