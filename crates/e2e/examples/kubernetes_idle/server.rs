@@ -113,7 +113,9 @@ async fn answer(
         let version: BTreeMap<_, _> = names.into_iter().map(|name| (name, "1")).collect();
         return axum::Json(version).into_response();
     }
-    if path.contains("autoscaling.x-k8s.io") || path.contains("resource.k8s.io") {
+    let absent =
+        ["autoscaling.x-k8s.io", "resource.k8s.io", "scheduling.k8s.io/v1alpha", "scheduling.k8s.io/v1beta"];
+    if absent.iter().any(|group| path.contains(group)) {
         let status = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 404,
             "reason": "NotFound", "message": "there are none"});
         return (StatusCode::NOT_FOUND, axum::Json(status)).into_response();
