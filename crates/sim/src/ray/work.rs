@@ -1,9 +1,10 @@
 //! What runs on the virtual cluster: tasks, gangs, and standing requests.
 
 use ostler_config::scenario::{Event, PlacementGroup, RequestResources, Tasks};
+use ostler_model::demand::ACCELERATORS;
 use ostler_model::{
-    Bundle, Demand, Floor, Gang, GangId, Labels, Millis, NodeId, Operator, Resources, Selector, Shape,
-    Strategy, Task, Term, Timestamp,
+    Bundle, Demand, Floor, Gang, GangId, Labels, Millis, NodeId, Operator, Quantity, Resources, Selector,
+    Shape, Strategy, Task, Term, Timestamp,
 };
 use std::collections::BTreeMap;
 
@@ -90,7 +91,10 @@ impl Work {
     pub(super) fn hosts(&self) -> (Shape, u64) {
         match &self.kind {
             Kind::Gang { strategy: Strategy::StrictPack, shape, count } => {
-                let all = shape.resources.iter().map(|(name, amount)| (name.clone(), amount.times(*count)));
+                let all = shape
+                    .resources
+                    .iter()
+                    .map(|(name, amount)| (name.clone(), together(name, amount, *count)));
                 (Shape { resources: all.collect(), selectors: shape.selectors.clone() }, 1)
             }
             Kind::Gang { shape, count, .. } | Kind::Floor { shape, count } => (shape.clone(), *count),
@@ -155,4 +159,13 @@ pub(super) fn demand(work: &[Work], open: usize, asked_before: Timestamp) -> Dem
     }
     let tasks = tasks.into_iter().map(|(shape, count)| Task { shape: shape.clone(), count }).collect();
     Demand { tasks, gangs, floors }
+}
+
+/// What so many bundles need on one node. A fraction of an accelerator is not split between two.
+fn together(name: &str, amount: Quantity, count: u64) -> Quantity {
+    if !ACCELERATORS.contains(&name) || amount.is_zero() || amount >= Quantity::ONE {
+        return amount.times(count);
+    }
+    let on_each = Quantity::ONE.as_ten_thousandths() / amount.as_ten_thousandths();
+    Quantity::ONE.times(count.div_ceil(u64::try_from(on_each).unwrap_or(1)))
 }
