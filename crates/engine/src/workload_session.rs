@@ -284,8 +284,8 @@ impl WorkloadSession {
         self.reports.push(report);
     }
 
-    /// Drops the reports that a plan has seen. That a launch or a drain was accepted is told until its record moves on: the
-    /// observation that must show it may be yet to come. After a restart both are asked again, and so told.
+    /// Drops the reports that a plan has seen. The report of an accepted launch or drain stays until its record moves on,
+    /// because the observation that shows it may come later. After a restart, both are requested and reported again.
     pub(crate) fn drop_reports(&mut self, seen: &Snapshot) {
         let unobserved = seen.state.as_ref().is_none_or(|look| look.result.is_err());
         if unobserved && seen.policy.shutdown.is_none() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// How long a host may take to answer.
 const LIMIT: Duration = Duration::from_secs(9);
 
-/// The workers on one host, whoever has started them.
+/// All workers on one host, including those that Ostler did not start.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Workers {
     /// The Ray nodes of all clusters, heads included.

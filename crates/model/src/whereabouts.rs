@@ -30,7 +30,6 @@ pub struct Head {
 pub struct FormerHead {
     /// `HOST:PORT` of the raylet.
     pub raylet: String,
-    /// The result.
     pub port: Port,
 }
 

@@ -67,7 +67,6 @@ pub struct Report {
 /// A machine that is left alone because work may run on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldMachine {
-    /// Its record.
     pub instance: InstanceId,
     /// The provider's id.
     pub cloud: CloudId,

@@ -1,4 +1,4 @@
-//! Machines that Ostler cannot place in a cluster: when that ends, and what an operator is told until then.
+//! Holds and reports the machines that may belong to another cluster, until they are confirmed.
 
 use super::overdue::start_limit;
 use crate::draft::{Draft, Serial};

@@ -1,4 +1,4 @@
-//! Why a node is left alone, whoever would launch nodes for its pods.
+//! Reasons to leave a node alone that do not depend on the new autoscaler.
 
 use super::Handover;
 use super::old::Old;

@@ -1,4 +1,4 @@
-//! Moves a cluster from Karpenter's NodePools to Ostler, or back. Whoever takes over launches nodes for the pods that are evicted here.
+//! Moves a cluster from Karpenter's NodePools to Ostler, or back. The new autoscaler launches nodes for the evicted pods.
 //!
 //! No pod is evicted unless it will be created again (`blocker`), and Ostler (`ostler`) or Karpenter (`karpenter`) will have a node for it.
 //! A NodeClaim is deleted only when its pods run elsewhere (`drain`). Until then its node is only cordoned, so every failure can be undone.
@@ -26,7 +26,7 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 const POLL: Duration = Duration::from_secs(1);
-/// The least and the most time that whoever takes over gets to answer.
+/// The shortest and the longest wait for the new autoscaler's answer.
 const PATIENCE: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(60));
 const NEEDS: &str = "the permissions for `ostler handover` in docs/providers/karpenter.md";
 const INTERRUPTED: &str = "interrupted";

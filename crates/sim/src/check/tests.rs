@@ -116,7 +116,7 @@ fn a_limit_is_ignored() {
     }
 }
 
-/// The limit allows two machines, and Ostler is told of one that allows four.
+/// The limit allows two machines, but Ostler's configuration allows four.
 #[test]
 fn the_machines_of_a_renamed_pool_are_not_counted() {
     let text = SCENARIO.replace("kind: ray", "kind: ray\n    limits: {per_hour: 4}")

@@ -39,7 +39,7 @@ impl World {
                 state.head = Some(Head { raylet: OTHER_RAYLET.to_owned(), is_local: false });
             }
             AnyCluster::Ray(ray) => state.head = Some(Head { raylet: ray.raylet(), is_local: false }),
-            // The workers of a Polars cluster answer whoever asks.
+            // Polars workers answer the probes of any Ostler.
             AnyCluster::Polars(_) => {}
         }
         if let AnyCluster::Ray(ray) = &site.cluster {

@@ -144,7 +144,6 @@ impl Cluster {
         self.apply(&self.group(kind, name, replicas, annotations)).expect("it is accepted");
     }
 
-    /// Its manifest.
     pub(super) fn group(&self, kind: &str, name: &str, replicas: u64, annotations: &Value) -> Value {
         let reference = json!({"apiGroup": INFRASTRUCTURE, "kind": "LabMachineTemplate", "name": "small"});
         let machine = json!({"clusterName": "prod", "bootstrap": {"dataSecretName": "none"}, "infrastructureRef": reference});
