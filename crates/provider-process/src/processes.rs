@@ -13,9 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Read};
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 /// No process has more variables and arguments than the kernel lets `exec` pass.
 const MAX_ENVIRONMENT: u64 = 8 << 20;
+
+/// The longest wait for a process to get through `exec`.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One process, as it was looked at.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,13 +117,13 @@ pub(crate) fn look(pid: i32, site: &str) -> io::Result<Option<Process>> {
     let stat = String::from_utf8_lossy(&stat);
     let mut process =
         parse(pid, &stat).ok_or_else(|| io::Error::other(format!("/proc/{pid}/stat is not as expected")))?;
-    process.mark = mark(&read(pid, "environ")?.unwrap_or_default(), site);
+    process.mark = mark(&environ(pid)?, site);
     Ok(Some(process))
 }
 
 /// The variables with which a process was started; empty if it has ended or may not be read.
 pub(crate) fn variables(pid: i32) -> io::Result<BTreeMap<String, String>> {
-    let environ = read(pid, "environ")?.unwrap_or_default();
+    let environ = environ(pid)?;
     let text = String::from_utf8_lossy(&environ);
     let pair = |line: &str| line.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
     Ok(text.split('\0').filter_map(pair).collect())
@@ -141,6 +145,30 @@ pub(crate) fn lost_site(dir: &Path) -> io::Result<Option<String>> {
         }
     }
     Ok(None)
+}
+
+/// The variables as the kernel has them. It shows none, or only the first, while the process is in `exec`. A machine would
+/// then seem to be nobody's, so this waits for them.
+fn environ(pid: i32) -> io::Result<Vec<u8>> {
+    let deadline = Instant::now() + EXEC_TIMEOUT;
+    loop {
+        let Some(environ) = read(pid, "environ")? else { return Ok(Vec::new()) };
+        let stat = read(pid, "stat")?.unwrap_or_default();
+        let is_partial = is_partial(&String::from_utf8_lossy(&stat), environ.len()) == Some(true);
+        if !is_partial || Instant::now() > deadline {
+            return Ok(environ);
+        }
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Does `/proc/PID/stat` show that the process is in `exec`, or has more variables than the bytes that were read?
+fn is_partial(stat: &str, bytes_read: usize) -> Option<bool> {
+    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_ascii_whitespace().collect();
+    let number = |n: usize| fields.get(n)?.parse::<u64>().ok();
+    let (memory, code_start, length) = (number(20)?, number(23)?, number(48)?.saturating_sub(number(47)?));
+    let is_in_exec = memory > 0 && code_start == 0 && matches!(fields[0], "R" | "D");
+    Some(is_in_exec || (bytes_read as u64) < length.min(MAX_ENVIRONMENT))
 }
 
 /// One file of a process. `None`: the process has ended, or we may not read it.
@@ -294,6 +322,17 @@ mod tests {
         assert_eq!((found.parent, found.group, found.start, found.zombie), (1, 2, 987, false));
         assert_eq!(parse(7, "7 (a"), None);
         assert_eq!(parse(7, "7 (a) S 1"), None);
+    }
+
+    #[test]
+    fn a_process_in_exec_keeps_its_variables() {
+        let again = r#"exec sh -c "$AGAIN""#;
+        let mut command = std::process::Command::new("sh");
+        let mut child = command.args(["-c", again]).env("AGAIN", again).spawn().expect("sh runs");
+        let pid = child.id() as i32;
+        let missed = (0..500).filter(|_| !variables(pid).is_ok_and(|all| all.contains_key("AGAIN"))).count();
+        child.kill().and_then(|()| child.wait()).expect("it ran");
+        assert_eq!(missed, 0);
     }
 
     #[test]

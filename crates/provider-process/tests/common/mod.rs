@@ -111,8 +111,18 @@ pub fn start_time(pid: i32) -> u64 {
     rest.split(' ').nth(19).expect("a start time").parse().expect("a number")
 }
 
+/// A process shows no variables while it is in `exec`, so this tries again as long as it is not asleep.
 fn variables(pid: i32) -> BTreeMap<String, String> {
-    let bytes = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+    let read = |name: &str| std::fs::read(format!("/proc/{pid}/{name}"));
+    let until = Instant::now() + Duration::from_secs(1);
+    let bytes = loop {
+        let stat = String::from_utf8_lossy(&read("stat").unwrap_or_default()).into_owned();
+        let is_awake = stat.contains(") R ") || stat.contains(") D ");
+        match read("environ") {
+            Ok(bytes) if bytes.is_empty() && is_awake && Instant::now() < until => std::thread::yield_now(),
+            bytes => break bytes.unwrap_or_default(),
+        }
+    };
     let text = String::from_utf8_lossy(&bytes).into_owned();
     text.split('\0').filter_map(|line| line.split_once('=')).map(|(k, v)| (k.into(), v.into())).collect()
 }
