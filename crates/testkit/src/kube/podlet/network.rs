@@ -25,7 +25,7 @@ impl Network {
         let pid = std::process::id();
         let prefix = format!("10.{}.{}.", 64 + pid / 250 % 64, pid % 250);
         let network = Self { prefix, used: Mutex::default() };
-        network.remove_leftovers().await;
+        network.remove().await;
         let (bridge, host) = (bridge(pid), network.host());
         // Without an address of its own, a bridge changes it whenever a pod goes, and the others lose the API server for a minute.
         shell(&format!("ip link add {bridge} address 02:00:00:00:00:01 type bridge && ip addr add {host}/24 dev {bridge} && ip link set {bridge} up"))
@@ -81,23 +81,17 @@ impl Network {
         self.used.lock().retain(|used| Some(*used) != number);
     }
 
+    /// Removes the namespaces and the bridge of this process, and of processes that were killed. It also runs before a
+    /// network is made, because a pod of the one before may have joined while that was being removed.
     pub(super) async fn remove(&self) {
-        let pid = std::process::id();
-        let used = self.used.lock().clone();
-        for number in used {
-            self.leave(&format!("podlet-{pid}-{number}")).await;
-        }
-        let _ = shell(&format!("ip link del {}", bridge(pid))).await; // what is left goes with the next start
-    }
-
-    /// Of processes that were killed.
-    async fn remove_leftovers(&self) {
-        let _ = shell(
-            "for name in $(ip netns list | grep -o '^podlet-[0-9]*-[0-9]*'); do pid=${name#podlet-}; \
-             [ -d /proc/${pid%-*} ] || ip netns del $name; done; \
+        let own = std::process::id();
+        let _ = shell(&format!(
+            "is_left() {{ [ $1 = {own} ] || [ ! -d /proc/$1 ]; }}; \
+             for name in $(ip netns list | grep -o '^podlet-[0-9]*-[0-9]*'); do pid=${{name#podlet-}}; \
+             if is_left ${{pid%-*}}; then ip -n $name link del eth0 || true; ip netns del $name || true; fi; done; \
              for bridge in $(ip -o link show type bridge | grep -o 'podlet[0-9]*'); do \
-             [ -d /proc/${bridge#podlet} ] || ip link del $bridge; done",
-        )
+             if is_left ${{bridge#podlet}}; then ip link del $bridge || true; fi; done"
+        ))
         .await;
     }
 
