@@ -97,7 +97,7 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
                 draft.apply(serial, Event::NodeDraining, Reason::NodeDraining);
             }
             (NodeStatus::Dead, StateName::Allocated | StateName::Installing)
-                if machines.died_here(node.cloud.as_ref()) && !is_set_up_twice(draft, serial) =>
+                if machines.died_here(node.cloud.as_ref()) && !is_set_up_again(draft, serial) =>
             {
                 draft.apply(serial, Event::NodeGone { cause: EndCause::NodeDead }, Reason::NodeDead);
             }
@@ -106,10 +106,13 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
     }
 }
 
-/// A setup that a restart of the head has interrupted runs again, and itself stops the node that it had started.
-fn is_set_up_twice(draft: &Draft<'_>, serial: Serial) -> bool {
-    draft.instances[&serial].state().name() == StateName::Installing
-        && serial <= draft.memory.identity.session_since
+/// Has the machine been set up before, for an earlier record or an earlier head? Its setup then stops the node that the
+/// earlier one has started, so a dead node says nothing about the machine.
+fn is_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
+    let instance = &draft.instances[&serial];
+    let was_found = instance.launched_for().is_none() && draft.snapshot.policy.sets_up(instance.pool());
+    was_found
+        || instance.state().name() == StateName::Installing && serial <= draft.memory.identity.session_since
 }
 
 /// Is the record's own node gone, and must the machine stay for this new one?
