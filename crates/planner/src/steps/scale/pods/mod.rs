@@ -47,6 +47,9 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
             continue;
         }
         let decision = pods::decide(&question.problem);
+        if problem::end_void_replacements(draft, &question, &decision) {
+            continue;
+        }
         if !not_taken::notice(draft, cluster, &question, &decision) {
             not_taken::warn(draft, cluster);
             decided(draft, policy, &question, &decision, seen_at);

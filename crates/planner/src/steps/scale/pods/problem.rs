@@ -247,19 +247,28 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
     draft.memory.kube.drain_failed.retain(|node, at| nodes.contains(node) && now.since(*at) < wait);
-    // Nodes that make up a minimum, or whose pods have no place any more, will not be replaced after all.
-    let going = decision
-        .unneeded
-        .iter()
-        .chain(decision.kept.iter().filter(|(_, keep)| *keep == Keep::Leaving).map(|(n, _)| n));
-    let going: BTreeSet<NodeId> = going.filter_map(node_of).collect();
-    let is_starting = question.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
-    draft.memory.kube.replacing.retain(|one| is_starting || !one.old.is_disjoint(&going));
     let budgets = &question.problem.policy.budgets;
     draft.memory.kube.disruptions.retain(|drain| budgets.iter().any(|budget| budget.counts(drain, now)));
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());
     let all_seen = from == Turn::default() && next == Turn::default();
     draft.memory.kube.turn = (!all_seen).then_some(TakenTurn { at: now, from, next });
+}
+
+/// Ends replacements whose old nodes make up a minimum, or whose pods have no place any more. Returns whether there were any.
+pub(super) fn end_void_replacements(
+    draft: &mut Draft<'_>,
+    question: &Question<'_>,
+    decision: &Decision,
+) -> bool {
+    let problem = &question.problem;
+    let leaving = decision.kept.iter().filter(|(_, keep)| *keep == Keep::Leaving).map(|(n, _)| n);
+    let going = decision.unneeded.iter().chain(leaving).filter_map(|&n| problem.machines[n].node);
+    let going: BTreeSet<NodeId> = going.map(|node| problem.cluster.nodes[node].id.clone()).collect();
+    let is_starting = problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
+    let replacing = &mut draft.memory.kube.replacing;
+    let before = replacing.len();
+    replacing.retain(|one| is_starting || !one.old.is_disjoint(&going));
+    replacing.len() < before
 }
 
 /// Ends replacements whose old nodes are gone, whose new machines all failed, or that took too long.
