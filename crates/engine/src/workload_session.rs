@@ -332,6 +332,11 @@ impl WorkloadSession {
             instances,
             memory: self.memory.clone(),
         };
+        // A request from before that time may have been stored and yet answered with an error. Then the scheduler puts the
+        // workers back to use without another request.
+        if self.memory.target.as_ref().is_some_and(|target| target.accepted_at <= self.deaf_until) {
+            snapshot.memory.missed_requests(now);
+        }
         crate::joined::name_machines(&mut snapshot);
         snapshot
     }

@@ -68,7 +68,7 @@ impl TargetStatus<'_> {
         let is_retry = last.is_some_and(|last| !last.fewer && self.is_retry(&request, last));
         let silent = last.is_some_and(|last| self.fell_silent(&request, last.accepted_at, is_retry));
         // A larger number means that a query is about to start, on any worker that is free.
-        let grows = last.is_some_and(|last| request.amount > last.request.amount);
+        let grows = request.amount > last.map_or_else(|| self.inherited(), |last| last.request.amount);
         let surplus = self.workers() > request.keep.len().max(request.amount as usize);
         let fewer = !grows && (silent || surplus && !is_retry);
         let again = last.is_some_and(|last| last.request == request);
@@ -94,6 +94,14 @@ impl TargetStatus<'_> {
     /// How many workers are starting or running.
     fn workers(&self) -> usize {
         self.instances.iter().filter(|instance| stays(instance.state().name())).count()
+    }
+
+    /// How many workers an earlier store has launched. The scheduler may have read its size before any other was there.
+    fn inherited(&self) -> u32 {
+        let names = self.names();
+        let workers = self.instances.iter().filter(|instance| stays(instance.state().name()));
+        let inherited = workers.filter(|instance| self.memory.serial_of(names.of(instance)).is_none());
+        u32::try_from(inherited.count()).unwrap_or(u32::MAX)
     }
 
     /// Has a worker that is not to be kept stopped answering since then, or will it be taken away? Then it makes a

@@ -4,6 +4,7 @@
 use crate::draft::{Draft, Serial};
 use crate::memory::Memory;
 use crate::target_status::Names;
+use ostler_lifecycle::StateName;
 use ostler_model::{InstanceId, Millis, Timestamp};
 
 /// For so long after a request for fewer workers, those that it does not keep have no query.
@@ -55,6 +56,13 @@ impl Draft<'_> {
         let name = names.of(&self.instances[&serial]);
         self.memory.target.as_ref().is_some_and(|target| target.request.delete.contains(name))
             || self.memory.why_worker_stays(name, None, self.snapshot.now).is_none()
+    }
+
+    /// Has a request come since this worker's termination began, which does not give it up?
+    pub(crate) fn is_wanted_again(&self, serial: Serial) -> bool {
+        let (instance, Some(target)) = (&self.instances[&serial], &self.memory.target) else { return false };
+        let began = instance.history().iter().find(|entered| entered.state == StateName::Terminating);
+        began.is_some_and(|began| began.at < target.accepted_at) && !target.fewer && !self.is_released(serial)
     }
 
     /// May a query run on this worker, which has not answered or is to end since then?

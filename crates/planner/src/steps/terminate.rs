@@ -15,10 +15,11 @@ pub(crate) fn terminate(draft: &mut Draft<'_>) {
 }
 
 /// Puts machines back to work that their provider did not terminate. The evidence for that termination no longer holds
-/// if the node has work again, and a drained Kubernetes node would only stand empty.
+/// if the node has work again or the Polars scheduler wants its worker again, and a drained Kubernetes node would only
+/// stand empty.
 pub(crate) fn take_back(draft: &mut Draft<'_>) {
     let policy = &draft.snapshot.policy;
-    if policy.polars().is_some() || policy.shutdown.is_some() {
+    if policy.shutdown.is_some() {
         return;
     }
     let has_failed = |i: &Instance| {
@@ -28,6 +29,7 @@ pub(crate) fn take_back(draft: &mut Draft<'_>) {
         let (instance, members) = (&draft.instances[&old], draft.members());
         let runs = members.machine(instance).is_some_and(|machine| machine.phase == CloudPhase::Running);
         let is_of_use = |node: &&Node| match node.status {
+            status if policy.polars().is_some() => status.is_up() && draft.is_wanted_again(old),
             NodeStatus::Running => true,
             NodeStatus::Drained => draft.notices.cannot_end(instance),
             _ => false,
