@@ -115,6 +115,9 @@ pub(crate) fn needs_confirmation(
     if memory.serial_of(name).is_some() {
         return false;
     }
+    if IdParts::of(name).is_some_and(|name| Some(name.seed) == memory.identity.former_seed) {
+        return true;
+    }
     let mark = IdParts::of(name).and_then(|name| name.mark);
     let has_our_mark = mark.is_some() && mark == memory.mark.map(|mark| mark.to_string()).as_deref();
     ownership.reachable.contains(provider) && !ownership.needs_proof(provider, machine) && !has_our_mark

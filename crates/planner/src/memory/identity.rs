@@ -24,6 +24,9 @@ pub struct Identity {
     /// Ostler has moved on to what may be another cluster, and none of its machines has had a node there yet.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub awaits_a_node: bool,
+    /// The seed of the machines that were launched for the former cluster. A listing may have missed one that is still there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former_seed: Option<u32>,
     /// Records of machines that have no node, and that nothing ties to this cluster.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unconfirmed: BTreeSet<InstanceId>,

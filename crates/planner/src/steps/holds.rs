@@ -47,6 +47,7 @@ fn is_starting(record: &Instance) -> bool {
 fn leave_former_cluster(draft: &mut Draft<'_>) {
     let (snapshot, memory) = (draft.snapshot, &mut draft.memory);
     let place = snapshot.policy.ownership.vantage.as_ref().map(|one| (one.host.to_string(), &one.endpoint));
+    memory.identity.former_seed = Some(memory.seed as u32);
     memory.seed = fingerprint(&(memory.seed, &memory.session, place));
     let is_on_its_way = |one: &&Instance| {
         is_starting(one) || matches!(one.state().name(), StateName::Queued | StateName::Requested)
