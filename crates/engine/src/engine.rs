@@ -201,7 +201,7 @@ impl Engine {
                 return;
             }
         };
-        if session.gives_way(now, &self.listings, outputs) {
+        if session.gives_way(now, &plan, &self.listings, outputs) {
             return;
         }
         session.planned(now, snapshot.now, plan.is_quiet(&snapshot.memory));

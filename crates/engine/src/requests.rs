@@ -6,6 +6,7 @@ use crate::output::{Declined, Output};
 use crate::workload_session::{Stage, WorkloadSession};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use ostler_lifecycle::StateName;
 use ostler_model::Timestamp;
 use ostler_planner::{Listings, Plan, TargetStatus};
 
@@ -59,22 +60,34 @@ impl WorkloadSession {
         }
     }
 
-    /// Drops a finished plan if requests have arrived since it was begun, because it does not know them. This never
-    /// happens twice in a row, or a stream of requests would stop all planning.
+    /// Drops a finished plan if requests have arrived since it was begun, because it does not know them. This happens
+    /// twice in a row only to save a worker, or a stream of requests would stop all planning.
     pub(crate) fn gives_way(
         &mut self,
         now: Timestamp,
+        plan: &Plan,
         listings: &Listings,
         outputs: &mut Vec<Output>,
     ) -> bool {
         let before = core::mem::take(&mut self.gave_way);
-        if before || self.requests.is_empty() {
+        if self.requests.is_empty() || before && !self.may_end_a_kept_worker(plan) {
             return false;
         }
         self.answer(now, listings, outputs);
         self.gave_way = matches!(self.stage, Stage::Accepting(..));
         self.dirty |= self.gave_way;
         self.gave_way
+    }
+
+    /// Does the plan terminate a worker, while a waiting request keeps one that the last request did not?
+    fn may_end_a_kept_worker(&self, plan: &Plan) -> bool {
+        let kept = self.memory.target.as_ref().map(|target| &target.request.keep);
+        let keeps_more = |request: &Request| match &request.ask {
+            Ask::ScaleTo(new) => new.keep.iter().any(|name| kept.is_none_or(|kept| !kept.contains(name))),
+            Ask::Action(_) => false,
+        };
+        plan.changed.iter().any(|record| record.state().name() == StateName::Terminating)
+            && self.requests.iter().any(keeps_more)
     }
 
     /// The effect of the requests is on disk.
