@@ -154,6 +154,9 @@ impl Executor {
             EndCause::Reclaimed => {
                 (DrainCause::Reclaimed, "The provider will take the machine away.".to_owned())
             }
+            EndCause::Underused | EndCause::Consolidated => {
+                (DrainCause::Saving, format!("Ostler removes the node: {cause}."))
+            }
             other => (DrainCause::Preemption, format!("Ostler removes the node: {other}.")),
         };
         let request = DrainRequest { cause, message, deadline };

@@ -50,6 +50,7 @@ pub(crate) fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config
         batch_idle: duration(kind.batch.idle),
         batch_max: duration(kind.batch.max),
         rules: kube.drain,
+        expendable_below: kube.expendable_below,
         shadow: kube.shadow,
         ..Config::default()
     }

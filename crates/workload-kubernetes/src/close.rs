@@ -12,6 +12,8 @@ use tokio::sync::Mutex;
 
 /// Changes that happen together are seen together.
 const BREATH: Duration = Duration::from_millis(100);
+/// Each change of a node's taints makes the scheduler try pending pods again, so at most 20 are made in a second.
+const BETWEEN_CHANGES: Duration = Duration::from_millis(50);
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Only nodes of Ostler's own machines are touched, and none before the first plan.
@@ -50,17 +52,27 @@ impl Closer {
     /// Opens all nodes, for good.
     pub(crate) async fn leave(&self) {
         *self.has_left.lock().await = true;
-        self.reconcile().await;
+        for (node, taints) in self.differences(true) {
+            if let Err(error) = self.marks.close(&node, taints).await {
+                return tracing::warn!(%node, %error, "cannot open the node");
+            }
+        }
     }
 
-    /// Returns whether all changes went through.
+    /// Returns whether all changes went through. A new plan makes the remaining ones void.
     async fn reconcile(&self) -> bool {
-        let has_left = self.has_left.lock().await;
-        for (node, taints) in self.differences(*has_left) {
+        let plan = self.wanted.subscribe();
+        for (node, taints) in self.differences(false) {
+            let has_left = self.has_left.lock().await;
+            if *has_left || plan.has_changed().unwrap_or(false) {
+                break;
+            }
             if let Err(error) = self.marks.close(&node, taints).await {
                 tracing::warn!(%node, %error, "cannot close or open the node, trying again");
                 return false;
             }
+            drop(has_left);
+            tokio::time::sleep(BETWEEN_CHANGES).await;
         }
         true
     }

@@ -28,6 +28,8 @@ pub struct Config {
     pub outage: Duration,
     /// Which pods may be moved.
     pub rules: DrainRules,
+    /// Pods of a lower priority keep no node.
+    pub expendable_below: i32,
     /// Nothing is done by itself: nodes that are to be emptied are left to whoever marked them.
     pub shadow: bool,
 }
@@ -47,6 +49,7 @@ impl Default for Config {
             batch_max: Duration::from_secs(10),
             outage: Duration::from_secs(15),
             rules: DrainRules { let_jobs_finish: true, ..DrainRules::default() },
+            expendable_below: i32::MIN,
             shadow: false,
         }
     }

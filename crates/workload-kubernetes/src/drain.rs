@@ -15,8 +15,8 @@ use crate::cache::Cache;
 use crate::config::Config;
 use crate::error::explain;
 use crate::map::{
-    self, DRAIN_BEGAN, DRAIN_REASON, DRAIN_RECLAIMED, DRAIN_TAINT, EVICT_UNTIL, NO_LOAD_BALANCERS, OURS,
-    PodFacts,
+    self, DRAIN_BEGAN, DRAIN_REASON, DRAIN_RECLAIMED, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL,
+    NO_LOAD_BALANCERS, OURS, PodFacts,
 };
 use crate::now;
 use crate::object::{self, Object};
@@ -25,7 +25,8 @@ use kube::Client;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use ostler_kube_client::status;
 use ostler_model::kube::{
-    CLOSED_TAINTS, DrainRules, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, Pod,
+    CLOSED_TAINTS, DrainRules, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion,
+    Hindrance, Pod,
 };
 use ostler_model::{NodeId, Timestamp};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
@@ -74,7 +75,13 @@ impl Marks {
     }
 
     /// Taints it, unless it is.
-    async fn taint(&self, node: &NodeId, cause: &str, reason: &str) -> Result<Option<Object>, kube::Error> {
+    async fn taint(&self, node: &NodeId, request: &DrainRequest) -> Result<Option<Object>, kube::Error> {
+        let cause = match request.cause {
+            DrainCause::Idle { .. } => "idle",
+            DrainCause::Preemption | DrainCause::Saving => "preemption",
+            DrainCause::Reclaimed => DRAIN_RECLAIMED,
+        };
+        let (reason, saving) = (&request.message, (request.cause == DrainCause::Saving).then_some("true"));
         let end = (0..=REASON_MAX.min(reason.len())).rev().find(|&n| reason.is_char_boundary(n)).unwrap_or(0);
         let reason = &reason[..end];
         let change = |object: &Object| {
@@ -83,7 +90,8 @@ impl Marks {
             }
             let mut taints = taints(object);
             taints.push(json!({"key": DRAIN_TAINT, "value": cause, "effect": "NoSchedule"}));
-            let marks = json!({ EVICT_UNTIL: null, DRAIN_BEGAN: null, DRAIN_REASON: reason });
+            let marks =
+                json!({ EVICT_UNTIL: null, DRAIN_BEGAN: null, DRAIN_REASON: reason, DRAIN_SAVING: saving });
             Some(json!({"metadata": {"annotations": marks}, "spec": {"taints": taints}}))
         };
         self.edit(node, change).await
@@ -130,7 +138,7 @@ impl Marks {
     /// Takes all marks of a drain away.
     pub(crate) async fn clear(&self, node: &NodeId) -> Result<(), kube::Error> {
         let change = |object: &Object| {
-            let marks = [EVICT_UNTIL, DRAIN_BEGAN, DRAIN_REASON];
+            let marks = [EVICT_UNTIL, DRAIN_BEGAN, DRAIN_REASON, DRAIN_SAVING];
             let marked = marks.iter().any(|mark| annotation(object, mark).is_some());
             let unbalanced = label(object, NO_LOAD_BALANCERS) == Some(OURS);
             if !marked && !unbalanced && !is_tainted(object) {
@@ -184,7 +192,7 @@ pub(crate) struct Drains {
     marks: Marks,
     pods: Api<Object>,
     cache: Arc<Cache>,
-    rules: DrainRules,
+    rules: Rules,
     settle: Duration,
     timeout: Duration,
 }
@@ -195,7 +203,7 @@ impl Drains {
             pods: Api::all_with(client.clone(), &object::PODS.resource()),
             marks: Marks::new(client),
             cache,
-            rules: config.rules,
+            rules: Rules::of(config),
             settle: config.settle,
             timeout: config.drain_timeout,
         }
@@ -208,12 +216,7 @@ impl Drains {
         request: &DrainRequest,
     ) -> Result<DrainAnswer, WorkloadError> {
         let failed = |error: kube::Error| explain(&format!("taint node {node}"), &error);
-        let cause = match request.cause {
-            DrainCause::Idle { .. } => "idle",
-            DrainCause::Preemption => "preemption",
-            DrainCause::Reclaimed => DRAIN_RECLAIMED,
-        };
-        let Some(before) = self.marks.taint(node, cause, &request.message).await.map_err(failed)? else {
+        let Some(before) = self.marks.taint(node, request).await.map_err(failed)? else {
             return Ok(DrainAnswer::Accepted);
         };
         if is_tainted(&before) && annotation(&before, EVICT_UNTIL).is_some() {
@@ -265,18 +268,39 @@ impl Drains {
             let (namespace, name) = object.key();
             let pod = match map::pod(object.value, self.cache.release()) {
                 Ok(None) => continue,
-                Ok(Some(pod)) => plain(&pod),
+                Ok(Some(pod)) => pod,
                 Err(why) => return Ok(Some(format!("pod {namespace}/{name} cannot be read: {why}"))),
             };
             let idle = matches!(cause, DrainCause::Idle { .. });
-            if idle && pod.is_movable() {
+            if idle && plain(&pod).is_movable() {
                 return Ok(Some(format!("pod {namespace}/{name} was placed on it")));
             }
-            if let Some(hindrance) = pod.hindrance(&self.rules, at) {
+            if let Some(hindrance) = self.rules.blocker(&pod, at) {
                 return Ok(Some(format!("pod {namespace}/{name} cannot be evicted: {hindrance}")));
             }
         }
         Ok(None)
+    }
+}
+
+/// Which pods may be evicted.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Rules {
+    pub(crate) drain: DrainRules,
+    expendable_below: i32,
+}
+
+impl Rules {
+    pub(crate) const fn of(config: &Config) -> Self {
+        Self { drain: config.rules, expendable_below: config.expendable_below }
+    }
+
+    pub(crate) fn is_expendable(&self, pod: &PodFacts) -> bool {
+        pod.spec.priority < self.expendable_below
+    }
+
+    pub(crate) fn blocker(&self, pod: &PodFacts, at: Timestamp) -> Option<Hindrance> {
+        plain(pod).hindrance(&self.drain.for_priority(pod.spec.priority, self.expendable_below), at)
     }
 }
 

@@ -6,19 +6,22 @@
 //! to work and an event says why. What belongs to the node (mirror pods, DaemonSets) stays, except for pods of DaemonSets that are
 //! annotated to be evicted: they go last.
 //!
+//! A drain that only saves money leaves each app a ready replica, and its time begins anew with each eviction.
+//!
 //! A machine that will be taken away does not go back to work: pods that may not be moved run there to the end. The others are
 //! evicted together, because there may be time for only one grace period.
 
 use crate::cache::{Cache, DrainFacts};
-use crate::drain::{Marks, plain};
+use crate::config::Config;
+use crate::drain::{Marks, Rules, plain};
 use crate::map::PodFacts;
 use crate::now;
 use crate::publish::{Events, Line, On};
+use crate::replicas::Replicas;
 use k8s_openapi::api::core::v1 as core;
 use kube::Client;
 use kube::api::Api;
 use ostler_kube_client::{evict, reason, status};
-use ostler_model::kube::DrainRules;
 use ostler_model::{Millis, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,6 +54,7 @@ const SPARE: Millis = Millis::secs(5);
 #[derive(Debug)]
 struct Try {
     under_way: bool,
+    is_accepted: bool,
     next: Instant,
     refusals: u32,
     why: Option<String>,
@@ -58,7 +62,7 @@ struct Try {
 
 /// What came of a call.
 enum Done {
-    Evicted { uid: Arc<str>, result: Result<(), kube::Error> },
+    Evicted { uid: Arc<str>, node: Option<NodeId>, result: Result<(), kube::Error> },
     GaveBack { node: NodeId, result: Result<(), kube::Error> },
 }
 
@@ -67,17 +71,31 @@ struct Evictor {
     cache: Arc<Cache>,
     marks: Marks,
     events: Events,
-    rules: DrainRules,
+    rules: Rules,
+    timeout: Duration,
+    replicas: Replicas,
+    /// When a pod of each node was last evicted.
+    progress: BTreeMap<NodeId, Instant>,
     tries: BTreeMap<Arc<str>, Try>,
     given_back: BTreeMap<NodeId, Instant>,
     calls: JoinSet<Done>,
 }
 
 /// Runs until it is dropped.
-pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, rules: DrainRules) {
-    let marks = Marks::new(client.clone());
-    let (tries, given_back, calls) = (BTreeMap::new(), BTreeMap::new(), JoinSet::new());
-    let mut evictor = Evictor { client, cache, marks, events, rules, tries, given_back, calls };
+pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, config: Config) {
+    let mut evictor = Evictor {
+        marks: Marks::new(client.clone()),
+        client,
+        cache,
+        events,
+        rules: Rules::of(&config),
+        timeout: config.drain_timeout,
+        replicas: Replicas::default(),
+        progress: BTreeMap::new(),
+        tries: BTreeMap::new(),
+        given_back: BTreeMap::new(),
+        calls: JoinSet::new(),
+    };
     loop {
         let busy = evictor.tick();
         let pause = if busy { TICK } else { Duration::from_secs(60) };
@@ -110,20 +128,33 @@ impl Evictor {
         let there: BTreeSet<&Arc<str>> =
             drains.iter().flat_map(|drain| &drain.pods).map(|pod| &pod.uid).collect();
         self.tries.retain(|uid, _| there.contains(uid));
+        self.progress.retain(|node, _| drains.iter().any(|drain| drain.node.node.id == *node));
+        self.replicas.observe(&self.cache.apps(&drains), |pod| {
+            self.tries.get(&pod.uid).is_some_and(Try::may_be_accepted)
+        });
         let mut due = Vec::new();
         for drain in &drains {
             match self.verdict(drain, now()) {
                 Some(why) => self.give_back(&drain.node.node.id, &why),
                 None if drain.node.reclaimed => self.due(drain).into_iter().for_each(|pod| self.evict(pod)),
-                None => due.extend(self.due(drain)),
+                None => due.extend(self.due(drain).into_iter().map(|pod| (pod, drain.node.saving))),
             }
         }
-        due.sort_by_cached_key(|pod| pod.spec.eviction_order());
-        let last = due.get(due.len() / ROUNDS).map(|pod| pod.spec.eviction_order());
-        due.into_iter()
-            .take_while(|pod| Some(pod.spec.eviction_order()) <= last)
-            .for_each(|pod| self.evict(pod));
+        due.retain(|&(pod, is_saving)| !(is_saving && self.waits_for_a_replica(pod)));
+        due.sort_by_cached_key(|(pod, _)| pod.spec.eviction_order());
+        let last = due.get(due.len() / ROUNDS).map(|(pod, _)| pod.spec.eviction_order());
+        for (pod, is_saving) in due.into_iter().take_while(|(pod, _)| Some(pod.spec.eviction_order()) <= last)
+        {
+            // The evictions of this round count too.
+            if !(is_saving && self.waits_for_a_replica(pod)) {
+                self.evict(pod);
+            }
+        }
         !drains.is_empty() || !self.calls.is_empty()
+    }
+
+    fn waits_for_a_replica(&self, pod: &PodFacts) -> bool {
+        !self.rules.is_expendable(pod) && self.replicas.is_last(pod)
     }
 
     /// Keeps only the pods that must leave before anything else happens to the node.
@@ -131,7 +162,7 @@ impl Evictor {
         let (at, rules, node) = (now(), rules(self.rules, drain), &drain.node);
         // On a node whose kubelet may be gone, nobody ends what was to be gone by now.
         let gone = |pod: &PodFacts| node.silent && pod.gone_by.is_some_and(|until| until < at);
-        let stays = |pod: &PodFacts| node.reclaimed && plain(pod).hindrance(&rules, at).is_some();
+        let stays = |pod: &PodFacts| node.reclaimed && rules.blocker(pod, at).is_some();
         let last =
             |pod: &&Arc<PodFacts>| node.drain_began.is_some_and(|began| pod.stops_first(began)) && !gone(pod);
         let mut daemons: Vec<_> = drain.pods.iter().filter(last).cloned().collect();
@@ -156,12 +187,25 @@ impl Evictor {
         }
         let name = |pod: &PodFacts| format!("{}/{}", pod.spec.namespace, pod.name);
         for pod in &drain.pods {
-            if let Some(hindrance) = plain(pod).hindrance(&rules(self.rules, drain), at) {
+            if let Some(hindrance) = rules(self.rules, drain).blocker(pod, at) {
                 return Some(format!("pod {} cannot be evicted: {hindrance}", name(pod)));
             }
         }
-        if drain.node.evict_until.is_none_or(|until| at < until) {
+        let progress = self.progress.get(&drain.node.node.id).filter(|_| drain.node.saving);
+        if drain.node.evict_until.is_none_or(|until| at < until)
+            || progress.is_some_and(|last| last.elapsed() < self.timeout)
+        {
             return None;
+        }
+        if let Some(pod) = drain
+            .pods
+            .iter()
+            .find(|pod| drain.node.saving && pod.gone_by.is_none() && self.waits_for_a_replica(pod))
+        {
+            return Some(format!(
+                "pod {} is the last ready replica, and no other became ready in time",
+                name(pod)
+            ));
         }
         let refused = |pod: &&Arc<PodFacts>| self.tries.get(&pod.uid).and_then(|t| t.why.clone());
         let worst = drain.pods.iter().find_map(|pod| Some((pod, refused(&pod)?)));
@@ -197,31 +241,36 @@ impl Evictor {
     }
 
     fn evict(&mut self, pod: &PodFacts) {
-        let new = || Try { under_way: false, next: Instant::now(), refusals: 0, why: None };
+        let new =
+            || Try { under_way: false, is_accepted: false, next: Instant::now(), refusals: 0, why: None };
         let state = self.tries.entry(pod.uid.clone()).or_insert_with(new);
         if state.under_way || self.calls.len() >= CALLS_AT_ONCE {
             return;
         }
+        if !state.may_be_accepted() {
+            self.replicas.lose(pod);
+        }
         state.under_way = true;
         let pods: Api<core::Pod> = Api::namespaced(self.client.clone(), &pod.spec.namespace);
-        let (name, uid) = (pod.name.clone(), pod.uid.clone());
+        let (name, uid, node) = (pod.name.clone(), pod.uid.clone(), pod.node.clone());
         self.calls.spawn(async move {
             let result = evict(&pods, &name, &uid).await;
-            Done::Evicted { uid, result }
+            Done::Evicted { uid, node, result }
         });
     }
 
     fn note(&mut self, done: Done) {
         match done {
-            Done::Evicted { uid, result } => {
+            Done::Evicted { uid, node, result } => {
                 match result.as_ref().map_err(status) {
                     Ok(()) => self.cache.counts().pods.evicted += 1,
                     // No answer, or the pod was already gone.
                     Err(None | Some(404 | 409)) => {}
                     Err(Some(_)) => self.cache.counts().pods.evictions_refused += 1,
                 }
+                self.progress.extend(node.filter(|_| result.is_ok()).map(|node| (node, Instant::now())));
                 let Some(state) = self.tries.get_mut(&uid) else { return };
-                state.under_way = false;
+                (state.under_way, state.is_accepted) = (false, result.is_ok());
                 match result {
                     Ok(()) => (state.next, state.why) = (Instant::now() + ACCEPTED, None),
                     Err(error) => state.refused(&error),
@@ -237,11 +286,16 @@ impl Evictor {
 }
 
 /// Local storage is lost with the machine in any case.
-fn rules(rules: DrainRules, drain: &DrainFacts) -> DrainRules {
-    DrainRules { evict_local_storage: rules.evict_local_storage || drain.node.reclaimed, ..rules }
+fn rules(mut rules: Rules, drain: &DrainFacts) -> Rules {
+    rules.drain.evict_local_storage |= drain.node.reclaimed;
+    rules
 }
 
 impl Try {
+    const fn may_be_accepted(&self) -> bool {
+        self.under_way || self.is_accepted
+    }
+
     fn refused(&mut self, error: &kube::Error) {
         let told = retry_after(error);
         let grown = RETRY_MIN.saturating_mul(1 << self.refusals.min(4)).min(RETRY_MAX);

@@ -55,7 +55,7 @@ impl KubernetesWorkload {
             (!config.shadow).then(|| Arc::new(Closer::new(Marks::new(client.clone()), cache.clone())));
         if let Some(closer) = &closer {
             tasks.spawn(closer.clone().run());
-            tasks.spawn(evict::run(client.clone(), cache.clone(), publisher.events(), config.rules));
+            tasks.spawn(evict::run(client.clone(), cache.clone(), publisher.events(), config.clone()));
         }
         let drains = Drains::new(client.clone(), cache.clone(), &config);
         let looks = Looks::new(config.farewell);

@@ -19,6 +19,7 @@ pub mod map;
 mod object;
 mod permissions;
 mod publish;
+mod replicas;
 mod requests;
 mod watch;
 

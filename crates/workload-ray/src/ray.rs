@@ -184,7 +184,7 @@ fn drain_request(node: &NodeId, request: &DrainRequest) -> Result<DrainNodeReque
         || permanent("ray.node_id", format!("{node} is not the id of a Ray node: it is not hex"));
     let reason = match request.cause {
         DrainCause::Idle { .. } => DrainNodeReason::IdleTermination,
-        DrainCause::Preemption | DrainCause::Reclaimed => DrainNodeReason::Preemption,
+        DrainCause::Preemption | DrainCause::Saving | DrainCause::Reclaimed => DrainNodeReason::Preemption,
     };
     Ok(DrainNodeRequest {
         node_id: unhex(node.as_str()).filter(|bytes| !bytes.is_empty()).ok_or_else(unreadable)?,

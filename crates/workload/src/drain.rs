@@ -23,6 +23,9 @@ pub enum DrainCause {
     },
     /// It must go whether or not it is in use (bounds, an outdated configuration, a request).
     Preemption,
+    /// It goes to save money. So the last ready replica of an app waits for another one, and the time to the deadline
+    /// begins anew with each pod that is moved.
+    Saving,
     /// Its machine will be taken away, whatever is on it. Everything that can be moved is moved.
     Reclaimed,
 }

@@ -6,6 +6,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_model::{Millis, NodeId, NodeStatus};
 use ostler_workload::{DrainAnswer, DrainCause, Workload};
+use ostler_workload_kubernetes::{Config, KubernetesWorkload};
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -121,6 +122,52 @@ async fn pods_leave_in_waves_within_their_budget_and_land_elsewhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn saving_money_leaves_an_app_a_ready_replica_and_an_expendable_pod_keeps_no_node() {
+    let world = World::shared().await;
+    world.node_with("save-1", json!({"save": "yes"}), json!([])).await;
+    world.replicas_anywhere("save", 3, json!({}), json!({"save": "yes"})).await;
+    world.make_one(json!({"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "save-low"}, "value": -100})).await;
+    let spec = json!({"nodeName": "save-1", "priorityClassName": "save-low", "containers": [{"name": "c", "image": "none"}]});
+    let metadata = json!({"name": "save-bare", "namespace": "default"});
+    world.make_one(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})).await;
+    let running = async |wanted: usize| {
+        let pods = world.pods("save").await;
+        let runs = |pod: &&Pod| {
+            pod.metadata.deletion_timestamp.is_none()
+                && pod.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Running")
+        };
+        let count = pods.iter().filter(runs).count();
+        if count == wanted { Ok(()) } else { Err(count.to_string()) }
+    };
+    world.seen("three replicas run", async || running(3).await).await;
+    let config = Config { expendable_below: -10, drain_timeout: Duration::from_secs(8), ..world.config() };
+    let workload = KubernetesWorkload::start(config).expect("it starts");
+    world.status_is(&workload, "save-1", NodeStatus::Running).await;
+
+    // The evicted replicas have no other node, so none of them becomes ready.
+    let before = world.pods("save").await;
+    assert_eq!(drain(&workload, "save-1", DrainCause::Saving).await, DrainAnswer::Accepted);
+    world
+        .seen("the drain gives up", async || {
+            let events = world.events("save-1").await;
+            let says_why = events.iter().any(|event| event.contains("is the last ready replica"));
+            if says_why { Ok(()) } else { Err(format!("{events:?}")) }
+        })
+        .await;
+    let is_original = |pod: &&Pod| before.iter().any(|one| one.metadata.uid == pod.metadata.uid);
+    assert_eq!(world.pods("save").await.iter().filter(is_original).count(), 1);
+
+    world.seen("three replicas run again", async || running(3).await).await;
+    world.node_with("save-2", json!({"save": "yes"}), json!([])).await;
+    drop(workload);
+    let workload = world.workload();
+    world.status_is(&workload, "save-1", NodeStatus::Running).await;
+    assert_eq!(drain(&workload, "save-1", DrainCause::Saving).await, DrainAnswer::Accepted);
+    world.status_is(&workload, "save-1", NodeStatus::Drained).await;
+    world.clean(&["save-1", "save-2"], &["save"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_budget_that_allows_nothing_gives_the_node_back_in_time_and_says_so() {
     let world = World::shared().await;
     world.node_with("stuck-1", json!({}), json!([{"key": "foreign", "effect": "NoSchedule"}])).await;
@@ -217,7 +264,7 @@ struct KubernetesSlow(ostler_workload_kubernetes::KubernetesWorkload);
 
 impl KubernetesSlow {
     fn start(world: &World) -> Self {
-        let config = ostler_workload_kubernetes::Config { settle: Duration::from_secs(3), ..world.config() };
+        let config = Config { settle: Duration::from_secs(3), ..world.config() };
         Self(ostler_workload_kubernetes::KubernetesWorkload::start(config).expect("it starts"))
     }
 }

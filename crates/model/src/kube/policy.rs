@@ -135,6 +135,17 @@ pub struct DrainRules {
     pub let_jobs_finish: bool,
 }
 
+impl DrainRules {
+    /// The rules for a pod of this priority. An expendable one keeps its node only if an annotation says so.
+    pub const fn for_priority(self, priority: i32, expendable_below: i32) -> Self {
+        if priority < expendable_below {
+            Self { evict_local_storage: true, evict_uncontrolled: true, let_jobs_finish: false }
+        } else {
+            self
+        }
+    }
+}
+
 /// Why a pod is not evicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -7,6 +7,8 @@ pub const DRAIN_RECLAIMED: &str = "reclaimed";
 /// The go-mark: pods are evicted from the node until this time (RFC 3339). Without it, a drain is still
 /// being checked.
 pub const EVICT_UNTIL: &str = "ostler.dev/evict-until";
+/// The drain only saves money, so it leaves each app a ready replica, and goes on for as long as it makes progress.
+pub const DRAIN_SAVING: &str = "ostler.dev/drain-saving";
 /// When pods began to be evicted (RFC 3339).
 pub const DRAIN_BEGAN: &str = "ostler.dev/drain-began";
 /// Cloud load balancers send no traffic to a node with this label, whatever its value.

@@ -2,7 +2,7 @@
 
 use super::affinity::effect;
 use super::names::{
-    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_RECLAIMED, DRAIN_TAINT, EVICT_UNTIL, REMOVED_BY_OTHERS,
+    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_RECLAIMED, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL, REMOVED_BY_OTHERS,
     SCALE_DOWN_DISABLED, STARTUP_PREFIXES, STARTUP_TAINTS,
 };
 use super::quantity::{amounts, counted};
@@ -45,6 +45,8 @@ pub struct NodeFacts {
     pub drain_began: Option<Timestamp>,
     /// It is drained because its machine will be taken away.
     pub reclaimed: bool,
+    /// It is drained only to save money.
+    pub saving: bool,
     /// Which of the taints of a closed node it has. They are not among those of `node`.
     pub closed: Vec<&'static str>,
     /// What `ostler handover` asks, until it is answered.
@@ -74,6 +76,7 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     let starting = taints.iter().any(is_of_start);
     let address = status.addresses.into_iter().flatten().find(|address| address.type_ == "InternalIP");
     let mark = |name| annotation(&metadata, &[name]).and_then(moment).filter(|_| draining);
+    let saving = draining && annotation(&metadata, &[DRAIN_SAVING]).is_some();
     let (evict_until, drain_began) = (mark(EVICT_UNTIL), mark(DRAIN_BEGAN));
     let node = KubeNode {
         id: NodeId::new(name),
@@ -97,6 +100,7 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
         evict_until,
         drain_began,
         reclaimed,
+        saving,
         closed,
         pool,
         silent,

@@ -44,6 +44,8 @@ pub struct PodFacts {
     pub created_at: Timestamp,
     /// It is being deleted, and was to be gone by then.
     pub gone_by: Option<Timestamp>,
+    /// Its condition `Ready` is true.
+    pub is_ready: bool,
     /// It waits, and not for want of room.
     pub waits: Option<Arc<str>>,
     /// It brings no node before this.
@@ -82,6 +84,8 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
     let delay = annotation(&metadata, SCALE_UP_DELAY).and_then(duration);
     let claims = claims(&spec, &name);
     let owner = owner(&metadata, node.as_ref());
+    let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
     let facts = PodFacts {
         uid: metadata.uid.as_deref().unwrap_or_default().into(),
         devices: device_claims(&spec, status.as_ref()),
@@ -91,6 +95,7 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
             && owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet"),
         owner: owner.map(Arc::new),
         eviction: eviction(&metadata, &spec, started.unwrap_or(created_at)),
+        is_ready,
         gone_by: time(metadata.deletion_timestamp.as_ref()),
         not_before: delay.filter(|_| node.is_none()).map(|delay| created_at + delay),
         nominated: nominated.filter(|_| node.is_none()),
