@@ -59,6 +59,7 @@ fn instance(n: u64) -> InstanceReport {
         kept: None,
         reason: None,
         closed: None,
+        waste: None,
         goes_at: None,
     }
 }

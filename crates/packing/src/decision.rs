@@ -16,7 +16,7 @@ pub struct Launch {
 }
 
 /// A machine to end.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Removal {
     pub machine: MachineIx,
     pub cause: EndCause,

@@ -21,7 +21,7 @@ use ostler_model::{
     CloudId, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId, Timestamp,
 };
 use ostler_packing::fleet::Stage;
-use ostler_packing::pods::problem::Closed;
+use ostler_packing::pods::problem::{Closed, Waste};
 use ostler_packing::ray::problem::Keep;
 
 /// The serial number of a record. Loops over records run in this order, oldest first, whatever the order of the
@@ -44,6 +44,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) notices: Notices<'a>,
     /// Something on machines that are on their way out has no place elsewhere.
     pub(crate) displaced: bool,
+    /// Launches that are of no use until a pool that was refused has given a machine.
+    pub(crate) behind_a_probe: BTreeSet<Serial>,
     /// Nodes with a status that we do not know.
     pub(crate) odd: BTreeSet<NodeId>,
     changed: BTreeSet<Serial>,
@@ -60,6 +62,7 @@ pub(crate) struct Explained {
     pub(crate) kept: Option<Keep>,
     pub(crate) reason: Option<Box<Reason>>,
     pub(crate) closed: Option<Closed>,
+    pub(crate) waste: Option<Waste>,
 }
 
 impl<'a> Draft<'a> {
@@ -77,6 +80,7 @@ impl<'a> Draft<'a> {
             written_off: BTreeSet::new(),
             notices: Notices::of(&snapshot.listings, &snapshot.policy),
             displaced: false,
+            behind_a_probe: BTreeSet::new(),
             odd: BTreeSet::new(),
             changed: BTreeSet::new(),
             forgotten: Vec::new(),
@@ -189,6 +193,10 @@ impl<'a> Draft<'a> {
 
     pub(crate) fn close(&mut self, serial: Serial, why: Closed) {
         self.explained.entry(serial).or_default().closed = Some(why);
+    }
+
+    pub(crate) fn wastes(&mut self, serial: Serial, waste: Waste) {
+        self.explained.entry(serial).or_default().waste = Some(waste);
     }
 
     /// Is it a launch that waits until others are terminated?

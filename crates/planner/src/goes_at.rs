@@ -29,14 +29,7 @@ impl<'a> GoesAt<'a> {
         match (why.kept, why.reason.as_deref()) {
             _ if self.memory.overrides.paused => None,
             (_, Some(Reason::Protected)) => None,
-            (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => {
-                let (since, is_empty) =
-                    (*self.memory.kube.unneeded_since.get(node)?, self.idle().contains_key(node));
-                let steady =
-                    self.memory.kube.consolidation.filter(|_| !is_empty).map_or(since, |last| last.since);
-                let policy = self.snapshot.policy.kubernetes()?;
-                Some(since.min(steady) + policy.unneeded_for(instance.pool(), is_empty))
-            }
+            (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => Some(why.waste?.until),
             (Some(Keep::NotIdleLongEnough), _) => {
                 let (_, seen_at) = self.snapshot.seen()?;
                 let pool = self.snapshot.pools.iter().find(|pool| pool.id == *instance.pool());

@@ -35,7 +35,7 @@ pub use memory::{
     Identity, Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory,
     RefusedRequest, Replacing, Smaller, TakenTurn, Timers,
 };
-pub use ostler_packing::pods::problem::Keep as NodeStays;
+pub use ostler_packing::pods::problem::{Keep as NodeStays, Waste};
 pub use ownership::UnownedMachine;
 pub use plan::{Note, Plan, Severity, Step, Subject, plan};
 pub use reason::{HoldReason, REASONS, Reason, ReasonDoc, Vocabulary};

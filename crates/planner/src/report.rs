@@ -19,6 +19,7 @@ use ostler_model::{
     Timestamp,
 };
 use ostler_packing::decision::Unfit;
+use ostler_packing::pods::problem::Waste;
 use ostler_packing::polars::Answer;
 use ostler_packing::ray::problem::{Fault, Keep};
 use serde::{Deserialize, Serialize};
@@ -185,6 +186,9 @@ pub struct InstanceReport {
     /// Why its node is closed: the scheduler places a pod there only if no open node has room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<Reason>,
+    /// What its node costs for nothing, if it is unneeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waste: Option<Waste>,
 }
 
 /// Demand that fits nowhere.
@@ -264,10 +268,11 @@ impl Report {
             }
             let why = explained.get_mut(serial).map(core::mem::take).unwrap_or_default();
             let goes_at = goes_at.of(instance, &why);
-            let Explained { kept, reason, closed } = why;
+            let Explained { kept, reason, closed, waste } = why;
             let ending = instance.state().end_cause().map(|cause| Reason::Removed { cause });
             self.instances.push(InstanceReport {
                 kept: if ending.is_some() { None } else { kept },
+                waste: waste.filter(|_| ending.is_none()),
                 closed: closed.filter(|_| ending.is_none()).map(|why| Reason::NodeClosed { why }),
                 reason: reason.map(|reason| *reason).or(ending),
                 goes_at,
@@ -313,5 +318,6 @@ fn describe(instance: &Instance) -> InstanceReport {
         reason: None,
         goes_at: None,
         closed: None,
+        waste: None,
     }
 }

@@ -257,6 +257,7 @@ const fn drain_cause(cause: EndCause) -> DrainCause {
     match cause {
         EndCause::Idle => DrainCause::Idle { unused: Millis(0) },
         EndCause::Reclaimed => DrainCause::Reclaimed,
+        EndCause::Underused | EndCause::Consolidated => DrainCause::Saving,
         _ => DrainCause::Preemption,
     }
 }

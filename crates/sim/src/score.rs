@@ -1,6 +1,7 @@
 //! What a scenario came to, in numbers.
 
 use crate::cluster::{AnyCluster, Progress, Request};
+use crate::kube::Spending;
 use crate::world::{START, World};
 use ostler_model::{Millis, Price};
 use serde::Serialize;
@@ -33,6 +34,9 @@ pub struct Score {
     /// can reach it. `None` unless all workloads are Kubernetes clusters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub floor: Option<Price>,
+    /// Where the money went. `None` unless all workloads are Kubernetes clusters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spending: Option<Spending<Price>>,
     /// Pods that Ostler evicted.
     pub evictions: u64,
     /// How much of the machines was in use, in percent; zero unless [`World::measure_use`] is set.
@@ -58,6 +62,7 @@ impl Score {
         let waiting = requests.iter().filter(|request| request.progress == Progress::Waiting).count() as u64;
         let clusters = || sites().filter_map(|site| site.cluster.kube());
         let spent = |price_ms: u128| Price(u64::try_from(price_ms / HOUR).unwrap_or(u64::MAX));
+        let (is_kubernetes, spending) = (clusters().count() == world.sites.len(), world.tally.spending_ms);
         Self {
             simulated: world.now.since(START),
             served: requests.len() as u64 - waiting,
@@ -75,7 +80,8 @@ impl Score {
             machines: world.tally.machines,
             machine_seconds: world.tally.machine_ms / 1000,
             cost: spent(world.tally.cost_ms),
-            floor: (clusters().count() == world.sites.len()).then(|| spent(world.tally.floor_ms)),
+            floor: is_kubernetes.then(|| spent(world.tally.floor_ms)),
+            spending: is_kubernetes.then(|| spending.with(spending, |part, _| spent(part))),
             evictions: clusters().map(|cluster| cluster.evictions as u64).sum(),
             utilization: world.tally.used / world.tally.machine_ms.max(1) / 10,
             failures_by_us: failures(true),
@@ -116,6 +122,9 @@ impl fmt::Display for Score {
             if !floor.is_zero() {
                 let times = self.cost.0 as f64 / floor.0 as f64;
                 writeln!(f, "floor      {}, which the machines cost {times:.2} times", rounded(floor))?;
+            }
+            if let Some(spending) = self.spending.filter(|_| !self.cost.is_zero()) {
+                writeln!(f, "spent on   {spending}")?;
             }
             writeln!(f, "evictions  {}", self.evictions)?;
         }

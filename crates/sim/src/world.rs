@@ -2,7 +2,7 @@
 //! configuration. Nothing in here knows how Ostler decides.
 
 use crate::cluster::AnyCluster;
-use crate::kube::VirtualKube;
+use crate::kube::{Spending, VirtualKube};
 use crate::mistakes::Mistakes;
 use crate::store::Stores;
 use ostler_config::scenario::{Habits, Scenario};
@@ -92,6 +92,8 @@ pub struct Tally {
     pub cost_ms: u128,
     /// The floor of the Kubernetes clusters, in the same unit.
     pub floor_ms: u128,
+    /// Where the money for them went, in the same unit.
+    pub spending_ms: Spending<u128>,
     /// Machines that were made.
     pub machines: u64,
     /// Thousandths of machines that were in use, times milliseconds.
@@ -200,6 +202,10 @@ impl World {
                 self.tally.cost_ms += u128::from(site.price.0) * u128::from(span);
                 let floor = site.cluster.kube().map_or(Price::ZERO, VirtualKube::floor);
                 self.tally.floor_ms += u128::from(floor.0) * u128::from(span);
+                if let Some(spending) = site.cluster.kube().map(|cluster| cluster.spending(site.price)) {
+                    let add = |sum: u128, price: u64| sum + u128::from(price) * u128::from(span);
+                    self.tally.spending_ms = self.tally.spending_ms.with(spending, add);
+                }
                 self.tally.used += span * site.in_use;
             }
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ostler_model::kube::{HOSTNAME, KubePolicy};
 use ostler_model::{Millis, Timestamp};
 use ostler_packing::pods::decide;
-use ostler_packing::pods::problem::{Decision, Machine, Place, Problem, Turn, WORK};
+use ostler_packing::pods::problem::{Decision, Machine, Place, Problem, Turn};
 
 use super::load::Scenario;
 use super::{Plan, cpu_time};
@@ -48,6 +48,7 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
     let mut policy = KubePolicy {
         scale_down: scenario.shrinks,
         unneeded: Millis(0),
+        empty: None,
         delay_after_add: Millis(0),
         ..KubePolicy::default()
     };
@@ -58,22 +59,10 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
     let mut decisions = 0;
     let mut turn = Turn::default();
     loop {
+        let (cluster, pools) = (&course.scenario.cluster, course.scenario.pools.clone());
         let problem = Problem {
-            now: Timestamp(1_000_000),
-            cluster: &course.scenario.cluster,
-            policy: &policy,
-            pools: course.scenario.pools.clone(),
-            machines: course.machines.clone(),
-            max_machines: None,
-            allowances: Vec::new(),
-            quiet_until: None,
-            moves: Default::default(),
-            stalled: false,
-            steady_since: None,
-            growth: ostler_model::Price::ZERO,
-            disruptions: Vec::new(),
-            work: WORK,
             turn,
+            ..Problem::new(Timestamp(1_000_000), cluster, &policy, pools, course.machines.clone())
         };
         let start = cpu_time();
         let decision = decide(&problem);
@@ -102,22 +91,9 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
 
 impl Course {
     fn of(scenario: &Scenario) -> Self {
-        let machine = |(n, &pool): (usize, &usize)| Machine {
-            name: scenario.cluster.nodes[n].id.as_str().into(),
-            pool: Some(pool),
-            stage: Stage::Up,
-            node: Some(n),
-            price: scenario.pools[pool].price,
-            outdated: false,
-            keep: None,
-            unneeded_since: None,
-            seats: Vec::new(),
-            was_used: false,
-            unready_since: None,
-            launched_at: None,
-            replaces: false,
-            replaced: false,
-            leaving_for: None,
+        let machine = |(n, &pool): (usize, &usize)| {
+            let name = scenario.cluster.nodes[n].id.as_str().into();
+            Machine::new(name, Some(pool), Stage::Up, Some(n), scenario.pools[pool].price)
         };
         let count = scenario.pool_of.len();
         Self {
@@ -165,8 +141,8 @@ impl Course {
             self.put(pod, machine.0);
         }
         for replacement in &decision.replacements {
-            let old: Vec<usize> = replacement.old.iter().map(|&machine| self.ids[machine]).collect();
-            for &(pool, count) in &replacement.new {
+            let old: Vec<usize> = replacement.remove.iter().map(|&machine| self.ids[machine]).collect();
+            for &(pool, count) in &replacement.add {
                 for _ in 0..count {
                     self.bring(pool, old.clone());
                 }
@@ -182,22 +158,10 @@ impl Course {
         node.id = (*name).into();
         node.labels.insert(HOSTNAME.into(), name.clone());
         self.scenario.cluster.nodes.push(node);
+        let (node, price) = (self.scenario.cluster.nodes.len() - 1, self.scenario.pools[pool].price);
         self.machines.push(Machine {
-            name,
-            pool: Some(pool),
-            stage: Stage::Up,
-            node: Some(self.scenario.cluster.nodes.len() - 1),
-            price: self.scenario.pools[pool].price,
-            outdated: false,
-            keep: None,
-            unneeded_since: None,
-            seats: Vec::new(),
-            was_used: false,
-            unready_since: None,
-            launched_at: None,
             replaces: !old.is_empty(),
-            replaced: false,
-            leaving_for: None,
+            ..Machine::new(name, Some(pool), Stage::Up, Some(node), price)
         });
         self.ids.push(self.next);
         self.replaces.insert(self.next, old);

@@ -29,9 +29,9 @@ fn check(name: &str, expected: &Expect) {
 
 #[test]
 fn growth() {
-    check("up-XS-5", &expect!["7 new for 6.5676, 0 removed, 14.1141 after, 0 left"]);
+    check("up-XS-5", &expect!["6 new for 6.7740, 0 removed, 14.3205 after, 0 left"]);
     check("up-XS-50", &expect!["4 new for 0.5796, 0 removed, 3.9163 after, 0 left"]);
-    check("up-S-5", &expect!["141 new for 46.9723, 0 removed, 99.4414 after, 0 left"]);
+    check("up-S-5", &expect!["74 new for 48.6476, 0 removed, 101.1167 after, 0 left"]);
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn the_bound_counts_with_maximums() {
         .unwrap()
         .iter_mut()
         .for_each(|app| app["node_selector"] = serde_json::json!({}));
-    let (unlimited, _) = super::checked(&file.to_string()).unwrap();
+    let (_, unlimited) = super::checked(&file.to_string()).unwrap();
     // The type with the best value for money.
     file["types"][1]["max"] = 40.into();
     let (price, bound) = super::checked(&file.to_string()).unwrap();
@@ -58,7 +58,7 @@ fn the_bound_counts_with_maximums() {
 
 #[test]
 fn shrinking_to_the_end() {
-    check("down-50-5", &expect!["1 new for 0.7624, 40 removed, 9.2244 after, 0 left"]);
+    check("down-50-5", &expect!["0 new for 0.0000, 39 removed, 9.6694 after, 0 left"]);
 }
 
 #[test]

@@ -68,7 +68,8 @@ settings! {
     struct DrainConfig("workloads.NAME.drain (kind: kubernetes)") {
         /// How long to wait after tainting a node, so that the scheduler has seen the taint before the last check.
         settle: Millis [0..=DAY] = "2s";
-        /// How long a drain may take. After that, the node is put back into service, and the reason is reported.
+        /// How long a drain may take. After that, the node is put back into service, and the reason is reported. For a drain
+        /// that only saves money, the time begins anew with each eviction.
         timeout: Millis [SECOND..=DAY] = "10min";
         /// How long to keep a machine after the first eviction, so that external load balancers can stop sending traffic to its
         /// node. Set it to `0s` if you have none.
@@ -148,7 +149,7 @@ settings! {
         /// Remove only nodes whose utilization is below this percentage. Utilization is what the pods request of CPU or
         /// memory, whichever is higher, or of GPUs if the node has any.
         utilization_threshold: u32 [0..=100] = 50;
-        /// How long a node must have been unneeded.
+        /// How long a node must have been unneeded. Time in which it is needed in between is taken off.
         unneeded: Option<Millis> [0..=DAY] = ("`15min`");
         /// The same for a node without pods, other than those of DaemonSets.
         empty: Option<Millis> [0..=DAY] = ("`unneeded` if that is set, otherwise `1min`");

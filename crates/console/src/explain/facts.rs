@@ -6,7 +6,7 @@ use crate::language::{Language, tr};
 use crate::view::{DemandView, MachineView, NodeView, PoolView, WorkloadView, last_listed, workload_view};
 use crate::words::Why;
 use ostler_model::{InstanceId, Scale, Target, Timestamp};
-use ostler_planner::{InstanceReport, PoolReport, Reason, Vocabulary};
+use ostler_planner::{InstanceReport, PoolReport, Reason, Vocabulary, Waste};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use std::collections::BTreeSet;
 
@@ -243,6 +243,11 @@ fn about_machine(
         facts.named(language.pool(words), &machine.pool);
         let cause = machine.launched_for.map(|cause| language.launch_cause(cause, words));
         facts.add(["launched", "起動した理由"], &cause.unwrap_or_default());
+        let waste = instance.and_then(|one| one.waste);
+        facts.add(
+            ["unneeded", "不要な時間"],
+            &waste.map_or_else(String::new, |waste| wasted(waste, status, language)),
+        );
         let goes_at = instance.and_then(|one| one.goes_at);
         facts.add(
             ["goes", "削除の予定"],
@@ -276,6 +281,21 @@ fn about_machine(
 fn in_time(at: Timestamp, status: &WorkloadStatus, language: Language) -> String {
     let left = language.span(at.since(status.report.as_ref().map_or(at, |report| report.at)));
     tr!(language, "in {left}, if nothing needs it until then", "あと {left}(それまでに必要にならなければ)")
+}
+
+/// For how long a node has been unneeded, and what that has cost.
+fn wasted(waste: Waste, status: &WorkloadStatus, language: Language) -> String {
+    let length = status.report.as_ref().map_or(waste.since, |report| report.at).since(waste.since);
+    let (span, hours) = (language.span(length), length.0 as f64 / 3_600_000.0);
+    if waste.per_hour.is_zero() {
+        return tr!(language, "for {span}", "{span}");
+    }
+    let (per_hour, amount) = (waste.per_hour, format!("{:.2}", waste.per_hour.0 as f64 / 1e6 * hours));
+    tr!(
+        language,
+        "for {span}, which has wasted {amount} at {per_hour} per hour",
+        "{span}(1 時間あたり {per_hour}、これまでの無駄は {amount})"
+    )
 }
 
 fn node_facts(node: &NodeView, facts: &mut Facts) {

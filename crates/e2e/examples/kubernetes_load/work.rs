@@ -3,7 +3,7 @@
 use ostler_model::kube::{HOSTNAME, KubeNode, KubePolicy};
 use ostler_model::{Price, Timestamp};
 use ostler_packing::pods::decide;
-use ostler_packing::pods::problem::{PoolOption, Problem, Turn, WORK};
+use ostler_packing::pods::problem::{PoolOption, Problem};
 use ostler_workload_kubernetes::map::{self, Facts};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -216,23 +216,9 @@ pub(crate) fn in_one_plan(size: Size, deployments: &[Deployment]) -> Bill {
     let state = map::workload_state(&facts, &BTreeMap::new(), Timestamp(0));
     let cluster = state.cluster.expect("a cluster");
     let all = pools(size);
-    let problem = Problem {
-        now: Timestamp(0),
-        cluster: &cluster,
-        policy: &KubePolicy { scale_down: false, ..KubePolicy::default() },
-        pools: all.iter().map(|pool| option(pool, size)).collect(),
-        machines: Vec::new(),
-        max_machines: None,
-        allowances: Vec::new(),
-        quiet_until: None,
-        stalled: false,
-        steady_since: None,
-        moves: Default::default(),
-        growth: ostler_model::Price::ZERO,
-        disruptions: Vec::new(),
-        work: WORK,
-        turn: Turn::default(),
-    };
+    let policy = KubePolicy { scale_down: false, ..KubePolicy::default() };
+    let options = all.iter().map(|pool| option(pool, size)).collect();
+    let problem = Problem::new(Timestamp(0), &cluster, &policy, options, Vec::new());
     let decision = decide(&problem);
     assert!(decision.unplaced.is_empty(), "every pod fits: {:?}", decision.unplaced);
     let counts = decision.launches.iter().map(|launch| (all[launch.pool].name.clone(), launch.count));

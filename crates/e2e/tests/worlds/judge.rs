@@ -8,7 +8,7 @@ use ostler_model::{Price, Timestamp};
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::decide;
-use ostler_packing::pods::problem::{Decision, Keep, Machine, Place, PoolOption, Problem, Turn, WORK};
+use ostler_packing::pods::problem::{Decision, Keep, Machine, Place, PoolOption, Problem};
 use ostler_workload_kubernetes::map::{self, Facts, Named, Release};
 use serde::Serialize;
 use serde_json::Value;
@@ -32,23 +32,9 @@ pub(crate) fn judge(world: &World, look: &Look) -> Answer {
     let cluster = mapped(look);
     let policy = KubePolicy { scale_down: false, ..KubePolicy::default() };
     let machines = machines(world, &cluster);
-    let problem = Problem {
-        now: now(),
-        cluster: &cluster,
-        policy: &policy,
-        pools: world.pools.iter().map(option).collect(),
-        machines,
-        max_machines: Some(NODES_MAX),
-        allowances: Vec::new(),
-        quiet_until: None,
-        moves: Default::default(),
-        stalled: false,
-        steady_since: None,
-        growth: ostler_model::Price::ZERO,
-        disruptions: Vec::new(),
-        work: WORK,
-        turn: Turn::default(),
-    };
+    let pools = world.pools.iter().map(option).collect();
+    let problem =
+        Problem { max_machines: Some(NODES_MAX), ..Problem::new(now(), &cluster, &policy, pools, machines) };
     let decision = decide(&problem);
     let answer = named(&problem, &decision);
     laws(&problem, &decision, &answer, look);
@@ -112,23 +98,9 @@ fn machines(world: &World, cluster: &Cluster) -> Vec<Machine> {
     let machine = |(n, node): (usize, &KubeNode)| {
         let label = node.labels.get(POOL);
         let pool = world.pools.iter().position(|pool| label.is_some_and(|label| **label == *pool.name));
-        Machine {
-            name: node.id.as_str().into(),
-            pool,
-            stage: Stage::Up,
-            node: Some(n),
-            price: Price(pool.map_or(0, |pool| world.pools[pool].price)),
-            outdated: false,
-            keep: pool.is_none().then_some(Keep::NotOurs),
-            unneeded_since: None,
-            seats: Vec::new(),
-            was_used: false,
-            unready_since: None,
-            launched_at: None,
-            replaces: false,
-            replaced: false,
-            leaving_for: None,
-        }
+        let price = Price(pool.map_or(0, |pool| world.pools[pool].price));
+        let machine = Machine::new(node.id.as_str().into(), pool, Stage::Up, Some(n), price);
+        Machine { keep: pool.is_none().then_some(Keep::NotOurs), ..machine }
     };
     let mut machines: Vec<Machine> = cluster.nodes.iter().enumerate().map(machine).collect();
     machines.sort_by_key(|machine| machine.node.map(|n| (cluster.nodes[n].created_at, machine.name.clone())));

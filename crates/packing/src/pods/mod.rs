@@ -11,11 +11,13 @@ pub mod fit;
 mod keep;
 pub mod ledger;
 mod max_share;
+mod mix;
 pub mod problem;
 mod purchase;
 mod scale_down;
 mod scale_up;
 mod simulation;
+mod worth;
 
 pub use binpack::floor;
 pub use decide::{decide, decide_and_count};

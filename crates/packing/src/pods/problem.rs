@@ -4,11 +4,11 @@ use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
 use crate::quote::Quote;
 use crate::supply::Allowance;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    CLOSED_TAINTS, Cluster, Disruption, Hindrance, KubeNode, KubePolicy, PoolRules, Provisioning,
+    CLOSED_TAINTS, Cluster, Disruption, Hindrance, KubeNode, KubePolicy, Pod, PoolRules, Provisioning,
 };
 use ostler_model::{EndCause, Millis, PoolId, Price, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -32,14 +32,14 @@ pub struct Problem<'a> {
     pub allowances: Vec<Allowance>,
     /// Removals wait until then, because a node was added or could not be drained recently.
     pub quiet_until: Option<Timestamp>,
-    /// The last consolidation did not lower the bill, and neither pods nor pools have changed since.
-    pub stalled: bool,
-    /// Pods and pools have been the same since a consolidation began at this time, and no machine is leaving.
+    /// Specs of pods that were moved without lowering the bill, while the load and the pools were as they are now.
+    pub bounced: BTreeSet<u32>,
+    /// The load and the pools have been the same since a consolidation began at this time, and no machine is leaving.
     pub steady_since: Option<Timestamp>,
     /// Where earlier plans expected the pods of leaving machines to go: the name of a node, by the unique id of a pod.
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
-    /// The price of the machines that pending pods have needed recently.
-    pub growth: Price,
+    /// Pending pods have needed a new machine within the `lifetime` of the cost policy.
+    pub is_growing: bool,
     /// Recent drains that budgets still count.
     pub disruptions: Vec<Disruption>,
     /// How many nodes may be examined for removals: [`WORK`].
@@ -62,6 +62,44 @@ pub struct Turn {
 }
 
 impl<'a> Problem<'a> {
+    /// A question without limits, and without any memory of earlier plans.
+    pub fn new(
+        now: Timestamp,
+        cluster: &'a Cluster,
+        policy: &'a KubePolicy,
+        pools: Vec<PoolOption>,
+        machines: Vec<Machine>,
+    ) -> Self {
+        Self {
+            now,
+            cluster,
+            policy,
+            pools,
+            machines,
+            max_machines: None,
+            allowances: Vec::new(),
+            quiet_until: None,
+            bounced: BTreeSet::new(),
+            steady_since: None,
+            moves: BTreeMap::new(),
+            is_growing: false,
+            disruptions: Vec::new(),
+            work: WORK,
+            turn: Turn::default(),
+        }
+    }
+
+    /// Why the pod may not be evicted, budgets aside.
+    pub(super) fn blocker(&self, pod: &Pod) -> Option<Hindrance> {
+        let priority = self.cluster.specs.get(pod.spec as usize).map_or(0, |spec| spec.priority);
+        pod.hindrance(&self.policy.drain.for_priority(priority, self.policy.expendable_below), self.now)
+    }
+
+    /// Does the pod end by itself, and is it let finish?
+    pub fn must_complete(&self, pod: &Pod) -> bool {
+        self.blocker(pod) == Some(Hindrance::MustComplete)
+    }
+
     /// Every machine.
     pub(super) fn each_machine(&self) -> impl Iterator<Item = MachineIx> + use<> {
         (0..self.machines.len()).map(MachineIx)
@@ -95,6 +133,11 @@ impl<'a> Problem<'a> {
     pub fn unneeded_for(&self, machine: MachineIx, is_empty: bool) -> Millis {
         let pool = self.machines[machine].pool.and_then(|pool| self.pools.get(pool));
         pool.map_or(self.policy.unneeded, |pool| self.policy.unneeded_for(&pool.id, is_empty))
+    }
+
+    /// A node that is needed again keeps at most this much of its wait, so it never goes the moment that it is unneeded.
+    pub fn kept_wait(&self, machine: MachineIx) -> Millis {
+        Millis(self.unneeded_for(machine, false).0 / 10 * 9)
     }
 
     /// The node of a machine, if it has one.
@@ -148,14 +191,14 @@ pub struct Machine {
     pub outdated: bool,
     /// Why it must not be removed in any case.
     pub keep: Option<Keep>,
-    /// Since when nothing has needed it.
+    /// It has been unneeded for as long as from then until now, after taking off the time in which it was needed.
     pub unneeded_since: Option<Timestamp>,
-    /// At the last plan it was used more than the threshold, and unneeded only because its pods fit elsewhere.
-    pub was_used: bool,
     /// Since when its node has been observed not to be ready.
     pub unready_since: Option<Timestamp>,
     /// By Ostler's own clock; `None` if it was adopted.
     pub launched_at: Option<Timestamp>,
+    /// It was launched as a replacement, whatever came of that.
+    pub is_replacement: bool,
     /// It replaces others that are still there, and counts as needed until they are gone.
     pub replaces: bool,
     /// Others were launched to replace it. It goes first, and only its pods may move to them.
@@ -164,6 +207,35 @@ pub struct Machine {
     pub leaving_for: Option<EndCause>,
     /// The pods that the last plan placed on it, from [`Decision::seats`].
     pub seats: Seats,
+}
+
+impl Machine {
+    /// A machine of which nothing else is known.
+    pub const fn new(
+        name: Arc<str>,
+        pool: Option<usize>,
+        stage: Stage,
+        node: Option<usize>,
+        price: Price,
+    ) -> Self {
+        Self {
+            name,
+            pool,
+            stage,
+            node,
+            price,
+            outdated: false,
+            keep: None,
+            unneeded_since: None,
+            unready_since: None,
+            launched_at: None,
+            is_replacement: false,
+            replaces: false,
+            replaced: false,
+            leaving_for: None,
+            seats: Vec::new(),
+        }
+    }
 }
 
 /// Pods that have their place on a new machine: a hash of what they ask for, and how many.
@@ -186,11 +258,13 @@ pub struct Decision {
     /// Draining machines that stay after all, because their pods no longer fit elsewhere or they are needed again.
     pub stays: Vec<MachineIx>,
     /// Cheaper machines to launch now. Those that they replace go in a later plan.
-    pub replacements: Vec<Replacement>,
+    pub replacements: Vec<Change>,
     /// Machines that nothing needs, whether or not they may go yet. The planner remembers since when.
     pub unneeded: Vec<MachineIx>,
-    /// Those of them that are used more than the threshold, and would go only because their pods fit elsewhere.
+    /// Those of them that are used more than the threshold.
     pub used: Vec<MachineIx>,
+    /// What those that a change could remove waste, and when their wait ends.
+    pub waste: Vec<(MachineIx, Waste)>,
     /// Why each machine stays that does not go.
     pub kept: Vec<(MachineIx, Keep)>,
     /// Machines that should get no more pods, and why.
@@ -215,13 +289,23 @@ pub struct Decision {
     pub headroom_short: Vec<(usize, u32)>,
 }
 
-/// Machines to launch in the place of dearer ones.
+/// Machines that go, and those that come in their place.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Replacement {
-    /// Those that will go.
-    pub old: Vec<MachineIx>,
-    /// Those that come: place in [`Problem::pools`], and how many.
-    pub new: Vec<(usize, u64)>,
+pub struct Change {
+    pub remove: Vec<MachineIx>,
+    /// Places in [`Problem::pools`], and how many machines of each.
+    pub add: Vec<(usize, u64)>,
+}
+
+/// What an unneeded machine costs for nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Waste {
+    /// It has been unneeded for as long as from then until now.
+    pub since: Timestamp,
+    /// When it will have waited for long enough.
+    pub until: Timestamp,
+    /// What its removal or its replacement would save.
+    pub per_hour: Price,
 }
 
 /// Where a pending pod would go.
@@ -259,6 +343,9 @@ pub enum Closed {
         /// What those would cost, in percent of its price.
         worth: u32,
     },
+    /// It is the emptiest of its zone, and takes only what fits on no other. So small pods fill the gaps on those, and the
+    /// free room stays in one piece.
+    Emptiest,
     /// It starts together with cheaper nodes, which the scheduler should fill first. Otherwise it gives the room that
     /// was bought for large pods to small ones.
     Reserved {
@@ -272,9 +359,6 @@ impl Closed {
     pub fn taints(self) -> &'static [&'static str] {
         let count = match self {
             Self::Reserved { rank } => rank,
-            // Of several closed nodes, a pod should take the one that wastes the least.
-            Self::Overpriced { worth: ..20 } => 3,
-            Self::Overpriced { worth: ..40 } => 2,
             _ => 1,
         };
         &CLOSED_TAINTS[..count.min(CLOSED_TAINTS.len())]

@@ -257,6 +257,17 @@ impl<'a> Simulation<'a> {
         self.foreign(machine).filter(|&pod| !self.is_expendable(cluster.pods[pod as usize].spec))
     }
 
+    /// What each of those pods asks for.
+    pub(super) fn specs_on(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
+        self.movable(machine).map(|pod| self.problem.cluster.pods[pod as usize].spec)
+    }
+
+    /// Has a pod like one of them been moved in vain?
+    pub(super) fn has_bounced(&self, machine: MachineIx) -> bool {
+        !self.problem.bounced.is_empty()
+            && self.specs_on(machine).any(|spec| self.problem.bounced.contains(&spec))
+    }
+
     /// Pods on a machine that neither belong to it nor are leaving.
     pub(super) fn foreign(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
         let cluster = self.problem.cluster;

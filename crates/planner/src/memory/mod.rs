@@ -114,11 +114,14 @@ impl LastLaunch {
 /// What the planner remembers about the nodes of a Kubernetes cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KubeMemory {
-    /// Since when nothing has needed a node.
+    /// Nodes that are unneeded, and have been so for as long as from then until now.
     pub unneeded_since: Timers<NodeId>,
-    /// Those that were used more than the threshold at the last observation.
+    /// Those of them that are used more than the threshold. No decision rests on this, but plans show it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub used: BTreeSet<NodeId>,
+    /// Nodes that were unneeded and are needed again. That time counts for nothing from then on.
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    pub waste_fades_at: Timers<NodeId>,
     /// Since when nodes have been observed not to be ready.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub unready_since: Timers<NodeId>,
@@ -148,14 +151,20 @@ pub struct KubeMemory {
     pub turn: Option<TakenTurn>,
 }
 
-/// The cluster before a consolidation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// Consolidations that began while the load and the pools were the same.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consolidation {
-    /// When the first consolidation began that had these pods and pools.
+    /// When the first one began.
     pub since: Timestamp,
-    /// What its nodes cost per hour.
+    /// The lowest hourly price of the nodes from which one began.
     pub bill: Price,
-    /// A hash of what its pods request.
+    /// A hash for each kind of pods that was moved from that price or a higher one.
+    #[serde(default)]
+    pub moved: BTreeSet<u64>,
+    /// The CPU and the memory that the pods request, in thousandths.
+    #[serde(default)]
+    pub load: [u64; 2],
+    /// A hash of that load. No decision rests on this, but plans show it.
     pub pods: u64,
     /// A hash of the prices, limits and health of its pools.
     pub pools: u64,
@@ -235,7 +244,7 @@ pub struct Replacing {
     pub old: BTreeSet<NodeId>,
     /// Records of those that come.
     pub new: BTreeSet<InstanceId>,
-    /// When it was decided.
+    /// When it was decided, or the last of its nodes went.
     pub since: Timestamp,
 }
 

@@ -72,7 +72,7 @@ impl Memory {
         } = self;
         let KubeMemory {
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,
-            used: _, learned: _, moves: _, seats: _,
+            waste_fades_at, used: _, learned: _, moves: _, seats: _,
         } = kube;
         [unneeded_since, unready_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
             .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))
@@ -88,7 +88,7 @@ impl Memory {
                 .chain(losses.as_mut().map(|one| &mut one.at))
                 .chain(smaller.as_mut().map(|one| &mut one.at))
         });
-        pools.chain([needed_until, drain_failed].into_iter().flat_map(|timers| timers.values_mut()))
+        pools.chain([needed_until, drain_failed, waste_fades_at].into_iter().flat_map(|timers| timers.values_mut()))
             .chain(target.as_mut().map(|one| &mut one.accepted_at))
             .chain(refused.as_mut().map(|one| &mut one.at))
             .chain(spending.as_mut().map(|one| &mut one.since))

@@ -124,6 +124,9 @@ impl Reason {
                 "closed until cheaper new nodes are filled, so that its room is left for larger pods"
                     .to_string()
             }
+            Self::NodeClosed { why: Closed::Emptiest } => {
+                "closed as the emptiest node of its zone, so that the others are filled first".to_string()
+            }
             Self::NodeClosed { why: Closed::Overpriced { worth } } => {
                 format!("closed to new pods: its pods could run for {worth}% of its price")
             }

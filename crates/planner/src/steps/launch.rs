@@ -110,7 +110,9 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, pool: usize) -> 
         let concerns = |n: usize, other: &Pool| n == pool || refusal.covers(other);
         pools.filter(|(n, (other, _))| concerns(*n, other)).any(|(_, (_, counts))| counts.requested > 0)
     };
-    if !policy.is_ray_exact() && draft.health(&draft.snapshot.pools[pool]).refusals().any(refused) {
+    let is_probed =
+        !policy.is_ray_exact() && draft.health(&draft.snapshot.pools[pool]).refusals().any(refused);
+    if is_probed || draft.behind_a_probe.contains(&serial) {
         return Some(HoldReason::Probing);
     }
     // Capacity that was requested as a whole comes at once. Only observed demand grows step by step.

@@ -2,6 +2,7 @@
 //! soon as that is up, and early enough before the end in any case.
 
 use super::scale::carry_out;
+use super::scale::pods::could_take_pods_of;
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::plan::{Severity, Subject};
@@ -77,11 +78,14 @@ pub(super) fn time_to_stop(draft: &Draft<'_>, serial: Serial) -> Millis {
     Millis(grace.0.saturating_add(UNTIL_EVICTED.0))
 }
 
-/// Is everything up that was launched since the end was announced, and does nothing else speak for waiting?
+/// Is everything up that was launched since the end was announced and could take its work, and does nothing else speak for waiting?
 fn is_replaced(draft: &Draft<'_>, serial: Serial, since: Timestamp) -> bool {
     let instance = &draft.instances[&serial];
+    let pools = draft.snapshot.kubernetes().zip(instance.state().node());
+    let pools = pools.map(|((policy, cluster), node)| could_take_pods_of(draft, policy, cluster, node));
     let is_coming = |i: &Instance| {
         fleet::stage(i.state().name()).is_coming()
+            && pools.as_ref().is_none_or(|pools| pools.contains(i.pool()) || i.pool() == instance.pool())
             && draft.notices.get(i).is_none()
             && i.history().first().is_some_and(|born| born.at >= since)
             && !draft.waits_for_room(i.serial())

@@ -51,12 +51,14 @@ fn say_faults(draft: &mut Draft<'_>) {
 /// Records that have been for too long in a state without a timeout. A queued launch is not stuck: it waits for a
 /// reason that its record shows.
 fn say_stuck(draft: &mut Draft<'_>) {
-    let warn = draft.snapshot.policy.timeouts.warn;
+    let (policy, warn) = (&draft.snapshot.policy, draft.snapshot.policy.timeouts.warn);
+    // It is normal for pods to wait for their disruption budgets.
+    let warn_of_drain = if policy.kubernetes().is_some() { warn.max(policy.drain_grace) } else { warn };
     let waits = |i: &Instance| {
         use StateName::{Drained, Draining, InstallFailed, TerminationFailed, UndrainRequested};
         let state = i.state().name();
         matches!(state, Draining | UndrainRequested | Drained | InstallFailed | TerminationFailed)
-            && draft.snapshot.now.since(i.since()) > warn
+            && draft.snapshot.now.since(i.since()) > if state == Draining { warn_of_drain } else { warn }
     };
     let stuck: Vec<Serial> = draft.serials(waits);
     for serial in stuck {

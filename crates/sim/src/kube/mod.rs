@@ -7,9 +7,11 @@ mod look;
 mod nodes;
 mod scheduler;
 mod scoring;
+mod spending;
 
 pub use app::{App, PodState};
 pub use bench::KubeWorld;
+pub use spending::Spending;
 
 use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
 use nodes::{Drain, Member};
@@ -22,7 +24,7 @@ use ostler_model::{
 };
 use ostler_packing::pods::{self, ledger::Ledger};
 use ostler_planner::Report;
-use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
+use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -49,6 +51,8 @@ pub struct VirtualKube {
     pub evictions: usize,
     /// The taints of the nodes that Ostler has closed, also of those that have yet to join.
     pub closed: BTreeMap<NodeId, &'static [&'static str]>,
+    /// How often a node was closed or opened. Each time takes a write to the API server.
+    pub taint_changes: usize,
     /// The fewest pods of each app that were ever available since it was complete for the first time.
     pub fewest: BTreeMap<Arc<str>, usize>,
     /// How long pods waited for their node: the app of each, in the order in which they were placed.
@@ -72,6 +76,7 @@ pub struct VirtualKube {
     /// Controllers and the scheduler have nothing to do before this time, unless something changes.
     idle_until: Timestamp,
     floor: Price,
+    spending: Spending<u64>,
     in_use: u64,
 }
 
@@ -104,7 +109,7 @@ impl Cluster for VirtualKube {
         self.reconcile(now);
         self.schedule(now);
         self.count(now);
-        self.measure();
+        self.measure(now);
         self.idle_until = self.idle_until.min(self.next_change(now));
     }
 
@@ -129,8 +134,9 @@ impl Cluster for VirtualKube {
         if !self.members.values().any(|member| member.node == *node) {
             return Ok(DrainAnswer::Accepted);
         }
-        let idle = matches!(request.cause, DrainCause::Idle { .. });
-        if let Some(why) = self.objection(now, node, idle).filter(|_| !self.draining.contains_key(node)) {
+        if let Some(why) =
+            self.objection(now, node, request.cause).filter(|_| !self.draining.contains_key(node))
+        {
             return Ok(DrainAnswer::Rejected(why));
         }
         if self.reject_drains > 0 {
@@ -138,7 +144,10 @@ impl Cluster for VirtualKube {
             return Ok(DrainAnswer::Rejected("a pod was placed on it".to_owned()));
         }
         let until = request.deadline.unwrap_or(now + DRAIN_TIMEOUT);
-        self.draining.insert(node.clone(), Drain { from: now + Millis(1), until });
+        self.draining.insert(
+            node.clone(),
+            Drain { from: now + Millis(1), until, cause: request.cause, timeout: until.since(now) },
+        );
         Ok(DrainAnswer::Accepted)
     }
 
@@ -212,6 +221,7 @@ impl Cluster for VirtualKube {
             })
         };
         let waiting = cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none());
+        let waiting = waiting.filter(|pod| !self.policy.is_expendable(&cluster.specs[pod.spec as usize]));
         // A gang needs at most one new node for each of its pods.
         let has_room_for_gang = |spec: u32| {
             let pods = waiting.clone().filter(|pod| pod.spec == spec);
@@ -284,7 +294,10 @@ impl VirtualKube {
                 .iter()
                 .filter(|one| one.closed.is_some())
                 .filter_map(|one| Some((nodes::name(one.cloud.as_ref()?), one.taints())));
-            self.closed = closed.collect();
+            let closed: BTreeMap<_, _> = closed.collect();
+            let nodes = self.members.values().map(|member| &member.node);
+            self.taint_changes += nodes.filter(|node| closed.get(*node) != self.closed.get(*node)).count();
+            self.closed = closed;
         }
     }
 
@@ -293,7 +306,13 @@ impl VirtualKube {
         self.floor
     }
 
-    fn measure(&mut self) {
+    /// Where the hourly price of its machines goes, in millionths.
+    pub(crate) fn spending(&self, price: Price) -> Spending<u64> {
+        let ready: u64 = self.spending.parts().iter().map(|(_, part)| part).sum();
+        Spending { booting: price.0.saturating_sub(ready), ..self.spending }
+    }
+
+    fn measure(&mut self, now: Timestamp) {
         let mut requested: BTreeMap<&NodeId, Resources> = BTreeMap::new();
         for (node, pod) in self.pods.values().filter_map(|pod| Some((pod.node.as_ref()?, pod))) {
             requested.entry(node).or_default().add(&self.spec_of(pod).requests);
@@ -305,6 +324,7 @@ impl VirtualKube {
             total.add(used);
         }
         self.floor = pods::floor(self.pools.values().map(|(pool, _)| pool), &total);
+        self.spending = self.divide_prices(now, &requested);
         self.in_use = in_use;
     }
 }

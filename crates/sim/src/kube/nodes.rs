@@ -1,13 +1,13 @@
 //! Nodes: how they come, lose touch, are emptied, and go.
 
-use super::VirtualKube;
+use super::{PodState, VirtualKube};
 use crate::cluster::{Killed, running};
 use ostler_config::scenario::Habits;
-use ostler_model::kube::HOSTNAME;
-use ostler_model::kube::KubeNode;
+use ostler_model::kube::{HOSTNAME, Hindrance, KubeNode};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, Pool, Resources, Timestamp,
 };
+use ostler_workload::DrainCause;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -35,6 +35,9 @@ pub(super) struct Drain {
     pub(super) from: Timestamp,
     /// Then it goes back to work.
     pub(super) until: Timestamp,
+    pub(super) cause: DrainCause,
+    /// The time that it was given.
+    pub(super) timeout: Millis,
 }
 
 /// From the decision to give up a node to the end of its machine.
@@ -49,7 +52,11 @@ impl Member {
 impl VirtualKube {
     /// Marks a node for a drain with which nobody goes on.
     pub fn mark(&mut self, node: NodeId) {
-        self.draining.insert(node, Drain { from: Timestamp(u64::MAX), until: Timestamp(u64::MAX) });
+        let never = Timestamp(u64::MAX);
+        self.draining.insert(
+            node,
+            Drain { from: never, until: never, cause: DrainCause::Preemption, timeout: Millis(0) },
+        );
     }
 
     /// The name of a machine's node, once that has been ready.
@@ -75,7 +82,7 @@ impl VirtualKube {
             let Some(member) = self.members.remove(&id) else { continue };
             self.draining.remove(&member.node);
             self.lost.remove(&member.node);
-            let here = |pod: &super::PodState| pod.node.as_ref() == Some(&member.node);
+            let here = |pod: &PodState| pod.node.as_ref() == Some(&member.node);
             let work = self.pods.values().filter(|pod| here(pod)).count() as u64;
             self.pods.retain(|_, pod| !here(pod));
             let given_up = member.may_go_at.is_some_and(|at| now.since(at) < GIVEN_UP_FOR);
@@ -141,17 +148,19 @@ impl VirtualKube {
         }
     }
 
-    /// Why a node cannot be drained.
-    pub(super) fn objection(&self, now: Timestamp, node: &NodeId, idle: bool) -> Option<String> {
-        let on_it = self.pods.iter().filter(|(_, pod)| pod.node.as_ref() == Some(node));
-        let why = |(name, state)| {
-            let pod = self.pod(name, state, 0);
-            if idle && pod.is_movable() {
-                return Some(format!("pod {name} was placed on it"));
-            }
-            pod.hindrance(&self.policy.drain, now).map(|why| format!("pod {name} cannot be evicted: {why}"))
-        };
-        on_it.into_iter().find_map(why)
+    /// Why a node cannot be drained. One that will be taken away always can.
+    pub(super) fn objection(&self, now: Timestamp, node: &NodeId, cause: DrainCause) -> Option<String> {
+        let mut on_it = self.pods.iter().filter(|(_, pod)| pod.node.as_ref() == Some(node));
+        on_it.find_map(|(name, pod)| match cause {
+            DrainCause::Reclaimed => None,
+            DrainCause::Idle { .. } => Some(format!("pod {name} was placed on it")),
+            _ => self.blocker(now, name, pod).map(|why| format!("pod {name} cannot be evicted: {why}")),
+        })
+    }
+
+    pub(super) fn blocker(&self, now: Timestamp, name: &Arc<str>, pod: &PodState) -> Option<Hindrance> {
+        let rules = self.policy.drain.for_priority(self.spec_of(pod).priority, self.policy.expendable_below);
+        self.pod(name, pod, 0).hindrance(&rules, now)
     }
 
     /// Evicts what is on nodes that are being emptied, within the budgets and in the order of `workload-kubernetes`. A node
@@ -159,25 +168,36 @@ impl VirtualKube {
     pub(super) fn evict(&mut self, now: Timestamp) {
         let due: Vec<(NodeId, Drain)> =
             self.draining.iter().map(|(node, drain)| (node.clone(), *drain)).collect();
-        let mut names: Vec<Arc<str>> = Vec::new();
+        let mut leaving: Vec<(Arc<str>, NodeId)> = Vec::new();
         for (node, drain) in due.into_iter().filter(|(_, drain)| drain.from <= now) {
-            let mut here = self.pods.iter().filter(|(_, pod)| pod.node.as_ref() == Some(&node)).peekable();
-            if here.peek().is_some() && (drain.until <= now || self.objection(now, &node, false).is_some()) {
+            let here = self.pods.iter().filter(|(_, pod)| pod.node.as_ref() == Some(&node));
+            let (free, blocked): (Vec<_>, Vec<_>) =
+                here.partition(|(name, pod)| self.blocker(now, name, pod).is_none());
+            let is_blocked = !blocked.is_empty() && drain.cause != DrainCause::Reclaimed;
+            if is_blocked || !free.is_empty() && drain.until <= now {
                 self.draining.remove(&node);
                 self.touch();
             } else {
-                names.extend(here.map(|(name, _)| name.clone()));
+                leaving.extend(free.into_iter().map(|(name, _)| (name.clone(), node.clone())));
             }
         }
-        names.sort_by_key(|name| self.spec_of(&self.pods[name]).eviction_order());
-        for name in names {
-            let pod = self.pods[&name].clone();
-            let least = self.apps.get(&pod.app).and_then(|app| app.min_available).unwrap_or(0);
+        leaving.sort_by_key(|(name, _)| self.spec_of(&self.pods[name]).eviction_order());
+        for (name, node) in leaving {
+            let (pod, is_saving) =
+                (self.pods[&name].clone(), self.draining[&node].cause == DrainCause::Saving);
+            let app = self.apps.get(&pod.app);
+            let has_several =
+                app.is_some_and(|app| app.replicas > 1 && !self.policy.is_expendable(&app.spec));
+            let keeps_one = is_saving && has_several && pod.is_available(now);
+            let least = app.and_then(|app| app.min_available).unwrap_or(0).max(keeps_one.into());
             let left = self.available(&pod.app, now) - usize::from(pod.is_available(now));
             if left >= least {
                 self.delete(&name);
                 self.evictions += 1;
                 self.fewest.entry(pod.app.clone()).and_modify(|fewest| *fewest = left.min(*fewest));
+                if let Some(drain) = self.draining.get_mut(&node).filter(|_| is_saving) {
+                    drain.until = now + drain.timeout;
+                }
                 // Its controller is quicker than the next eviction.
                 if pod.old_spec.is_none() && self.apps.contains_key(&pod.app) {
                     self.create(now, &pod.app);

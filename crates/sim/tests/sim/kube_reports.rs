@@ -95,7 +95,8 @@ fn sold_out_offers_are_not_tried_one_by_one() {
 fn each_node_has_its_turn() {
     let mut world = small(230);
     world.pool("tiny", 1, 1, 10, 10);
-    world.app("web", App::new("web", 230, 3500, 512));
+    // Only nodes with room to spare are tried, and each of these pods needs a node of its own.
+    world.app("web", App::new("web", 230, 2500, 512));
     world.until("they run", minutes(5), settled);
     world.run(minutes(1));
     let mut turns = BTreeSet::new();

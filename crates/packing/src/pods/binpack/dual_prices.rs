@@ -9,14 +9,14 @@ use alloc::vec::Vec;
 use ostler_model::{Pool, Price, Quantity, Resources};
 
 /// Prices of the resources by what machines cost.
-pub(crate) struct Prices {
+struct Prices {
     norm: Vec<i64>,
     price: Vec<i64>,
 }
 
 impl Prices {
     /// By these machines, each with its columns and price, for this demand.
-    pub(crate) fn of(machines: &[(Vec<i64>, u64)], demand: &[i128]) -> Self {
+    fn of(machines: &[(Vec<i64>, u64)], demand: &[i128]) -> Self {
         let most = |c: usize| machines.iter().map(|(has, _)| has[c]).max().unwrap_or(0).max(1);
         let norm: Vec<i64> = (0..demand.len()).map(most).collect();
         let scaled: Vec<Vec<i64>> = machines.iter().map(|(has, _)| scale(has, &norm)).collect();
@@ -31,7 +31,7 @@ impl Prices {
     }
 
     /// What a machine gives for its price: a million is what the best one gives.
-    pub(crate) fn worth_per_price(&self, has: &[i64], price: u64) -> i64 {
+    fn worth_per_price(&self, has: &[i64], price: u64) -> i64 {
         let parts = scale(has, &self.norm);
         let worth: i128 = parts.iter().zip(&self.price).map(|(&a, &b)| i128::from(a) * i128::from(b)).sum();
         let rate = (worth >> 20) * 1_000_000 / i128::from(price.clamp(1, 1 << 36));

@@ -19,7 +19,6 @@ mod open;
 mod spare;
 
 pub(crate) use bits::Bits;
-pub(crate) use dual_prices::Prices;
 pub use dual_prices::floor;
 pub(crate) use fill::are_alike;
 pub(crate) use lp::quote;

@@ -6,60 +6,76 @@ use crate::pods::problem::Keep;
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::kube::{Budget, Hindrance, PodSpec};
+use ostler_model::kube::{Hindrance, Pod, PodSpec};
 
-/// What PodDisruptionBudgets say of the pods of each spec.
-pub(in crate::pods) struct Budgets(Vec<Option<Hindrance>>);
+/// The PodDisruptionBudgets that cover each spec, by their place in the cluster.
+#[derive(Clone)]
+pub(in crate::pods) struct Budgets(Vec<Vec<usize>>);
 
 impl Budgets {
     pub(super) fn of(sim: &Simulation<'_>) -> Self {
         let cluster = sim.problem.cluster;
-        let mut spaces: BTreeMap<&str, Vec<&Budget>> = BTreeMap::new();
-        for budget in &cluster.budgets {
-            spaces.entry(&budget.namespace).or_default().push(budget);
+        let mut spaces: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (n, budget) in cluster.budgets.iter().enumerate() {
+            spaces.entry(&budget.namespace).or_default().push(n);
         }
-        let verdict = |spec: &PodSpec| {
-            let near = spaces.get(&*spec.namespace)?;
-            let mut covering = near.iter().filter(|budget| budget.covers(spec));
-            let first = covering.next()?;
-            match covering.next() {
-                Some(_) => Some(Hindrance::Budgets),
-                None => (first.allowed == 0).then_some(Hindrance::Budget),
-            }
+        let covering = |spec: &PodSpec| {
+            let near = spaces.get(&*spec.namespace).into_iter().flatten().copied();
+            near.filter(|&n| cluster.budgets[n].covers(spec)).collect()
         };
-        Self(cluster.specs.iter().map(verdict).collect())
+        Self(cluster.specs.iter().map(covering).collect())
     }
 
-    fn hindrance(&self, spec: u32) -> Option<Hindrance> {
-        self.0.get(spec as usize).copied().flatten()
+    pub(in crate::pods) fn covering(&self, spec: u32) -> &[usize] {
+        self.0.get(spec as usize).map_or(&[], Vec::as_slice)
     }
 }
 
-/// A pod that stays whatever happens.
+/// A pod that is likely to stay as it is.
 pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
-    hindrances(facts, machine).find(|keep| !is_to_end(keep))
+    blockers(facts, machine)
+        .find(|(pod, keep)| !is_passing(facts.sim, machine, pod, keep))
+        .map(|(_, keep)| keep)
 }
 
-/// A pod that ends by itself and is let finish: until then its node stays, though it may be unneeded for everything else.
+/// A pod that is likely to end or to be free soon. Until then its node stays, though it may be unneeded for everything else.
 pub(super) fn waits(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
-    hindrances(facts, machine).find(is_to_end)
+    blockers(facts, machine).next().map(|(_, keep)| keep)
 }
 
-const fn is_to_end(keep: &Keep) -> bool {
-    matches!(keep, Keep::Blocked { by: Hindrance::MustComplete, .. })
+fn is_passing(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, keep: &Keep) -> bool {
+    match keep {
+        Keep::Blocked { by: Hindrance::MustComplete, .. } => true,
+        // The other machines of its replacement use the budget up, one after the other.
+        Keep::Blocked { by: Hindrance::Budget, .. } if sim.machine(machine).replaced => true,
+        Keep::Blocked { .. } => is_new(sim, pod),
+        _ => false,
+    }
 }
 
-fn hindrances(facts: &Facts<'_, '_>, machine: MachineIx) -> impl Iterator<Item = Keep> {
-    let problem = facts.sim.problem;
-    let cluster = problem.cluster;
-    facts.sim.pods[machine].iter().filter_map(move |&pod| {
+/// Are all pods on the machine new that may not be evicted, budgets aside?
+pub(in crate::pods) fn blockers_are_new(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let mut pods = sim.movable(machine).map(|pod| &sim.problem.cluster.pods[pod as usize]);
+    pods.all(|pod| is_new(sim, pod) || sim.problem.blocker(pod).is_none())
+}
+
+/// A pod that has run for as long as a node is expected to is likely to go on.
+fn is_new(sim: &Simulation<'_>, pod: &Pod) -> bool {
+    sim.problem.now.since(pod.created_at) < sim.problem.policy.cost.lifetime
+}
+
+fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<Item = (&'f Pod, Keep)> {
+    let (problem, cluster) = (facts.sim.problem, facts.sim.problem.cluster);
+    facts.sim.foreign(machine).filter_map(move |pod| {
         let pod = &cluster.pods[pod as usize];
-        let spec = cluster.specs.get(pod.spec as usize);
-        if let Some(what) = spec.and_then(|spec| spec.unjudged.as_ref()).filter(|_| pod.is_movable()) {
-            return Some(Keep::CannotJudge { what: what.clone() });
+        if let Some(what) = cluster.specs.get(pod.spec as usize).and_then(|spec| spec.unjudged.clone()) {
+            return Some((pod, Keep::CannotJudge { what }));
         }
-        let own = pod.hindrance(&problem.policy.drain, problem.now);
-        let by = own.or_else(|| facts.budgets.hindrance(pod.spec).filter(|_| pod.is_movable()))?;
-        Some(Keep::Blocked { pod: pod.name.clone(), by })
+        let by = problem.blocker(pod).or_else(|| match *facts.budgets.covering(pod.spec) {
+            [] => None,
+            [budget] => (cluster.budgets[budget].allowed == 0).then_some(Hindrance::Budget),
+            _ => Some(Hindrance::Budgets),
+        })?;
+        Some((pod, Keep::Blocked { pod: pod.name.clone(), by }))
     })
 }

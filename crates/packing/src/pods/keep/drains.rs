@@ -1,18 +1,25 @@
 //! How many drains there may be, at once or over time: the tightest budget that applies counts.
 
+use super::blocked::Budgets;
 use crate::fleet::{MachineIx, Stage};
+use crate::pods::problem::Keep;
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{DrainBudget, DrainReason, Share};
+use ostler_model::kube::{DrainBudget, DrainReason, Hindrance, Share};
 use ostler_model::{EndCause, Timestamp};
 
 /// What the budgets that hold now still allow.
+#[derive(Clone)]
 pub(in crate::pods) struct Drains<'a> {
     budgets: Vec<Left<'a>>,
+    pub(in crate::pods) covering: Budgets,
+    /// What each PodDisruptionBudget allows beside the pods on machines that are draining.
+    disruptions: Vec<u32>,
 }
 
+#[derive(Clone)]
 struct Left<'a> {
     rule: &'a DrainBudget,
     /// By the value of its label; one entry without a name if it has none.
@@ -20,10 +27,38 @@ struct Left<'a> {
 }
 
 impl<'a> Drains<'a> {
-    pub(in crate::pods) fn of(sim: &Simulation<'a>) -> Self {
+    pub(in crate::pods) fn of(sim: &Simulation<'a>, covering: Budgets) -> Self {
         let problem = sim.problem;
         let active = problem.policy.budgets.iter().filter(|budget| holds(budget, problem.now));
-        Self { budgets: active.map(|rule| Left::of(sim, rule)).collect() }
+        let budgets = active.map(|rule| Left::of(sim, rule)).collect();
+        let disruptions = problem.cluster.budgets.iter().map(|budget| budget.allowed).collect();
+        let mut drains = Self { budgets, covering, disruptions };
+        let leaving = problem.each_machine().filter(|&machine| sim.machine(machine).stage.is_leaving());
+        leaving.for_each(|machine| drains.disrupt(sim, machine));
+        drains
+    }
+
+    /// Counts the drain if all budgets allow it. Drains that need one PodDisruptionBudget take turns, or the last ones would
+    /// time out.
+    pub(in crate::pods) fn take(
+        &mut self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+    ) -> Result<(), Keep> {
+        let mut pods = sim.movable(machine).map(|pod| &sim.problem.cluster.pods[pod as usize]);
+        let waiting = pods
+            .find(|pod| self.covering.covering(pod.spec).iter().any(|&budget| self.disruptions[budget] == 0));
+        if let Some(pod) = waiting.filter(|_| cause != EndCause::Unready) {
+            return Err(Keep::Blocked { pod: pod.name.clone(), by: Hindrance::Budget });
+        }
+        self.count(sim, machine, cause).then(|| self.disrupt(sim, machine)).ok_or(Keep::DrainBudget)
+    }
+
+    fn disrupt(&mut self, sim: &Simulation<'a>, machine: MachineIx) {
+        for &budget in sim.specs_on(machine).flat_map(|spec| self.covering.covering(spec)) {
+            self.disruptions[budget] = self.disruptions[budget].saturating_sub(1);
+        }
     }
 
     /// Does every budget that has to do with the cause allow a drain of this machine?
@@ -32,8 +67,8 @@ impl<'a> Drains<'a> {
         budgets.all(|budget| budget.left.get(&value(sim, budget.rule, machine)).is_none_or(|&left| left > 0))
     }
 
-    /// Counts the drain if it is allowed.
-    pub(in crate::pods) fn take(
+    /// Counts the drain if Ostler's own budgets allow it.
+    pub(in crate::pods) fn count(
         &mut self,
         sim: &Simulation<'a>,
         machine: MachineIx,

@@ -8,14 +8,13 @@ mod minimum;
 mod ours;
 mod pending;
 mod stage;
-mod timer;
 mod unready;
 pub(super) mod used;
 
+pub(super) use blocked::{Budgets, blockers_are_new};
 pub(super) use gate::gate;
 pub(super) use minimum::Sizes;
 pub(super) use pending::{awaited, useful};
-pub(super) use timer::{is_little_used, long_enough};
 
 use super::problem::Keep;
 use super::simulation::Simulation;

@@ -10,7 +10,7 @@ use crate::pods::problem::Keep;
 use crate::pods::simulation::Simulation;
 
 /// Parts of a whole: a thousandth of a percent, so that "strictly less" is exact where it matters.
-const WHOLE: i128 = 100_000;
+pub(in crate::pods) const WHOLE: u128 = 100_000;
 
 /// How much the machine is used, in thousandths of a percent.
 pub(in crate::pods) fn share(sim: &Simulation<'_>, machine: MachineIx) -> u32 {
@@ -36,7 +36,7 @@ pub(in crate::pods) fn share(sim: &Simulation<'_>, machine: MachineIx) -> u32 {
     let part = |column: usize| match (used[column], usable[column]) {
         (0, _) => 0,
         (_, ..=0) => WHOLE,
-        (used, usable) => i128::from(used) * WHOLE / i128::from(usable),
+        (used, usable) => u128::from(used.unsigned_abs()) * WHOLE / u128::from(usable.unsigned_abs()),
     };
     let most = (0..used.len()).filter(|&column| counts(column)).map(part).max().unwrap_or(0);
     u32::try_from(most).unwrap_or(u32::MAX)
@@ -47,7 +47,7 @@ pub(in crate::pods) fn reason(sim: &Simulation<'_>, machine: MachineIx) -> Keep 
     Keep::Used { percent: share(sim, machine).div_ceil(1000) }
 }
 
-/// Is the share strictly under so many percent?
-pub(in crate::pods) fn is_under(share: u32, percent: u32) -> bool {
-    u64::from(share) < u64::from(percent) * 1000
+/// Is the machine used less than its threshold?
+pub(in crate::pods) fn is_little(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    u64::from(share(sim, machine)) < u64::from(sim.problem.threshold(machine)) * 1000
 }

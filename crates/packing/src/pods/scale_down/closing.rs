@@ -1,84 +1,136 @@
 //! Closes the nodes that should go, so that new pods go elsewhere. Otherwise the scheduler fills them first, because they
 //! are the emptiest, and one Job after the other keeps them for ever.
 
-use super::Going;
+use super::verdict::{Review, Verdict};
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::problem::{Closed, Decision, Keep, Place};
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::kube::CLOSED_TAINTS;
+use ostler_model::kube::{CLOSED_TAINTS, ZONE};
 
-/// A node is closed if its pods could run for less than this percentage of its price.
+/// A node whose pods cannot be moved is closed if they are worth less than this percentage of its price.
 const WORTH: u32 = 60;
 /// New nodes get different ranks if one costs less than this percentage of the other.
 const STEP: u64 = 80;
+/// With fewer nodes, closing the emptiest ones would gather new replicas on the rest.
+const FEWEST_NODES: usize = 4;
+/// A node that yields this much has no room that is worth keeping in one piece.
+const FULL: u64 = 95_000;
 
 pub(super) fn machines(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
-    go: &Going<'_, '_>,
+    review: &Review<'_>,
+    targets: &BTreeSet<MachineIx>,
     decision: &Decision,
 ) -> Vec<(MachineIx, Closed)> {
     if !sim.problem.policy.close {
         return Vec::new();
     }
-    let mut closed = reserved(sim, decision);
-    let why = |(&machine, keep): (&MachineIx, &Keep)| {
-        let is_pinned = matches!(keep, Keep::Blocked { .. });
-        if sim.machine(machine).stage != Stage::Up || (go.fixed.contains(&machine) && !is_pinned) {
-            return None;
-        }
-        let why = match go.due.get(&machine) {
-            Some(&cause) => Closed::Due { cause },
-            None if is_pinned => {
-                let is_wanted = sim.problem.consolidates(machine);
-                let worth = worth(sim, probes, machine).filter(|&worth| is_wanted && worth < WORTH)?;
-                Closed::Overpriced { worth }
-            }
-            None => go.unneeded.binary_search(&machine).ok().map(|_| Closed::Unneeded)?,
-        };
-        Some((machine, why))
+    let mut closed = emptiest(sim, probes, review);
+    let has_pods = |machine: MachineIx| sim.movable(machine).next().is_some();
+    let is_draining = |machine: MachineIx| {
+        sim.machine(machine).stage.is_leaving() || review.machines[machine].verdict == Verdict::Drain
     };
-    closed.extend(go.kept.iter().filter_map(why));
+    let pods_move = sim.problem.each_machine().any(|machine| is_draining(machine) && has_pods(machine));
+    // The nodes that are to take the pods of others stay open, unless they have to go themselves.
+    let may_close = |machine: &MachineIx| {
+        let standing = &review.machines[*machine];
+        let is_target = targets.contains(machine) && !matches!(standing.verdict, Verdict::Unneeded(_));
+        sim.machine(*machine).stage == Stage::Up && (!is_target || standing.due.is_some())
+    };
+    let up = sim.problem.each_machine().filter(may_close);
+    closed.extend(reserved(sim, decision));
+    closed.extend(up.filter_map(|machine| Some((machine, why(sim, review, machine, pods_move)?))));
     closed.into_iter().collect()
 }
 
-/// Ranks the new machines that pending pods wait for, with the ranks at the largest steps between their prices.
+fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move: bool) -> Option<Closed> {
+    let (problem, record, standing) = (sim.problem, sim.machine(machine), &review.machines[machine]);
+    let is_pinned = matches!(standing.verdict.reason()?, Keep::Blocked { .. });
+    if matches!(standing.verdict, Verdict::Fixed(_)) && !is_pinned {
+        return None;
+    }
+    if let Some(cause) = standing.due {
+        return Some(Closed::Due { cause });
+    }
+    let worth =
+        review.worth.of_machine(sim, machine).and_then(|_| u32::try_from(standing.yields / 1_000).ok());
+    let is_priced = is_pinned && problem.consolidates(machine) && !record.price.is_zero();
+    if let Some(worth) = worth.filter(|&worth| is_priced && worth < WORTH) {
+        return Some(Closed::Overpriced { worth });
+    }
+    // A node is closed for the last quarter of its wait, so not for every dip in the load. One that is needed again stays
+    // closed until its wait has run down to that, so it does not open for every pod that comes and goes either.
+    let (is_unneeded, unneeded) =
+        (matches!(standing.verdict, Verdict::Unneeded(_)), problem.unneeded_for(machine, false));
+    let until =
+        standing.waste.map(|waste| waste.until).or(record.unneeded_since.map(|since| since + unneeded));
+    let goes_soon = until.is_some_and(|until| until.since(problem.now).0 <= unneeded.0 / 4);
+    // Changes are tried with all unneeded nodes closed.
+    (goes_soon || is_unneeded && (pods_move || record.replaced)).then_some(Closed::Unneeded)
+}
+
+/// The node that yields the least in each zone, among those with a mix of small pods that Ostler may consolidate.
+fn emptiest(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    review: &Review<'_>,
+) -> BTreeMap<MachineIx, Closed> {
+    let problem = sim.problem;
+    let mut clusters: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
+    for machine in problem.each_machine().filter(|&machine| problem.consolidates(machine)) {
+        let may_close = match &review.machines[machine].verdict {
+            Verdict::Fixed(keep) => matches!(keep, Keep::Blocked { .. }),
+            verdict => *verdict != Verdict::Drain,
+        };
+        let Some(node) = problem.node(machine).filter(|_| may_close) else { continue };
+        let specs: Vec<u32> = sim.specs_on(machine).collect();
+        if let Some(pools) =
+            specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.pools.clone())).max()
+        {
+            let zone = clusters.entry(pools).or_default().entry(node.labels.get(ZONE)).or_default();
+            zone.push((review.machines[machine].yields, &node.id, machine));
+        }
+    }
+    let large =
+        clusters.into_values().filter(|zones| zones.values().map(Vec::len).sum::<usize>() >= FEWEST_NODES);
+    let zones = large.flat_map(BTreeMap::into_values).filter(|nodes| nodes.len() > 1);
+    let last = zones.filter_map(|nodes| nodes.into_iter().min()).filter(|&(yields, ..)| yields < FULL);
+    last.map(|(.., machine)| (machine, Closed::Emptiest)).collect()
+}
+
+/// Ranks the new machines that pending pods wait for, with the ranks at the largest steps between their prices. A machine
+/// that the pods of cheaper ones cannot enter needs no rank.
 fn reserved(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Closed> {
     let new = decision.seats.iter().filter_map(|&(place, _)| match place {
         Place::Machine(machine) => Some((machine, sim.machine(machine).price.0)),
         Place::New(..) => None,
     });
+    // For each nature of pods, one of its specs and the lowest price of a machine that waits for it.
+    let mut natures: BTreeMap<u32, (u64, u32)> = BTreeMap::new();
+    let has_seats: BTreeMap<MachineIx, u64> = new.clone().collect();
+    for &(pod, place) in &decision.placed {
+        let Place::Machine(machine) = place else { continue };
+        let (spec, Some(&price)) = (sim.problem.cluster.pods[pod].spec, has_seats.get(&machine)) else {
+            continue;
+        };
+        let known = natures.entry(sim.ledger.nature(spec)).or_insert((price, spec));
+        known.0 = known.0.min(price);
+    }
     let prices = Vec::from_iter(new.clone().map(|(_, price)| price).collect::<BTreeSet<u64>>());
     let step = |pair: &[u64]| (pair[0].saturating_mul(100) / pair[1], pair[1]);
     let mut steps: Vec<_> = prices.windows(2).map(step).filter(|&(percent, _)| percent < STEP).collect();
     steps.sort_unstable();
     steps.truncate(CLOSED_TAINTS.len());
-    let rank = |(machine, price)| {
-        let rank = steps.iter().filter(|&&(_, from)| from <= price).count();
-        (rank > 0).then_some((machine, Closed::Reserved { rank }))
+    let rank_of = |price: u64| steps.iter().filter(|&&(_, from)| from <= price).count();
+    let rank = |(machine, price): (MachineIx, u64)| {
+        let (node, rank) = (sim.nodes[machine]?, rank_of(price));
+        let is_entered =
+            |&(price, spec): &(u64, u32)| rank_of(price) < rank && sim.ledger.static_fit(spec, node);
+        natures.values().any(is_entered).then_some((machine, Closed::Reserved { rank }))
     };
     new.filter_map(rank).collect()
-}
-
-/// What its pods would cost on one new machine, or each on its own, in percent of its price.
-fn worth(sim: &mut Simulation<'_>, probes: &mut Probes, machine: MachineIx) -> Option<u32> {
-    let problem = sim.problem;
-    let specs: Vec<u32> = sim.movable(machine).map(|pod| problem.cluster.pods[pod as usize].spec).collect();
-    let mut cheapest = |specs: &[u32]| {
-        let mut pools: Vec<usize> = (0..problem.pools.len()).collect();
-        for &spec in specs {
-            let suits = probes.suits(sim, spec);
-            pools.retain(|&pool| suits.has(pool));
-        }
-        let load = |c: usize| specs.iter().map(|&spec| sim.ledger.request(spec)[c]).sum::<i64>();
-        pools.retain(|&pool| probes.free[pool].iter().enumerate().all(|(c, &free)| load(c) <= free.max(0)));
-        pools.retain(|&pool| !problem.pools[pool].unavailable && problem.pools[pool].max > 0);
-        pools.into_iter().map(|pool| problem.pools[pool].price.0).filter(|&price| price > 0).min()
-    };
-    let alone: Option<u64> = specs.chunks(1).map(&mut cheapest).sum();
-    let price = alone.into_iter().chain(cheapest(&specs)).min()?;
-    u32::try_from(price.saturating_mul(100).checked_div(problem.machines[machine].price.0)?).ok()
 }

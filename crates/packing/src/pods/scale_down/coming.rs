@@ -1,16 +1,17 @@
 //! Machines on their way that nothing needs. One whose node carries pods already is not touched: it is drained like
 //! any other once it counts as up.
 
-use super::Going;
+use super::verdict::{Review, Verdict};
 use crate::decision::Removal;
-use crate::pods::keep;
-use crate::pods::problem::Decision;
+use crate::fleet::Stage;
+use crate::pods::problem::{Decision, Keep};
 use crate::pods::simulation::Simulation;
 use ostler_model::{EndCause, LaunchCause};
 
-/// Withdraws them once nothing has needed them for long enough.
-pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, go: &mut Going<'a, '_>) {
+/// Withdraws them once nothing has needed them for long enough, or at once if they have not been requested yet.
+pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, review: &mut Review<'a>) {
     let grows = decision.launches.iter().any(|launch| launch.cause != LaunchCause::Min);
+    let is_held = review.gate.is_some() || review.machines.iter().any(|standing| standing.wanted.is_some());
     for &machine in &sim.order {
         let record = sim.machine(machine);
         let Some(pool) = record.pool.filter(|_| record.stage.is_coming()) else { continue };
@@ -20,15 +21,18 @@ pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, go: &mut G
         if record.replaces || record.keep.is_some() || needed || grows || sim.too_many_unready {
             continue;
         }
-        if let Some(keep) = go.sizes.keep_coming(pool) {
-            go.kept.insert(machine, keep);
+        if let Some(keep) = review.sizes.keep_coming(pool) {
+            review.machines[machine].verdict = Verdict::Fixed(keep);
             continue;
         }
-        go.unneeded.push(machine);
-        if go.gate.is_some() || !go.useful.is_empty() || !keep::long_enough(sim, machine) {
-            continue;
+        let has_waited = review.starts_waiting(sim, machine, record.price, 100) && !is_held;
+        let verdict = &mut review.machines[machine].verdict;
+        if has_waited || record.stage == Stage::Queued {
+            *verdict = Verdict::Drain;
+            review.sizes.take_coming(pool);
+            review.removals.push(Removal { machine, cause: EndCause::PendingIdle });
+        } else {
+            *verdict = Verdict::Unneeded(verdict.reason().cloned().unwrap_or(Keep::Coming));
         }
-        go.sizes.take_coming(pool);
-        go.removals.push(Removal { machine, cause: EndCause::PendingIdle });
     }
 }

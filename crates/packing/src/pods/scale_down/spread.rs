@@ -27,7 +27,7 @@ impl SpreadOut {
     }
 }
 
-fn must_go(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+pub(super) fn must_go(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let record = sim.machine(machine);
     let surplus = record.pool.is_some_and(|pool| sim.supply.exceeded(pool).is_some());
     record.outdated || surplus || !sim.problem.node(machine).is_some_and(|node| node.ready)

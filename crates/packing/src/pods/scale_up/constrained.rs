@@ -102,7 +102,7 @@ fn looks_beyond_hosts(sim: &Simulation<'_>, spec: u32) -> bool {
 fn suits(sim: &mut Simulation<'_>, probes: &mut Probes, group: &PendingGroup) -> Vec<usize> {
     let mut suits: Vec<usize> = probes.suits(sim, group.spec).iter().collect();
     suits.retain(|&pool| {
-        sim.is_of(Some(pool), group.only)
+        group.may_launch(sim, pool)
             && !sim.problem.pools[pool].unavailable
             && has_room(sim.ledger.request(group.spec), &probes.free[pool])
     });
@@ -202,7 +202,7 @@ impl Merits {
 }
 
 /// How many pods of one spec a host takes, by their ports, and by what they say about each other.
-fn most_on_a_host(spec: &PodSpec) -> u64 {
+pub(in crate::pods) fn most_on_a_host(spec: &PodSpec) -> u64 {
     let like = |selector: &Option<ostler_model::kube::LabelSelector>| {
         selector.as_ref().is_some_and(|selector| selector.matches(&spec.labels))
     };

@@ -135,7 +135,7 @@ fn roomiest_place_first(sim: &Simulation<'_>, group: &PendingGroup, nodes: &mut 
     nodes.sort_by_key(|node| Reverse(takes(node)));
 }
 
-pub(super) fn has_room(ask: &[i64], free: &[i64]) -> bool {
+pub(in crate::pods) fn has_room(ask: &[i64], free: &[i64]) -> bool {
     ask.iter().zip(free).all(|(&ask, &free)| ask <= 0 || ask <= free)
 }
 

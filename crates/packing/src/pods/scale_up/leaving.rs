@@ -1,5 +1,6 @@
 //! Machines that are leaving: what is on them finds a place, or they stay.
 
+use super::attempts::spreads;
 use super::existing_nodes::{self, seek};
 use super::pending::{Levels, PendingGroup};
 use super::seats::FreeSeats;
@@ -104,7 +105,11 @@ impl Moved {
 
     /// Machines whose room these pods need stay.
     pub(super) fn back(&mut self, sim: &mut Simulation<'_>, pending: &mut [PendingGroup]) {
-        for group in pending.iter_mut() {
+        for group in pending.iter_mut().filter(|group| group.left() > 0) {
+            if !self.gone.is_empty() && spreads(sim, group.spec) {
+                // Pods that were placed since may let these onto nodes that stay anyway.
+                seek(sim, group, &existing_nodes::up(sim));
+            }
             let machines: Vec<MachineIx> = self.gone.keys().copied().collect();
             // By name, not by place.
             let order: Vec<MachineIx> =

@@ -7,7 +7,6 @@
 //! All of it is placed in the ledger, so that each step sees what the earlier ones took, and so does the
 //! shrinking afterwards.
 
-mod ahead;
 mod attempts;
 mod constrained;
 mod existing_nodes;
@@ -24,6 +23,8 @@ pub(super) mod probe;
 mod requests;
 pub(super) mod seats;
 
+pub(super) use constrained::most_on_a_host;
+pub(super) use existing_nodes::has_room;
 pub(super) use gangs::grow_whole;
 pub(super) use headroom::shapes;
 
@@ -79,6 +80,9 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         young.push(new);
     }
     let mut hopeless = attempts::bring(sim, &mut probes, &bring, LaunchCause::Demand);
+    // A new machine in one zone may let pods of a topology spread onto a leaving machine in another.
+    moved.back(sim, &mut hopeless);
+    hopeless.retain(|group| group.left() > 0);
     // Young ones wait for the scheduler to look at them first.
     for mut pending in young.into_iter().filter(|pending| !pending.is_empty()) {
         let to_be = existing_nodes::to_be(sim);

@@ -2,7 +2,7 @@
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
-use super::{ahead, constrained, existing_nodes, preferred};
+use super::{constrained, existing_nodes, preferred};
 use crate::pods::binpack::{self, Ask, Choice, Kind};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
@@ -21,8 +21,28 @@ pub(super) fn minimums(sim: &mut Simulation<'_>) {
     }
 }
 
-/// Opens machines for these groups. What finds no place stays pending.
+/// Opens machines for these groups: of the pools that suit their mix, and then of any. What finds no place stays pending.
 pub(in crate::pods) fn open(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    pending: &mut [PendingGroup],
+    cause: LaunchCause,
+    search: Option<Millis>,
+) {
+    for group in pending.iter_mut() {
+        // Pods that arrive a few at a time would each get the smallest machine.
+        let is_growing = cause == LaunchCause::Demand && sim.problem.is_growing;
+        group.among =
+            probes.mix(sim, group.spec).map(|mix| if is_growing { &mix.large } else { &mix.pools }).cloned();
+    }
+    if pending.iter().any(|group| group.among.is_some()) {
+        open_allowed(sim, probes, pending, cause, search);
+        pending.iter_mut().for_each(|group| group.among = None);
+    }
+    open_allowed(sim, probes, pending, cause, search);
+}
+
+fn open_allowed(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     pending: &mut [PendingGroup],
@@ -53,7 +73,7 @@ fn open_for_plain(
     for merge in &mut merged {
         let group = &pending[merge.members[0]];
         let suits = probes.suits(sim, group.spec).iter();
-        merge.group.kinds = suits.filter(|&pool| sim.is_of(Some(pool), group.only)).collect();
+        merge.group.kinds = suits.filter(|&pool| group.may_launch(sim, pool)).collect();
     }
     let groups: Vec<_> = merged.iter().map(|merge| merge.group.clone()).collect();
     let kinds = kinds(sim, probes);
@@ -64,10 +84,7 @@ fn open_for_plain(
         choice: Choice::from(sim.problem.policy.expander),
         search,
     };
-    let mut batches = binpack::pack(&ask).batches;
-    if cause == LaunchCause::Demand && pending.iter().all(|group| group.is_movable(sim.problem)) {
-        ahead::enlarge(sim, &ask, pending[merged[0].members[0]].spec, &mut batches);
-    }
+    let batches = binpack::pack(&ask).batches;
     preferred::open(sim, &batches, &kinds, &merged, pending, cause);
 }
 

@@ -1,5 +1,6 @@
 //! What needs a place: equal pods together.
 
+use crate::pods::binpack::Bits;
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Problem;
 use crate::pods::simulation::Simulation;
@@ -21,22 +22,23 @@ pub(in crate::pods) struct PendingGroup {
     pub(in crate::pods) brings: bool,
     /// On machines of this pool, or of another offering of it, alone.
     pub(in crate::pods) only: Option<usize>,
+    /// New machines come only from these pools.
+    pub(super) among: Option<Bits>,
 }
 
 impl PendingGroup {
     pub(in crate::pods) const fn of_others(spec: u32, others: u64) -> Self {
-        Self { spec, pods: Vec::new(), at: 0, others, brings: true, only: None }
+        Self { spec, pods: Vec::new(), at: 0, others, brings: true, only: None, among: None }
+    }
+
+    /// May a machine of this pool be launched for them, if it suits them?
+    pub(super) fn may_launch(&self, sim: &Simulation<'_>, pool: usize) -> bool {
+        sim.is_of(Some(pool), self.only) && self.among.as_ref().is_none_or(|pools| pools.has(pool))
     }
 
     /// How many have no place yet.
     pub(in crate::pods) fn left(&self) -> u64 {
         (self.pods.len() - self.at) as u64 + self.others
-    }
-
-    /// Can its pods be moved once they run?
-    pub(super) fn is_movable(&self, problem: &Problem<'_>) -> bool {
-        let pod = self.pods.first().map(|&pod| &problem.cluster.pods[pod as usize]);
-        pod.is_none_or(|pod| pod.hindrance(&problem.policy.drain, problem.now).is_none())
     }
 
     /// How many of those that wait have no place yet.

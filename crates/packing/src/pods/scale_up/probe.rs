@@ -1,6 +1,7 @@
 //! What a new machine of each pool is like with its daemon pods.
 
 use crate::pods::binpack::Bits;
+use crate::pods::mix::{self, Mix};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,6 +13,10 @@ pub(in crate::pods) struct Probes {
     /// Pools whose labels, taints and features suit a nature of pods.
     suits: BTreeMap<u32, Bits>,
     none: Bits,
+    /// Pools that could launch a machine when the probes were made.
+    open: Bits,
+    /// By spec, once they are needed.
+    mixes: Option<BTreeMap<u32, Mix>>,
 }
 
 impl Probes {
@@ -24,7 +29,26 @@ impl Probes {
             free.push(sim.ledger.free(node).to_vec());
             sim.ledger.back_to(mark);
         }
-        Self { free, suits: BTreeMap::new(), none: Bits::default() }
+        let is_open = |&pool: &usize| {
+            let option = &problem.pools[pool];
+            !option.unavailable && !option.recently_failed && sim.supply.left(pool) > 0
+        };
+        let open = (0..problem.pools.len()).filter(is_open).collect();
+        Self { free, suits: BTreeMap::new(), none: Bits::default(), open, mixes: None }
+    }
+
+    /// The machines to buy for such a pod, if the scheduler mixes it with others.
+    pub(in crate::pods) fn mix(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Option<&Mix> {
+        if self.mixes.is_none() {
+            self.mixes = Some(mix::of(sim, self, &self.open.clone()));
+        }
+        self.mixes.as_ref()?.get(&spec)
+    }
+
+    /// The pools of its mix, or else all that suit it.
+    pub(in crate::pods) fn preferred(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
+        let pools = self.mix(sim, spec).map(|mix| mix.pools.clone());
+        pools.unwrap_or_else(|| self.suits(sim, spec).clone())
     }
 
     /// Pools that suit the nature of this spec, room or not.

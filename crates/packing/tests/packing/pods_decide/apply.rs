@@ -20,9 +20,9 @@ pub(crate) fn text(world: &World, decision: &Decision) -> String {
         writeln!(out, "launch {} x{} for {cause}", pool(launch.pool), launch.count).unwrap();
     }
     for replacement in &decision.replacements {
-        let old: Vec<&str> = replacement.old.iter().map(|&machine| name(machine)).collect();
+        let old: Vec<&str> = replacement.remove.iter().map(|&machine| name(machine)).collect();
         let new: Vec<String> =
-            replacement.new.iter().map(|&(of, count)| format!("{} x{count}", pool(of))).collect();
+            replacement.add.iter().map(|&(of, count)| format!("{} x{count}", pool(of))).collect();
         writeln!(out, "replace {} by {}", old.join(" "), new.join(" ")).unwrap();
     }
     for removal in &decision.removals {
@@ -91,7 +91,7 @@ pub(crate) fn apply(world: &World, decision: &Decision) -> World {
             }
         }
     }
-    for &(pool, count) in decision.replacements.iter().flat_map(|one| &one.new) {
+    for &(pool, count) in decision.replacements.iter().flat_map(|one| &one.add) {
         (0..count).for_each(|_| {
             bring(&mut next, pool, true);
         });
@@ -121,7 +121,7 @@ pub(crate) fn apply(world: &World, decision: &Decision) -> World {
         next.machines[machine].stage = Stage::Up;
         next.machines[machine].leaving_for = None;
     }
-    for &old in decision.replacements.iter().flat_map(|one| &one.old) {
+    for &old in decision.replacements.iter().flat_map(|one| &one.remove) {
         next.machines[old].replaced = true;
     }
     let gone: BTreeSet<MachineIx> = decision.removals.iter().map(|removal| removal.machine).collect();
@@ -147,23 +147,9 @@ pub(crate) fn apply(world: &World, decision: &Decision) -> World {
 fn bring(world: &mut World, pool: usize, replaces: bool) -> usize {
     world.made += 1;
     let name = format!("new-{}-{}", world.pools[pool].id, 100 + world.made);
-    world.machines.push(Machine {
-        name: name.as_str().into(),
-        pool: Some(pool),
-        stage: Stage::Allocated,
-        node: None,
-        price: world.pools[pool].price,
-        outdated: false,
-        keep: None,
-        unneeded_since: None,
-        seats: Vec::new(),
-        was_used: false,
-        unready_since: None,
-        launched_at: None,
-        replaces,
-        replaced: false,
-        leaving_for: None,
-    });
+    let machine =
+        Machine::new(name.as_str().into(), Some(pool), Stage::Allocated, None, world.pools[pool].price);
+    world.machines.push(Machine { replaces, ..machine });
     come_up(world, world.machines.len() - 1);
     world.machines.len() - 1
 }

@@ -18,7 +18,8 @@ const JOBS: &str = "policy unneeded=600
      node half large
      node lonely large
      node protected large held
-     node empty small
+     node empty small unneeded=500
+     node just-emptied small unneeded=100
      node old small outdated
      pods 9 a cpu=2 mem=1 on=full job
      pods 5 b cpu=2 mem=1 on=half job
@@ -27,8 +28,8 @@ const JOBS: &str = "policy unneeded=600
      pods 1 e cpu=2 mem=1 on=old job";
 
 #[test]
-fn nodes_that_should_go_are_closed_and_the_most_overpriced_most_firmly() {
-    assert_eq!(closed(&World::of(JOBS)), [("half", 1), ("lonely", 3), ("empty", 1), ("old", 1)]);
+fn nodes_that_should_go_are_closed_alike_and_only_shortly_before_they_go() {
+    assert_eq!(closed(&World::of(JOBS)), [("half", 1), ("lonely", 1), ("empty", 1), ("old", 1)]);
 }
 
 #[test]
@@ -45,7 +46,7 @@ fn without_prices_no_node_is_overpriced() {
 }
 
 #[test]
-fn after_a_consolidation_that_saved_nothing_only_empty_nodes_go() {
+fn pods_that_were_moved_in_vain_keep_only_their_own_node() {
     let world = World::of(
         "pool n cpu=4 mem=16
          node n1 n
@@ -54,23 +55,37 @@ fn after_a_consolidation_that_saved_nothing_only_empty_nodes_go() {
          pods 1 a cpu=1 mem=1 on=n1
          pods 2 b cpu=1 mem=1 on=n2",
     );
-    let decision = decide(&Problem { stalled: true, ..world.problem() });
-    assert_eq!(text(&world, &decision), "remove n3 as idle\nkeep n1: bounced\nkeep n2: used percent 50\n");
+    let decision = decide(&Problem { bounced: [0].into(), ..world.problem() });
+    assert_eq!(text(&world, &decision), "remove n3 as idle\nremove n2 as consolidated\nkeep n1: bounced\n");
+}
+
+/// Ten full nodes with a mix of two apps, and one more pod that the cheapest machine would fit exactly.
+fn mixed(kind: &str) -> World {
+    let mut cluster = "pool lean cpu=1.8 mem=2 price=0.08
+        pool small cpu=1.8 mem=8 price=0.1
+        pool large cpu=7.8 mem=32 price=0.4\n"
+        .to_owned();
+    for n in 0..10 {
+        cluster += &format!("node n{n} large\npods 7 web cpu=0.6 mem=1 on=n{n} {kind}\n");
+        cluster += &format!("pods 6 cache cpu=0.6 mem=4 on=n{n} {kind}\n");
+    }
+    World::of(&format!("{cluster}pods 1 web cpu=0.6 mem=1 {kind}"))
 }
 
 #[test]
-fn a_growing_cluster_gets_a_larger_node_unless_its_pods_cannot_be_moved() {
-    let launched = |growth: u64, kind: &str| {
-        let mut cluster =
-            "pool small cpu=1.8 mem=8 price=0.1\npool large cpu=7.8 mem=32 price=0.4\n".to_owned();
-        (0..10)
-            .for_each(|n| cluster += &format!("node n{n} large\npods 13 web cpu=0.6 mem=1 on=n{n} {kind}\n"));
-        let world = World::of(&format!("{cluster}pods 1 web cpu=0.6 mem=1 {kind}"));
-        let decision = decide(&Problem { growth: ostler_model::Price(growth), ..world.problem() });
+fn a_new_node_suits_the_mix_of_the_cluster_unless_its_pods_are_jobs() {
+    let launched = |world: World| {
+        let decision = decide(&Problem { is_growing: true, ..world.problem() });
         world.pools[decision.launches[0].pool].id.to_string()
     };
-    assert_eq!(
-        [launched(0, ""), launched(800_000, ""), launched(800_000, "job")],
-        ["small", "large", "small"]
-    );
+    assert_eq!([launched(mixed("")), launched(mixed("job"))], ["large", "lean"]);
+}
+
+#[test]
+fn the_emptiest_node_of_a_mix_is_closed() {
+    let mut world = mixed("");
+    world.cluster.pods.retain(|pod| pod.node.is_some());
+    let on_n4 = world.cluster.pods.iter().position(|pod| pod.node == Some("n4".into())).expect("it has pods");
+    world.cluster.pods.drain(on_n4..on_n4 + 2);
+    assert_eq!(closed(&world), [("n4", 1)]);
 }

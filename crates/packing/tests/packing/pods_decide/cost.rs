@@ -253,6 +253,6 @@ fn a_replacement_does_not_count_on_a_perfect_scheduler() {
     let problem = world.problem();
     let [replacement] = &decide(&problem).replacements[..] else { panic!("nothing is replaced") };
     let new: Price =
-        replacement.new.iter().map(|&(pool, count)| problem.pools[pool].price.times(count)).sum();
-    assert!(replacement.old.len() as u64 * 1_000_000 - new.0 >= 2_250_000, "{replacement:?}");
+        replacement.add.iter().map(|&(pool, count)| problem.pools[pool].price.times(count)).sum();
+    assert!(replacement.remove.len() as u64 * 1_000_000 - new.0 >= 2_250_000, "{replacement:?}");
 }

@@ -30,7 +30,7 @@ fn within_bounds(world: &World, decision: &Decision) {
     world.machines.iter().filter_map(|machine| machine.pool).for_each(|pool| counts[pool] += 1);
     let before = counts.clone();
     decision.launches.iter().for_each(|launch| counts[launch.pool] += launch.count);
-    let replacements = decision.replacements.iter().flat_map(|one| &one.new);
+    let replacements = decision.replacements.iter().flat_map(|one| &one.add);
     replacements.for_each(|&(pool, count)| counts[pool] += count);
     let mut groups: BTreeMap<&str, (u64, u64, u64)> = BTreeMap::new();
     for (n, pool) in world.pools.iter().enumerate() {
@@ -220,6 +220,7 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.stays = expected.stays.iter().map(|&n| machine(n)).collect();
     expected.unneeded = expected.unneeded.iter().map(|&n| machine(n)).collect();
     expected.used = expected.used.iter().map(|&n| machine(n)).collect();
+    expected.waste.iter_mut().for_each(|one| one.0 = machine(one.0));
     expected.kept.iter_mut().for_each(|one| one.0 = machine(one.0));
     let place = |place: Place| match place {
         Place::Machine(n) => Place::Machine(machine(n)),
@@ -232,11 +233,12 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.closed.sort();
     expected.moved = expected.moved.iter().map(|&(pod, at)| (pods - 1 - pod, machine(at))).collect();
     for one in &mut expected.replacements {
-        one.old.iter_mut().for_each(|old| *old = machine(*old));
+        one.remove.iter_mut().for_each(|old| *old = machine(*old));
     }
     expected.stays.sort_unstable();
     expected.unneeded.sort_unstable();
     expected.used.sort_unstable();
+    expected.waste.sort_by_key(|one| one.0);
     expected.kept.sort();
     expected.placed.sort_unstable();
     expected.moved.sort_unstable();

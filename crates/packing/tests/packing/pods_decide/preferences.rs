@@ -94,8 +94,8 @@ fn three_replicas_do_not_end_up_on_one_node() {
          pods 1 web cpu=0.5 soft=host:1 on=n3",
         &expect![[r#"
             remove n1 as underused
-            keep n2: used percent 13
-            keep n3: spread pod web-00002
+            keep n2: spread pod web-00001
+            keep n3: used percent 13
         "#]],
     );
 }

@@ -84,11 +84,11 @@ fn pods_that_may_not_move_keep_their_nodes() {
          budget twice allowed=2",
         &expect![[r#"
             remove n6 as underused
-            keep n1: blocked pod bare-00000,by uncontrolled
-            keep n2: blocked pod local-00001,by local_storage
+            keep n1: blocked pod bare-00000,by uncontrolled, unneeded
+            keep n2: blocked pod local-00001,by local_storage, unneeded
             keep n3: blocked pod job-00002,by must_complete, unneeded
-            keep n4: blocked pod unsafe-00003,by not_safe
-            keep n5: blocked pod guarded-00004,by budget
+            keep n4: blocked pod unsafe-00003,by not_safe, unneeded
+            keep n5: blocked pod guarded-00004,by budget, unneeded
             keep n7: blocked pod twice-00006,by budgets
         "#]],
     );
@@ -250,8 +250,8 @@ fn drains_have_a_budget_for_each_zone() {
             remove b2 as idle
             remove a1 as underused
             remove b1 as underused
-            keep a2: used percent 13
-            keep keep: drain_budget, unneeded
+            keep a2: drain_budget, unneeded
+            keep keep: used percent 60
         "#]],
     );
 }
@@ -300,7 +300,7 @@ fn room_on_a_node_is_promised_once() {
          pods 1 c cpu=2 mem=1 on=n3",
         &expect![[r#"
             remove n1 as underused
-            keep n2: used percent 38
+            keep n2: no_place pod b-00001
             keep n3: used percent 50
         "#]],
     );
@@ -520,7 +520,7 @@ fn expendable_pods_keep_no_node() {
         &expect![[r#"
             remove n1 as underused
             keep n2: used percent 100
-            keep n3: blocked pod guarded-00004,by budget
+            keep n3: blocked pod guarded-00004,by budget, unneeded
         "#]],
     );
 }

@@ -57,19 +57,19 @@ fn first_to_go(mut world: World, plans: usize) -> Option<String> {
 /// other order.
 #[test]
 fn those_that_were_not_looked_at_have_their_turn() {
-    let text = hundreds("policy work=60000", 290, "pods 1 web cpu=1.5 mem=1 port=80 on=n290");
+    let text = hundreds("policy work=7000", 290, "pods 1 web cpu=1.5 mem=1 port=80 on=n290");
     assert_eq!(first_to_go(World::of(&text), 15).as_deref(), Some("n290"));
 }
 
 /// One that is too much for any plan keeps the others waiting for one plan, not for good.
 #[test]
 fn a_node_that_cannot_be_looked_at_keeps_no_other_waiting() {
-    let mut text = hundreds("policy work=60000", 290, "pods 1 web cpu=1.5 mem=1 port=80 on=n290");
-    // What is on n100 is tried on all other nodes, and has its place on the last.
+    let mut text = hundreds("policy work=7000", 290, "pods 1 web cpu=1.5 mem=1 port=80 on=n290");
+    // Each kind of pod on n100 takes one look at all nodes.
     text = text.replace("pods 1 a100 cpu=0.5 mem=1 select.host=n100 on=n100", "");
     text.push_str("pool dear cpu=8 mem=64 price=9\nnode x dear\npods 1 x cpu=1 mem=1 select.host=x on=x\n");
     for n in 0..30 {
-        writeln!(text, "pods 1 b{n} cpu=0.1 mem=0.1 port={} select.pool=dear on=n100", 1000 + n).unwrap();
+        writeln!(text, "pods 1 b{n} cpu=0.1 mem=0.{} select.pool=dear on=n100", 10 + n).unwrap();
     }
     assert_eq!(first_to_go(World::of(&text), 20).as_deref(), Some("n290"));
 }
@@ -82,7 +82,7 @@ fn each_is_tried_for_something_cheaper_in_its_turn() {
     let mut world = World::of(&text);
     let replaced = (0..3).find_map(|_| {
         let decision = decide(&world.problem());
-        let old = decision.replacements.first().map(|one| one.old.clone());
+        let old = decision.replacements.first().map(|one| one.remove.clone());
         world = apply(&world, &decision);
         old
     });

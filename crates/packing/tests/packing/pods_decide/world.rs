@@ -43,21 +43,11 @@ pub(crate) struct World {
 impl World {
     pub(crate) fn problem(&self) -> Problem<'_> {
         Problem {
-            now: NOW,
-            cluster: &self.cluster,
-            policy: &self.policy,
-            pools: self.pools.clone(),
-            machines: self.machines.clone(),
             max_machines: self.max_machines,
-            allowances: Vec::new(),
             quiet_until: self.quiet_until,
-            moves: Default::default(),
-            stalled: false,
-            steady_since: None,
-            growth: Price::ZERO,
-            disruptions: Vec::new(),
             work: self.work.unwrap_or(WORK),
             turn: self.turn.clone(),
+            ..Problem::new(NOW, &self.cluster, &self.policy, self.pools.clone(), self.machines.clone())
         }
     }
 
@@ -119,14 +109,13 @@ impl World {
             () if words.has("ending") => Stage::Ending,
             () => Stage::Up,
         };
-        let mut machine = machine(name, Some(place), stage, option.price);
+        let mut machine = Machine::new(name.into(), Some(place), stage, None, option.price);
         machine.leaving_for = words.text("leaving").map(cause);
         machine.outdated = words.has("outdated") || option.gone;
         machine.replaces = words.has("replaces");
         machine.replaced = words.has("replaced");
         machine.keep = words.has("failed").then_some(Keep::DrainFailed);
         machine.unneeded_since = words.number("unneeded").map(ago);
-        machine.was_used = words.has("used");
         // One that is booting has a node already, which is not ready.
         if !words.has("coming") {
             let mut node = option.template.clone();
@@ -149,7 +138,7 @@ impl World {
 
     /// A node of nobody's pool.
     fn foreign(&mut self, name: &str, words: &Words<'_>) {
-        let mut machine = machine(name, None, Stage::Up, Price(0));
+        let mut machine = Machine::new(name.into(), None, Stage::Up, None, Price(0));
         machine.node = Some(self.cluster.nodes.len());
         let mut node = node(name, words);
         node.labels.insert(HOSTNAME.into(), name.into());
@@ -274,26 +263,6 @@ impl World {
                 other => panic!("no policy {other}"),
             }
         }
-    }
-}
-
-fn machine(name: &str, pool: Option<usize>, stage: Stage, price: Price) -> Machine {
-    Machine {
-        name: name.into(),
-        pool,
-        stage,
-        node: None,
-        price,
-        outdated: false,
-        keep: None,
-        unneeded_since: None,
-        seats: Vec::new(),
-        was_used: false,
-        unready_since: None,
-        launched_at: None,
-        replaces: false,
-        replaced: false,
-        leaving_for: None,
     }
 }
 

@@ -6,17 +6,17 @@ use crate::reason::Reason;
 use crate::steps::reclaim::time_to_stop;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, InstanceId, Timestamp};
+use ostler_model::{EndCause, Timestamp};
 use ostler_packing::decision::Launch;
 use ostler_packing::quote::Quote;
 
 /// Queues launches, and returns their records. In every question the pools of the configuration come first.
-pub(crate) fn launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<InstanceId> {
+pub(crate) fn launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<Serial> {
     let Some(pool) = draft.snapshot.pools.get(launch.pool) else { return Vec::new() };
     let (mut queued, cause) = (Vec::new(), launch.cause);
     for _ in 0..launch.count {
         let (serial, id) = draft.memory.next_id();
-        queued.push(id.clone());
+        queued.push(serial);
         let instance = Instance::queued(id, serial, pool.id.clone(), cause, draft.snapshot.now);
         draft.create(instance, Reason::Wanted { cause });
     }

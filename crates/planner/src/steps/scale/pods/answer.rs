@@ -1,15 +1,15 @@
 //! The answer carried out: drains taken back, new records, drains.
 
 use super::problem::Question;
-use super::{outcome, rules};
-use crate::draft::Draft;
+use super::{outcome, rules, together};
+use crate::draft::{Draft, Serial};
 use crate::memory::Replacing;
 use crate::reason::Reason;
 use crate::steps::scale::carry_out::{launch, remove};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
-use ostler_model::{EndCause, InstanceId, LaunchCause, NodeId, Timestamp};
+use ostler_model::{EndCause, LaunchCause, NodeId, Timestamp};
 use ostler_packing::decision::Launch;
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::pods::problem::{Decision, Place};
@@ -31,12 +31,18 @@ pub(super) fn carry_out(
             draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
         }
     }
-    let mut launched: BTreeMap<usize, Vec<InstanceId>> = BTreeMap::new();
+    let mut launched: BTreeMap<usize, Vec<Serial>> = BTreeMap::new();
     for one in &decision.launches {
         launched.entry(one.pool).or_default().extend(launch(draft, one));
     }
-    remember_places(draft, question, decision, &launched);
-    let mut consolidates = !decision.replacements.is_empty();
+    let record_at = |place: Place| match place {
+        Place::Machine(machine) => question.serials[machine],
+        Place::New(pool, nth) => launched.get(&pool)?.get(nth).copied(),
+    };
+    remember_places(draft, question, decision, record_at);
+    draft.behind_a_probe = together::behind_a_probe(draft, question, decision, record_at);
+    let mut consolidated: Vec<MachineIx> =
+        decision.replacements.iter().flat_map(|one| &one.remove).copied().collect();
     for removal in &decision.removals {
         if let Some(serial) = question.serials[removal.machine] {
             let runs = |draft: &Draft<'_>| draft.instances[&serial].state().name() == StateName::Running;
@@ -44,26 +50,28 @@ pub(super) fn carry_out(
             remove(draft, serial, removal.cause, seen_at);
             if ran && !runs(draft) {
                 rules::count_drain(draft, &question.problem, removal);
-                consolidates |= matches!(removal.cause, EndCause::Underused | EndCause::Consolidated)
-                    && !question.problem.machines[removal.machine].replaced;
-                let node = NodeId::new(&*question.problem.machines[removal.machine].name);
-                draft.memory.kube.unneeded_since.remove(&node);
-                draft.memory.kube.used.remove(&node);
+                let machine = &question.problem.machines[removal.machine];
+                if matches!(removal.cause, EndCause::Underused | EndCause::Consolidated) && !machine.replaced
+                {
+                    consolidated.push(removal.machine);
+                }
+                draft.memory.kube.forget_waste(&NodeId::new(&*machine.name));
             }
         }
     }
-    if consolidates {
-        outcome::begin(draft, &question.problem);
+    if !consolidated.is_empty() {
+        outcome::begin(draft, &question.problem, &consolidated);
     }
     for replacement in &decision.replacements {
         let node = |machine: &MachineIx| {
             let node = question.problem.machines[*machine].node?;
             Some(question.problem.cluster.nodes.get(node)?.id.clone())
         };
-        let old: BTreeSet<NodeId> = replacement.old.iter().filter_map(node).collect();
+        let old: BTreeSet<NodeId> = replacement.remove.iter().filter_map(node).collect();
         let mut new = BTreeSet::new();
-        for &(pool, count) in &replacement.new {
-            new.extend(launch(draft, &Launch { pool, count, cause: LaunchCause::Replacement }));
+        for &(pool, count) in &replacement.add {
+            let serials = launch(draft, &Launch { pool, count, cause: LaunchCause::Replacement });
+            new.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
         }
         draft.memory.kube.replacing.push(Replacing { old, new, since: draft.snapshot.now });
     }
@@ -74,12 +82,9 @@ fn remember_places(
     draft: &mut Draft<'_>,
     question: &Question<'_>,
     decision: &Decision,
-    launched: &BTreeMap<usize, Vec<InstanceId>>,
+    record_at: impl Fn(Place) -> Option<Serial>,
 ) {
-    let record = |place: &Place| match *place {
-        Place::Machine(machine) => Some(draft.instances[&question.serials[machine]?].id().clone()),
-        Place::New(pool, nth) => launched.get(&pool)?.get(nth).cloned(),
-    };
+    let record = |place: &Place| Some(draft.instances[&record_at(*place)?].id().clone());
     let seats = decision.seats.iter().filter_map(|(place, seats)| Some((record(place)?, seats.clone())));
     let mut left = SEATS_MAX;
     let has_room = |(_, seats): &(_, Vec<_>)| left.checked_sub(seats.len()).map(|rest| left = rest).is_some();

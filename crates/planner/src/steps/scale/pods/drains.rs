@@ -63,7 +63,11 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
     let node = draft.instances[&serial].state().node().cloned();
     if let (Some(node), Some(_)) = (node, draft.snapshot.policy.kubernetes()) {
         draft.memory.kube.drain_failed.insert(node, draft.snapshot.now);
-        // It says nothing about whether the pods would have fitted.
-        draft.memory.kube.consolidation = None;
+        // A drain that was cut short says nothing about whether the pods can be moved. One that ran out of time does.
+        if draft.snapshot.now.since(draft.instances[&serial].since()).0
+            < draft.snapshot.policy.drain_grace.0 / 2
+        {
+            draft.memory.kube.consolidation = None;
+        }
     }
 }

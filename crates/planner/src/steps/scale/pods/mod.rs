@@ -12,10 +12,14 @@ mod overhead;
 mod pools;
 mod problem;
 mod promise;
+mod replacements;
 mod rules;
+mod together;
+mod waste;
 mod words;
 
 pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain};
+pub(crate) use pools::could_take_pods_of;
 pub(crate) use promise::Promises;
 
 use crate::draft::Draft;
@@ -37,7 +41,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         let nodes = u32::try_from(cluster.nodes.len()).unwrap_or(u32::MAX);
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready, nodes });
     }
-    problem::forget_replacements(draft, cluster, policy);
+    replacements::follow(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);
     // Pods that a node has not taken for long are placed anew, until each has a place that it may really get.
     loop {
@@ -47,7 +51,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
             continue;
         }
         let decision = pods::decide(&question.problem);
-        if problem::end_void_replacements(draft, &question, &decision) {
+        if replacements::end_void(draft, &question, &decision) {
             continue;
         }
         if !not_taken::notice(draft, cluster, &question, &decision) {

@@ -3,6 +3,7 @@
 //! pod could fill the pool with nodes.
 
 use super::problem::Question;
+use super::together::{Tie, tie};
 use crate::draft::Draft;
 use crate::memory::NotTaken;
 use crate::plan::Subject;
@@ -123,7 +124,7 @@ pub(super) fn notice(
         let (Some(pod), Place::Machine(machine)) = (cluster.pods.get(pod), at) else { continue };
         let machine = &problem.machines[machine];
         let Some(node) = machine.node.and_then(|node| cluster.nodes.get(node)) else { continue };
-        let with_group = group(cluster, pod).and_then(|group| complete_since.get(&group)).copied();
+        let with_group = tie(cluster, pod.spec).and_then(|tie| complete_since.get(&tie)).copied();
         let possible_since = node.ready_since.max(pod.created_at).max(with_group.unwrap_or_default());
         let waits = machine.stage == Stage::Up
             && node.ready
@@ -147,24 +148,32 @@ pub(super) fn notice(
     any
 }
 
-fn group<'c>(cluster: &'c Cluster, pod: &Pod) -> Option<(&'c str, &'c str)> {
-    let spec = cluster.specs.get(pod.spec as usize)?;
-    Some((&spec.namespace, spec.group.as_ref()?))
-}
-
-/// Since when all pods of each PodGroup have had a ready node. The scheduler places none of them before that.
+/// Since when all pods that are tied to each other have had a ready node. The scheduler may place none of them before that.
 fn complete_since<'c>(
     cluster: &'c Cluster,
     question: &Question<'_>,
     decision: &Decision,
-) -> BTreeMap<(&'c str, &'c str), Timestamp> {
+) -> BTreeMap<Tie<'c>, Timestamp> {
     let mut all = BTreeMap::new();
     for (pod, at) in decision.placed.iter().map(|&(pod, at)| (&cluster.pods[pod], at)) {
-        let Some(group) = group(cluster, pod) else { continue };
+        let Some(tie) = tie(cluster, pod.spec) else { continue };
         let machine = if let Place::Machine(n) = at { Some(&question.problem.machines[n]) } else { None };
         let node = machine.filter(|one| one.stage == Stage::Up).and_then(|one| cluster.nodes.get(one.node?));
-        let since: &mut Timestamp = all.entry(group).or_default();
+        let since: &mut Timestamp = all.entry(tie).or_default();
         *since = node.map_or(question.problem.now, |node| node.ready_since).max(pod.created_at).max(*since);
+    }
+    if !all.is_empty() {
+        // The scheduler may just have placed the pods that the others were waiting for.
+        let ready_since: BTreeMap<&NodeId, Timestamp> =
+            cluster.nodes.iter().map(|node| (&node.id, node.ready_since)).collect();
+        for pod in &cluster.pods {
+            let since = tie(cluster, pod.spec).and_then(|tie| all.get_mut(&tie));
+            if let (Some(since), Some(&ready)) =
+                (since, pod.node.as_ref().and_then(|node| ready_since.get(node)))
+            {
+                *since = ready.max(*since);
+            }
+        }
     }
     all
 }

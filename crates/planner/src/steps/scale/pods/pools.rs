@@ -12,8 +12,9 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
-use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, ZoneLabels, node_labels};
+use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, PodSpec, Taint, ZoneLabels, node_labels};
 use ostler_model::{Labels, Millis, NodeId, Pool, PoolId, Price, Quantity, Resources};
+use ostler_packing::pods::ledger::Ledger;
 use ostler_packing::pods::problem::PoolOption;
 
 /// Pools of the configuration, in its order, then those that have left it and still have machines.
@@ -23,6 +24,23 @@ pub(super) fn options(draft: &Draft<'_>, cluster: &Cluster) -> Vec<PoolOption> {
     configured
         .chain(draft.former_pools().iter().map(|former| gone_option(draft, &former.pool.id, &zones)))
         .collect()
+}
+
+/// The pools of which a new node would take one of the pods on this node.
+pub(crate) fn could_take_pods_of(
+    draft: &Draft<'_>,
+    policy: &KubePolicy,
+    cluster: &Cluster,
+    node: &NodeId,
+) -> BTreeSet<PoolId> {
+    let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == Some(node));
+    let specs: Vec<PodSpec> = pods.filter_map(|pod| cluster.specs.get(pod.spec as usize)).cloned().collect();
+    let (options, alone) = (options(draft, cluster), Cluster::default());
+    let mut ledger = Ledger::with(&alone, policy, &specs);
+    let nodes: Vec<_> =
+        options.iter().map(|option| (ledger.add_node(&option.template), &option.id)).collect();
+    let takes_one = |node| (0..specs.len() as u32).any(|spec| ledger.static_fit(spec, node));
+    nodes.into_iter().filter(|&(node, _)| takes_one(node)).map(|(_, pool)| pool.clone()).collect()
 }
 
 /// Once this many offerings of a pool were refused recently, the others are used last instead of being tried one by

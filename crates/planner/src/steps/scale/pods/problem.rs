@@ -11,7 +11,7 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{EndCause, InstanceId, LaunchCause, NodeId, PoolId, Price, Timestamp};
 use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::pods::problem::{Decision, Keep, Machine, PoolOption, Problem, Turn, WORK};
+use ostler_packing::pods::problem::{Decision, Keep, Machine, PoolOption, Problem, Turn};
 
 /// The question, and which record each of its machines is.
 pub(super) struct Question<'a> {
@@ -31,25 +31,16 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         let age = i.history().first().map(|born| snapshot.now.since(born.at));
         i.launched_for() == Some(LaunchCause::Demand) && age.is_some_and(|age| age < policy.cost.lifetime)
     };
-    let records =
-        machines.iter().zip(&serials).filter_map(|(one, serial)| Some((one, &draft.instances[&(*serial)?])));
-    let growth = records.filter(|(_, record)| is_recent(record)).map(|(one, _)| one.price).sum();
+    let is_growing = draft.instances.values().any(|i| !i.state().name().is_final() && is_recent(i));
     let mut problem = Problem {
-        now: snapshot.now,
-        cluster,
-        policy,
-        pools,
-        machines,
         max_machines: snapshot.policy.max_workers.map(u64::from),
         allowances: draft.allowances(|_| true),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
-        stalled: false,
-        steady_since: None,
         moves: draft.memory.kube.moves.clone(),
-        growth,
+        is_growing,
         disruptions: draft.memory.kube.disruptions.clone(),
-        work: WORK,
         turn: turn(draft),
+        ..Problem::new(snapshot.now, cluster, policy, pools, machines)
     };
     rules::apply(&mut problem);
     outcome::recall(draft, &mut problem);
@@ -100,15 +91,13 @@ fn machines(
             price,
             outdated: is_outdated(draft, instance),
             keep: keep(draft, policy, instance, node.map(|node| &cluster.nodes[node])),
-            unneeded_since: instance
-                .state()
-                .node()
-                .and_then(|node| draft.memory.kube.unneeded_since.get(node).copied()),
-            was_used: instance.state().node().is_some_and(|node| draft.memory.kube.used.contains(node)),
+            unneeded_since: node
+                .and_then(|node| draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now)),
             unready_since: node
                 .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id))
                 .map(|&since| since + unobserved),
             launched_at: instance.launched_for().and(instance.history().first()).map(|first| first.at),
+            is_replacement: instance.launched_for() == Some(LaunchCause::Replacement),
             replaces: replacing.contains(instance.id()),
             replaced: instance.state().node().is_some_and(|node| replaced.contains(node)),
             leaving_for: leaving_for(instance).filter(|_| draft.notices.get(instance).is_none()),
@@ -194,22 +183,10 @@ fn leaving_for(instance: &Instance) -> Option<EndCause> {
 }
 
 fn not_ours(n: usize, node: &KubeNode) -> Machine {
+    let stage = if node.draining { Stage::Draining } else { Stage::Up };
     Machine {
-        name: Arc::from(node.id.as_str()),
-        pool: None,
-        stage: if node.draining { Stage::Draining } else { Stage::Up },
-        node: Some(n),
-        price: Price::ZERO,
-        outdated: false,
         keep: Some(Keep::NotOurs),
-        unneeded_since: None,
-        was_used: false,
-        unready_since: None,
-        launched_at: None,
-        replaces: false,
-        replaced: false,
-        leaving_for: None,
-        seats: Vec::new(),
+        ..Machine::new(node.id.as_str().into(), None, stage, Some(n), Price::ZERO)
     }
 }
 
@@ -232,18 +209,16 @@ fn turn(draft: &Draft<'_>) -> Turn {
     if taken.at == draft.snapshot.now { taken.from.clone() } else { taken.next.clone() }
 }
 
-/// Updates the memory: since when nodes are unneeded, and what is over.
+/// Updates the memory: for how long nodes have been unneeded, and what is over.
 pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) {
-    let now = draft.snapshot.now;
-    let node_of = |machine: &MachineIx| {
-        let machine = &question.problem.machines[*machine];
-        let node = question.problem.cluster.nodes.get(machine.node?)?;
-        machine.pool.is_some().then(|| node.id.clone())
-    };
-    let kube = &mut draft.memory.kube;
-    let was_used = core::mem::replace(&mut kube.used, decision.used.iter().filter_map(node_of).collect());
-    kube.unneeded_since.retain(|node, _| !was_used.contains(node) || kube.used.contains(node));
-    kube.unneeded_since.observe(decision.unneeded.iter().filter_map(node_of), now);
+    let (now, problem) = (draft.snapshot.now, &question.problem);
+    let node_of = |machine: MachineIx| Some(&problem.cluster.nodes.get(problem.machines[machine].node?)?.id);
+    let unneeded = decision.unneeded.iter().filter_map(|&machine| node_of(machine).cloned()).collect();
+    let machines =
+        (0..problem.machines.len()).map(MachineIx).filter(|&n| problem.machines[n].unneeded_since.is_some());
+    let waits: BTreeMap<_, _> = machines.filter_map(|n| Some((node_of(n)?, problem.kept_wait(n)))).collect();
+    draft.memory.kube.add_up_waste(&unneeded, now, |node| waits.get(node).copied().unwrap_or_default());
+    draft.memory.kube.used = decision.used.iter().filter_map(|&machine| node_of(machine).cloned()).collect();
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
     draft.memory.kube.drain_failed.retain(|node, at| nodes.contains(node) && now.since(*at) < wait);
@@ -252,42 +227,4 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());
     let all_seen = from == Turn::default() && next == Turn::default();
     draft.memory.kube.turn = (!all_seen).then_some(TakenTurn { at: now, from, next });
-}
-
-/// Ends replacements whose old nodes make up a minimum, or whose pods have no place any more. Returns whether there were any.
-pub(super) fn end_void_replacements(
-    draft: &mut Draft<'_>,
-    question: &Question<'_>,
-    decision: &Decision,
-) -> bool {
-    let problem = &question.problem;
-    let leaving = decision.kept.iter().filter(|(_, keep)| *keep == Keep::Leaving).map(|(n, _)| n);
-    let going = decision.unneeded.iter().chain(leaving).filter_map(|&n| problem.machines[n].node);
-    let going: BTreeSet<NodeId> = going.map(|node| problem.cluster.nodes[node].id.clone()).collect();
-    let is_starting = problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
-    let replacing = &mut draft.memory.kube.replacing;
-    let before = replacing.len();
-    replacing.retain(|one| is_starting || !one.old.is_disjoint(&going));
-    replacing.len() < before
-}
-
-/// Ends replacements whose old nodes are gone, whose new machines all failed, or that took too long.
-pub(super) fn forget_replacements(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePolicy) {
-    if draft.memory.kube.replacing.is_empty() {
-        return;
-    }
-    let alive = draft.instances.values().filter(|i| !i.state().name().is_final());
-    let there = alive.clone().filter(|i| draft.notices.stage(i) != Stage::Ending);
-    let mut nodes: BTreeSet<NodeId> = there.filter_map(|i| i.state().node().cloned()).collect();
-    nodes = cluster.nodes.iter().filter_map(|node| nodes.take(&node.id)).collect();
-    let alive: BTreeSet<InstanceId> = alive.map(|i| i.id().clone()).collect();
-    let timeouts = &draft.snapshot.policy.timeouts;
-    let longest = timeouts.request.0 + timeouts.allocate.0 + draft.snapshot.policy.drain_grace.0;
-    let longest = longest.saturating_add(policy.unneeded.0).saturating_add(policy.delay_after_add.0);
-    let now = draft.snapshot.now;
-    draft.memory.kube.replacing.retain(|replacing| {
-        now.since(replacing.since).0 < longest
-            && replacing.old.iter().any(|node| nodes.contains(node))
-            && replacing.new.iter().any(|instance| alive.contains(instance))
-    });
 }

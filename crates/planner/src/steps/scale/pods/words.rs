@@ -27,6 +27,9 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
             draft.explain(serial, None, Some(Reason::NodeKept { why: why.clone() }));
         }
     }
+    for &(machine, waste) in &decision.waste {
+        question.serials[machine].into_iter().for_each(|serial| draft.wastes(serial, waste));
+    }
     for pool in question.problem.pools.iter().filter(|pool| pool.gone) {
         draft.note(Subject::Pool(pool.id.clone()), Severity::Warning, Reason::PoolGone);
         let known =
@@ -162,8 +165,8 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     }
     for replacement in &decision.replacements {
         let name = |&machine: &MachineIx| question.problem.machines[machine].name.to_string();
-        let old: Vec<String> = replacement.old.iter().map(name).collect();
-        for (pool, count) in &replacement.new {
+        let old: Vec<String> = replacement.remove.iter().map(name).collect();
+        for (pool, count) in &replacement.add {
             let Some(pool) = question.problem.pools.get(*pool) else { continue };
             let nodes = Vocabulary::Kubernetes.nodes(*count);
             let what = format!("would launch {nodes} to replace {}", old.join(", "));
@@ -174,12 +177,12 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
 
 fn count_shadow(report: &mut PodsReport, problem: &Problem<'_>, decision: &Decision) {
     let launches = decision.launches.iter().map(|launch| (launch.pool, launch.count));
-    for (pool, count) in launches.chain(decision.replacements.iter().flat_map(|one| one.new.iter().copied()))
+    for (pool, count) in launches.chain(decision.replacements.iter().flat_map(|one| one.add.iter().copied()))
     {
         *report.would_launch.entry(problem.pools[pool].id.clone()).or_default() += count;
     }
     let removed = decision.removals.iter().map(|removal| &removal.machine);
-    let gone = removed.chain(decision.replacements.iter().flat_map(|one| &one.old));
+    let gone = removed.chain(decision.replacements.iter().flat_map(|one| &one.remove));
     let named = |&machine: &MachineIx| {
         let machine = &problem.machines[machine];
         Some((NodeId::new(&*machine.name), problem.pools[machine.pool?].id.clone()))

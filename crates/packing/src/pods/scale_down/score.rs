@@ -1,7 +1,10 @@
-//! Two ways to choose the node for a pod that moves.
+//! Two ways to score the node for a pod that moves.
 
 use crate::pods::ledger::{Ledger, NodeIx};
 use ostler_model::kube::HOSTNAME;
+
+/// How good a node is for a pod; the highest wins.
+pub(super) type Score = fn(&Ledger<'_>, u32, NodeIx) -> i64;
 
 /// CPU and memory, in 2^-20 of the node.
 fn parts(amounts: &[i64], has: &[i64]) -> [i64; 2] {

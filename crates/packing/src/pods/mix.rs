@@ -1,0 +1,179 @@
+//! Which machines suit the cluster as the scheduler will really fill it.
+//!
+//! The scheduler does not sort pods by shape. Small pods that can run on the same pools end up mixed, so a machine that
+//! fits the pending ones exactly strands its cores or its memory later. And each node loses room to its DaemonSets and to
+//! a gap that no pod fills, while the last node of each zone is partly empty. So a machine is judged by what all of these
+//! pods together would cost on machines like it.
+
+use super::binpack::Bits;
+use super::scale_up::probe::Probes;
+use super::scale_up::{has_room, most_on_a_host};
+use super::simulation::Simulation;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use ostler_model::kube::{Expander, ZONE};
+
+/// With fewer pods on a node, it matters more how they fit together than what their mean is.
+const FEWEST_PODS: u128 = 8;
+
+/// With fewer nodes, it matters more that the last one is no larger than it must be.
+const FEWEST_NODES: u128 = 2;
+
+/// A pool suits the mix if the same pods cost at most so many percent more on its full machines than on the best ones.
+const TOLERANCE: u128 = 2;
+
+/// Numbers of nodes are fractions, in so many parts.
+const PARTS: u128 = 1 << 10;
+
+/// The machines to buy for pods that the scheduler mixes.
+#[derive(Clone, Default)]
+pub(super) struct Mix {
+    /// The pools whose shape suits the mix, up to the best size.
+    pub(super) pools: Bits,
+    /// Those of them that have about the best size.
+    pub(super) large: Bits,
+}
+
+/// The mix of each spec that is part of one. `open` are the pools that can launch a machine.
+pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<u32, Mix> {
+    let problem = sim.problem;
+    if problem.policy.expander != Expander::Cost {
+        return BTreeMap::new();
+    }
+    // Jobs may use the machines of a mix, but they end and so do not shape it.
+    let mut counts: BTreeMap<u32, u128> = BTreeMap::new();
+    for pod in problem.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignored.is_none()) {
+        *counts.entry(pod.spec).or_default() += u128::from(!problem.must_complete(pod));
+    }
+    let mut classes: BTreeMap<(Bits, Bits), Vec<(u32, u128)>> = BTreeMap::new();
+    for (spec, count) in counts {
+        if sim.is_expendable(spec) || sim.ledger.spec(spec).is_none_or(|spec| most_on_a_host(spec) < u64::MAX)
+        {
+            continue;
+        }
+        let pools = probes.suits(sim, spec).iter().filter(|&pool| open.has(pool)).collect();
+        let resources =
+            (0..).zip(sim.ledger.request(spec)).filter(|(_, amount)| **amount > 0).map(|(n, _)| n).collect();
+        classes.entry((pools, resources)).or_default().push((spec, count));
+    }
+    let mut mixes = BTreeMap::new();
+    for ((pools, _), pods) in classes {
+        let Some((mix, best)) = (Class { sim, probes, pools: &pools, pods: &pods }).mix() else { continue };
+        let fitting = pods.iter().filter(|(spec, _)| has_room(sim.ledger.request(*spec), &probes.free[best]));
+        mixes.extend(fitting.map(|&(spec, _)| (spec, mix.clone())));
+    }
+    mixes
+}
+
+/// Pods that can run on the same pools, and ask for the same resources.
+struct Class<'c, 'a> {
+    sim: &'c Simulation<'a>,
+    probes: &'c Probes,
+    pools: &'c Bits,
+    /// Specs, and how many pods each has.
+    pods: &'c [(u32, u128)],
+}
+
+/// What some pods ask for together.
+#[derive(Default)]
+pub(super) struct Load {
+    pods: u128,
+    sum: Vec<u128>,
+}
+
+impl Load {
+    /// Of these requests, each so many times.
+    pub(super) fn of<'r>(requests: impl Iterator<Item = (&'r [i64], u128)>) -> Self {
+        let mut load = Self::default();
+        for (request, count) in requests {
+            load.pods += count;
+            load.sum.resize(request.len(), 0);
+            let columns = load.sum.iter_mut().zip(request);
+            columns.for_each(|(sum, amount)| *sum += count * u128::from(amount.unsigned_abs()));
+        }
+        load
+    }
+
+    /// How many machines with this room the scheduler needs for it.
+    pub(super) fn whole_nodes(&self, room: &[i64]) -> u128 {
+        self.nodes(room, true).div_ceil(PARTS)
+    }
+
+    /// The same in [`PARTS`]. The gap on each machine is half a pod.
+    fn nodes(&self, room: &[i64], with_gap: bool) -> u128 {
+        let nodes = |(&sum, &has): (&u128, &i64)| {
+            let gap = if with_gap { sum / self.pods.max(1) / 2 } else { 0 };
+            (sum * PARTS).div_ceil(u128::from(has.max(0).unsigned_abs()).saturating_sub(gap).max(1))
+        };
+        self.sum.iter().zip(room).map(nodes).max().unwrap_or(0).min(self.pods * PARTS)
+    }
+}
+
+impl Class<'_, '_> {
+    /// Also returns the best pool. Prices differ between zones, and pods may need each zone, so each has its own best size.
+    fn mix(&self) -> Option<(Mix, usize)> {
+        let mut zones: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for pool in self.pools.iter() {
+            zones.entry(self.sim.problem.pools[pool].template.labels.get(ZONE)).or_default().push(pool);
+        }
+        // What the last machines have to spare. The share is from simulated days, in which zones lend each other room.
+        let unfilled = (2 + zones.len() as u128) * PARTS / 10;
+        let alone: Vec<u128> = self.pods.iter().map(|&(spec, count)| count * self.alone(spec)).collect();
+        let bill = |pool: usize| {
+            let nodes = self.load(pool).nodes(&self.probes.free[pool], true) + unfilled;
+            let too_large = self.pods.iter().zip(&alone).filter(|((spec, _), _)| !self.fits(*spec, pool));
+            nodes * self.price(pool) + too_large.map(|(_, price)| price * PARTS).sum::<u128>()
+        };
+        let (mut mix, mut cheapest) = (Mix::default(), Vec::new());
+        for pools in zones.into_values() {
+            let (bill, best) = pools.iter().map(|&pool| (bill(pool), pool)).min()?;
+            self.add_like(best, &pools, &mut mix);
+            cheapest.push((bill, best));
+        }
+        let (_, best) = cheapest.into_iter().min()?;
+        let load = self.load(best);
+        let nodes = load.nodes(&self.probes.free[best], true);
+        let is_mixed = nodes >= FEWEST_NODES * PARTS && load.pods * PARTS >= FEWEST_PODS * nodes;
+        (is_mixed && self.price(best) > 0).then_some((mix, best))
+    }
+
+    /// Adds those of the pools that are as good as the best one when they are full, and not much larger.
+    fn add_like(&self, best: usize, pools: &[usize], mix: &mut Mix) {
+        let load = self.load(best);
+        let when_full = |pool: usize| load.nodes(&self.probes.free[pool], false) * self.price(pool);
+        let suits = |&&pool: &&usize| {
+            when_full(pool) * 100 <= when_full(best) * (100 + TOLERANCE)
+                && self.price(pool) <= self.price(best) * 3 / 2
+        };
+        for &pool in pools.iter().filter(suits) {
+            mix.pools.set(pool);
+            if self.price(pool) >= self.price(best) * 2 / 3 {
+                mix.large.set(pool);
+            }
+        }
+    }
+
+    /// The pods that fit on a machine of the pool.
+    fn load(&self, pool: usize) -> Load {
+        let fitting = self.pods.iter().filter(|(spec, _)| self.fits(*spec, pool));
+        Load::of(fitting.map(|&(spec, count)| (self.sim.ledger.request(spec), count)))
+    }
+
+    /// The price of the cheapest machine that holds one such pod.
+    fn alone(&self, spec: u32) -> u128 {
+        self.pools
+            .iter()
+            .filter(|&pool| self.fits(spec, pool))
+            .map(|pool| self.price(pool))
+            .min()
+            .unwrap_or(0)
+    }
+
+    fn fits(&self, spec: u32, pool: usize) -> bool {
+        has_room(self.sim.ledger.request(spec), &self.probes.free[pool])
+    }
+
+    fn price(&self, pool: usize) -> u128 {
+        self.sim.problem.pools[pool].price.0.into()
+    }
+}

@@ -1,0 +1,255 @@
+//! Tries a change on the ledger: adds its machines, takes the others out, and finds a place for each of their pods.
+
+use super::score::{self, Score};
+use super::spread::{self, SpreadOut};
+use super::targets::{OutOfWork, Seeker, Takes, Targets};
+use super::verdict::Review;
+use crate::fleet::MachineIx;
+use crate::pods::keep::Budgets;
+use crate::pods::ledger::NodeIx;
+use crate::pods::problem::Change;
+use crate::pods::scale_up::Grown;
+use crate::pods::simulation::{Checkpoint, Simulation, What};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use ostler_model::LaunchCause;
+use ostler_model::kube::{Pod, PodSpec};
+
+/// Why a machine cannot be emptied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stuck {
+    /// This pod has no place.
+    Pod(u32),
+    /// This pod fits only where all other replicas are.
+    Spread(u32),
+    /// Room that is kept free has no other place.
+    Headroom,
+    /// The work of this plan is used up.
+    Work,
+}
+
+impl From<OutOfWork> for Stuck {
+    fn from(_: OutOfWork) -> Self {
+        Self::Work
+    }
+}
+
+/// A change that is possible. It stays on the ledger until it is kept or undone.
+pub(super) struct Trial {
+    before: Checkpoint,
+    /// The nodes that go, and which pods they took.
+    emptied: Vec<(NodeIx, Takes)>,
+    moves: Vec<(u32, NodeIx)>,
+    headroom: Vec<(NodeIx, Room)>,
+}
+
+/// Room for a pod: its spec, and the pool that it needs if it is headroom.
+pub(super) type Room = (u32, Option<usize>);
+
+/// Tries changes, and remembers those that were kept.
+pub(super) struct Mover {
+    pub(super) targets: Targets,
+    /// Machines that were promised pods.
+    pub(super) received: BTreeSet<MachineIx>,
+    headroom: BTreeMap<NodeIx, Vec<Room>>,
+    budgets: Budgets,
+    /// How many pods of each spec have a node.
+    replicas: Vec<u32>,
+    score: Score,
+}
+
+impl Mover {
+    pub(super) fn of(sim: &Simulation<'_>, grown: &Grown, review: &Review<'_>, score: Score) -> Self {
+        let mut headroom: BTreeMap<NodeIx, Vec<Room>> = BTreeMap::new();
+        for kept in &grown.headroom {
+            headroom.entry(kept.node).or_default().push((kept.spec, kept.only));
+        }
+        let mut replicas = alloc::vec![0; sim.rank.len()];
+        let specs = sim.problem.each_machine().flat_map(|machine| sim.specs_on(machine));
+        specs.for_each(|spec| replicas[spec as usize] += 1);
+        Self {
+            replicas,
+            targets: Targets::of(sim, review),
+            received: grown.promised.clone(),
+            headroom,
+            budgets: review.drains.covering.clone(),
+            score,
+        }
+    }
+
+    /// The machines are emptied in their order. If one cannot be, nothing is changed.
+    pub(super) fn try_change(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        change: &Change,
+    ) -> Result<Trial, (MachineIx, Stuck)> {
+        let mut trial = self.begin(sim, &change.remove)?;
+        let pools = change.add.iter().flat_map(|&(pool, count)| (0..count).map(move |_| pool));
+        self.targets.added = pools.map(|pool| sim.open(pool, LaunchCause::Replacement)).collect();
+        let empty =
+            |&machine: &MachineIx| self.empty(sim, machine, &mut trial).map_err(|stuck| (machine, stuck));
+        let result = change.remove.iter().try_for_each(empty);
+        self.targets.added.clear();
+        match result {
+            Ok(()) => Ok(trial),
+            Err(stuck) => {
+                self.undo(sim, trial);
+                Err(stuck)
+            }
+        }
+    }
+
+    /// Later changes start from this one. Returns the machine that each pod goes to.
+    pub(super) fn keep(&mut self, sim: &Simulation<'_>, trial: Trial) -> Vec<(u32, MachineIx)> {
+        trial.emptied.iter().for_each(|(node, _)| drop(self.headroom.remove(node)));
+        trial.headroom.into_iter().for_each(|(node, room)| self.headroom.entry(node).or_default().push(room));
+        let to_machine = |(pod, node): (u32, NodeIx)| match sim.what(node) {
+            What::Machine(machine) => Some((pod, machine)),
+            What::Opened(_) | What::Nobody => None,
+        };
+        let moves: Vec<(u32, MachineIx)> = trial.moves.into_iter().filter_map(to_machine).collect();
+        self.received.extend(moves.iter().map(|&(_, machine)| machine));
+        moves
+    }
+
+    pub(super) fn undo(&mut self, sim: &mut Simulation<'_>, trial: Trial) {
+        sim.back_to(&trial.before);
+        for (node, takes) in trial.emptied {
+            self.targets.set(node, takes);
+        }
+    }
+
+    /// Takes the pods and the headroom off these machines, and packs them tightly onto the others. Returns what has no
+    /// room there. With `vanish`, the nodes are no domains of a topology spread any more.
+    pub(super) fn rest(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        machines: &[MachineIx],
+        vanish: bool,
+    ) -> Option<(Trial, Vec<Room>)> {
+        let (trial, spread_out) = (self.begin(sim, machines).ok()?, SpreadOut::of(sim, machines));
+        let mut load = Vec::new();
+        for (machine, node) in machines.iter().filter_map(|&machine| Some((machine, sim.nodes[machine]?))) {
+            let own: Vec<Room> = self.load(sim, machine).collect();
+            own.iter().for_each(|&(spec, _)| _ = sim.ledger.unplace(spec, node));
+            if vanish {
+                sim.ledger.remove_node(node);
+            }
+            load.extend(own.into_iter().map(|room| seeker(sim, machine, room)));
+        }
+        load.sort_by_key(|one| Reverse((sim.ledger.request(one.spec), sim.rank[one.spec as usize])));
+        let mut rest = Vec::new();
+        for seeker in load {
+            match self.targets.find(sim, seeker, &spread_out, score::tightest) {
+                Ok(Some(node)) => _ = sim.ledger.place(seeker.spec, node),
+                Ok(None) => rest.push((seeker.spec, seeker.only)),
+                Err(OutOfWork) => {
+                    self.undo(sim, trial);
+                    return None;
+                }
+            }
+        }
+        Some((trial, rest))
+    }
+
+    fn begin(&mut self, sim: &Simulation<'_>, machines: &[MachineIx]) -> Result<Trial, (MachineIx, Stuck)> {
+        for &machine in machines {
+            for (spec, _) in self.load(sim, machine).collect::<BTreeSet<Room>>() {
+                self.targets.prepare(sim, spec).map_err(|OutOfWork| (machine, Stuck::Work))?;
+            }
+        }
+        let nodes = machines.iter().filter_map(|&machine| sim.nodes[machine]);
+        let emptied = nodes.map(|node| (node, self.targets.set(node, Takes::None))).collect();
+        Ok(Trial { before: sim.mark(), emptied, moves: Vec::new(), headroom: Vec::new() })
+    }
+
+    fn load(&self, sim: &Simulation<'_>, machine: MachineIx) -> impl Iterator<Item = Room> {
+        let headroom = sim.nodes[machine].and_then(|node| self.headroom.get(&node)).into_iter().flatten();
+        sim.specs_on(machine).map(|spec| (spec, None)).chain(headroom.copied())
+    }
+
+    fn empty(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        machine: MachineIx,
+        trial: &mut Trial,
+    ) -> Result<(), Stuck> {
+        let Some(node) = sim.nodes[machine] else { return Ok(()) };
+        // Until it is gone, the node is an empty domain for pods with a topology spread.
+        let has_spread =
+            sim.specs_on(machine).any(|spec| sim.ledger.spec(spec).is_some_and(|one| !one.spread.is_empty()));
+        let moves = match self.move_pods(sim, machine, node, !has_spread) {
+            Err(Stuck::Pod(_)) if has_spread && spread::may_vanish(sim, machine) => {
+                self.move_pods(sim, machine, node, true)
+            }
+            moves => moves,
+        };
+        trial.moves.extend(moves?);
+        for room in self.headroom.get(&node).cloned().unwrap_or_default() {
+            let to = self.targets.find(sim, seeker(sim, machine, room), &SpreadOut::default(), self.score);
+            let to = to?.ok_or(Stuck::Headroom)?;
+            sim.ledger.place(room.0, to);
+            trial.headroom.push((to, room));
+        }
+        Ok(())
+    }
+
+    /// Pods beyond what their budget allows at once are evicted later, and so is the last replica of an app. They find the
+    /// room that the others have left.
+    fn in_waves<'p>(&self, sim: &Simulation<'_>, pods: Vec<(u32, &'p Pod)>) -> Vec<(u32, &'p Pod)> {
+        let (mut of_budget, mut of_spec) = (BTreeMap::<usize, u32>::new(), BTreeMap::<u32, u32>::new());
+        let mut wave = |spec: u32| {
+            let nth = *of_spec.entry(spec).and_modify(|count| *count += 1).or_insert(1);
+            let is_last = nth > 1 && nth == self.replicas[spec as usize];
+            let by_budget = self.budgets.covering(spec).first().map_or(0, |&budget| {
+                let before = *of_budget.entry(budget).and_modify(|count| *count += 1).or_default();
+                before / sim.problem.cluster.budgets[budget].allowed.max(1)
+            });
+            by_budget.max(is_last.into())
+        };
+        let mut waves: Vec<_> = pods.into_iter().map(|(n, pod)| (wave(pod.spec), (n, pod))).collect();
+        waves.sort_by_key(|&(wave, _)| wave);
+        waves.into_iter().map(|(_, pod)| pod).collect()
+    }
+
+    /// In the order of their eviction. A Job does not move, but the next one of its kind will need room elsewhere too,
+    /// unless a replacement was launched for that.
+    fn move_pods(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        machine: MachineIx,
+        node: NodeIx,
+        vanish: bool,
+    ) -> Result<Vec<(u32, NodeIx)>, Stuck> {
+        let (problem, is_replaced) = (sim.problem, sim.machine(machine).replaced);
+        let pods = sim.movable(machine).map(|n| (n, &problem.cluster.pods[n as usize]));
+        let mut pods: Vec<_> = pods.filter(|(_, pod)| !(is_replaced && problem.must_complete(pod))).collect();
+        pods.sort_by_cached_key(|(_, pod)| sim.ledger.spec(pod.spec).map(PodSpec::eviction_order));
+        let pods = self.in_waves(sim, pods);
+        let (mark, spread_out) = (sim.ledger.mark(), SpreadOut::of(sim, &[machine]));
+        pods.iter().for_each(|(_, pod)| _ = sim.ledger.unplace(pod.spec, node));
+        if vanish {
+            sim.ledger.remove_node(node);
+        }
+        let moves = pods.into_iter().map(|(n, pod)| {
+            let mut seeker = seeker(sim, machine, (pod.spec, None));
+            seeker.takes_any_node |= problem.must_complete(pod);
+            let Some(to) = self.targets.find(sim, seeker, &spread_out, self.score)? else {
+                let fits_beside_the_others = !spread_out.at_risk(sim, pod.spec).is_empty()
+                    && self.targets.find(sim, seeker, &SpreadOut::default(), self.score)?.is_some();
+                return Err(if fits_beside_the_others { Stuck::Spread(n) } else { Stuck::Pod(n) });
+            };
+            sim.ledger.place(pod.spec, to);
+            Ok((n, to))
+        });
+        let moves = moves.collect::<Result<Vec<_>, Stuck>>().inspect_err(|_| sim.ledger.back_to(mark))?;
+        // For all others it stays where it is, without its pods, until it is gone indeed.
+        sim.ledger.restore_node(node);
+        Ok(moves)
+    }
+}
+
+fn seeker(sim: &Simulation<'_>, from: MachineIx, (spec, only): Room) -> Seeker {
+    Seeker { spec, only, is_replaced: sim.machine(from).replaced, takes_any_node: spread::must_go(sim, from) }
+}

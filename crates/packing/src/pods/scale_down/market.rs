@@ -1,0 +1,166 @@
+//! New machines that can stand in for a set of old ones.
+
+use super::change::{Mover, Room};
+use super::spread;
+use super::verdict::Review;
+use crate::fleet::MachineIx;
+use crate::pods::max_share;
+use crate::pods::problem::{Change, Decision};
+use crate::pods::purchase::Purchase;
+use crate::pods::scale_up::{new_nodes, pending::PendingGroup, probe::Probes};
+use crate::pods::simulation::Simulation;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use ostler_model::{LaunchCause, Millis, Price};
+
+/// A replacement, and how it was found.
+#[derive(Clone)]
+pub(super) struct Offer {
+    pub(super) change: Change,
+    pub(super) terms: Terms,
+}
+
+/// How the new machines are chosen.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Terms {
+    /// The lowest priority of their pools.
+    pub(super) priority: Option<i32>,
+    /// All of one pool. A mix may hold the pods only if each lands on the right node, which no scheduler promises.
+    pub(super) uniform: bool,
+    /// The old nodes are no domains of a topology spread any more.
+    pub(super) vanish: bool,
+    /// The old machines go first, and leave their room under the limits to the new ones.
+    pub(super) old_first: bool,
+    /// A pending pod of this spec must get a place too.
+    pub(super) pending: Option<u32>,
+    pub(super) search: Option<Millis>,
+}
+
+/// Finds offers.
+pub(super) struct Market<'m> {
+    pub(super) mover: &'m mut Mover,
+    pub(super) probes: &'m mut Probes,
+}
+
+impl Market<'_> {
+    /// The cheapest machines for what has no room on the nodes that stay. `is_promising` sees that first, and can spare the
+    /// search. The quote goes to `decision`.
+    pub(super) fn offer(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        old: &[MachineIx],
+        terms: Terms,
+        is_promising: impl Fn(&[Room]) -> bool,
+        decision: Option<&mut Decision>,
+    ) -> Option<Offer> {
+        let keeps_zones =
+            old.iter().any(|&one| spread::holds_a_zone(sim, one) || !spread::may_vanish(sim, one));
+        let (trial, mut rest) = self.mover.rest(sim, old, terms.vanish || !keeps_zones)?;
+        rest.extend(terms.pending.map(|spec| (spec, None)));
+        let (opened, takes) = (sim.opened.len(), sim.takes.clone());
+        for &machine in old {
+            sim.takes[machine] = false;
+            sim.supply.give_back(sim.machine(machine).pool, terms.old_first.into());
+        }
+        let is_served = !rest.is_empty() && is_promising(&rest) && self.open(sim, &rest, terms);
+        let mut add: BTreeMap<usize, u64> = BTreeMap::new();
+        sim.opened[opened..].iter().for_each(|one| *add.entry(one.pool).or_default() += 1);
+        if let Some(decision) = decision
+            && let Some(purchase) = Purchase::of(sim, self.probes)
+        {
+            purchase.quote(sim.problem, decision);
+        }
+        self.mover.undo(sim, trial);
+        sim.takes = takes;
+        let change = Change { remove: old.to_vec(), add: add.into_iter().collect() };
+        (is_served && !change.add.is_empty()).then_some(Offer { change, terms })
+    }
+
+    /// An old machine whose pods the scheduler would not all place once the new ones are up.
+    pub(super) fn stuck(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        review: &Review<'_>,
+        offer: &Offer,
+    ) -> Option<MachineIx> {
+        let mut change = offer.change.clone();
+        change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
+        let trial = self.mover.try_change(sim, &change);
+        trial.map(|trial| self.mover.undo(sim, trial)).err().map(|(machine, _)| machine)
+    }
+
+    /// Opens machines as for pending pods. Returns whether all have a place.
+    fn open(&mut self, sim: &mut Simulation<'_>, rest: &[Room], terms: Terms) -> bool {
+        let group = |equal: &[Room]| {
+            let mut group = PendingGroup::of_others(equal[0].0, equal.len() as u64);
+            group.only = equal[0].1;
+            group
+        };
+        let mut pending: Vec<PendingGroup> = rest.chunk_by(|a, b| a == b).map(group).collect();
+        for (pool, option) in sim.problem.pools.iter().enumerate() {
+            if Some(option.priority) < terms.priority {
+                sim.supply.cap(pool, 0);
+            }
+        }
+        if terms.uniform {
+            let only = self.one_pool(sim, &pending);
+            for pool in (0..sim.problem.pools.len()).filter(|&pool| Some(pool) != only) {
+                sim.supply.cap(pool, 0);
+            }
+        }
+        new_nodes::open(sim, self.probes, &mut pending, LaunchCause::Replacement, terms.search);
+        pending.iter().all(|group| group.left() == 0)
+    }
+
+    /// The cheapest pool for the sum of the pods.
+    fn one_pool(&mut self, sim: &mut Simulation<'_>, pending: &[PendingGroup]) -> Option<usize> {
+        let suits: Vec<_> = pending.iter().map(|group| self.probes.preferred(sim, group.spec)).collect();
+        let asks = || pending.iter().map(|group| (sim.ledger.request(group.spec), u128::from(group.left())));
+        let load = crate::pods::mix::Load::of(asks());
+        let price = |pool: usize| {
+            let (option, has) = (&sim.problem.pools[pool], &self.probes.free[pool]);
+            let count = load.whole_nodes(has);
+            let will_do = count <= sim.supply.left(pool).into()
+                && !(option.recently_failed || option.unavailable)
+                && suits.iter().all(|suits| suits.has(pool))
+                && asks().all(|(ask, _)| ask.iter().zip(has).all(|(ask, has)| ask <= has));
+            // Each machine adds 0.1 %, or hundreds of tiny ones would win by a rounding error.
+            will_do.then(|| ((count * u128::from(option.price.0)).saturating_mul(1000 + count), count, pool))
+        };
+        (0..sim.problem.pools.len()).filter_map(price).min().map(|(.., pool)| pool)
+    }
+}
+
+impl Change {
+    pub(super) fn removal(machine: MachineIx) -> Self {
+        Self { remove: alloc::vec![machine], add: Vec::new() }
+    }
+
+    /// What the old machines cost per hour.
+    pub(super) fn price(&self, sim: &Simulation<'_>) -> Price {
+        self.remove.iter().map(|&machine| sim.machine(machine).price).sum()
+    }
+
+    /// Per hour, after the cost of the moves.
+    pub(super) fn saving(&self, sim: &Simulation<'_>) -> Price {
+        let new: Price =
+            self.add.iter().map(|&(pool, count)| sim.problem.pools[pool].price.times(count)).sum();
+        let moves = self.remove.iter().map(|&machine| sim.movable(machine).count()).sum();
+        self.price(sim) - new - sim.problem.policy.cost.of_moves(moves)
+    }
+
+    /// Does it save `min_saving`, and keep to minimums and shares?
+    pub(super) fn pays(&self, sim: &Simulation<'_>) -> bool {
+        let saving = u128::from(self.saving(sim).0);
+        let wanted = u128::from(self.price(sim).0) * u128::from(sim.problem.policy.min_saving_percent);
+        let before = max_share::sizes(sim);
+        let mut after = before.clone();
+        self.add.iter().for_each(|&(pool, count)| after[pool] += count);
+        let old = || self.remove.iter().filter_map(|&machine| sim.machine(machine).pool);
+        old().for_each(|pool| after[pool] = after[pool].saturating_sub(1));
+        saving > 0
+            && saving * 100 >= wanted
+            && old().all(|pool| after[pool] >= sim.problem.pools[pool].min.into())
+            && max_share::excess(sim, &after) <= max_share::excess(sim, &before)
+    }
+}

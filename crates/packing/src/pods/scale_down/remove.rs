@@ -1,0 +1,184 @@
+//! Changes that only remove a machine.
+//!
+//! Packing pods tightly proposes the machines that the cluster could do without: first those that are outdated, then those
+//! above a maximum, then all others by their rank. Then the same pods are placed as kube-scheduler would place them with
+//! all of these nodes closed, and a machine stays if that leaves a pod over.
+
+use super::change::Mover;
+use super::score;
+use super::targets::Takes;
+use super::verdict::{Review, Verdict};
+use crate::decision::Removal;
+use crate::fleet::MachineIx;
+use crate::pods::keep::used;
+use crate::pods::problem::{Change, Keep};
+use crate::pods::scale_up::Grown;
+use crate::pods::simulation::{Simulation, empty_supply};
+use alloc::vec::Vec;
+use ostler_model::EndCause;
+
+/// Gives a verdict on every machine that no rule keeps. The mover that it returns has kept these changes.
+pub(super) fn machines<'a>(sim: &mut Simulation<'a>, grown: &Grown, review: &mut Review<'a>) -> Mover {
+    let (start, mut mover) = (sim.mark(), Mover::of(sim, grown, review, score::scheduler));
+    let mut tight = Mover::of(sim, grown, review, score::tightest);
+    tight.targets.fill_in_order();
+    let mut search = Search { mover: tight, proposed: Vec::new(), sim, review };
+    search.outdated();
+    search.above_a_maximum();
+    search.unneeded();
+    let proposed = search.proposed;
+    sim.back_to(&start);
+    let close =
+        |one: &Removal| sim.nodes[one.machine].map(|node| (node, mover.targets.set(node, Takes::None)));
+    let closed: Vec<_> = proposed.iter().map(close).collect();
+    for (removal, before) in proposed.into_iter().zip(closed) {
+        match mover.try_change(sim, &Change::removal(removal.machine)) {
+            Ok(trial) => {
+                let moves = mover.keep(sim, trial);
+                review.could_go(sim, removal, &moves);
+                sim.takes[removal.machine] = false;
+            }
+            Err((machine, stuck)) => {
+                before.into_iter().for_each(|(node, takes)| mover.targets.reopen(sim, node, takes));
+                review.is_stuck(sim, machine, stuck);
+            }
+        }
+    }
+    mover
+}
+
+struct Search<'s, 'a> {
+    sim: &'s mut Simulation<'a>,
+    review: &'s mut Review<'a>,
+    mover: Mover,
+    proposed: Vec<Removal>,
+}
+
+impl Search<'_, '_> {
+    /// Returns whether everything on the machine has a place.
+    fn propose(&mut self, machine: MachineIx, pool: usize, cause: EndCause) -> bool {
+        match self.mover.try_change(self.sim, &Change::removal(machine)) {
+            Ok(trial) => drop(self.mover.keep(self.sim, trial)),
+            // Its replacement was chosen for the scheduler's placement, so only that counts.
+            Err(_) if self.sim.machine(machine).replaced => {}
+            Err((_, stuck)) => {
+                self.review.is_stuck(self.sim, machine, stuck);
+                return false;
+            }
+        }
+        if !self.sim.lost[machine] {
+            self.review.sizes.take(pool);
+        }
+        self.review.machines[machine].verdict = Verdict::Drain;
+        self.proposed.push(Removal { machine, cause });
+        true
+    }
+
+    /// The machines without a verdict, the first to go first.
+    fn candidates(&self) -> Vec<MachineIx> {
+        let machines = self.sim.problem.each_machine();
+        let mut open: Vec<MachineIx> =
+            machines.filter(|&machine| self.review.machines[machine].verdict == Verdict::Open).collect();
+        open.sort_by_cached_key(|&machine| self.review.rank(self.sim, machine));
+        open
+    }
+
+    /// The empty ones first, so that no pod moves to one of them. A minimum is no reason to stay: the pool is filled up again.
+    fn outdated(&mut self) {
+        let (problem, mut order) = (self.sim.problem, self.sim.order.clone());
+        order.sort_by_key(|&machine| self.sim.movable(machine).next().is_some());
+        for machine in order {
+            let record = self.sim.machine(machine);
+            let Some(pool) = record.pool.filter(|_| record.outdated) else { continue };
+            let cause = match () {
+                () if problem.pools[pool].gone => EndCause::PoolGone,
+                () if problem.is_expired(machine) => EndCause::Expired,
+                () => EndCause::Outdated,
+            };
+            let standing = &mut self.review.machines[machine];
+            standing.due = Some(cause);
+            if standing.verdict == Verdict::Open && !self.mover.received.contains(&machine) {
+                self.propose(machine, pool, cause);
+            }
+        }
+    }
+
+    /// A pool that is at its minimum keeps it, unless all pools together may not have as many as all minimums.
+    fn above_a_maximum(&mut self) {
+        let problem = self.sim.problem;
+        let mut supply = empty_supply(problem);
+        self.review.sizes.all.iter().enumerate().for_each(|(pool, &machines)| supply.take(pool, machines));
+        if (0..problem.pools.len()).all(|pool| supply.exceeded(pool).is_none()) {
+            return;
+        }
+        let minimums: u64 = problem.pools.iter().map(|pool| u64::from(pool.min.min(pool.max))).sum();
+        let minimums_fit = problem.max_machines.is_none_or(|max| minimums <= max);
+        for machine in self.candidates() {
+            let Some(pool) = self.sim.machine(machine).pool else { continue };
+            let Some(cause) = supply.exceeded(pool) else { continue };
+            if self.mover.received.contains(&machine)
+                || minimums_fit && self.review.sizes.keep(pool).is_some()
+            {
+                continue;
+            }
+            self.review.machines[machine].due = Some(cause);
+            if self.propose(machine, pool, cause) {
+                supply.give_back(pool, 1);
+            }
+        }
+    }
+
+    fn unneeded(&mut self) {
+        let mut candidates = self.candidates();
+        // If the last plan could not examine them all, they take turns after those whose time is already running.
+        if let Some(from) = &self.sim.problem.turn.empty {
+            let is_known = |machine: MachineIx| {
+                self.sim.machine(machine).replaced || self.sim.machine(machine).unneeded_since.is_some()
+            };
+            let in_turn = |machine: MachineIx| {
+                (self.sim.machine(machine).name < *from, self.sim.machine(machine).name.clone())
+            };
+            candidates.sort_by_cached_key(|&machine| (!is_known(machine)).then(|| in_turn(machine)));
+        }
+        for machine in candidates {
+            let Some(pool) = self.sim.machine(machine).pool else { continue };
+            let cause = cause(self.sim, machine);
+            match self.objection(machine, pool, cause) {
+                Some(verdict) => self.review.machines[machine].verdict = verdict,
+                None => _ = self.propose(machine, pool, cause),
+            }
+        }
+    }
+
+    /// Why the machine stays although its pods may fit elsewhere.
+    fn objection(&self, machine: MachineIx, pool: usize, cause: EndCause) -> Option<Verdict> {
+        let (sim, record) = (&*self.sim, self.sim.machine(machine));
+        let blocker = || self.review.machines[machine].blocker.clone();
+        if self.mover.received.contains(&machine)
+            || cause == EndCause::Consolidated && !sim.problem.consolidates(machine)
+        {
+            return Some(Verdict::Stuck(blocker().unwrap_or_else(|| used::reason(sim, machine))));
+        }
+        if let Some(minimum) = self.review.sizes.keep(pool).filter(|_| !sim.lost[machine]) {
+            return Some(Verdict::Needed(minimum));
+        }
+        let is_optional = cause != EndCause::Unready && !record.replaced;
+        let moves = sim.problem.policy.cost.of_moves(sim.movable(machine).count());
+        let keep = match () {
+            () if is_optional && !record.price.is_zero() && moves >= record.price => Keep::MovesCostMore,
+            // What a failed replacement has left behind may still go. It is not launched again, so this comes to an end.
+            () if is_optional && sim.has_bounced(machine) && !record.is_replacement => Keep::Bounced,
+            () => return None,
+        };
+        Some(Verdict::Needed(blocker().unwrap_or(keep)))
+    }
+}
+
+fn cause(sim: &Simulation<'_>, machine: MachineIx) -> EndCause {
+    match () {
+        () if !sim.problem.node(machine).is_some_and(|node| node.ready) => EndCause::Unready,
+        () if sim.foreign(machine).next().is_none() => EndCause::Idle,
+        () if used::is_little(sim, machine) => EndCause::Underused,
+        () => EndCause::Consolidated,
+    }
+}

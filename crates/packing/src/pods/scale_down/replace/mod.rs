@@ -1,0 +1,198 @@
+//! Changes that launch machines in the place of others: of those that are due, of small ones in a full pool, and of
+//! [dear ones](savings).
+
+mod savings;
+
+use super::change::Mover;
+use super::market::{Market, Offer, Terms};
+use super::spread;
+use super::verdict::{Review, Verdict};
+use crate::decision::Removal;
+use crate::fleet::{MachineIx, Stage};
+use crate::pods::problem::{Decision, Keep};
+use crate::pods::scale_up::probe::Probes;
+use crate::pods::simulation::Simulation;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use ostler_model::kube::Expander;
+use ostler_model::{EndCause, Millis};
+
+/// How many machines are tried on their own.
+const SINGLES: usize = 200;
+
+/// Begins at most one replacement.
+pub(super) fn machines<'a>(
+    sim: &mut Simulation<'a>,
+    probes: &mut Probes,
+    mover: &mut Mover,
+    review: &mut Review<'a>,
+    decision: &mut Decision,
+) {
+    let is_stuck = |&machine: &MachineIx| matches!(review.machines[machine].verdict, Verdict::Stuck(_));
+    let mut stuck: Vec<MachineIx> = sim.problem.each_machine().filter(is_stuck).collect();
+    stuck.sort_by_cached_key(|&machine| review.rank(sim, machine));
+    let mut search =
+        Search { unsettled: unsettled(sim, review), market: Market { mover, probes }, sim, review };
+    // Machines with a pod that is let finish are tried apart, so that they do not hold the others up.
+    let (free, blocked): (Vec<_>, Vec<_>) =
+        stuck.iter().partition(|&&machine| search.review.machines[machine].blocker.is_none());
+    let chosen = search.for_due(&stuck).or_else(|| search.for_pending(&free, decision));
+    let savings = [search.for_savings(free), search.for_savings(blocked)];
+    let Some(offer) = chosen.or(savings.into_iter().flatten().next()) else { return };
+    let Search { sim, review, mut market, .. } = search;
+    let old = &offer.change.remove;
+    if offer.terms.old_first {
+        let cause = review.machines[old[0]].due.unwrap_or(EndCause::Consolidated);
+        review.drain(sim, Removal { machine: old[0], cause });
+        return;
+    }
+    for &machine in old {
+        review.machines[machine].verdict = Verdict::Unneeded(Keep::ReplacementComing);
+    }
+    market.offer(sim, old, offer.terms, |_| true, Some(decision));
+    decision.replacements.push(offer.change);
+}
+
+/// The pools in which a change is under way, or has a node that a pending pod could use.
+fn unsettled(sim: &Simulation<'_>, review: &Review<'_>) -> BTreeSet<usize> {
+    // Replacements begin one at a time, however often Ostler plans, so the next waits until the last one's machines exist.
+    let mut replacements = sim.problem.machines.iter().filter(|machine| machine.replaces);
+    if replacements.any(|machine| matches!(machine.stage, Stage::Queued | Stage::Requested)) {
+        return (0..sim.problem.pools.len()).collect();
+    }
+    let is_unsettled = |&machine: &MachineIx| {
+        let (record, standing) = (sim.machine(machine), &review.machines[machine]);
+        let is_moving = record.replaces || record.stage.is_coming() || record.stage.is_leaving();
+        is_moving || standing.verdict == Verdict::Drain || standing.wanted.is_some()
+    };
+    let machines =
+        sim.problem.each_machine().filter(is_unsettled).filter_map(|machine| sim.machine(machine).pool);
+    machines.chain(sim.opened.iter().map(|one| one.pool)).collect()
+}
+
+struct Search<'s, 'a> {
+    sim: &'s mut Simulation<'a>,
+    review: &'s mut Review<'a>,
+    market: Market<'s>,
+    unsettled: BTreeSet<usize>,
+}
+
+impl Search<'_, '_> {
+    /// What the launch of a replacement waits for. It would stand idle until the old machine can be drained, and a node
+    /// that is starting or leaving changes what the pods need.
+    fn waits_for(&mut self, machine: MachineIx, cause: EndCause) -> Option<Keep> {
+        let (sim, standing) = (&mut *self.sim, &self.review.machines[machine]);
+        let blocker = standing.blocker.clone().filter(|_| !gets_new_jobs(sim, machine));
+        let keep = blocker.or_else(|| self.review.gate.clone());
+        let keep =
+            keep.or_else(|| (!self.review.drains.allow(sim, machine, cause)).then_some(Keep::DrainBudget));
+        let specs: Vec<u32> = sim.specs_on(machine).collect();
+        let is_affected = |&pool: &usize| {
+            sim.machine(machine).pool == Some(pool)
+                || specs.iter().any(|&spec| self.market.probes.suits(sim, spec).has(pool))
+        };
+        let is_unsettled = self.review.is_about_to_change(cause);
+        keep.or_else(|| {
+            (is_unsettled || self.unsettled.iter().any(is_affected)).then_some(Keep::AwaitsTurn { cause })
+        })
+    }
+
+    /// For a machine that is to go whatever it costs.
+    fn for_due(&mut self, stuck: &[MachineIx]) -> Option<Offer> {
+        let mut ready = Vec::new();
+        for &machine in stuck {
+            let Some(cause) = self.review.machines[machine].due else { continue };
+            match self.waits_for(machine, cause) {
+                Some(keep) => self.review.machines[machine].verdict = Verdict::Stuck(keep),
+                None => ready.push((machine, cause)),
+            }
+        }
+        ready.into_iter().take(SINGLES).find_map(|(machine, cause)| {
+            let is_renewal = matches!(cause, EndCause::Outdated | EndCause::Expired);
+            let terms = if is_renewal { preferred(self.sim, &[machine]) } else { Terms::default() };
+            let terms = Terms { search: Some(Millis(0)), ..terms };
+            let old_first = is_renewal && self.may_drain_first(machine);
+            let ways = [
+                terms,
+                Terms { uniform: true, ..terms },
+                Terms { vanish: true, ..terms },
+                Terms { old_first, ..terms },
+            ];
+            ways.into_iter().find_map(|terms| self.possible(machine, terms))
+        })
+    }
+
+    /// A pool at its maximum swaps a machine for one that also holds a pending pod.
+    fn for_pending(&mut self, free: &[MachineIx], decision: &Decision) -> Option<Offer> {
+        let is_sound = |sim: &Simulation<'_>, offer: &Offer| {
+            offer.change.add.iter().all(|&(pool, _)| !sim.problem.pools[pool].recently_failed)
+        };
+        let pairs =
+            decision.unplaced.iter().flat_map(|left| free.iter().map(|&machine| (machine, left.spec)));
+        let mut pairs: Vec<_> = pairs.filter(|&(machine, _)| self.may_swap(machine)).collect();
+        pairs.retain(|&(machine, _)| self.waits_for(machine, EndCause::Consolidated).is_none());
+        pairs.into_iter().take(SINGLES).find_map(|(machine, spec)| {
+            let terms =
+                Terms { old_first: true, pending: Some(spec), search: Some(Millis(0)), ..Terms::default() };
+            self.possible(machine, terms).filter(|offer| is_sound(self.sim, offer))
+        })
+    }
+
+    fn possible(&mut self, machine: MachineIx, terms: Terms) -> Option<Offer> {
+        let offer = self.market.offer(self.sim, &[machine], terms, |_| true, None)?;
+        self.market.stuck(self.sim, self.review, &offer).is_none().then_some(offer)
+    }
+
+    /// May the machine go before its replacement comes? Its pods wait meanwhile, so their PodDisruptionBudgets must allow that.
+    fn may_drain_first(&self, machine: MachineIx) -> bool {
+        let (sim, supply) = (&*self.sim, &self.sim.supply);
+        let is_full = |pool: usize| {
+            supply.left(pool) == 0 && supply.exceeded(pool).is_none() && !supply.is_overdrawn(pool)
+        };
+        sim.problem.rules(machine).is_some_and(|rules| rules.drain_first)
+            && self.review.machines[machine].blocker.is_none()
+            && sim.machine(machine).pool.is_some_and(is_full)
+            && sim.problem.machines.iter().all(|machine| machine.stage != Stage::Ending)
+            && spread::leaves_at_once(sim, machine)
+    }
+
+    /// The same for a machine that need not go. Its drain would wait for ever for a ready replica of an app that has all
+    /// of its several replicas there.
+    fn may_swap(&self, machine: MachineIx) -> bool {
+        let pods = &self.sim.problem.cluster.pods;
+        let holds_an_app = || {
+            let mut apps: BTreeMap<_, usize> = BTreeMap::new();
+            let owners = self.sim.movable(machine).filter_map(|pod| pods[pod as usize].owner.as_ref());
+            owners.for_each(|owner| *apps.entry(&owner.uid).or_default() += 1);
+            let running = pods.iter().filter(|pod| pod.is_movable() && pod.node.is_some());
+            let replicas = |app| {
+                running.clone().filter(|pod| pod.owner.as_ref().is_some_and(|one| one.uid == app)).count()
+            };
+            apps.into_iter().any(|(app, here)| here > 1 && here == replicas(app.clone()))
+        };
+        self.may_drain_first(machine) && !holds_an_app()
+    }
+}
+
+/// Have all Jobs on the machine come since it was closed? Then they have no other node, and more will come until there is one.
+fn gets_new_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let (problem, since) = (sim.problem, sim.machine(machine).unneeded_since);
+    let mut jobs = sim
+        .movable(machine)
+        .map(|pod| &problem.cluster.pods[pod as usize])
+        .filter(|pod| problem.must_complete(pod))
+        .peekable();
+    problem.policy.close
+        && jobs.peek().is_some()
+        && jobs.all(|job| since.is_some_and(|since| job.created_at > since))
+}
+
+/// With the expander `priority`, what was preferred is not given up for what is not, however cheap.
+fn preferred(sim: &Simulation<'_>, old: &[MachineIx]) -> Terms {
+    let pools = old.iter().filter_map(|&machine| sim.machine(machine).pool);
+    let priority = pools.map(|pool| sim.problem.pools[pool].priority).max();
+    Terms {
+        priority: priority.filter(|_| sim.problem.policy.expander == Expander::Priority),
+        ..Terms::default()
+    }
+}

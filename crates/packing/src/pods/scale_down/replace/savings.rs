@@ -1,0 +1,162 @@
+//! Replacements that save money. The machines that yield the least are tried together: one, two, four and so on. The set
+//! that saves the most wins, if it saves enough and the scheduler would find a place for every pod.
+
+use super::{SINGLES, Search, preferred};
+use crate::fleet::MachineIx;
+use crate::pods::problem::{Change, Keep};
+use crate::pods::scale_down::change::Room;
+use crate::pods::scale_down::market::{Offer, Terms};
+use crate::pods::scale_down::verdict::Verdict;
+use crate::pods::{keep, purchase};
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use ostler_model::kube::Pod;
+use ostler_model::{EndCause, Millis, Price};
+
+/// The most machines that are replaced at once. Until they are drained, old and new ones both cost money.
+const LARGEST_SET: usize = 128;
+/// How many offers are checked pod by pod.
+const FINALISTS: usize = 20;
+/// Moving a pod to a new machine costs as much as running it for so many percent of `unneeded`.
+const MOVE: u64 = 200;
+
+impl Search<'_, '_> {
+    /// The offer that saves the most, once its machines have wasted what moving their pods costs.
+    pub(super) fn for_savings(&mut self, mut order: Vec<MachineIx>) -> Option<Offer> {
+        order.retain(|&machine| self.is_candidate(machine));
+        let sizes = core::iter::successors(Some(2), |size| Some(size * 2));
+        let sizes = sizes.take_while(|size| size / 2 < order.len().min(LARGEST_SET));
+        let mut found: Vec<Offer> =
+            sizes.flat_map(|size| self.offers(&order[..size.min(order.len())], None)).collect();
+        // Of machines with one price, the first that has an offer stands for the others.
+        let mut prices = BTreeSet::new();
+        for machine in self.singles(&order) {
+            let price = self.sim.machine(machine).price;
+            let offers = if prices.contains(&price) { Vec::new() } else { self.offers(&[machine], None) };
+            if let Some(offer) = self.best(offers) {
+                prices.insert(price);
+                found.push(offer);
+            }
+        }
+        let chosen = self.best(found)?;
+        let ripe = self.ripe(&chosen);
+        // Those that have waited go ahead only if they bring most of the saving, or the rest could not be had any more.
+        let (half, is_ripe) = (Price(chosen.change.saving(self.sim).0 / 2), ripe == chosen.change.remove);
+        let mut found = self.offers(&ripe, Some(purchase::search(self.sim.problem)));
+        found.extend(is_ripe.then_some(chosen));
+        self.best(found).filter(|offer| offer.change.saving(self.sim) > half)
+    }
+
+    /// A machine that is to take the pods of others waits until they have come.
+    fn is_candidate(&self, machine: MachineIx) -> bool {
+        let (sim, standing) = (&*self.sim, &self.review.machines[machine]);
+        let most = u64::from(100 - sim.problem.policy.min_saving_percent.min(100)) * 1_000;
+        // Pods have no worth while their pools are full, although `drain_first` can make room there.
+        let may_pay = standing.yields <= most || self.review.worth.of_machine(sim, machine).is_none();
+        let is_taken = standing.due.is_some()
+            || sim.machine(machine).replaced
+            || self.market.mover.received.contains(&machine);
+        may_pay
+            && !is_taken
+            && sim.problem.consolidates(machine)
+            && !sim.has_bounced(machine)
+            && keep::blockers_are_new(sim, machine)
+    }
+
+    /// The old machines of the offer are unneeded. Returns those that wait for nothing.
+    fn ripe(&mut self, Offer { change, .. }: &Offer) -> Vec<MachineIx> {
+        let (price, saving) = (u128::from(change.price(self.sim).0), u128::from(change.saving(self.sim).0));
+        let wait = self.wait(change);
+        let (mut ripe, mut drains) = (Vec::new(), self.review.drains.clone());
+        for &machine in &change.remove {
+            let share = u128::from(self.sim.machine(machine).price.0) * saving / price.max(1);
+            let per_hour = Price(u64::try_from(share).unwrap_or(u64::MAX));
+            let has_waited = self.review.starts_waiting(self.sim, machine, per_hour, wait);
+            let blocker = self.review.machines[machine].blocker.clone();
+            let keep = if has_waited {
+                self.waits_for(machine, EndCause::Consolidated)
+            } else {
+                blocker.or(Some(Keep::NotLongEnough))
+            };
+            let keep = keep.or_else(|| {
+                (!drains.count(self.sim, machine, EndCause::Consolidated)).then_some(Keep::DrainBudget)
+            });
+            ripe.extend(keep.is_none().then_some(machine));
+            self.review.machines[machine].verdict = Verdict::Unneeded(keep.unwrap_or(Keep::NotLongEnough));
+        }
+        ripe
+    }
+
+    /// For how long the old machines must have wasted the saving, in percent of `unneeded`. While pods come and go, a small
+    /// saving is often gone before it has paid for the moves.
+    fn wait(&self, change: &Change) -> u64 {
+        let (sim, problem) = (&*self.sim, self.sim.problem);
+        let recently = problem.now - problem.unneeded_for(change.remove[0], false);
+        let is_new = |pod: &Pod| pod.created_at > recently && pod.is_movable() && !problem.must_complete(pod);
+        if !problem.cluster.pods.iter().any(is_new) {
+            return 100;
+        }
+        let (price, saving) = (change.price(sim), change.saving(sim));
+        let worth = change.remove.iter().filter_map(|&old| self.review.worth.of_machine(sim, old));
+        let moved = worth.fold(0, u64::saturating_add).min((price - saving).0);
+        (moved.saturating_mul(MOVE) / saving.0.max(1)).max(100)
+    }
+
+    /// With the cheapest mix of pools and with a single one, as far as they pay.
+    fn offers(&mut self, old: &[MachineIx], search: Option<Millis>) -> Vec<Offer> {
+        let price: u128 = old.iter().map(|&machine| u128::from(self.sim.machine(machine).price.0)).sum();
+        let most = price * u128::from(100 - self.sim.problem.policy.min_saving_percent.min(100)) / 100;
+        let old_first = old.len() == 1 && self.may_swap(old[0]);
+        let terms = Terms { old_first, search, ..preferred(self.sim, old) };
+        let worth = |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec).unwrap_or(0));
+        let is_promising = |rest: &[Room]| price > 0 && rest.iter().map(worth).sum::<u128>() <= most;
+        let mut offer = |terms| {
+            self.market
+                .offer(self.sim, old, terms, is_promising, None)
+                .filter(|one| one.change.pays(self.sim))
+        };
+        let Some(mixed) = offer(terms) else { return Vec::new() };
+        let has_several = mixed.change.add.iter().map(|(_, count)| count).sum::<u64>() > 1;
+        let uniform = has_several.then(|| offer(Terms { uniform: true, ..terms })).flatten();
+        [Some(mixed), uniform].into_iter().flatten().collect()
+    }
+
+    /// The possible offer that saves the most. Pods move one machine at a time, which packs less tightly than planned, so
+    /// an offer loses the machines that would be stuck.
+    fn best(&mut self, mut found: Vec<Offer>) -> Option<Offer> {
+        found.sort_by_cached_key(|offer| (Reverse(offer.change.saving(self.sim)), offer.change.remove.len()));
+        let mut best: Option<Offer> = None;
+        for mut offer in found.into_iter().take(FINALISTS) {
+            let to_beat = best.as_ref().map(|best| best.change.saving(self.sim));
+            while offer.change.pays(self.sim) && Some(offer.change.saving(self.sim)) > to_beat {
+                match self.market.stuck(self.sim, self.review, &offer) {
+                    Some(machine) => offer.change.remove.retain(|&old| old != machine),
+                    None => {
+                        best = Some(offer);
+                        break;
+                    }
+                }
+            }
+        }
+        best
+    }
+
+    /// If there are too many, half are those that yield the least, and the others take turns.
+    fn singles(&mut self, order: &[MachineIx]) -> Vec<MachineIx> {
+        let (sim, from) = (&*self.sim, &self.sim.problem.turn.replace);
+        let cheapest = sim.problem.pools.iter().filter(|pool| !pool.gone).map(|pool| pool.price).min();
+        let mut singles = order.to_vec();
+        singles.retain(|&machine| Some(sim.machine(machine).price) > cheapest);
+        if singles.len() > SINGLES {
+            let others = &mut singles[SINGLES / 2..];
+            let name = |machine: MachineIx| &sim.machine(machine).name;
+            others.sort_by_key(|&machine| {
+                (from.as_ref().is_some_and(|from| name(machine) < from), name(machine))
+            });
+            self.review.turn.replace.get_or_insert_with(|| name(others[SINGLES / 2]).clone());
+            singles.truncate(SINGLES);
+        }
+        singles
+    }
+}

@@ -1,0 +1,195 @@
+//! The nodes that pods may move to.
+
+use super::score::Score;
+use super::spread::SpreadOut;
+use super::verdict::{Review, Verdict};
+use crate::fleet::MachineIx;
+use crate::pods::keep;
+use crate::pods::ledger::NodeIx;
+use crate::pods::scale_up::has_room;
+use crate::pods::simulation::{Simulation, What};
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+/// How many nodes with room are compared for a pod. kube-scheduler also stops early in a large cluster.
+const WINDOW: usize = 32;
+
+/// Which pods may move to a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Takes {
+    Any,
+    /// It was launched as a replacement, and its room is for the pods of the machines that it replaces.
+    Replaced,
+    /// Only new Jobs keep it. A pod that moved here to save money would have to move again when they end.
+    Passing,
+    /// It goes.
+    None,
+}
+
+/// A pod that looks for a node.
+#[derive(Clone, Copy)]
+pub(super) struct Seeker {
+    pub(super) spec: u32,
+    /// The pool that it needs, if it is headroom.
+    pub(super) only: Option<usize>,
+    pub(super) is_replaced: bool,
+    /// It ends soon, or has to move whatever that costs.
+    pub(super) takes_any_node: bool,
+}
+
+/// The work of this plan is used up.
+pub(super) struct OutOfWork;
+
+pub(super) struct Targets {
+    /// The best to keep first.
+    order: Vec<NodeIx>,
+    /// By node.
+    takes: Vec<Takes>,
+    /// The nodes that a change would add. They come before all others.
+    pub(super) added: Vec<NodeIx>,
+    /// Specs that ask the same of a node have the same number.
+    sort_of: Vec<usize>,
+    /// For each number, one of its specs and the targets that may still have room for it. So a pod that fits nowhere
+    /// costs one look at all nodes, however many of its kind there are.
+    shortlists: BTreeMap<usize, (u32, VecDeque<NodeIx>)>,
+    /// How many nodes with room are compared for a pod.
+    window: usize,
+    work: u64,
+}
+
+impl Targets {
+    pub(super) fn of(sim: &Simulation<'_>, review: &Review<'_>) -> Self {
+        let mut takes = alloc::vec![Takes::None; sim.ledger.len()];
+        let mut order = Vec::new();
+        for &machine in &sim.order {
+            let (record, standing) = (sim.machine(machine), &review.machines[machine]);
+            let is_there = record.replaces || !(record.stage.is_coming() || record.replaced);
+            let Some(node) = sim.nodes[machine].filter(|_| sim.takes[machine] && is_there) else { continue };
+            let is_fixed = matches!(standing.verdict, Verdict::Fixed(_));
+            takes[node.0 as usize] = match () {
+                () if record.replaces => Takes::Replaced,
+                () if !is_fixed && is_passing(sim, machine) => Takes::Passing,
+                () => Takes::Any,
+            };
+            // What was bought for this comes first, what is to go itself last. Those that stay whatever happens cost
+            // nothing more.
+            order.push((
+                (!record.replaces, record.outdated, !is_fixed, Reverse(review.rank(sim, machine))),
+                node,
+            ));
+        }
+        order.sort_unstable();
+        let mut sorts: BTreeMap<(u32, &[i64]), usize> = BTreeMap::new();
+        let sort_of = |spec: u32| {
+            let next = sorts.len();
+            *sorts.entry((sim.ledger.nature(spec), sim.ledger.request(spec))).or_insert(next)
+        };
+        Self {
+            order: order.into_iter().map(|(_, node)| node).collect(),
+            takes,
+            added: Vec::new(),
+            sort_of: (0..sim.rank.len() as u32).map(sort_of).collect(),
+            shortlists: BTreeMap::new(),
+            window: WINDOW,
+            work: sim.problem.work,
+        }
+    }
+
+    /// Compares only an eighth of the nodes. Each node that gets a pod has to stay, so a wide choice would keep them all.
+    pub(super) fn fill_in_order(&mut self) {
+        self.window = (self.order.len() / 8).clamp(1, WINDOW);
+    }
+
+    /// Returns what the node took before.
+    pub(super) fn set(&mut self, node: NodeIx, takes: Takes) -> Takes {
+        core::mem::replace(&mut self.takes[node.0 as usize], takes)
+    }
+
+    /// A node that was to go stays after all.
+    pub(super) fn reopen(&mut self, sim: &Simulation<'_>, node: NodeIx, takes: Takes) {
+        self.set(node, takes);
+        let lists = self.shortlists.values_mut().filter(|(spec, _)| sim.ledger.static_fit(*spec, node));
+        lists.for_each(|(_, list)| list.push_back(node));
+    }
+
+    /// Brings the shortlist of the spec up to date. This must come before a trial, which takes its placements back.
+    pub(super) fn prepare(&mut self, sim: &Simulation<'_>, spec: u32) -> Result<(), OutOfWork> {
+        let (ledger, sort) = (&sim.ledger, self.sort_of[spec as usize]);
+        if !self.shortlists.contains_key(&sort) {
+            self.work = self.work.checked_sub(self.order.len() as u64).ok_or(OutOfWork)?;
+        }
+        let may_take =
+            |node: &NodeIx| self.takes[node.0 as usize] != Takes::None && has_space(sim, spec, *node);
+        let all =
+            || self.order.iter().copied().filter(|node| may_take(node) && ledger.static_fit(spec, *node));
+        let (_, list) = self.shortlists.entry(sort).or_insert_with(|| (spec, all().collect()));
+        let first: Vec<NodeIx> =
+            core::iter::from_fn(|| list.pop_front()).filter(may_take).take(WINDOW).collect();
+        first.into_iter().rev().for_each(|node| list.push_front(node));
+        Ok(())
+    }
+
+    /// The best target for a pod whose shortlist is prepared.
+    pub(super) fn find(
+        &mut self,
+        sim: &Simulation<'_>,
+        seeker: Seeker,
+        spread_out: &SpreadOut,
+        score: Score,
+    ) -> Result<Option<NodeIx>, OutOfWork> {
+        let (ledger, spec) = (&sim.ledger, seeker.spec);
+        let is_plain = sim.is_plain(spec) && seeker.only.is_none();
+        let at_risk = spread_out.at_risk(sim, spec);
+        let listed = self.shortlists.get(&self.sort_of[spec as usize]).into_iter().flat_map(|(_, list)| list);
+        let added = self.added.iter().filter(|&&node| ledger.static_fit(spec, node));
+        let (mut best, mut seen) = (None::<(i64, NodeIx)>, 0);
+        for &node in added.chain(listed) {
+            // Outdated machines come last, and take only what no other does.
+            let is_outdated =
+                || matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).outdated);
+            if seen == self.window || best.is_some() && is_outdated() {
+                break;
+            }
+            self.work = self.work.checked_sub(1).ok_or(OutOfWork)?;
+            let is_open = match self.takes.get(node.0 as usize) {
+                Some(Takes::Any) | None => true,
+                Some(Takes::Replaced) => seeker.is_replaced,
+                Some(Takes::Passing) => seeker.takes_any_node,
+                Some(Takes::None) => false,
+            };
+            if !is_open
+                || !has_space(sim, spec, node)
+                || at_risk.iter().any(|&group| ledger.gathers(group, node))
+            {
+                continue;
+            }
+            if !is_plain || ledger.is_awaited(node) {
+                self.work = self.work.checked_sub(8).ok_or(OutOfWork)?;
+                if !(sim.is_of(sim.pool_of(node), seeker.only) && ledger.fits(spec, node)) {
+                    continue;
+                }
+            }
+            let score = score(ledger, spec, node);
+            best = best.filter(|&(most, _)| most >= score).or(Some((score, node)));
+            seen += 1;
+        }
+        Ok(best.map(|(_, node)| node))
+    }
+}
+
+fn has_space(sim: &Simulation<'_>, spec: u32, node: NodeIx) -> bool {
+    sim.ledger.is_there(node) && has_room(sim.ledger.request(spec), sim.ledger.free(node))
+}
+
+/// Do only new Jobs keep the machine?
+fn is_passing(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let problem = sim.problem;
+    let has_minimum =
+        sim.machine(machine).pool.is_some_and(|pool| sim.size_of(pool) <= problem.pools[pool].min.into());
+    let mut pods = sim.movable(machine).map(|pod| &problem.cluster.pods[pod as usize]).peekable();
+    pods.peek().is_some()
+        && pods.all(|pod| problem.must_complete(pod))
+        && keep::blockers_are_new(sim, machine)
+        && !has_minimum
+}

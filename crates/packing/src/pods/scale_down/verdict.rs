@@ -1,0 +1,272 @@
+//! One verdict for each machine, and whether one that could go does go now.
+
+use super::change::Stuck;
+use crate::decision::Removal;
+use crate::fleet::{MachineIx, Stage};
+use crate::pods::keep::{self, Facts, Sizes, drains::Drains, used};
+use crate::pods::problem::{Decision, Keep, Place, Turn, Waste};
+use crate::pods::scale_up::probe::Probes;
+use crate::pods::simulation::Simulation;
+use crate::pods::worth::Worth;
+use alloc::vec::Vec;
+use ostler_model::{EndCause, Millis, Price};
+
+/// Of machines that yield about the same, the one with fewer pods goes first. Each pod counts like so much more yield.
+const PER_POD: u64 = 400;
+
+/// What becomes of a machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// No rule keeps it, and no change has been tried yet.
+    Open,
+    /// A rule keeps it, whatever becomes of the others.
+    Fixed(Keep),
+    /// It stays for the sake of the others, or because its removal would not pay.
+    Needed(Keep),
+    /// Its pods have no place on the others. New machines may have one.
+    Stuck(Keep),
+    /// A change could remove it, and waits for this.
+    Unneeded(Keep),
+    Drain,
+}
+
+impl Verdict {
+    /// Why the machine stays, if it does.
+    pub(super) const fn reason(&self) -> Option<&Keep> {
+        match self {
+            Self::Fixed(keep) | Self::Needed(keep) | Self::Stuck(keep) | Self::Unneeded(keep) => Some(keep),
+            Self::Open | Self::Drain => None,
+        }
+    }
+}
+
+/// What is known of one machine.
+pub(super) struct Standing {
+    pub(super) verdict: Verdict,
+    /// It must go, whatever that costs.
+    pub(super) due: Option<EndCause>,
+    /// A pod that may not be evicted now, but is likely to end or to be free soon.
+    pub(super) blocker: Option<Keep>,
+    /// A pending pod could use it.
+    pub(super) wanted: Option<Keep>,
+    /// The worth of its pods for its price, in thousandths of a percent.
+    pub(super) yields: u64,
+    /// Set if a change could remove it.
+    pub(super) waste: Option<Waste>,
+}
+
+/// The verdicts so far, and what they have used up.
+pub(super) struct Review<'a> {
+    pub(super) machines: Vec<Standing>,
+    pub(super) worth: Worth,
+    /// Holds all machines that could go.
+    pub(super) gate: Option<Keep>,
+    is_settling: bool,
+    awaits_a_domain: bool,
+    pub(super) sizes: Sizes,
+    pub(super) drains: Drains<'a>,
+    pub(super) removals: Vec<Removal>,
+    pub(super) turn: Turn,
+    /// Pods of machines that go, and the machine that each goes to.
+    moved: Vec<(usize, MachineIx)>,
+}
+
+impl<'a> Review<'a> {
+    pub(super) fn of(sim: &mut Simulation<'a>, probes: &mut Probes, decision: &Decision) -> Self {
+        let worth = Worth::of(sim, probes);
+        let facts = Facts::of(sim, keep::awaited(sim, &decision.placed));
+        let mut wanted = keep::useful(sim, &decision.placed);
+        let standing = |machine: MachineIx| {
+            // A machine that was to leave and stays after all is in use.
+            let stays = decision.stays.binary_search(&machine).is_ok().then_some(Keep::NeededByPending);
+            let fixed = stays.or_else(|| facts.keep(machine));
+            Standing {
+                blocker: fixed.is_none().then(|| facts.waits(machine)).flatten(),
+                verdict: fixed.map_or(Verdict::Open, Verdict::Fixed),
+                due: None,
+                wanted: wanted.remove(&machine),
+                yields: yields(sim, &worth, machine),
+                waste: None,
+            }
+        };
+        Self {
+            machines: sim.problem.each_machine().map(standing).collect(),
+            gate: keep::gate(sim.problem),
+            is_settling: is_settling(sim, decision),
+            awaits_a_domain: awaits_a_domain(sim, decision),
+            sizes: Sizes::of(sim),
+            drains: Drains::of(sim, facts.budgets),
+            removals: Vec::new(),
+            turn: Turn::default(),
+            moved: Vec::new(),
+            worth,
+        }
+    }
+
+    /// The order in which machines should go: those whose replacement has come, then those that yield the least. Those with
+    /// a pod that is let finish come last, unless it has only interrupted their wait.
+    pub(super) fn rank<'s>(&self, sim: &Simulation<'s>, machine: MachineIx) -> impl Ord + use<'s> {
+        let (record, standing) = (sim.machine(machine), &self.machines[machine]);
+        let since = record.unneeded_since.filter(|&since| since < sim.problem.now);
+        let is_waiting = since.is_some();
+        let is_held = standing.blocker.is_some() && !(is_waiting && keep::blockers_are_new(sim, machine));
+        let yields = standing.yields.saturating_add(PER_POD * sim.movable(machine).count() as u64);
+        // Otherwise similar nodes would take turns at being unneeded, and none would be so for long enough.
+        let yields = if is_waiting { yields / 2 } else { yields };
+        let loss = sim.problem.node(machine).map(|node| sim.ledger.loss(sim.specs_on(machine), node));
+        (!record.replaced, is_held, yields, since, loss, &*record.name)
+    }
+
+    /// The machine could go and its pods move like this. It goes now, or its verdict says what it waits for.
+    pub(super) fn could_go(
+        &mut self,
+        sim: &Simulation<'a>,
+        Removal { machine, cause }: Removal,
+        moves: &[(u32, MachineIx)],
+    ) {
+        let has_waited = self.starts_waiting(sim, machine, sim.machine(machine).price, 100);
+        let verdict = self.waits_for(sim, machine, cause, moves, has_waited).map(Verdict::Unneeded);
+        match verdict {
+            Some(verdict) => self.machines[machine].verdict = verdict,
+            None if self.drain(sim, Removal { machine, cause }) => {
+                self.moved.extend(moves.iter().map(|&(pod, to)| (pod as usize, to)));
+            }
+            None => {}
+        }
+    }
+
+    fn waits_for(
+        &self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+        moves: &[(u32, MachineIx)],
+        is_ripe: bool,
+    ) -> Option<Keep> {
+        let (record, standing) = (sim.machine(machine), &self.machines[machine]);
+        let is_early =
+            record.replaced && sim.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
+        if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
+            return Some(Keep::ReplacementComing);
+        }
+        if standing.blocker.is_some() || standing.due.is_some() {
+            return standing.blocker.clone();
+        }
+        // A replaced machine had waited before its replacement was launched, and that is the node which was just added.
+        let gate = self.gate.clone().filter(|keep| !(record.replaced && *keep == Keep::Quiet));
+        // A node that is not ready goes without a drain, so it gets its full time even if it has a replacement.
+        let has_waited = is_ripe || record.replaced && cause != EndCause::Unready;
+        gate.or_else(|| standing.wanted.clone())
+            .or((!has_waited).then_some(Keep::NotLongEnough))
+            .or(self.is_about_to_change(cause).then_some(Keep::AwaitsTurn { cause }))
+    }
+
+    /// Does a removal that only saves money rest on a cluster that is about to look different?
+    pub(super) const fn is_about_to_change(&self, cause: EndCause) -> bool {
+        match cause {
+            EndCause::Underused | EndCause::Consolidated => self.is_settling || self.awaits_a_domain,
+            EndCause::Idle => self.is_settling,
+            _ => false,
+        }
+    }
+
+    /// Notes that the machine wastes this much per hour. Returns whether it has done so for long enough, which is so many
+    /// percent of `unneeded`.
+    pub(super) fn starts_waiting(
+        &mut self,
+        sim: &Simulation<'_>,
+        machine: MachineIx,
+        per_hour: Price,
+        percent: u64,
+    ) -> bool {
+        let (problem, record) = (sim.problem, sim.machine(machine));
+        let is_empty = sim.foreign(machine).next().is_none();
+        let (since, shortest) =
+            (record.unneeded_since.unwrap_or(problem.now), problem.unneeded_for(machine, is_empty));
+        let own = since + Millis(shortest.0.saturating_mul(percent) / 100);
+        // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
+        let steady = problem.steady_since.filter(|_| !is_empty).map(|since| since + shortest);
+        let until = match problem.node(machine).filter(|node| !node.ready) {
+            Some(_) => record.unready_since.unwrap_or(problem.now) + problem.policy.unready,
+            None => steady.map_or(own, |steady| steady.min(own)),
+        };
+        self.machines[machine].waste = Some(Waste { since, until, per_hour });
+        until <= problem.now
+    }
+
+    /// Drains the machine if all budgets allow it.
+    pub(super) fn drain(&mut self, sim: &Simulation<'a>, removal: Removal) -> bool {
+        let refusal = self.drains.take(sim, removal.machine, removal.cause).err();
+        self.removals.extend(refusal.is_none().then_some(removal));
+        self.machines[removal.machine].verdict = refusal.map_or(Verdict::Drain, Verdict::Unneeded);
+        self.machines[removal.machine].verdict == Verdict::Drain
+    }
+
+    /// Says why a machine stays that could not be emptied.
+    pub(super) fn is_stuck(&mut self, sim: &Simulation<'a>, machine: MachineIx, stuck: Stuck) {
+        let name = |pod: u32| sim.problem.cluster.pods[pod as usize].name.clone();
+        let standing = &mut self.machines[machine];
+        let keep = match (stuck, standing.due) {
+            (Stuck::Pod(pod), Some(cause)) => Keep::Due { cause, pod: name(pod) },
+            (Stuck::Pod(pod), None) if used::is_little(sim, machine) => Keep::NoPlace { pod: name(pod) },
+            (Stuck::Pod(_), None) => used::reason(sim, machine),
+            (Stuck::Spread(pod), _) => Keep::Spread { pod: name(pod) },
+            (Stuck::Headroom, _) => Keep::Headroom,
+            (Stuck::Work, _) => Keep::NotLookedAt,
+        };
+        standing.verdict = Verdict::Stuck(standing.blocker.clone().unwrap_or(keep));
+        // The next plan begins with the first that there was no time for, unless it had its turn and is too much for any.
+        let name = Some(&sim.machine(machine).name);
+        if stuck == Stuck::Work && self.turn.empty.is_none() && sim.problem.turn.empty.as_ref() != name {
+            self.turn.empty = name.cloned();
+        }
+    }
+
+    pub(super) fn write_to(mut self, decision: &mut Decision) {
+        for (machine, standing) in (0..).map(MachineIx).zip(self.machines) {
+            let is_unneeded = match standing.verdict {
+                Verdict::Unneeded(_) | Verdict::Drain => true,
+                // The time tells which Jobs have come since it was closed.
+                _ => standing.due.is_some() && standing.blocker.is_some(),
+            };
+            decision.unneeded.extend(is_unneeded.then_some(machine));
+            decision.waste.extend(standing.waste.map(|waste| (machine, waste)));
+            decision.kept.extend(standing.verdict.reason().map(|keep| (machine, keep.clone())));
+        }
+        self.moved.sort_unstable();
+        (decision.turn, decision.removals, decision.moved) = (self.turn, self.removals, self.moved);
+    }
+}
+
+/// Has a drain been ordered or cancelled that has not taken effect yet?
+fn is_settling(sim: &Simulation<'_>, decision: &Decision) -> bool {
+    let is_ordered = |machine: MachineIx| match sim.machine(machine).stage {
+        Stage::DrainRequested => true,
+        Stage::Up => {
+            sim.machine(machine).pool.is_some() && sim.problem.node(machine).is_some_and(|node| node.draining)
+        }
+        _ => false,
+    };
+    !decision.stays.is_empty() || sim.problem.each_machine().any(is_ordered)
+}
+
+/// Is a machine coming for pods with a topology spread? That can change where all pods of the spread fit.
+fn awaits_a_domain(sim: &Simulation<'_>, decision: &Decision) -> bool {
+    decision.placed.iter().any(|&(pod, place)| {
+        let is_up = matches!(place, Place::Machine(machine) if !sim.machine(machine).stage.is_coming());
+        !is_up
+            && sim.ledger.spec(sim.problem.cluster.pods[pod].spec).is_some_and(|spec| !spec.spread.is_empty())
+    })
+}
+
+/// Without a price or a worth, the machine counts by its size.
+fn yields(sim: &Simulation<'_>, worth: &Worth, machine: MachineIx) -> u64 {
+    let price = u128::from(sim.machine(machine).price.0);
+    match worth.of_machine(sim, machine).filter(|_| price > 0) {
+        // The smallest worth is not zero, so that a prepaid machine comes last even when it is empty.
+        Some(worth) => {
+            u64::try_from((u128::from(worth.max(10)) * used::WHOLE).div_ceil(price)).unwrap_or(u64::MAX)
+        }
+        None => used::share(sim, machine).into(),
+    }
+}

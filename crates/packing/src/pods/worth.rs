@@ -1,0 +1,48 @@
+//! What pods are worth: their share of the cheapest new machines that Ostler would buy for them. A node wastes what it
+//! costs beyond the worth of its pods.
+
+use super::binpack::{self, Ask, Choice, Group};
+use super::scale_up::{new_nodes, probe::Probes};
+use super::simulation::Simulation;
+use crate::fleet::MachineIx;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+/// The hourly worth of one pod of each spec that runs on a machine of ours. Constraints between pods are left out.
+pub(super) struct Worth(BTreeMap<u32, u64>);
+
+impl Worth {
+    pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes) -> Self {
+        let ours = sim.problem.each_machine().filter(|&machine| sim.machine(machine).pool.is_some());
+        let mut specs: Vec<u32> = ours.flat_map(|machine| sim.specs_on(machine)).collect();
+        specs.sort_unstable_by_key(|&spec| sim.rank[spec as usize]);
+        let (mut groups, mut known, mut group_of) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+        for equal in specs.chunk_by(|a, b| a == b) {
+            let spec = equal[0];
+            let key = (probes.preferred(sim, spec), sim.ledger.request(spec).to_vec());
+            let group = *known.entry(key).or_insert_with_key(|(kinds, ask)| {
+                groups.push(Group { ask: ask.clone(), count: 0, kinds: kinds.clone() });
+                groups.len() - 1
+            });
+            groups[group].count += equal.len() as u64;
+            group_of.insert(spec, group);
+        }
+        if groups.is_empty() {
+            return Self(BTreeMap::new());
+        }
+        let (kinds, supply) = (&new_nodes::kinds(sim, probes), &sim.supply);
+        let worth =
+            binpack::worth(&Ask { groups: &groups, kinds, supply, choice: Choice::Cost, search: None });
+        Self(group_of.into_iter().map(|(spec, group)| (spec, worth[group])).collect())
+    }
+
+    /// `None` if no new machine with a price takes such a pod.
+    pub(super) fn of_pod(&self, spec: u32) -> Option<u64> {
+        self.0.get(&spec).copied().filter(|&worth| worth > 0)
+    }
+
+    /// The pods of a machine together, if each has a worth.
+    pub(super) fn of_machine(&self, sim: &Simulation<'_>, machine: MachineIx) -> Option<u64> {
+        sim.specs_on(machine).try_fold(0_u64, |sum, spec| Some(sum.saturating_add(self.of_pod(spec)?)))
+    }
+}
