@@ -6,6 +6,7 @@ mod bench;
 mod kube_case;
 mod kube_weigh;
 mod oracle;
+mod pairs;
 mod policy;
 mod race;
 mod ray_prices;
@@ -29,6 +30,8 @@ struct Cli {
 enum Chore {
     /// Play days on which many things break at once, and print the shortest history of each failure.
     BadDays(bad_days::BadDays),
+    /// Play random days twice with one difference, and check that more choice never hurts.
+    Pairs(pairs::Pairs),
     /// Play a scenario, print how it went, and check what it expects.
     Play(bad_days::Play),
     /// Compare decisions with those of another scheduler, recorded in a file.
@@ -47,6 +50,7 @@ enum Chore {
 fn main() -> ExitCode {
     let outcome = match Cli::parse().chore {
         Chore::BadDays(bad_days) => bad_days::run(&bad_days),
+        Chore::Pairs(pairs) => Ok(pairs::run(&pairs)),
         Chore::Play(play) => bad_days::play_file(&play),
         Chore::Oracle(oracle) => oracle::run(oracle),
         Chore::BenchRay(bench) => bench::run(&bench),

@@ -17,6 +17,7 @@ mod happen;
 pub mod kube;
 mod mistakes;
 mod operator;
+pub mod pairs;
 pub mod polars;
 mod random;
 pub mod ray;

@@ -9,6 +9,7 @@ mod kube_changes;
 mod kube_labels;
 mod kube_reports;
 mod mistakes;
+mod pairs;
 mod recorded;
 mod reports;
 mod scenario;

@@ -1,0 +1,204 @@
+//! Random days of a small Kubernetes cluster, each played twice with one difference. More choice must never hurt.
+
+use crate::random::Random;
+use crate::score::Score;
+use crate::simulation::Simulation;
+use crate::world::START;
+use ostler_config::scenario::load_scenario;
+use ostler_model::{Millis, NodeId, Price};
+use std::fmt::Write;
+use std::path::Path;
+
+const HOURS: u64 = 6;
+
+/// Cores, and GiB for each core. The first type holds every pod, and is the only one on days with one type.
+const TYPES: [(u64, u64); 8] = [(8, 4), (2, 4), (4, 2), (4, 4), (8, 8), (16, 2), (16, 4), (32, 4)];
+
+/// What must hold between the two days of a pair.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Law {
+    /// Turning consolidation on does not raise the bill.
+    Consolidation,
+    /// More machine types do not raise the bill.
+    Types,
+    /// A tiny CronJob raises the bill by no more than the smallest machine costs.
+    CronJob,
+    /// Restarts of Ostler keep the limits, and do not raise the bill.
+    Restarts,
+    /// A fixed demand that was served still is with more types and a higher maximum.
+    Served,
+    /// No steady pod is moved more than twice, unless the bill fell each time.
+    Moves,
+}
+
+impl Law {
+    /// All of them.
+    pub const ALL: [Self; 6] =
+        [Self::Consolidation, Self::Types, Self::CronJob, Self::Restarts, Self::Served, Self::Moves];
+}
+
+/// A pair that was played without a broken promise.
+#[derive(Debug, Clone)]
+pub struct Pair {
+    /// The second bill over what it may be, for the laws about bills. Load may return just after a node has gone, so these
+    /// hold only for most days.
+    pub ratio: Option<f64>,
+    /// The scenarios of both days.
+    pub days: [String; 2],
+}
+
+/// What may differ between the two days.
+#[derive(Clone, Copy)]
+struct Choices {
+    consolidate: bool,
+    has_all_types: bool,
+    has_cron_job: bool,
+    restarts: bool,
+    /// The most nodes, for a demand that never changes.
+    max: Option<u64>,
+}
+
+/// Plays the pair of a seed.
+///
+/// # Errors
+/// What did not hold, and the scenario that shows it.
+pub fn play(law: Law, seed: u64) -> Result<Pair, String> {
+    let usual =
+        Choices { consolidate: true, has_all_types: true, has_cron_job: false, restarts: false, max: None };
+    let max = 1 + seed % 6;
+    let days = match law {
+        Law::Consolidation => [Choices { consolidate: false, ..usual }, usual],
+        Law::Types => [Choices { has_all_types: false, ..usual }, usual],
+        Law::CronJob => [usual, Choices { has_cron_job: true, ..usual }],
+        Law::Restarts => [usual, Choices { restarts: true, ..usual }],
+        Law::Served => [
+            Choices { has_all_types: false, max: Some(max), ..usual },
+            Choices { max: Some(max + seed % 2), ..usual },
+        ],
+        Law::Moves => [usual, Choices { has_cron_job: true, ..usual }],
+    };
+    let days = days.map(|choices| scenario(seed, choices));
+    let [(first, moves), (second, more_moves)] = [run(&days[0])?, run(&days[1])?];
+    let allowed = match law {
+        Law::Served if first.waiting == 0 && second.waiting > 0 => {
+            return Err(format!(
+                "{} pods wait that were served with less choice\n{}",
+                second.waiting, days[1]
+            ));
+        }
+        Law::Moves => {
+            match [moves, more_moves].iter().position(|moves| moves.len() > 2 && moves.contains(&false)) {
+                Some(day) => {
+                    return Err(format!(
+                        "the steady pod moved more than twice, not always for less\n{}",
+                        days[day]
+                    ));
+                }
+                None => None,
+            }
+        }
+        Law::Served => None,
+        Law::CronJob => Some(first.cost + price(TYPES[1]).times(HOURS)),
+        Law::Consolidation | Law::Types | Law::Restarts => Some(first.cost),
+    };
+    Ok(Pair { ratio: allowed.map(|allowed| second.cost.0 as f64 / allowed.0.max(1) as f64), days })
+}
+
+/// Returns the score, and for each move of the steady pod whether the bill was lower once its node had gone.
+fn run(text: &str) -> Result<(Score, Vec<bool>), String> {
+    let scenario =
+        load_scenario(text, Path::new("scenario")).map_err(|problems| format!("{problems}\n{text}"))?;
+    let mut simulation = Simulation::new(scenario);
+    let mut minutes: Vec<(Option<NodeId>, Price)> = Vec::new();
+    for minute in 1..=HOURS * 60 {
+        simulation
+            .run_until(START + Millis::secs(60 * minute))
+            .map_err(|broken| format!("{broken}\n{text}"))?;
+        let sites = || simulation.world.sites.values();
+        let mut pods = sites().filter_map(|site| site.cluster.kube()).flat_map(|cluster| &cluster.pods);
+        let node = pods.find(|(name, _)| name.starts_with("steady-")).and_then(|(_, pod)| pod.node.clone());
+        minutes.push((node, sites().map(|site| site.price).sum()));
+    }
+    let has_moved = |&at: &usize| minutes[at - 1].0.is_some() && minutes[at - 1].0 != minutes[at].0;
+    // A replacement is launched a few minutes before the move, and the drain may take as many after it.
+    let fell = |at: usize| {
+        let mut after = minutes[at..].iter().take(10).map(|(_, price)| *price);
+        after.any(|price| price < minutes[at.saturating_sub(5)].1)
+    };
+    Ok((Score::of(&simulation.world), (1..minutes.len()).filter(has_moved).map(fell).collect()))
+}
+
+fn price((cores, gib): (u64, u64)) -> Price {
+    Price(cores * (36_000 + 3_000 * gib))
+}
+
+fn scenario(seed: u64, choices: Choices) -> String {
+    let random = &mut Random::stream(seed, "pairs");
+    let mut text = format!(
+        "seed: {seed}\nend: {HOURS}h\nspeed: {{poll: 60s}}\nproviders: {{cloud: {{boots: 60s}}}}\nworkloads:\n  prod:\n    \
+         kind: kubernetes\n    scale_down: {{consolidate: {}}}\n    pools:\n      nodes:\n        provider: cloud\n        \
+         max: {}\n        offerings:\n",
+        choices.consolidate,
+        choices.max.unwrap_or(100)
+    );
+    let zones = if choices.max.is_some() { 1 } else { random.between(1, 3) };
+    for &(cores, gib) in &TYPES[..if choices.has_all_types { TYPES.len() } else { 1 }] {
+        let (cpu, memory, price) =
+            (cores * 1000 - 200, cores * gib * 960 - 300, price((cores, gib)).0 as f64 / 1e6);
+        for zone in 0..zones {
+            let labels = format!("labels: {{topology.kubernetes.io/zone: z{zone}}}");
+            let size = format!("resources: {{cpu: {cpu}m, memory: {memory}Mi}}, price: {price}");
+            _ = writeln!(text, "          t{cores}-{gib}-z{zone}: {{{size}, {labels}}}");
+        }
+    }
+    text += "timeline:\n";
+    for event in timeline(random, choices) {
+        _ = writeln!(text, "  - {{{event}}}");
+    }
+    text
+}
+
+fn timeline(random: &mut Random, choices: Choices) -> Vec<String> {
+    let pods = |at: u64, app: &str, replicas: u64| {
+        format!("at: {at}min, event: pods, app: {app}, replicas: {replicas}")
+    };
+    let mut events = vec![pods(0, "steady", 1) + ", requests: {cpu: 500m, memory: 1Gi}"];
+    if random.between(0, 1) == 1 {
+        events.insert(0, "at: 0s, event: daemon_set, requests: {cpu: 200m, memory: 400Mi}".to_owned());
+    }
+    for n in 0..random.between(2, 6) {
+        let (app, cpu, size) =
+            (format!("app{n}"), *random.pick(&[250, 500, 1000, 2000]), random.between(2, 12));
+        let (memory, startup) = (cpu * random.pick(&[1, 2, 4, 6]), random.pick(&[0, 20, 120]));
+        let spread = random.pick(&["", "", ", spread: topology.kubernetes.io/zone"]);
+        let has_budget = random.between(0, 1) == 1;
+        let budget = |replicas: u64| {
+            if has_budget { format!(", min_available: {}", replicas - 1) } else { String::new() }
+        };
+        let requests =
+            format!(", requests: {{cpu: {cpu}m, memory: {memory}Mi}}, startup: {startup}s{spread}");
+        events.push(pods(0, &app, size) + &requests + &budget(size));
+        let changes = if choices.max.is_some() { 0 } else { random.between(0, 4) };
+        for _ in 0..changes {
+            let (at, replicas) = (random.between(10, HOURS * 60 - 30), random.between(2, 2 * size));
+            events.push(
+                pods(at, &app, replicas) + &budget(replicas) + *random.pick(&["", "", ", rollout: true"]),
+            );
+        }
+    }
+    let job = |app: &str, at: u64, lasts: u64, every: u64, requests: &str| {
+        let again = format!(", job: true, every: {every}min");
+        [pods(at, app, 1) + requests + &again, pods(at + lasts, app, 0) + &again]
+    };
+    if choices.max.is_none() && random.between(0, 1) == 1 {
+        let (at, lasts, every) = (random.between(5, 60), random.between(3, 25), *random.pick(&[30, 60, 120]));
+        events.extend(job("build", at, lasts, every, ", requests: {cpu: 3500m, memory: 6Gi}"));
+    }
+    if choices.has_cron_job {
+        events.extend(job("tick", 3, 1, 10, ", requests: {cpu: 100m, memory: 100Mi}"));
+    }
+    if choices.restarts {
+        events.push(format!("at: 90s, event: restart, every: {}min", random.between(7, 40)));
+    }
+    events
+}
