@@ -124,7 +124,7 @@ oracle-kube: ## Compare "does this pod fit on that node?" with kube-scheduler's 
 	$(call step,the comparison)
 	cargo run --quiet --release --package xtask -- oracle kube $(CACHE)/kube-oracle-$(KUBE).jsonl $(if $(WEIGH),--weigh)
 
-bench-day: $(if $(LIVE),controllers) ## What generated days of jobs and web services cost (LIVE=1 on real control planes, beside Karpenter)
+bench-day: $(if $(LIVE),controllers) ## What generated days of jobs, web services and a mix cost (LIVE=1 on real control planes, beside Karpenter)
 ifndef OSTLER
 	$(call step,building ostler)
 	$(bench-build) --bin ostler

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from api import Json
 from generate import Day
 from lab import Lab
-from machines import BOOT_S, Shape
+from machines import BOOT_S, ZONE, Shape
 
 # Both batch pods for this long, in real time.
 BATCH_IDLE, BATCH_MAX = "500ms", "2s"
@@ -28,15 +28,17 @@ def ostler(program: Path, lab: Lab, day: Day, speed: float) -> Autoscaler:
         return f"{round(seconds / speed * 1000)}ms"
 
     pools = {
-        name: {
+        f"{name}-{zone}": {
             "provider": "cloud",
             "max": 2000,
             "price": machine.price,
             "instance_type": name,
+            "labels": {ZONE: zone},
             "resources": machine.allocatable.quantities() | MAX_PODS,
             "template": {"boot": compressed(BOOT_S), "stop": "0s"},
         }
         for name, machine in day.machines.items()
+        for zone in day.zones
     }
     workload = {
         "kind": "kubernetes",
@@ -71,7 +73,7 @@ def karpenter(controllers: Path, lab: Lab, day: Day) -> Autoscaler:
         definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
         lab.api.send("POST", definitions, file.read_bytes(), "application/yaml")
     on_demand = {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]}
-    zone = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["a"]}
+    zones = [{"key": ZONE, "operator": "In", "values": [zone]} for zone in day.zones]
     named: Json = {"metadata": {"name": "default"}}
     lab.api.create(
         "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",
@@ -100,7 +102,9 @@ def karpenter(controllers: Path, lab: Lab, day: Day) -> Autoscaler:
             "architecture": "amd64",
             "operatingSystems": ["linux"],
             "resources": capacity(machine.allocatable).quantities() | MAX_PODS,
-            "offerings": [{"Price": machine.price, "Available": True, "Requirements": [on_demand, zone]}],
+            "offerings": [
+                {"Price": machine.price, "Available": True, "Requirements": [on_demand, zone]} for zone in zones
+            ],
         }
         for name, machine in day.machines.items()
     ]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Plays generated days of GPU jobs and of web services, and prints bill, floor, evictions and waits.
+"""Plays generated days of GPU jobs, of web services and of a mix, and prints bill, floor, evictions and waits.
 
 `make bench-day` runs this, and docs/benchmarks.md describes the method.
 """
@@ -20,7 +20,7 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("ostler", help="the program")
     parser.add_argument("--live", action="store_true", help="on real control planes, beside Karpenter")
-    parser.add_argument("--kind", choices=KINDS, help="default: both")
+    parser.add_argument("--kind", choices=KINDS, help="default: all")
     parser.add_argument("--seeds", type=int, nargs="+", help="default: 1 2 3, or 1 if live")
     parser.add_argument("--hours", type=float, help="default: 24, or 12 if live")
     parser.add_argument("--speed", type=float, default=48, help="seconds of a live day per real second; default: 48")

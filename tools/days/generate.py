@@ -75,7 +75,30 @@ def jobs(rng: random.Random, size: float) -> Iterator[Pod]:
         number += 1
 
 
-KINDS = {"jobs": jobs, "web": web}
+def mixed(rng: random.Random, size: float) -> Iterator[Pod]:
+    """The web services, and build jobs of 3 to 25 minutes around 14:00."""
+    yield from web(rng, size)
+    for number in range(round(100 * size)):
+        start = min(max(round(rng.gauss(14, 3) * HOUR), 600), DAY - 1800)
+        cores = rng.choice([1, 2, 3.5])
+        yield Pod(
+            f"job-{number}", Shape(round(cores * 1000), round(cores * 2048), 0), start, start + rng.randrange(180, 1500)
+        )
+
+
+class Habits(NamedTuple):
+    """How a service of the mixed day is run. Each also has a disruption budget of a quarter of its replicas."""
+
+    is_spread_over_zones: bool
+    has_a_node_for_each_pod: bool
+    rollouts: list[int]
+
+
+def is_job(app: str) -> bool:
+    return app.startswith("job-")
+
+
+KINDS = {"jobs": jobs, "web": web, "mixed": mixed}
 
 
 @dataclass(frozen=True)
@@ -93,6 +116,34 @@ class Day:
         return self.kind == "jobs"
 
     @property
+    def zones(self) -> str:
+        """One letter for each."""
+        return "abc" if self.kind == "mixed" else "a"
+
+    @property
+    def daemon(self) -> Shape | None:
+        """What the DaemonSets take of each node."""
+        return Shape(300, 600, 0) if self.kind == "mixed" else None
+
+    @cached_property
+    def habits(self) -> dict[str, Habits]:
+        rng, most = random.Random(-self.seed), Counter[str]()
+        for scale in self.scales() if self.kind == "mixed" else []:
+            if not is_job(scale.app):
+                most[scale.app] = max(most[scale.app], scale.replicas)
+        habits = {}
+        for app, replicas in sorted(most.items()):
+            times = (rng.randrange(9 * HOUR, 18 * HOUR) - self.first for _ in range(rng.choice([0, 0, 1, 2])))
+            rollouts = sorted(at for at in times if 0 < at < self.seconds - 600)
+            habits[app] = Habits(rng.random() < 0.4, replicas <= 4 and rng.random() < 0.4, rollouts)
+        return habits
+
+    @property
+    def first(self) -> int:
+        """Part of a day starts at 08:00 if it can, so that the load of the services rises and falls."""
+        return min(8 * HOUR, DAY - self.seconds)
+
+    @property
     def seconds(self) -> int:
         return round(self.hours * HOUR)
 
@@ -102,10 +153,8 @@ class Day:
 
     @cached_property
     def pods(self) -> list[Pod]:
-        # Part of a day starts at 08:00 if it can, so that the load of the services rises and falls.
-        first = min(8 * HOUR, DAY - self.seconds)
         pods = (
-            pod._replace(start=max(0, pod.start - first), end=min(self.seconds, pod.end - first))
+            pod._replace(start=max(0, pod.start - self.first), end=min(self.seconds, pod.end - self.first))
             for pod in KINDS[self.kind](random.Random(self.seed), self.size)
         )
         return [pod for pod in pods if pod.start < pod.end]

@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 GPU = "nvidia.com/gpu"
+ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 BOOT_S = 60
 
 

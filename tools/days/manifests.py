@@ -1,12 +1,15 @@
 """The Kubernetes objects that stand for the pods and machines of a day."""
 
 from api import Json
-from machines import GPU, Shape
+from generate import Habits
+from machines import GPU, HOST, ZONE, Shape
 
 NODES = "/api/v1/nodes"
 PODS = "/api/v1/namespaces/default/pods"
 JOBS = "/apis/batch/v1/namespaces/default/jobs"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+DAEMON_SETS = "/apis/apps/v1/namespaces/default/daemonsets"
+BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 
 # What a kubelet would report.
 BOOTED: Json = {"status": {"conditions": [{"type": "Ready", "status": "True", "reason": "Booted"}]}}
@@ -33,8 +36,27 @@ def job(app: str, shape: Shape) -> Json:
     return {"metadata": {"name": app}, "spec": {"template": template}}
 
 
-def deployment(app: str, shape: Shape, replicas: int) -> Json:
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": app}}, "template": pod_template(app, shape)}
+def deployment(app: str, shape: Shape, replicas: int, habits: Habits | None) -> Json:
+    selector, template = {"matchLabels": {"app": app}}, pod_template(app, shape)
+    if habits and habits.is_spread_over_zones:
+        spread = {"topologyKey": ZONE, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector}
+        template["spec"]["topologySpreadConstraints"] = [spread]
+    if habits and habits.has_a_node_for_each_pod:
+        apart = {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": HOST, "labelSelector": selector}]}
+        template["spec"]["affinity"] = {"podAntiAffinity": apart}
+    return {"metadata": {"name": app}, "spec": {"replicas": replicas, "selector": selector, "template": template}}
+
+
+def rollout(at: int) -> Json:
+    return {"spec": {"template": {"metadata": {"annotations": {"rolled-out-at": str(at)}}}}}
+
+
+def budget(app: str) -> Json:
+    return {"metadata": {"name": app}, "spec": {"maxUnavailable": "25%", "selector": {"matchLabels": {"app": app}}}}
+
+
+def daemon_set(app: str, shape: Shape) -> Json:
+    spec = {"selector": {"matchLabels": {"app": app}}, "template": pod_template(app, shape)}
     return {"metadata": {"name": app}, "spec": spec}
 
 

@@ -11,13 +11,14 @@ from dataclasses import dataclass
 import manifests
 from api import PATIENCE_S, Json
 from autoscalers import Autoscaler
-from generate import HOUR, Day
+from generate import HOUR, Day, is_job
 from lab import Lab
 from machines import BOOT_S
-from manifests import DEPLOYMENTS, JOBS, NODES, PODS
+from manifests import BUDGETS, DAEMON_SETS, DEPLOYMENTS, JOBS, NODES, PODS
 from outcome import Failure, Outcome
 
 WRITERS = 6
+DAEMON = "daemon"
 
 
 @dataclass
@@ -43,7 +44,7 @@ class Replay:
 
     def __init__(self, lab: Lab, autoscaler: Autoscaler, day: Day, speed: float) -> None:
         self.lab, self.autoscaler, self.day, self.speed = lab, autoscaler, day, speed
-        self.job_lengths = {pod.app: pod.end - pod.start for pod in day.pods if day.is_jobs}
+        self.job_lengths = {pod.app: pod.end - pod.start for pod in day.pods if is_job(pod.app)}
         self.started: float | None = None
         self.agenda = sched.scheduler(self.now, lambda _: None)
         self.events: queue.Queue[Json | Exception] = queue.Queue()
@@ -95,12 +96,20 @@ class Replay:
 
     def submit_pods(self) -> None:
         api = self.lab.api
+        if self.day.daemon:
+            self.plan(0, api.create, DAEMON_SETS, manifests.daemon_set(DAEMON, self.day.daemon))
+        for app, habits in self.day.habits.items():
+            self.plan(0, api.create, BUDGETS, manifests.budget(app))
+            for at in habits.rollouts:
+                self.plan(at, api.patch, f"{DEPLOYMENTS}/{app}", manifests.rollout(at))
         for at, app, shape, replicas in self.day.scales():
-            if self.day.is_jobs:
+            if is_job(app):
                 if replicas:
                     self.plan(at, api.create, JOBS, manifests.job(app, shape))
             elif at == 0:
-                self.plan(at, api.create, DEPLOYMENTS, manifests.deployment(app, shape, replicas))
+                self.plan(
+                    at, api.create, DEPLOYMENTS, manifests.deployment(app, shape, replicas, self.day.habits.get(app))
+                )
             else:
                 self.plan(at, api.patch, f"{DEPLOYMENTS}/{app}", {"spec": {"replicas": replicas}})
 
@@ -146,9 +155,9 @@ class Replay:
                 self.plan(0, self.lab.api.patch, status, manifests.RUNNING)
         if not pod.ran and phase == "Running":
             pod.ran = True
-            if self.started is not None:
+            if self.started is not None and pod.app != DAEMON:
                 self.waits.append(self.now() - pod.created)
-            if self.day.is_jobs:
+            if is_job(pod.app):
                 self.plan(self.now() + self.job_lengths[pod.app], self.lab.api.patch, status, manifests.SUCCEEDED)
         conditions = {condition["type"] for condition in seen["status"].get("conditions", [])}
         pod.seen_by_scheduler |= "PodScheduled" in conditions
@@ -156,16 +165,16 @@ class Replay:
         pod.gone |= deleted or "deletionTimestamp" in metadata or phase == "Succeeded"
 
     def all_run(self, at: int) -> bool:
-        """Whether each job that is due at this second has started, or each service has its replicas."""
-        if self.day.is_jobs:
-            started = {pod.app for pod in self.pods.values() if pod.ran}
-            return all(pod.app in started for pod in self.day.pods if pod.start <= at)
+        """Whether each job that is due at this second has started, and each service has its replicas."""
+        started = {pod.app for pod in self.pods.values() if pod.ran}
         running = Counter(pod.app for pod in self.pods.values() if pod.ran and not pod.gone)
-        return running == Counter(pod.app for pod in self.day.pods if pod.start <= at < pod.end)
+        wanted = Counter(pod.app for pod in self.day.pods if pod.start <= at < pod.end and not is_job(pod.app))
+        jobs = (pod.app for pod in self.day.pods if pod.start <= at and is_job(pod.app))
+        return all(app in started for app in jobs) and all(running[app] == wanted[app] for app in wanted)
 
     def outcome(self) -> Outcome:
         end, waits = self.day.seconds, sorted(self.waits) or [0]
         bill = sum(node.price * (min(node.deleted, end) - min(node.created, end)) for node in self.nodes.values())
-        evictions = sum(pod.evicted for pod in self.pods.values())
+        evictions = sum(pod.evicted and pod.app != DAEMON for pod in self.pods.values())
         median, p95 = waits[len(waits) // 2], waits[len(waits) * 95 // 100]
         return Outcome(bill / HOUR, len(self.nodes), evictions, median, p95, waits[-1])

@@ -1,35 +1,52 @@
 """Plays a day with `ostler sim`."""
 
 import json
+import math
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
-from generate import Day
-from machines import BOOT_S
+from api import Json
+from generate import Day, is_job
+from machines import BOOT_S, HOST, ZONE
 from outcome import Failure, Outcome
+
+
+def events(day: Day) -> Iterator[Json]:
+    if day.daemon:
+        yield {"at": "0s", "event": "daemon_set", "requests": day.daemon.quantities()}
+    scales = list(day.scales())
+    for scale in scales:
+        event: Json = {"at": f"{scale.at}s", "event": "pods", "app": scale.app, "replicas": scale.replicas}
+        event |= {"requests": scale.shape.quantities(), "job": is_job(scale.app)}
+        if habits := day.habits.get(scale.app):
+            event |= {"startup": "20s", "min_available": scale.replicas - math.ceil(scale.replicas / 4)}
+            event |= {"spread": ZONE} if habits.is_spread_over_zones else {}
+            event |= {"anti_affinity": HOST} if habits.has_a_node_for_each_pod else {}
+        yield event
+    for app, habits in day.habits.items():
+        for at in habits.rollouts:
+            replicas = [scale.replicas for scale in scales if scale.app == app and scale.at <= at][-1]
+            yield {"at": f"{at}s", "event": "pods", "app": app, "replicas": replicas, "rollout": True}
 
 
 def scenario(day: Day, boot_s: int) -> str:
     pools = {
-        name: {"provider": "cloud", "resources": machine.allocatable.quantities(), "max": 2000, "price": machine.price}
-        for name, machine in day.machines.items()
-    }
-    timeline = [
-        {
-            "at": f"{scale.at}s",
-            "event": "pods",
-            "app": scale.app,
-            "replicas": scale.replicas,
-            "requests": scale.shape.quantities(),
-            "job": day.is_jobs,
+        f"{name}-{zone}": {
+            "provider": "cloud",
+            "resources": machine.allocatable.quantities(),
+            "max": 2000,
+            "price": machine.price,
+            "labels": {ZONE: zone},
         }
-        for scale in day.scales()
-    ]
+        for name, machine in day.machines.items()
+        for zone in day.zones
+    }
     whole = {
         "end": f"{day.seconds}s",
         "providers": {"cloud": {"boots": f"{boot_s}s", "stops": "10s"}},
         "workloads": {"main": {"kind": "kubernetes", "pools": pools}},
-        "timeline": timeline,
+        "timeline": list(events(day)),
     }
     return json.dumps(whole, indent=1)
 
