@@ -133,7 +133,8 @@ class Run:
             time.sleep(random.uniform(0.5, 2.5))  # not in step with anybody's rounds
             driver.stdin.write(f"r{n}\n")
             driver.stdin.flush()
-            line = driver.stdout.readline()
+            # Ray prints the warnings of its raylets there too.
+            line = next((line for line in driver.stdout if line.startswith("{")), "")
             if not line:
                 raise SystemExit(f"{self.name}: the driver ended:\n{self.tail('driver')}\n{self.tail('head')}")
             seen = json.loads(line)

@@ -19,7 +19,7 @@ class Work:
     def where(self): return socket.gethostname()
 actors = [Work.remote() for _ in range(4)]
 hosts = ray.get([actor.where.remote() for actor in actors])
-print(*hosts, flush=True)
+print('hosts:', *hosts, flush=True)
 sys.stdin.readline()
 [ray.kill(actor) for actor in actors[1:]]
 sys.stdin.readline()
@@ -33,7 +33,7 @@ async fn workers_come_and_go_with_the_work() {
     rig.create_cluster(json!({"version": "v2", "image": IMAGE, "idleTimeoutSeconds": 5}), 2).await;
     let mut program = rig.program(PROGRAM).await;
     let mut input = program.stdin.take().expect("a pipe");
-    let mut output = BufReader::new(program.stdout.take().expect("a pipe"));
+    let output = BufReader::new(program.stdout.take().expect("a pipe"));
 
     rig.wait_for_workers("the first worker", |pods| !pods.is_empty()).await;
     crash(&rig).await;
@@ -41,8 +41,11 @@ async fn workers_come_and_go_with_the_work() {
     let workers = rig.wait_for_workers("four workers", |pods| pods.len() == 4).await;
     let of = |group: &str| workers.iter().filter(|pod| pod.contains(group)).count();
     assert_eq!((of("-first-"), of("-second-")), (2, 2), "{workers:?}");
-    let mut hosts = String::new();
-    let read = tokio::task::spawn_blocking(move || output.read_line(&mut hosts).map(|_| hosts));
+    // Ray prints the warnings of its raylets there too, even without `log_to_driver`.
+    let mut lines = output.lines().map_while(Result::ok);
+    let read = tokio::task::spawn_blocking(move || {
+        lines.find_map(|line| line.split_once("hosts:").map(|(_, hosts)| hosts.to_owned()))
+    });
     let Ok(hosts) = tokio::time::timeout(PATIENCE, read).await else {
         panic!("the actors do not run\n{}", rig.logs(&workers).await)
     };
