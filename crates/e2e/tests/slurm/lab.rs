@@ -87,9 +87,20 @@ impl Lab {
     pub(crate) fn wait_for(&self, what: &str, is_so: impl Fn(&Self) -> bool) {
         let begun = Instant::now();
         while !is_so(self) {
-            assert!(begun.elapsed() < PATIENCE, "waited for {what}; jobs: {:?}", self.jobs());
+            assert!(
+                begun.elapsed() < PATIENCE,
+                "waited for {what}; jobs: {:?}\n{}",
+                self.jobs(),
+                self.logs()
+            );
             std::thread::sleep(Duration::from_millis(50));
         }
+    }
+
+    fn logs(&self) -> String {
+        let files = fs::read_dir(self.dir.path()).expect("a directory").flatten().map(|entry| entry.path());
+        let logs = files.filter(|path| path.extension().is_some_and(|ending| ending == "out"));
+        logs.filter_map(|path| fs::read_to_string(path).ok()).collect()
     }
 
     pub(crate) fn config(&self, site: &str) -> SlurmConfig {
@@ -135,9 +146,12 @@ fn random() -> Vec<u8> {
     key
 }
 
-/// Ports that were free a moment ago, all different.
+/// Free ports, all different. They are below those that the kernel hands out, or any connection could take one before its daemon does.
 fn ports<const N: usize>() -> [u16; N] {
-    let listeners = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    let bytes = random();
+    let tried = bytes.as_chunks::<2>().0.iter().map(|&pair| 20_000 + u16::from_le_bytes(pair) % 10_000);
+    let mut free = tried.filter_map(|port| TcpListener::bind(("127.0.0.1", port)).ok());
+    let listeners = [(); N].map(|()| free.next().expect("a free port"));
     listeners.map(|listener| listener.local_addr().expect("an address").port())
 }
 
