@@ -10,7 +10,7 @@ use std::process::Command;
 const RINGS: &[&[&str]] = &[
     &["ostler-model"],
     &["ostler-packing", "ostler-lifecycle"],
-    &["ostler-planner", "ostler-audit"],
+    &["ostler-planner", "ostler-audit", "ostler-kube-sim"],
     &["ostler-engine"],
     &[
         "ostler-config",

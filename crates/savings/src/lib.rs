@@ -1,12 +1,11 @@
 //! What the nodes of a Kubernetes cluster would cost under Ostler.
 //!
 //! `pools` finds a pool for each node, whoever launched it. `world` then lets the real planner work on a copy of the cluster, carries out
-//! each plan at once, and leaves the evicted pods to `scheduler`, until nothing changes. The result is a state that was reached, not a
+//! each plan at once, and leaves the evicted pods to the simulator's scheduler, until nothing changes. The result is a state that was reached, not a
 //! bound. The copy keeps every constraint of the pods, which a scenario for `ostler sim` cannot.
 
 mod pools;
 mod report;
-mod scheduler;
 #[cfg(test)]
 mod tests;
 mod world;

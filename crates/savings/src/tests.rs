@@ -1,7 +1,8 @@
+use crate::world::World;
 use crate::{Question, Savings, estimate};
 use ostler_model::kube::{
     AffinityTerm, Cluster, Daemon, Eviction, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, Owner, Pod,
-    PodSpec, PoolRules,
+    PodSpec, PoolRules, Spread, Taint, TaintEffect, ZONE,
 };
 use ostler_model::{Labels, Policy, Price, Quantity, Resources, Timestamp, WorkloadPolicy};
 use std::sync::Arc;
@@ -156,4 +157,52 @@ fn pending_pods_and_nodes_without_a_price_are_left_out() {
 fn an_estimate_that_is_cut_short_says_so_and_has_no_half_replacement() {
     let savings = estimate(question(&[(32, 4), (4, 4)]), &price, &|| true);
     assert!(!savings.settled && savings.ostler.price <= savings.now.price, "{savings:?}");
+}
+
+/// Where the pod of the first node goes, if the other nodes must stay.
+fn destination(mut question: Question) -> String {
+    let others = &mut Arc::make_mut(&mut question.cluster).nodes[1..];
+    others.iter_mut().for_each(|node| node.held = Some("an annotation".into()));
+    let found = crate::pools::find(&question, &price);
+    let mut world = World::new(question, &found);
+    world.step();
+    world.cluster.pods[0].node.as_ref().expect("it has a node").to_string()
+}
+
+#[test]
+fn an_evicted_pod_avoids_a_soft_taint() {
+    let mut question = question(&[(4, 1), (4, 2), (16, 2)]);
+    assert_eq!(destination(question.clone()), "node-2");
+
+    let taint = Taint { key: "spare".into(), value: "".into(), effect: TaintEffect::PreferNoSchedule };
+    Arc::make_mut(&mut question.cluster).nodes[2].taints.push(taint);
+    assert_eq!(destination(question), "node-1");
+}
+
+#[test]
+fn an_evicted_pod_follows_its_soft_spread() {
+    let mut question = question(&[(4, 1), (4, 1), (16, 1), (16, 1)]);
+    let cluster = Arc::make_mut(&mut question.cluster);
+    for (node, zone) in cluster.nodes.iter_mut().zip(["a", "a", "b", "b"]) {
+        node.labels.insert(ZONE.into(), zone.into());
+    }
+    cluster.specs[0].soft_spread = vec![Spread {
+        topology: ZONE.into(),
+        max_skew: 1,
+        min_domains: 0,
+        selector: Some(LabelSelector { labels: cluster.specs[0].labels.clone(), ..LabelSelector::default() }),
+        honor_affinity: true,
+        honor_taints: false,
+    }];
+    assert_eq!(destination(question), "node-1");
+}
+
+#[test]
+fn an_expendable_pod_keeps_no_node() {
+    let mut question = question(&[(4, 1), (4, 4)]);
+    let cluster = Arc::make_mut(&mut question.cluster);
+    cluster.specs.push(PodSpec { priority: -100, ..cluster.specs[0].clone() });
+    cluster.pods[0].spec = 1;
+    let savings = run(question);
+    assert!(savings.settled && savings.removed == ["node-0".into()], "{savings:?}");
 }

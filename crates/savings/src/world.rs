@@ -2,14 +2,13 @@
 
 use crate::Question;
 use crate::pools::Found;
-use crate::scheduler::schedule;
+use ostler_kube_sim::{ClosedNodes, nodes, schedule};
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::kube::{Cluster, Eviction, HOSTNAME, KubeNode, Owner, Pod, Share, ZoneLabels, node_labels};
+use ostler_model::kube::{Cluster, KubeNode, Pod, Share, ZoneLabels};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeId, NodeKind, NodeStatus, Observed,
     Pool, Price, Resources, WorkloadPolicy, WorkloadState,
 };
-use ostler_packing::pods::ledger::Ledger;
 use ostler_planner::{Memory, Report, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,7 +32,7 @@ pub(crate) struct Member {
 pub(crate) struct World {
     /// Without the state, the listings and the records, which are filled in for each plan.
     pub(crate) snapshot: Snapshot,
-    cluster: Arc<Cluster>,
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) members: BTreeMap<NodeId, Member>,
     /// The ids of the pods that were evicted.
     pub(crate) moved: BTreeSet<Arc<str>>,
@@ -126,6 +125,8 @@ impl World {
         if let Some(memory) = plan.memory {
             self.snapshot.memory = memory;
         }
+        let closed = plan.report.instances.iter().filter(|record| record.closed.is_some());
+        let closed = closed.filter_map(|record| Some((record.node.clone()?, record.taints()))).collect();
         if self.pending == 0 {
             self.report = Some(plan.report);
         }
@@ -138,9 +139,7 @@ impl World {
         self.quiet = if launched.is_empty() && removed.is_empty() { self.quiet + 1 } else { 0 };
         self.remove(&removed);
         self.launch(&launched);
-        if let Some(policy) = self.snapshot.policy.kubernetes() {
-            self.pending = schedule(Arc::make_mut(&mut self.cluster), policy);
-        }
+        self.schedule(&closed);
     }
 
     fn observe(&mut self) {
@@ -191,82 +190,54 @@ impl World {
         snapshot.instances = self.members.values().map(|member| member.record.clone()).collect();
     }
 
-    fn remove(&mut self, nodes: &BTreeSet<NodeId>) {
+    fn remove(&mut self, gone: &BTreeSet<NodeId>) {
+        self.members.retain(|node, _| !gone.contains(node));
+        self.moved.extend(nodes::remove(Arc::make_mut(&mut self.cluster), gone, self.snapshot.now));
+    }
+
+    fn schedule(&mut self, closed: &ClosedNodes) {
+        let Some(policy) = self.snapshot.policy.kubernetes() else { return };
         let cluster = Arc::make_mut(&mut self.cluster);
-        cluster.nodes.retain(|node| !nodes.contains(&node.id));
-        self.members.retain(|node, _| !nodes.contains(node));
-        cluster.pods.retain_mut(|pod| {
-            let is_evicted = pod.node.take_if(|node| nodes.contains(node)).is_some();
-            if is_evicted && pod.is_movable() {
-                pod.created_at = self.snapshot.now;
-                self.moved.insert(pod.uid.clone());
-            }
-            !is_evicted || pod.is_movable()
-        });
+        let preempted = schedule(cluster, policy, closed);
+        self.moved.extend(preempted.into_iter().map(|pod| cluster.pods[pod].uid.clone()));
+        // No node is kept or launched for an expendable pod, so it may wait for ever.
+        let needs_a_node =
+            |pod: &&Pod| pod.waits() && !policy.is_expendable(&cluster.specs[pod.spec as usize]);
+        self.pending = cluster.pods.iter().filter(needs_a_node).count();
     }
 
     /// Each new node has the name of its record, and the pods of the DaemonSets.
     fn launch(&mut self, records: &[&Instance]) {
         let Some(policy) = self.snapshot.policy.kubernetes().filter(|_| !records.is_empty()) else { return };
-        let mut nodes = Vec::new();
+        let mut new = Vec::new();
         for record in records {
             let Some(pool) = self.snapshot.pools.iter().position(|pool| pool.id == *record.pool()) else {
                 continue;
             };
             let node = self.new_node(&self.snapshot.pools[pool], record.id().as_str());
             self.members.insert(node.id.clone(), Member::new(&self.snapshot, &node, pool, record.serial()));
-            nodes.push(node);
-        }
-        let owner = Arc::new(Owner { kind: "DaemonSet".into(), name: "daemon".into(), uid: "daemon".into() });
-        let (mut ledger, mut daemons) = (Ledger::new(&self.cluster, policy), Vec::new());
-        for node in &nodes {
-            let added = ledger.add_node(node);
-            daemons.extend(ledger.pods_on(added).map(|(spec, _)| Pod {
-                name: format!("daemon-{spec}-{}", node.id).into(),
-                uid: format!("daemon-{spec}-{}", node.id).into(),
-                spec,
-                node: Some(node.id.clone()),
-                nominated: None,
-                created_at: self.snapshot.now,
-                terminating: false,
-                ignored: None,
-                owner: Some(owner.clone()),
-                eviction: Eviction::default(),
-            }));
+            new.push(node);
         }
         let cluster = Arc::make_mut(&mut self.cluster);
-        cluster.nodes.extend(nodes);
-        cluster.pods.extend(daemons);
+        let places: Vec<usize> = (cluster.nodes.len()..).take(new.len()).collect();
+        cluster.nodes.extend(new);
+        nodes::start(cluster, policy, &places, self.snapshot.now);
     }
 
     /// It is like the pool's other nodes, or else as the pool declares it.
     fn new_node(&self, pool: &Pool, name: &str) -> KubeNode {
-        let (mut labels, mut allocatable) = (node_labels(pool), pool.resources.clone());
+        let now = self.snapshot.now;
+        let mut node = KubeNode { ready_since: now, created_at: now, ..nodes::template(pool) };
         if let Some(learned) = self.snapshot.memory.kube.learned.get(&pool.id) {
-            allocatable.overwrite(&learned.allocatable);
+            node.allocatable.overwrite(&learned.allocatable);
             let shared = learned.labels.iter().filter(|(key, value)| {
                 !pool.labels.contains_key(*key)
                     && self.cluster.nodes.iter().all(|node| node.id.as_str() != &***value)
             });
-            labels.extend(shared.map(|(key, value)| (key.clone(), value.clone())));
+            node.labels.extend(shared.map(|(key, value)| (key.clone(), value.clone())));
         }
-        labels.extend(ZoneLabels::of(&self.cluster).missing(&labels));
-        labels.insert(HOSTNAME.into(), name.into());
-        let template = pool.node.as_deref().cloned().unwrap_or_default();
-        KubeNode {
-            id: NodeId::new(name),
-            labels,
-            taints: template.taints,
-            unschedulable: false,
-            allocatable,
-            attach_limits: template.attach_limits,
-            features: BTreeSet::new(),
-            ready: true,
-            ready_since: self.snapshot.now,
-            created_at: self.snapshot.now,
-            draining: false,
-            held: None,
-        }
+        node.labels.extend(ZoneLabels::of(&self.cluster).missing(&node.labels));
+        nodes::named(node, name)
     }
 }
 

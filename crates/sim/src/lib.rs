@@ -19,7 +19,6 @@ mod mistakes;
 mod operator;
 pub mod pairs;
 pub mod polars;
-mod random;
 pub mod ray;
 pub mod recorded;
 mod score;
@@ -39,3 +38,5 @@ pub use simulation::{Broken, Simulation};
 pub use story::Line;
 pub use trace::Trace;
 pub use world::{START, Site, Tally, World};
+
+use ostler_kube_sim::random;

@@ -97,8 +97,6 @@ pub(super) struct Scenario {
     pub(super) cluster: Cluster,
     /// The pool of each node.
     pub(super) pool_of: Vec<usize>,
-    /// How each node of a type is, beside its name.
-    pub(super) templates: Vec<KubeNode>,
 }
 
 impl Scenario {
@@ -124,7 +122,7 @@ impl Scenario {
             pool_of.push(one.kind);
         }
         cluster.pods = pods(&file)?;
-        Ok(Self { name: file.name, shrinks, pools, cluster, pool_of, templates })
+        Ok(Self { name: file.name, shrinks, pools, cluster, pool_of })
     }
 }
 

@@ -43,7 +43,7 @@ pub(crate) struct Verify {
 
 /// Where everything is after a plan. Nodes of the file have their place in it; new ones follow, in the order of
 /// `new_nodes`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Plan {
     /// The name of the scenario.
     pub(crate) scenario: String,

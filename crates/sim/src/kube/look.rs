@@ -2,8 +2,9 @@
 
 use super::nodes::Member;
 use super::{App, PodState, VirtualKube};
+use ostler_kube_sim::nodes::daemon_pod;
 use ostler_model::kube::{
-    Budget, Cluster, Daemon, Eviction, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
+    Budget, Cluster, Daemon, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
 };
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,7 +114,8 @@ impl VirtualKube {
             cluster.daemons.push(Daemon { name: format!("daemon-{n}").into(), spec: place(spec) });
         }
         for member in self.members.values() {
-            cluster.pods.extend(member.daemons.iter().map(|&n| daemon_pod(&cluster.daemons[n], member)));
+            let pod = |&n: &usize| daemon_pod(&cluster.daemons[n], &member.node, Timestamp(0));
+            cluster.pods.extend(member.daemons.iter().map(pod));
         }
         for (n, (spec, count)) in self.headroom.iter().enumerate() {
             let name = format!("buffer-{n}").into();
@@ -137,22 +139,5 @@ impl VirtualKube {
             })
         };
         self.apps.iter().filter_map(budget).collect()
-    }
-}
-
-fn daemon_pod(daemon: &Daemon, member: &Member) -> Pod {
-    let name: Arc<str> = format!("{}-{}", daemon.name, member.node).into();
-    let owner = Owner { kind: "DaemonSet".into(), name: daemon.name.clone(), uid: daemon.name.clone() };
-    Pod {
-        name: name.clone(),
-        uid: name,
-        spec: daemon.spec,
-        node: Some(member.node.clone()),
-        nominated: None,
-        created_at: Timestamp(0),
-        terminating: false,
-        ignored: None,
-        owner: Some(Arc::new(owner)),
-        eviction: Eviction::default(),
     }
 }

@@ -6,7 +6,6 @@ mod bench;
 mod look;
 mod nodes;
 mod scheduler;
-mod scoring;
 mod spending;
 
 pub use app::{App, PodState};
@@ -17,6 +16,8 @@ use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
 use nodes::{Drain, Member};
 use ostler_config::scenario::{Event, Habits, NotReady, Scoring, Silence};
 use ostler_engine::Setup;
+use ostler_kube_sim::ClosedNodes;
+use ostler_kube_sim::nodes::template;
 use ostler_model::kube::{KubeNode, KubePolicy, PODS, PodSpec};
 use ostler_model::{
     CloudId, CloudInstance, EndCause, Failure, FailureClass, Millis, NodeId, Pool, PoolId, Price, Resources,
@@ -50,7 +51,7 @@ pub struct VirtualKube {
     /// Evictions so far.
     pub evictions: usize,
     /// The taints of the nodes that Ostler has closed, also of those that have yet to join.
-    pub closed: BTreeMap<NodeId, &'static [&'static str]>,
+    pub closed: ClosedNodes,
     /// How often a node was closed or opened. Each time takes a write to the API server.
     pub taint_changes: usize,
     /// The fewest pods of each app that were ever available since it was complete for the first time.
@@ -208,7 +209,7 @@ impl Cluster for VirtualKube {
     fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Pool, u64) -> bool) -> Vec<String> {
         let pools = self.pools.values().map(|(pool, _)| pool);
         let waits = self.pods.values().any(|pod| pod.node.is_none());
-        let new: Vec<KubeNode> = pools.filter(|pool| waits && has_room(pool, 1)).map(nodes::empty).collect();
+        let new: Vec<KubeNode> = pools.filter(|pool| waits && has_room(pool, 1)).map(template).collect();
         let Some(cluster) = new.first().and_then(|_| self.look(now).cluster) else { return Vec::new() };
         let mut ledger = Ledger::new(&cluster, &self.policy);
         let mut could_run = |spec: u32| {

@@ -3,7 +3,7 @@
 use super::{PodState, VirtualKube};
 use crate::cluster::{Killed, running};
 use ostler_config::scenario::Habits;
-use ostler_model::kube::{HOSTNAME, Hindrance, KubeNode};
+use ostler_model::kube::{HOSTNAME, Hindrance};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, Pool, Resources, Timestamp,
 };
@@ -209,23 +209,4 @@ impl VirtualKube {
 
 pub(super) fn name(machine: &CloudId) -> NodeId {
     NodeId::new(format!("node-{}", machine.as_str().replace('/', "-")))
-}
-
-/// A new node as its pool declares it.
-pub(super) fn empty(pool: &Pool) -> KubeNode {
-    let template = pool.node.as_deref().cloned().unwrap_or_default();
-    KubeNode {
-        id: NodeId::new(pool.id.as_str()),
-        labels: ostler_model::kube::node_labels(pool),
-        taints: template.taints,
-        unschedulable: false,
-        allocatable: pool.resources.clone(),
-        attach_limits: template.attach_limits,
-        features: Default::default(),
-        ready: true,
-        ready_since: Timestamp(0),
-        created_at: Timestamp(0),
-        draining: false,
-        held: None,
-    }
 }

@@ -1,12 +1,12 @@
-//! kube-scheduler: the queue, gangs and preemption. The filters are those of `packing`; [`scoring`](super::scoring) chooses.
+//! The scheduler's queue, with its gangs and its faults. [`Scheduler`] chooses the nodes.
 
 use super::VirtualKube;
-use super::scoring::Candidate;
+use ostler_config::scenario::Scoring;
+use ostler_kube_sim::{Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubeNode, Pod};
 use ostler_model::{NodeId, Timestamp};
-use ostler_packing::pods::ledger::{Ledger, NodeIx};
+use ostler_packing::pods::ledger::NodeIx;
 use std::cmp::Reverse;
-use std::sync::Arc;
 
 impl VirtualKube {
     /// One round: DaemonSet pods, then the others by priority and age.
@@ -16,29 +16,25 @@ impl VirtualKube {
             return;
         }
         let Some(cluster) = self.look(now).cluster else { return };
-        let mut ledger = Ledger::new(&cluster, &self.policy);
-        self.place_daemons(&cluster, &mut ledger);
+        let profile =
+            Profile { most_allocated: self.scoring == Scoring::MostAllocated, scores_all_nodes: true };
+        let mut scheduler = Scheduler::new(&cluster, &self.policy, profile, &self.closed);
+        self.place_daemons(&cluster, &mut scheduler);
         let mut waiting: Vec<&Pod> =
             cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none()).collect();
         waiting.sort_by_key(|pod| {
             (Reverse(cluster.specs[pod.spec as usize].priority), self.pods[&pod.name].number)
         });
         for pod in waiting {
-            if cluster.specs[pod.spec as usize].group.is_some() && !self.admits(&cluster, &mut ledger, pod) {
+            if cluster.specs[pod.spec as usize].group.is_some() && !self.admits(&mut scheduler, pod) {
                 continue;
             }
-            let fits =
-                |&(at, node): &(NodeIx, &KubeNode)| !self.is_refused(pod, node) && ledger.fits(pod.spec, at);
-            let candidate = |(at, node)| Candidate {
-                at,
-                node,
-                closed: self.closed.get(&node.id).copied().unwrap_or_default(),
-            };
-            let feasible: Vec<Candidate<'_>> = open(&cluster).filter(fits).map(candidate).collect();
-            if let Some(best) = self.choose(&cluster, &ledger, pod, &feasible) {
-                ledger.place(pod.spec, best.at);
-                self.place(now, &pod.name, &best.node.id);
-            } else if self.preempt(&cluster, &ledger, pod) {
+            let refused = self.pods.get(&pod.name).and_then(|state| self.refuses.get(&state.app));
+            let may_use = |node: &KubeNode| refused.is_none() || node.labels.get("kind") != refused;
+            if let Some(node) = scheduler.place(pod, may_use) {
+                self.place(now, &pod.name, &cluster.nodes[node.0 as usize].id);
+            } else if let Some(preemption) = scheduler.preemptions(pod).first() {
+                preemption.victims.iter().for_each(|&victim| self.delete(&cluster.pods[victim].name));
                 // The room is free from now on, and the waiting pod comes before those that had it.
                 return self.schedule(now);
             }
@@ -46,12 +42,10 @@ impl VirtualKube {
     }
 
     /// The members are the first nodes of the cluster, in their order.
-    fn place_daemons(&mut self, cluster: &Cluster, ledger: &mut Ledger<'_>) {
+    fn place_daemons(&mut self, cluster: &Cluster, scheduler: &mut Scheduler<'_>) {
         for (at, member) in (0..).map(NodeIx).zip(self.members.values_mut()) {
             for (n, daemon) in cluster.daemons.iter().enumerate() {
-                let is_due = !member.daemons.contains(&n) && ledger.wants_daemon(daemon.spec, at);
-                if is_due && ledger.fits(daemon.spec, at) {
-                    ledger.place(daemon.spec, at);
+                if !member.daemons.contains(&n) && scheduler.place_daemon(daemon.spec, at) {
                     member.daemons.push(n);
                     self.view = None;
                 }
@@ -60,13 +54,9 @@ impl VirtualKube {
     }
 
     /// Has the pod's gang started, or is there room for all of it?
-    fn admits(&self, cluster: &Cluster, ledger: &mut Ledger<'_>, pod: &Pod) -> bool {
+    fn admits(&self, scheduler: &mut Scheduler<'_>, pod: &Pod) -> bool {
         let members = || self.pods.values().filter(|one| one.app == self.pods[&pod.name].app);
-        let (open, mark): (Vec<_>, _) = (open(cluster).map(|(node, _)| node).collect(), ledger.mark());
-        let fits = members()
-            .all(|_| open.iter().any(|&node| ledger.fits(pod.spec, node) && ledger.place(pod.spec, node)));
-        ledger.back_to(mark);
-        fits || members().any(|one| one.node.is_some())
+        members().any(|one| one.node.is_some()) || scheduler.has_room_for_gang(pod.spec, members().count())
     }
 
     fn place(&mut self, now: Timestamp, pod: &str, node: &NodeId) {
@@ -78,43 +68,4 @@ impl VirtualKube {
         self.worked.extend(machine);
         self.touch();
     }
-
-    /// Evicts pods of a lower priority where that makes room for one that waits, as few as will do. Their controllers make
-    /// them anew. Returns whether any went.
-    fn preempt(&mut self, cluster: &Cluster, ledger: &Ledger<'_>, pod: &Pod) -> bool {
-        let (asked, priority) = (ledger.request(pod.spec), cluster.specs[pod.spec as usize].priority);
-        if cluster.specs.iter().all(|spec| spec.priority >= priority) {
-            return false;
-        }
-        let fits_otherwise = |node: &(usize, _)| ledger.static_fit(pod.spec, node.1);
-        let victims = ledger.nodes().enumerate().filter(fits_otherwise).filter_map(|(n, node)| {
-            let node_id = &cluster.nodes.get(n).filter(|node| node.ready && !node.draining)?.id;
-            let mut free = ledger.free(node).to_vec();
-            let is_lower = |other: &&Pod| cluster.specs[other.spec as usize].priority < priority;
-            let here = cluster
-                .pods
-                .iter()
-                .filter(|other| other.is_movable() && other.node.as_ref() == Some(node_id));
-            let mut lower = here.filter(is_lower);
-            let mut victims: Vec<Arc<str>> = Vec::new();
-            while asked.iter().zip(&free).any(|(asked, free)| *asked > 0 && asked > free) {
-                let victim = lower.next()?;
-                free.iter_mut().zip(ledger.request(victim.spec)).for_each(|(free, more)| *free += more);
-                victims.push(victim.name.clone());
-            }
-            Some(victims)
-        });
-        let fewest = victims.filter(|victims| !victims.is_empty()).min_by_key(Vec::len);
-        fewest.iter().flatten().for_each(|name| self.delete(name));
-        fewest.is_some()
-    }
-
-    fn is_refused(&self, pod: &Pod, node: &KubeNode) -> bool {
-        let refused = self.pods.get(&pod.name).and_then(|state| self.refuses.get(&state.app));
-        refused.is_some() && node.labels.get("kind") == refused
-    }
-}
-
-fn open(cluster: &Cluster) -> impl Iterator<Item = (NodeIx, &KubeNode)> {
-    (0..).map(NodeIx).zip(&cluster.nodes).filter(|(_, node)| node.ready && !node.draining)
 }

@@ -95,17 +95,18 @@ fn places_fit(world: &World, decision: &Decision) {
     if decision.placed.iter().any(|&(pod, _)| priority(pod) > lowest) {
         return;
     }
+    let name = |pod: usize| &*world.cluster.pods[pod].name;
     for &(pod, place) in &decision.placed {
         let why = match place {
             Place::Machine(machine) if world.machines[machine].stage == Stage::Up => {
-                why_not(&early, pod).and_then(|_| why_not(&late, pod))
+                why_not(&early, name(pod)).and_then(|_| why_not(&late, name(pod)))
             }
-            Place::Machine(_) | Place::New(..) => why_not(&late, pod),
+            Place::Machine(_) | Place::New(..) => why_not(&late, name(pod)),
         };
-        assert_eq!(why, None, "{} at {place:?}", world.cluster.pods[pod].name);
+        assert_eq!(why, None, "{} at {place:?}", name(pod));
     }
     for &(pod, _) in &decision.moved {
-        assert_eq!(why_not(&late, pod), None, "{} is moved", world.cluster.pods[pod].name);
+        assert_eq!(why_not(&late, name(pod)), None, "{} is moved", name(pod));
     }
 }
 

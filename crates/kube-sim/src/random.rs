@@ -3,11 +3,11 @@
 /// One stream of numbers (SplitMix64). Each purpose has a stream of its own, so that one more draw here does not
 /// shift what is drawn there.
 #[derive(Debug, Clone)]
-pub(crate) struct Random(u64);
+pub struct Random(u64);
 
 impl Random {
     /// The stream of a purpose under a seed.
-    pub(crate) fn stream(seed: u64, purpose: &str) -> Self {
+    pub fn stream(seed: u64, purpose: &str) -> Self {
         // FNV-1a: spreads the names well enough to start the streams apart.
         let hash = purpose
             .bytes()
@@ -19,7 +19,7 @@ impl Random {
 
     /// The next number.
     #[allow(clippy::should_implement_trait, reason = "an endless stream is no iterator to loop over")]
-    pub(crate) fn next(&mut self) -> u64 {
+    pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -28,17 +28,17 @@ impl Random {
     }
 
     /// A number from `low` to `high`, both included.
-    pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
+    pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.next() % (high.saturating_sub(low) + 1)
     }
 
     /// True in `percent` of all cases.
-    pub(crate) fn chance(&mut self, percent: u64) -> bool {
+    pub fn chance(&mut self, percent: u64) -> bool {
         self.between(1, 100) <= percent
     }
 
     /// One of several; the slice must not be empty.
-    pub(crate) fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
+    pub fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
         &from[self.between(0, from.len() as u64 - 1) as usize]
     }
 }

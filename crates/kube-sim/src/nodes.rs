@@ -1,0 +1,95 @@
+//! Nodes that join a cluster, and nodes that leave it.
+
+use crate::scheduler::{ClosedNodes, Profile, Scheduler};
+use ostler_model::kube::{
+    Cluster, Daemon, Eviction, HOSTNAME, KubeNode, KubePolicy, Owner, Pod, node_labels,
+};
+use ostler_model::{NodeId, Pool, Timestamp};
+use ostler_packing::pods::ledger::NodeIx;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// A ready node as its pool declares it, with the pool's name.
+pub fn template(pool: &Pool) -> KubeNode {
+    let template = pool.node.as_deref().cloned().unwrap_or_default();
+    KubeNode {
+        id: NodeId::new(pool.id.as_str()),
+        labels: node_labels(pool),
+        taints: template.taints,
+        unschedulable: false,
+        allocatable: pool.resources.clone(),
+        attach_limits: template.attach_limits,
+        features: BTreeSet::new(),
+        ready: true,
+        ready_since: Timestamp(0),
+        created_at: Timestamp(0),
+        draining: false,
+        held: None,
+    }
+}
+
+/// A node like the template, with a name of its own.
+pub fn named(mut template: KubeNode, name: &str) -> KubeNode {
+    template.id = NodeId::new(name);
+    template.labels.insert(HOSTNAME.into(), name.into());
+    template
+}
+
+/// Makes these nodes ready, and gives them the pods of the DaemonSets that they lack. They are places in [`Cluster::nodes`].
+pub fn start(cluster: &mut Cluster, policy: &KubePolicy, nodes: &[usize], now: Timestamp) {
+    nodes.iter().for_each(|&node| cluster.nodes[node].ready = true);
+    if nodes.is_empty() || cluster.daemons.is_empty() {
+        return;
+    }
+    let mut daemons: Vec<&Daemon> = cluster.daemons.iter().collect();
+    daemons.sort_by_key(|daemon| (Reverse(cluster.specs[daemon.spec as usize].priority), &daemon.name));
+    let ids: BTreeSet<&NodeId> = nodes.iter().map(|&node| &cluster.nodes[node].id).collect();
+    let bound = cluster.pods.iter().filter_map(|pod| Some((pod.node.as_ref()?, pod.spec)));
+    let running: BTreeSet<(&NodeId, u32)> = bound.filter(|(node, _)| ids.contains(node)).collect();
+    let mut scheduler = Scheduler::new(cluster, policy, Profile::default(), &ClosedNodes::new());
+    let mut pods = Vec::new();
+    for &node in nodes {
+        let id = &cluster.nodes[node].id;
+        for daemon in daemons.iter().filter(|daemon| !running.contains(&(id, daemon.spec))) {
+            if scheduler.place_daemon(daemon.spec, NodeIx(node as u32)) {
+                pods.push(daemon_pod(daemon, id, now));
+            }
+        }
+    }
+    cluster.pods.extend(pods);
+}
+
+/// The pod of a DaemonSet on a node.
+pub fn daemon_pod(daemon: &Daemon, node: &NodeId, created_at: Timestamp) -> Pod {
+    let name: Arc<str> = format!("{}-{node}", daemon.name).into();
+    let owner = Owner { kind: "DaemonSet".into(), name: daemon.name.clone(), uid: daemon.name.clone() };
+    Pod {
+        name: name.clone(),
+        uid: name,
+        spec: daemon.spec,
+        node: Some(node.clone()),
+        nominated: None,
+        created_at,
+        terminating: false,
+        ignored: None,
+        owner: Some(Arc::new(owner)),
+        eviction: Eviction::default(),
+    }
+}
+
+/// Drains the nodes and deletes them. The pods that belong to them go too, and the others are pending again. Returns the ids of
+/// those.
+pub fn remove(cluster: &mut Cluster, nodes: &BTreeSet<NodeId>, now: Timestamp) -> Vec<Arc<str>> {
+    let mut evicted = Vec::new();
+    cluster.nodes.retain(|node| !nodes.contains(&node.id));
+    cluster.pods.retain_mut(|pod| {
+        let was_there = pod.node.take_if(|node| nodes.contains(node)).is_some();
+        if was_there && pod.is_movable() {
+            pod.created_at = now;
+            evicted.push(pod.uid.clone());
+        }
+        !was_there || pod.is_movable()
+    });
+    evicted
+}
