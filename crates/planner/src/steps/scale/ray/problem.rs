@@ -212,10 +212,14 @@ fn machines(draft: &Draft<'_>, policy: &RayPolicy) -> (Vec<Machine>, Vec<Option<
     (machines, serials)
 }
 
-/// A node can join before its provider lists the machine under its final id. Its record already counts for it.
+/// A node can join before its provider lists the machine, at all or under its final id. Its record already counts for it.
 fn without_early<'n>(draft: &Draft<'_>, mut nodes: Vec<&'n Node>) -> Vec<&'n Node> {
+    let seen_at = draft.snapshot.seen().map(|(_, at)| at).filter(|_| !draft.snapshot.policy.is_ray_exact());
+    let was_requested = |i: &Instance| {
+        i.state().name() == StateName::Requested && seen_at.is_some_and(|seen_at| i.since() < seen_at)
+    };
     let starts = |i: &&Instance| {
-        i.state().cloud().is_some()
+        (was_requested(i) || i.state().cloud().is_some())
             && i.state().node().is_none()
             && i.history().iter().all(|entered| entered.state != StateName::Running)
     };
