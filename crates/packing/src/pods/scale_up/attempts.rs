@@ -1,10 +1,10 @@
 //! Growth as a whole: all pending at once, in turn where bounds do not let everybody in, and once more with all machines
 //! there.
 
-use super::existing_nodes::has_room;
 use super::pending::PendingGroup;
 use super::probe::Probes;
-use super::{constrained, new_nodes};
+use super::{bounds, constrained, new_nodes};
+use crate::pods::binpack::Bits;
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Place;
 use crate::pods::simulation::{Checkpoint, Opened, Simulation};
@@ -35,7 +35,7 @@ pub(super) fn bring(
         return Vec::new();
     }
     let mut attempts =
-        Attempts { start: sim.mark(), cause, levels, caps: BTreeMap::new(), search: Millis(0) };
+        Attempts { start: sim.mark(), cause, levels, caps: BTreeMap::new(), among: None, search: Millis(0) };
     let all = attempts.levels.iter().flatten().cloned().collect();
     let mut best = attempts.run(sim, probes, alloc::vec![all]);
     if attempts.is_contested(sim, probes, &best) {
@@ -55,6 +55,7 @@ pub(super) fn bring(
     }
     best = attempts.settle(sim, probes, best);
     if sim.opened.len() > attempts.start.opened {
+        best = attempts.enlarge(sim, probes, best);
         best = attempts.diversify(sim, probes, best);
         best = attempts.improve(sim, probes, best);
     }
@@ -68,6 +69,8 @@ struct Attempts {
     levels: Vec<Vec<PendingGroup>>,
     /// How many machines these pools may add, unless pods can go nowhere else.
     caps: BTreeMap<usize, u64>,
+    /// These pools come first, instead of those that suit the mix.
+    among: Option<Bits>,
     /// How long each step may search for cheaper machines.
     search: Millis,
 }
@@ -77,8 +80,18 @@ struct Outcome {
     /// groups that are served together, one step after the other.
     steps: Vec<Vec<PendingGroup>>,
     left: Vec<PendingGroup>,
-    /// How many found no place, the highest priority first; nodes above `max_share`; and what the machines cost.
-    score: (Vec<u64>, u64, Price),
+    score: Score,
+}
+
+/// The lowest is the best.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Score {
+    /// How many found no place, the highest priority first.
+    missing: Vec<u64>,
+    above_max_share: u64,
+    /// The scheduler may leave a pod over, for which the bounds allow no machine.
+    is_tight: bool,
+    price: Price,
 }
 
 impl Attempts {
@@ -89,6 +102,31 @@ impl Attempts {
     fn repeat(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Outcome) -> Outcome {
         let again = self.run(sim, probes, outcome.steps.clone());
         self.settle(sim, probes, again)
+    }
+
+    /// Cheap small machines may use up a maximum within which larger ones would hold all pods. Then the smallest size that
+    /// may be bought doubles, until the bounds are no obstacle any more.
+    fn enlarge(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Outcome) -> Outcome {
+        if !first.score.is_tight && !self.is_contested(sim, probes, &first) {
+            return first;
+        }
+        let mut best = (first.score.clone(), None);
+        for pools in bounds::ever_larger(sim, probes, &self.start) {
+            self.among = Some(pools);
+            let found = self.repeat(sim, probes, &first);
+            // A lower price alone is no reason, since the mix and the expander have chosen the first machines.
+            if found.score < (Score { price: Price::ZERO, ..best.0.clone() }) {
+                best = (found.score.clone(), self.among.clone());
+            }
+            if found.left.is_empty() && !found.score.is_tight {
+                break;
+            }
+        }
+        if core::mem::replace(&mut self.among, best.1).is_none() {
+            first
+        } else {
+            self.repeat(sim, probes, &first)
+        }
     }
 
     /// Caps the pools that exceed `max_share`, until none does or nothing changes.
@@ -140,6 +178,7 @@ impl Attempts {
         let mut left = Vec::new();
         for step in &steps {
             let mut pending = step.clone();
+            pending.iter_mut().for_each(|group| group.among.clone_from(&self.among));
             new_nodes::open(sim, probes, &mut pending, self.cause, Some(self.search));
             left.extend(pending.into_iter().filter(|group| group.left() > 0));
         }
@@ -148,7 +187,7 @@ impl Attempts {
             new_nodes::open(sim, probes, &mut left, self.cause, Some(Millis(0)));
         }
         self.follow(sim, probes, &mut left);
-        let score = self.score(sim, &left);
+        let score = self.score(sim, probes, &left);
         Outcome { steps, left, score }
     }
 
@@ -171,14 +210,18 @@ impl Attempts {
         }
     }
 
-    fn score(&self, sim: &Simulation<'_>, left: &[PendingGroup]) -> (Vec<u64>, u64, Price) {
+    fn score(&self, sim: &mut Simulation<'_>, probes: &mut Probes, left: &[PendingGroup]) -> Score {
         let missing = |pending: &Vec<PendingGroup>| {
             let specs: BTreeSet<u32> = pending.iter().map(|group| group.spec).collect();
             left.iter().filter(|group| specs.contains(&group.spec)).map(PendingGroup::left).sum()
         };
         let prices = sim.opened[self.start.opened..].iter().map(|one| sim.problem.pools[one.pool].price);
-        let excess = max_share::excess(sim, &max_share::sizes(sim));
-        (self.levels.iter().map(missing).collect(), excess, prices.sum())
+        Score {
+            missing: self.levels.iter().map(missing).collect(),
+            above_max_share: max_share::excess(sim, &max_share::sizes(sim)),
+            price: prices.sum(),
+            is_tight: left.is_empty() && bounds::is_tight(sim, probes, self.start.opened, &self.specs()),
+        }
     }
 
     /// Did others take the last machine that something without a place could have had?
@@ -190,12 +233,7 @@ impl Attempts {
             let could_be_had = self.start.supply.left(pool) > 0 || not_up.contains(&pool);
             could_be_had && sim.supply.left(pool) == 0
         };
-        outcome.left.iter().any(|group| {
-            let suits = probes.suits(sim, group.spec).clone();
-            suits.iter().any(|pool| {
-                run_out(sim, pool) && has_room(sim.ledger.request(group.spec), &probes.free[pool])
-            })
-        })
+        outcome.left.iter().any(|group| probes.holds(sim, group.spec).iter().any(|pool| run_out(sim, pool)))
     }
 
     /// Each level in two steps, what has no place first.
@@ -207,6 +245,10 @@ impl Attempts {
             [first, then]
         });
         halves.filter(|pending| !pending.is_empty()).collect()
+    }
+
+    fn specs(&self) -> BTreeSet<u32> {
+        self.levels.iter().flatten().map(|group| group.spec).collect()
     }
 
     fn has_spread(&self, sim: &Simulation<'_>) -> bool {

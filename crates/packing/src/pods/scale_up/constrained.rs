@@ -1,7 +1,7 @@
 //! New machines for pods that look at other pods, ports or volumes: one machine after the other, each judged
 //! by all filters beside those that are there and those that were just opened.
 
-use super::existing_nodes::{self, has_room, seek};
+use super::existing_nodes::{self, has_room, how_many_fit, seek};
 use super::new_nodes;
 use super::pending::PendingGroup;
 use super::probe::Probes;
@@ -180,8 +180,7 @@ impl Merits {
     fn key(&self, sim: &Simulation<'_>, group: &PendingGroup, pool: usize) -> Key {
         let option = &sim.problem.pools[pool];
         let (ask, free) = (sim.ledger.request(group.spec), &self.free[&pool]);
-        let by_size = ask.iter().zip(free).filter(|(ask, _)| **ask > 0);
-        let by_size = by_size.map(|(&ask, &free)| (free / ask).unsigned_abs()).min().unwrap_or(1);
+        let by_size = how_many_fit(ask, free).unwrap_or(1);
         let count = by_size.min(self.most).min(group.left()).max(1);
         // What would be left of CPU and memory, in 2^-20 of the machine.
         let left = |(&ask, &free): (&i64, &i64)| {

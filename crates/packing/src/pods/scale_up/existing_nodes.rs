@@ -126,9 +126,7 @@ fn roomiest_place_first(sim: &Simulation<'_>, group: &PendingGroup, nodes: &mut 
     let place = |node: NodeIx| sim.ledger.label(node, &term.topology);
     let mut room: BTreeMap<Option<&str>, u64> = BTreeMap::new();
     for &node in nodes.iter() {
-        let columns = sim.ledger.request(group.spec).iter().zip(sim.ledger.free(node));
-        let fits =
-            columns.filter(|(ask, _)| **ask > 0).map(|(&ask, &free)| (free / ask).unsigned_abs()).min();
+        let fits = how_many_fit(sim.ledger.request(group.spec), sim.ledger.free(node));
         *room.entry(place(node)).or_default() += fits.unwrap_or(0);
     }
     let takes = |node: &NodeIx| room.get(&place(*node)).copied().unwrap_or(0).min(group.left());
@@ -137,6 +135,11 @@ fn roomiest_place_first(sim: &Simulation<'_>, group: &PendingGroup, nodes: &mut 
 
 pub(in crate::pods) fn has_room(ask: &[i64], free: &[i64]) -> bool {
     ask.iter().zip(free).all(|(&ask, &free)| ask <= 0 || ask <= free)
+}
+
+/// By size alone; `None` for a pod that asks for nothing.
+pub(super) fn how_many_fit(ask: &[i64], free: &[i64]) -> Option<u64> {
+    ask.iter().zip(free).filter(|(ask, _)| **ask > 0).map(|(&ask, &free)| (free / ask).unsigned_abs()).min()
 }
 
 /// Plain groups that ask for the same: one group as far as placement is concerned.

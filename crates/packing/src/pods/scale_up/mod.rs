@@ -8,6 +8,7 @@
 //! shrinking afterwards.
 
 mod attempts;
+mod bounds;
 mod constrained;
 mod existing_nodes;
 mod explain;

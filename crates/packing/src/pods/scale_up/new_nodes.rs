@@ -21,7 +21,8 @@ pub(super) fn minimums(sim: &mut Simulation<'_>) {
     }
 }
 
-/// Opens machines for these groups: of the pools that suit their mix, and then of any. What finds no place stays pending.
+/// Opens machines for these groups: of the pools that a group names or that suit its mix, and then of any. What finds no
+/// place stays pending.
 pub(in crate::pods) fn open(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
@@ -29,7 +30,7 @@ pub(in crate::pods) fn open(
     cause: LaunchCause,
     search: Option<Millis>,
 ) {
-    for group in pending.iter_mut() {
+    for group in pending.iter_mut().filter(|group| group.among.is_none()) {
         // Pods that arrive a few at a time would each get the smallest machine.
         let is_growing = cause == LaunchCause::Demand && sim.problem.is_growing;
         group.among =

@@ -1,5 +1,6 @@
 //! What a new machine of each pool is like with its daemon pods.
 
+use super::has_room;
 use crate::pods::binpack::Bits;
 use crate::pods::mix::{self, Mix};
 use crate::pods::simulation::Simulation;
@@ -49,6 +50,12 @@ impl Probes {
     pub(in crate::pods) fn preferred(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
         let pools = self.mix(sim, spec).map(|mix| mix.pools.clone());
         pools.unwrap_or_else(|| self.suits(sim, spec).clone())
+    }
+
+    /// Pools that suit this spec, and whose machines are large enough for it.
+    pub(super) fn holds(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
+        let suits = self.suits(sim, spec).clone();
+        suits.iter().filter(|&pool| has_room(sim.ledger.request(spec), &self.free[pool])).collect()
     }
 
     /// Pools that suit the nature of this spec, room or not.
