@@ -63,6 +63,8 @@ pub(super) struct Review<'a> {
     pub(super) gate: Option<Keep>,
     is_settling: bool,
     awaits_a_domain: bool,
+    /// Replacements begin one at a time, however often Ostler plans, so the next waits until the last one's machines exist.
+    pub(super) awaits_a_launch: bool,
     pub(super) sizes: Sizes,
     pub(super) drains: Drains<'a>,
     pub(super) removals: Vec<Removal>,
@@ -94,6 +96,7 @@ impl<'a> Review<'a> {
             gate: keep::gate(sim.problem),
             is_settling: is_settling(sim, decision),
             awaits_a_domain: awaits_a_domain(sim, decision),
+            awaits_a_launch: awaits_a_launch(sim),
             sizes: Sizes::of(sim),
             drains: Drains::of(sim, facts.budgets),
             removals: Vec::new(),
@@ -257,6 +260,11 @@ fn awaits_a_domain(sim: &Simulation<'_>, decision: &Decision) -> bool {
         !is_up
             && sim.ledger.spec(sim.problem.cluster.pods[pod].spec).is_some_and(|spec| !spec.spread.is_empty())
     })
+}
+
+fn awaits_a_launch(sim: &Simulation<'_>) -> bool {
+    let mut replacements = sim.problem.machines.iter().filter(|machine| machine.replaces);
+    replacements.any(|machine| matches!(machine.stage, Stage::Queued | Stage::Requested))
 }
 
 /// Without a price or a worth, the machine counts by its size.

@@ -55,11 +55,6 @@ pub(super) fn machines<'a>(
 
 /// The pools in which a change is under way, or has a node that a pending pod could use.
 fn unsettled(sim: &Simulation<'_>, review: &Review<'_>) -> BTreeSet<usize> {
-    // Replacements begin one at a time, however often Ostler plans, so the next waits until the last one's machines exist.
-    let mut replacements = sim.problem.machines.iter().filter(|machine| machine.replaces);
-    if replacements.any(|machine| matches!(machine.stage, Stage::Queued | Stage::Requested)) {
-        return (0..sim.problem.pools.len()).collect();
-    }
     let is_unsettled = |&machine: &MachineIx| {
         let (record, standing) = (sim.machine(machine), &review.machines[machine]);
         let is_moving = record.replaces || record.stage.is_coming() || record.stage.is_leaving();
@@ -91,7 +86,7 @@ impl Search<'_, '_> {
             sim.machine(machine).pool == Some(pool)
                 || specs.iter().any(|&spec| self.market.probes.suits(sim, spec).has(pool))
         };
-        let is_unsettled = self.review.is_about_to_change(cause);
+        let is_unsettled = self.review.awaits_a_launch || self.review.is_about_to_change(cause);
         keep.or_else(|| {
             (is_unsettled || self.unsettled.iter().any(is_affected)).then_some(Keep::AwaitsTurn { cause })
         })
