@@ -74,12 +74,15 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
 }
 
 /// The node that yields the least in each zone, among those with a mix of small pods that Ostler may consolidate.
-fn emptiest(
+pub(super) fn emptiest(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     review: &Review<'_>,
 ) -> BTreeMap<MachineIx, Closed> {
     let problem = sim.problem;
+    if !problem.policy.close {
+        return BTreeMap::new();
+    }
     let mut clusters: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
     for machine in problem.each_machine().filter(|&machine| problem.consolidates(machine)) {
         let may_close = match &review.machines[machine].verdict {

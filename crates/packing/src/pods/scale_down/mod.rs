@@ -31,7 +31,7 @@ pub(super) fn shrink(sim: &mut Simulation<'_>, grown: &Grown, decision: &mut Dec
     }
     let mut probes = Probes::of(sim);
     let mut review = Review::of(sim, &mut probes, decision);
-    let mut mover = remove::machines(sim, grown, &mut review);
+    let mut mover = remove::machines(sim, &mut probes, grown, &mut review);
     coming::unneeded(sim, decision, &mut review);
     replace::machines(sim, &mut probes, &mut mover, &mut review, decision);
     decision.closed = closing::machines(sim, &mut probes, &review, &mover.received, decision);

@@ -5,20 +5,26 @@
 //! all of these nodes closed, and a machine stays if that leaves a pod over.
 
 use super::change::Mover;
-use super::score;
 use super::targets::Takes;
 use super::verdict::{Review, Verdict};
+use super::{closing, score};
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::pods::keep::used;
 use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_up::Grown;
+use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::{Simulation, empty_supply};
 use alloc::vec::Vec;
 use ostler_model::EndCause;
 
 /// Gives a verdict on every machine that no rule keeps. The mover that it returns has kept these changes.
-pub(super) fn machines<'a>(sim: &mut Simulation<'a>, grown: &Grown, review: &mut Review<'a>) -> Mover {
+pub(super) fn machines<'a>(
+    sim: &mut Simulation<'a>,
+    probes: &mut Probes,
+    grown: &Grown,
+    review: &mut Review<'a>,
+) -> Mover {
     let (start, mut mover) = (sim.mark(), Mover::of(sim, grown, review, score::scheduler));
     let mut tight = Mover::of(sim, grown, review, score::tightest);
     tight.targets.fill_in_order();
@@ -28,6 +34,10 @@ pub(super) fn machines<'a>(sim: &mut Simulation<'a>, grown: &Grown, review: &mut
     search.unneeded();
     let proposed = search.proposed;
     sim.back_to(&start);
+    if !proposed.is_empty() {
+        let emptiest = closing::emptiest(sim, probes, review).into_keys();
+        mover.targets.closed = emptiest.filter_map(|machine| sim.nodes[machine]).collect();
+    }
     let close =
         |one: &Removal| sim.nodes[one.machine].map(|node| (node, mover.targets.set(node, Takes::None)));
     let closed: Vec<_> = proposed.iter().map(close).collect();
