@@ -6,6 +6,7 @@ use crate::simulation::Simulation;
 use crate::world::START;
 use ostler_config::scenario::load_scenario;
 use ostler_model::{Millis, NodeId, Price};
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
@@ -48,7 +49,7 @@ pub struct Pair {
 }
 
 /// What may differ between the two days.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Choices {
     consolidate: bool,
     has_all_types: bool,
@@ -58,59 +59,83 @@ struct Choices {
     max: Option<u64>,
 }
 
-/// Plays the pair of a seed.
-///
-/// # Errors
-/// What did not hold, and the scenario that shows it.
-pub fn play(law: Law, seed: u64) -> Result<Pair, String> {
+/// A day that was played without a broken promise.
+#[derive(Debug, Clone)]
+struct Day {
+    text: String,
+    score: Score,
+    /// For each move of the steady pod, whether the bill was lower once its node had gone.
+    moves: Vec<bool>,
+}
+
+/// The days of one seed. Several laws compare with the same day, which is played once.
+#[derive(Debug)]
+pub struct Days {
+    seed: u64,
+    played: BTreeMap<Choices, Result<Day, String>>,
+}
+
+impl Days {
+    /// None has been played yet.
+    pub const fn new(seed: u64) -> Self {
+        Self { seed, played: BTreeMap::new() }
+    }
+
+    /// Plays the pair of a law.
+    ///
+    /// # Errors
+    /// What did not hold, and the scenario that shows it.
+    pub fn pair(&mut self, law: Law) -> Result<Pair, String> {
+        let [first, second] = choices(law, self.seed).map(|choices| self.day(choices));
+        let (first, second) = (first?, second?);
+        let allowed = match law {
+            Law::Served if first.score.waiting == 0 && second.score.waiting > 0 => {
+                let (waiting, text) = (second.score.waiting, second.text);
+                return Err(format!("{waiting} pods wait that were served with less choice\n{text}"));
+            }
+            Law::Moves => {
+                let is_restless = |day: &&Day| day.moves.len() > 2 && day.moves.contains(&false);
+                if let Some(Day { text, .. }) = [&first, &second].into_iter().find(is_restless) {
+                    return Err(format!("the steady pod moved more than twice, not always for less\n{text}"));
+                }
+                None
+            }
+            Law::Served => None,
+            Law::CronJob => Some(first.score.cost + price(TYPES[1]).times(HOURS)),
+            Law::Consolidation | Law::Types | Law::Restarts => Some(first.score.cost),
+        };
+        let ratio = allowed.map(|allowed| second.score.cost.0 as f64 / allowed.0.max(1) as f64);
+        Ok(Pair { ratio, days: [first.text, second.text] })
+    }
+
+    fn day(&mut self, choices: Choices) -> Result<Day, String> {
+        self.played.entry(choices).or_insert_with(|| play(scenario(self.seed, choices))).clone()
+    }
+}
+
+fn choices(law: Law, seed: u64) -> [Choices; 2] {
     let usual =
         Choices { consolidate: true, has_all_types: true, has_cron_job: false, restarts: false, max: None };
     let max = 1 + seed % 6;
-    let days = match law {
+    match law {
         Law::Consolidation => [Choices { consolidate: false, ..usual }, usual],
         Law::Types => [Choices { has_all_types: false, ..usual }, usual],
-        Law::CronJob => [usual, Choices { has_cron_job: true, ..usual }],
+        Law::CronJob | Law::Moves => [usual, Choices { has_cron_job: true, ..usual }],
         Law::Restarts => [usual, Choices { restarts: true, ..usual }],
         Law::Served => [
             Choices { has_all_types: false, max: Some(max), ..usual },
             Choices { max: Some(max + seed % 2), ..usual },
         ],
-        Law::Moves => [usual, Choices { has_cron_job: true, ..usual }],
-    };
-    let days = days.map(|choices| scenario(seed, choices));
-    let [(first, moves), (second, more_moves)] = [run(&days[0])?, run(&days[1])?];
-    let allowed = match law {
-        Law::Served if first.waiting == 0 && second.waiting > 0 => {
-            return Err(format!(
-                "{} pods wait that were served with less choice\n{}",
-                second.waiting, days[1]
-            ));
-        }
-        Law::Moves => {
-            match [moves, more_moves].iter().position(|moves| moves.len() > 2 && moves.contains(&false)) {
-                Some(day) => {
-                    return Err(format!(
-                        "the steady pod moved more than twice, not always for less\n{}",
-                        days[day]
-                    ));
-                }
-                None => None,
-            }
-        }
-        Law::Served => None,
-        Law::CronJob => Some(first.cost + price(TYPES[1]).times(HOURS)),
-        Law::Consolidation | Law::Types | Law::Restarts => Some(first.cost),
-    };
-    Ok(Pair { ratio: allowed.map(|allowed| second.cost.0 as f64 / allowed.0.max(1) as f64), days })
+    }
 }
 
-/// Returns the score, and for each move of the steady pod whether the bill was lower once its node had gone.
-fn run(text: &str) -> Result<(Score, Vec<bool>), String> {
+fn play(text: String) -> Result<Day, String> {
     let scenario =
-        load_scenario(text, Path::new("scenario")).map_err(|problems| format!("{problems}\n{text}"))?;
+        load_scenario(&text, Path::new("scenario")).map_err(|problems| format!("{problems}\n{text}"))?;
+    let end = scenario.end;
     let mut simulation = Simulation::new(scenario);
     let mut minutes: Vec<(Option<NodeId>, Price)> = Vec::new();
-    for minute in 1..=HOURS * 60 {
+    for minute in 1..=end.0 / 60_000 {
         simulation
             .run_until(START + Millis::secs(60 * minute))
             .map_err(|broken| format!("{broken}\n{text}"))?;
@@ -125,7 +150,8 @@ fn run(text: &str) -> Result<(Score, Vec<bool>), String> {
         let mut after = minutes[at..].iter().take(10).map(|(_, price)| *price);
         after.any(|price| price < minutes[at.saturating_sub(5)].1)
     };
-    Ok((Score::of(&simulation.world), (1..minutes.len()).filter(has_moved).map(fell).collect()))
+    let moves = (1..minutes.len()).filter(has_moved).map(fell).collect();
+    Ok(Day { text, score: Score::of(&simulation.world), moves })
 }
 
 fn price((cores, gib): (u64, u64)) -> Price {
@@ -134,8 +160,10 @@ fn price((cores, gib): (u64, u64)) -> Price {
 
 fn scenario(seed: u64, choices: Choices) -> String {
     let random = &mut Random::stream(seed, "pairs");
+    // A demand that never changes has settled long before the end of a day.
+    let hours = if choices.max.is_some() { 1 } else { HOURS };
     let mut text = format!(
-        "seed: {seed}\nend: {HOURS}h\nspeed: {{poll: 60s}}\nproviders: {{cloud: {{boots: 60s}}}}\nworkloads:\n  prod:\n    \
+        "seed: {seed}\nend: {hours}h\nspeed: {{poll: 60s}}\nproviders: {{cloud: {{boots: 60s}}}}\nworkloads:\n  prod:\n    \
          kind: kubernetes\n    scale_down: {{consolidate: {}}}\n    pools:\n      nodes:\n        provider: cloud\n        \
          max: {}\n        offerings:\n",
         choices.consolidate,

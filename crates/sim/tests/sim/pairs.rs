@@ -1,25 +1,25 @@
 //! The first few of the paired days. `cargo xtask pairs` plays more.
 
-use ostler_sim::pairs::{Law, play};
+use ostler_sim::pairs::{Days, Law, Pair};
 
 const SEEDS: u64 = 5;
 
-fn mean_ratio(law: Law) -> f64 {
-    let pairs = (0..SEEDS).map(|seed| play(law, seed).unwrap_or_else(|what| panic!("seed {seed}: {what}")));
-    pairs.map(|pair| pair.ratio.expect("a law about bills")).sum::<f64>() / SEEDS as f64
+fn pairs(days: &mut [Days], law: Law) -> Vec<Pair> {
+    days.iter_mut().map(|days| days.pair(law).unwrap_or_else(|what| panic!("{law:?}: {what}"))).collect()
 }
 
 #[test]
-fn consolidation_more_types_and_a_cron_job_do_not_raise_the_mean_bill() {
+fn more_choice_does_not_raise_the_mean_bill_or_keep_pods_moving() {
+    let mut days: Vec<Days> = (0..SEEDS).map(Days::new).collect();
     for law in [Law::Consolidation, Law::Types, Law::CronJob] {
-        let mean = mean_ratio(law);
+        let ratios = pairs(&mut days, law).into_iter().map(|pair| pair.ratio.expect("a law about bills"));
+        let mean = ratios.sum::<f64>() / SEEDS as f64;
         assert!(mean <= 1.0, "{law:?}: {mean}");
     }
+    pairs(&mut days, Law::Moves);
 }
 
 #[test]
 fn a_demand_that_was_served_still_is_with_more_choice() {
-    for seed in 0..SEEDS {
-        play(Law::Served, seed).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
-    }
+    pairs(&mut (0..SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Served);
 }
