@@ -24,5 +24,5 @@ timeline:
   - {at: 22min, event: pods, app: web, replicas: 4, min_available: 3}
   - {at: 25min, event: pods, app: web, replicas: 16, min_available: 15}
 expect:
-  machines: {nodes: 5}
+  machines: {nodes/a: 1, nodes/b: 2, nodes/c: 2}
   waiting: 0
