@@ -225,7 +225,8 @@ async def dist(suite: Suite) -> None:
     # replace the one that the other parts are running.
     target = TARGET / "dist-build"
     options = ["--profile=dev", "--strip=false", "--compatibility=linux"]
-    options += [f"--config=profile.dev.package.ostler-{crate}.opt-level=0" for crate in ("packing", "planner", "sim")]
+    optimized = ("model", "lifecycle", "packing", "planner", "audit", "engine", "provider", "sim")
+    options += [f"--config=profile.dev.package.ostler-{crate}.opt-level=0" for crate in optimized]
     package = setup("packages", "tools/dist/package.sh", str(target / "dist"), *options)
     if suite.parts != ["dist"]:
         # It is needed last, so it does not compete with the builds that the other parts wait for.
