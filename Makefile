@@ -137,10 +137,10 @@ bench-ray: ray-env ## Time planning against Ray's own scheduler (QUICK=1 for a s
 	$(bench-build) --bin xtask
 	$(RAY)/bin/python tools/ray/bench.py --xtask $(BENCH)/xtask $(if $(QUICK),--quick) $(SMALLEST:%=--cells 10,100,1,5)
 
-bench-kubernetes: ## Plan nodes for thousands of pods, and compare with recorded results of other autoscalers (FILES=DIR for other files)
-	$(call step,building the benchmark)
-	$(bench-build) --bin xtask
-	python3 tools/bench-kubernetes/bench.py $(BENCH)/xtask $(if $(FILES),--files $(FILES)) $(if $(SMALLEST),--only up-S-5 down-100-5)
+bench-kubernetes: ## Plan nodes for thousands of pods, beside recorded results of other autoscalers, and time `ostler savings` (FILES=DIR for other files)
+	$(call step,building ostler and the benchmark)
+	$(bench-build) --bin ostler --bin xtask
+	python3 tools/bench-kubernetes/bench.py $(BENCH)/xtask --ostler $(BENCH)/ostler $(if $(FILES),--files $(FILES)) $(if $(SMALLEST),--only up-S-5 down-100-5)
 
 bench-kubernetes-load: kube-lab ## CPU time of Ostler and of a real control plane, with 1,000 simulated nodes and 10,000 pods (SIZE=NODES:PODS)
 	$(call step,building ostler and the benchmark)

@@ -6,13 +6,16 @@ The recorded figures were measured elsewhere (two cores, a quiet machine, Novemb
 whose dice fell in another way: prices do not compare, and of the times only the order of magnitude. With --files DIR the
 files there are planned instead; if they are those of the record, the prices compare exactly and are shown.
 
-    bench.py XTASK [--files DIR] [--runs N] [--only SCENARIO ...]
+With --ostler, `ostler savings` is measured too, for the clusters that shrink.
+
+    bench.py XTASK [--ostler BINARY] [--files DIR] [--runs N] [--only SCENARIO ...]
 """
 
 import argparse
 import json
 import pathlib
 import subprocess
+import sys
 import tempfile
 
 import generate
@@ -67,13 +70,14 @@ def row(name, line, same):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("xtask")
+    parser.add_argument("--ostler")
     parser.add_argument("--files")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--only", nargs="+", choices=RECORDED, default=RECORDED)
     given = parser.parse_args()
     print("Ratios are to figures that were recorded elsewhere: as many times faster, and with --files the part of the price.")
     print(f"{'scenario':14} {'seconds':>9} {'price':>10} {'of bound':>10} {'left':>5} {'new':>6} {'removed':>8} {'MiB':>6} verified")
-    sound = True
+    sound, shrinking = True, []
     with tempfile.TemporaryDirectory() as folder:
         for name in given.only:
             kind, size, count = name.split("-")
@@ -87,6 +91,12 @@ def main():
             line = plan(given.xtask, path, pathlib.Path(folder) / "plan.json", given.runs)
             sound = sound and line["verified"] and line["left"] == 0
             print(row(name, line, bool(given.files)), flush=True)
+            if kind == "down" and given.ostler:
+                shrinking.append(path)
+        # A child's peak memory includes that of its parent, and this process has grown large.
+        script = pathlib.Path(__file__).with_name("savings.py")
+        for path in shrinking:
+            sound = subprocess.run([sys.executable, script, given.ostler, path]).returncode == 0 and sound
     raise SystemExit(0 if sound else 1)
 
 
