@@ -22,6 +22,12 @@ const FEWEST_NODES: u128 = 2;
 /// A pool suits the mix if the same pods cost at most so many percent more on its full machines than on the best ones.
 const TOLERANCE: u128 = 2;
 
+/// Pending pods that fill so many nodes are a burst. The scheduler then has enough empty nodes to sort them a little.
+const BURST_NODES: u128 = 16;
+
+/// Such sorting strands room, so a second shape for a burst has to be so many percent cheaper for its pods.
+const BURST_SAVING: u128 = 10;
+
 /// Numbers of nodes are fractions, in so many parts.
 const PARTS: u128 = 1 << 10;
 
@@ -41,9 +47,13 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
         return BTreeMap::new();
     }
     // Jobs may use the machines of a mix, but they end and so do not shape it.
-    let mut counts: BTreeMap<u32, u128> = BTreeMap::new();
+    let (mut counts, mut pending) = (BTreeMap::<u32, u128>::new(), BTreeMap::<u32, u128>::new());
     for pod in problem.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignored.is_none()) {
-        *counts.entry(pod.spec).or_default() += u128::from(!problem.must_complete(pod));
+        let count = u128::from(!problem.must_complete(pod));
+        *counts.entry(pod.spec).or_default() += count;
+        if pod.waits() {
+            *pending.entry(pod.spec).or_default() += count;
+        }
     }
     let mut classes: BTreeMap<(Bits, Bits), Vec<(u32, u128)>> = BTreeMap::new();
     for (spec, count) in counts {
@@ -58,7 +68,10 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
     }
     let mut mixes = BTreeMap::new();
     for ((pools, _), pods) in classes {
-        let Some((mix, best)) = (Class { sim, probes, pools: &pools, pods: &pods }).mix() else { continue };
+        let pending: Vec<_> =
+            pods.iter().filter_map(|&(spec, _)| Some((spec, *pending.get(&spec)?))).collect();
+        let class = Class { sim, probes, pools: &pools, pods: &pods };
+        let Some((mix, best)) = class.mix(&Class { pods: &pending, ..class }) else { continue };
         let fitting = pods.iter().filter(|(spec, _)| has_room(sim.ledger.request(*spec), &probes.free[best]));
         mixes.extend(fitting.map(|&(spec, _)| (spec, mix.clone())));
     }
@@ -66,6 +79,7 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
 }
 
 /// Pods that can run on the same pools, and ask for the same resources.
+#[derive(Clone, Copy)]
 struct Class<'c, 'a> {
     sim: &'c Simulation<'a>,
     probes: &'c Probes,
@@ -111,30 +125,57 @@ impl Load {
 
 impl Class<'_, '_> {
     /// Also returns the best pool. Prices differ between zones, and pods may need each zone, so each has its own best size.
-    fn mix(&self) -> Option<(Mix, usize)> {
+    fn mix(&self, pending: &Self) -> Option<(Mix, usize)> {
         let mut zones: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for pool in self.pools.iter() {
             zones.entry(self.sim.problem.pools[pool].template.labels.get(ZONE)).or_default().push(pool);
         }
         // What the last machines have to spare. The share is from simulated days, in which zones lend each other room.
         let unfilled = (2 + zones.len() as u128) * PARTS / 10;
-        let alone: Vec<u128> = self.pods.iter().map(|&(spec, count)| count * self.alone(spec)).collect();
-        let bill = |pool: usize| {
-            let nodes = self.load(pool).nodes(&self.probes.free[pool], true) + unfilled;
-            let too_large = self.pods.iter().zip(&alone).filter(|((spec, _), _)| !self.fits(*spec, pool));
-            nodes * self.price(pool) + too_large.map(|(_, price)| price * PARTS).sum::<u128>()
+        let alone: BTreeMap<u32, u128> =
+            self.pods.iter().map(|&(spec, _)| (spec, self.alone(spec))).collect();
+        let bill = |class: &Class<'_, '_>, pool: usize| {
+            let nodes = class.load(pool).nodes(&self.probes.free[pool], true) + unfilled;
+            let too_large = class.pods.iter().filter(|(spec, _)| !self.fits(*spec, pool));
+            nodes * self.price(pool)
+                + too_large.map(|(spec, count)| count * alone[spec] * PARTS).sum::<u128>()
         };
         let (mut mix, mut cheapest) = (Mix::default(), Vec::new());
         for pools in zones.into_values() {
-            let (bill, best) = pools.iter().map(|&pool| (bill(pool), pool)).min()?;
+            let (lowest, best) = pools.iter().map(|&pool| (bill(self, pool), pool)).min()?;
             self.add_like(best, &pools, &mut mix);
-            cheapest.push((bill, best));
+            if let Some(pods) = pending.lopsided_part_of_a_burst(best) {
+                let part = Class { pods: &pods, ..*self };
+                let (lower, second) = pools.iter().map(|&pool| (bill(&part, pool), pool)).min()?;
+                if lower * 100 <= bill(&part, best) * (100 - BURST_SAVING) {
+                    part.add_like(second, &pools, &mut mix);
+                }
+            }
+            cheapest.push((lowest, best));
         }
         let (_, best) = cheapest.into_iter().min()?;
         let load = self.load(best);
         let nodes = load.nodes(&self.probes.free[best], true);
         let is_mixed = nodes >= FEWEST_NODES * PARTS && load.pods * PARTS >= FEWEST_PODS * nodes;
         (is_mixed && self.price(best) > 0).then_some((mix, best))
+    }
+
+    /// On this pool, a burst runs out of either cores or memory. The pods that ask for more than their share of that may have
+    /// machines of a second shape.
+    fn lopsided_part_of_a_burst(&self, pool: usize) -> Option<Vec<(u32, u128)>> {
+        let (load, room) = (self.load(pool), &self.probes.free[pool]);
+        if load.nodes(room, true) < BURST_NODES * PARTS {
+            return None;
+        }
+        // Compares the ratios of cores to memory.
+        let beside_the_mean = |amounts: &[i64]| {
+            let [cpu, memory] = [0, 1].map(|column| u128::from(amounts[column].max(0).unsigned_abs()));
+            (cpu * load.sum[1]).cmp(&(memory * load.sum[0]))
+        };
+        let is_lopsided = |&(spec, _): &(u32, u128)| {
+            beside_the_mean(self.sim.ledger.request(spec)) == beside_the_mean(room).reverse()
+        };
+        Some(self.pods.iter().copied().filter(is_lopsided).collect()).filter(|pods: &Vec<_>| !pods.is_empty())
     }
 
     /// Adds those of the pools that are as good as the best one when they are full, and not much larger.
