@@ -136,6 +136,8 @@ def measure(ostler: str, path: pathlib.Path, folder: pathlib.Path) -> bool:
     (folder / "kubeconfig").write_text(json.dumps(kubeconfig))
     (folder / "prices.txt").write_text("".join(f"{one['name']} {one['price']}\n" for one in scenario["types"]))
     arguments = ["--json", "--kubeconfig", str(folder / "kubeconfig"), "--prices", str(folder / "prices.txt")]
+    # The limit counts wall time, which other work on the machine stretches. The goal is checked in CPU time.
+    arguments += ["--time-limit", "10min"]
     begun = time.monotonic()
     with subprocess.Popen([ostler, "savings", *arguments], stdout=subprocess.PIPE) as child:
         assert child.stdout
