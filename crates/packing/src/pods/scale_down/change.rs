@@ -7,14 +7,15 @@ use super::verdict::Review;
 use crate::fleet::MachineIx;
 use crate::pods::keep::Budgets;
 use crate::pods::ledger::NodeIx;
+use crate::pods::max_share;
 use crate::pods::problem::Change;
 use crate::pods::scale_up::Grown;
 use crate::pods::simulation::{Checkpoint, Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::LaunchCause;
 use ostler_model::kube::{Pod, PodSpec};
+use ostler_model::{LaunchCause, Price};
 
 /// Why a machine cannot be emptied.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,6 +49,7 @@ pub(super) struct Trial {
 pub(super) type Room = (u32, Option<usize>);
 
 /// Tries changes, and remembers those that were kept.
+#[derive(Clone)]
 pub(super) struct Mover {
     pub(super) targets: Targets,
     /// Machines that were promised pods.
@@ -60,7 +62,8 @@ pub(super) struct Mover {
 }
 
 impl Mover {
-    pub(super) fn of(sim: &Simulation<'_>, grown: &Grown, review: &Review<'_>, score: Score) -> Self {
+    /// One that places pods as kube-scheduler would.
+    pub(super) fn of(sim: &Simulation<'_>, grown: &Grown, review: &Review<'_>) -> Self {
         let mut headroom: BTreeMap<NodeIx, Vec<Room>> = BTreeMap::new();
         for kept in &grown.headroom {
             headroom.entry(kept.node).or_default().push((kept.spec, kept.only));
@@ -74,8 +77,15 @@ impl Mover {
             received: grown.promised.clone(),
             headroom,
             budgets: review.drains.covering.clone(),
-            score,
+            score: score::scheduler,
         }
+    }
+
+    /// A copy that packs pods as tightly as it can.
+    pub(super) fn tight(&self) -> Self {
+        let mut tight = Self { score: score::tightest, ..self.clone() };
+        tight.targets.fill_in_order();
+        tight
     }
 
     /// The machines are emptied in their order. If one cannot be, nothing is changed.
@@ -130,12 +140,10 @@ impl Mover {
     ) -> Option<(Trial, Vec<Room>)> {
         let (trial, spread_out) = (self.begin(sim, machines).ok()?, SpreadOut::of(sim, machines));
         let mut load = Vec::new();
-        for (machine, node) in machines.iter().filter_map(|&machine| Some((machine, sim.nodes[machine]?))) {
+        for &machine in machines {
+            let Some(node) = sim.nodes[machine] else { continue };
             let own: Vec<Room> = self.load(sim, machine).collect();
-            own.iter().for_each(|&(spec, _)| _ = sim.ledger.unplace(spec, node));
-            if vanish {
-                sim.ledger.remove_node(node);
-            }
+            vacate(sim, node, own.iter().map(|&(spec, _)| spec), vanish);
             load.extend(own.into_iter().map(|room| seeker(sim, machine, room)));
         }
         load.sort_by_key(|one| Reverse((sim.ledger.request(one.spec), sim.rank[one.spec as usize])));
@@ -228,10 +236,7 @@ impl Mover {
         pods.sort_by_cached_key(|(_, pod)| sim.ledger.spec(pod.spec).map(PodSpec::eviction_order));
         let pods = self.in_waves(sim, pods);
         let (mark, spread_out) = (sim.ledger.mark(), SpreadOut::of(sim, &[machine]));
-        pods.iter().for_each(|(_, pod)| _ = sim.ledger.unplace(pod.spec, node));
-        if vanish {
-            sim.ledger.remove_node(node);
-        }
+        vacate(sim, node, pods.iter().map(|(_, pod)| pod.spec), vanish);
         let moves = pods.into_iter().map(|(n, pod)| {
             let mut seeker = seeker(sim, machine, (pod.spec, None));
             seeker.takes_any_node |= problem.must_complete(pod);
@@ -247,6 +252,50 @@ impl Mover {
         // For all others it stays where it is, without its pods, until it is gone indeed.
         sim.ledger.restore_node(node);
         Ok(moves)
+    }
+}
+
+impl Change {
+    pub(super) fn removal(machine: MachineIx) -> Self {
+        Self { remove: alloc::vec![machine], add: Vec::new() }
+    }
+
+    /// What the old machines cost per hour.
+    pub(super) fn price(&self, sim: &Simulation<'_>) -> Price {
+        self.remove.iter().map(|&machine| sim.machine(machine).price).sum()
+    }
+
+    /// Per hour, after the cost of the moves.
+    pub(super) fn saving(&self, sim: &Simulation<'_>) -> Price {
+        let new: Price =
+            self.add.iter().map(|&(pool, count)| sim.problem.pools[pool].price.times(count)).sum();
+        let moves = self.remove.iter().map(|&machine| sim.movable(machine).count()).sum();
+        self.price(sim) - new - sim.problem.policy.cost.of_moves(moves)
+    }
+
+    /// Does it save `min_saving`, and keep to minimums and shares?
+    pub(super) fn pays(&self, sim: &Simulation<'_>) -> bool {
+        let saving = u128::from(self.saving(sim).0);
+        let wanted = u128::from(self.price(sim).0) * u128::from(sim.problem.policy.min_saving_percent);
+        let before = max_share::sizes(sim);
+        let mut after = before.clone();
+        self.add.iter().for_each(|&(pool, count)| after[pool] += count);
+        let old = || self.remove.iter().filter_map(|&machine| sim.machine(machine).pool);
+        old().for_each(|pool| after[pool] = after[pool].saturating_sub(1));
+        saving > 0
+            && saving * 100 >= wanted
+            && old().all(|pool| after[pool] >= sim.problem.pools[pool].min.into())
+            && max_share::excess(sim, &after) <= max_share::excess(sim, &before)
+    }
+}
+
+/// Takes these pods off the node. With `vanish`, the node is no domain of a topology spread any more.
+fn vacate(sim: &mut Simulation<'_>, node: NodeIx, specs: impl Iterator<Item = u32>, vanish: bool) {
+    for spec in specs {
+        sim.ledger.unplace(spec, node);
+    }
+    if vanish {
+        sim.ledger.remove_node(node);
     }
 }
 

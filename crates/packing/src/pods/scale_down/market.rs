@@ -4,14 +4,17 @@ use super::change::{Mover, Room};
 use super::spread;
 use super::verdict::Review;
 use crate::fleet::MachineIx;
-use crate::pods::max_share;
 use crate::pods::problem::{Change, Decision};
 use crate::pods::purchase::Purchase;
 use crate::pods::scale_up::{new_nodes, pending::PendingGroup, probe::Probes};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis, Price};
+use ostler_model::{LaunchCause, Millis};
+
+/// Among offers of one pool, each machine adds one part in so many to the price. Otherwise hundreds of tiny machines would
+/// win by a rounding error.
+const SURCHARGE_PARTS: u128 = 1_000;
 
 /// A replacement, and how it was found.
 #[derive(Clone)]
@@ -57,7 +60,8 @@ impl Market<'_> {
             old.iter().any(|&one| spread::holds_a_zone(sim, one) || !spread::may_vanish(sim, one));
         let (trial, mut rest) = self.mover.rest(sim, old, terms.vanish || !keeps_zones)?;
         rest.extend(terms.pending.map(|spec| (spec, None)));
-        let (opened, takes) = (sim.opened.len(), sim.takes.clone());
+        let opened = sim.opened.len();
+        let taking: Vec<MachineIx> = old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
         for &machine in old {
             sim.takes[machine] = false;
             sim.supply.give_back(sim.machine(machine).pool, terms.old_first.into());
@@ -71,7 +75,7 @@ impl Market<'_> {
             purchase.quote(sim.problem, decision);
         }
         self.mover.undo(sim, trial);
-        sim.takes = takes;
+        taking.into_iter().for_each(|machine| sim.takes[machine] = true);
         let change = Change { remove: old.to_vec(), add: add.into_iter().collect() };
         (is_served && !change.add.is_empty()).then_some(Offer { change, terms })
     }
@@ -124,43 +128,9 @@ impl Market<'_> {
                 && !(option.recently_failed || option.unavailable)
                 && suits.iter().all(|suits| suits.has(pool))
                 && asks().all(|(ask, _)| ask.iter().zip(has).all(|(ask, has)| ask <= has));
-            // Each machine adds 0.1 %, or hundreds of tiny ones would win by a rounding error.
-            will_do.then(|| ((count * u128::from(option.price.0)).saturating_mul(1000 + count), count, pool))
+            let price = || (count * u128::from(option.price.0)).saturating_mul(SURCHARGE_PARTS + count);
+            will_do.then(|| (price(), count, pool))
         };
         (0..sim.problem.pools.len()).filter_map(price).min().map(|(.., pool)| pool)
-    }
-}
-
-impl Change {
-    pub(super) fn removal(machine: MachineIx) -> Self {
-        Self { remove: alloc::vec![machine], add: Vec::new() }
-    }
-
-    /// What the old machines cost per hour.
-    pub(super) fn price(&self, sim: &Simulation<'_>) -> Price {
-        self.remove.iter().map(|&machine| sim.machine(machine).price).sum()
-    }
-
-    /// Per hour, after the cost of the moves.
-    pub(super) fn saving(&self, sim: &Simulation<'_>) -> Price {
-        let new: Price =
-            self.add.iter().map(|&(pool, count)| sim.problem.pools[pool].price.times(count)).sum();
-        let moves = self.remove.iter().map(|&machine| sim.movable(machine).count()).sum();
-        self.price(sim) - new - sim.problem.policy.cost.of_moves(moves)
-    }
-
-    /// Does it save `min_saving`, and keep to minimums and shares?
-    pub(super) fn pays(&self, sim: &Simulation<'_>) -> bool {
-        let saving = u128::from(self.saving(sim).0);
-        let wanted = u128::from(self.price(sim).0) * u128::from(sim.problem.policy.min_saving_percent);
-        let before = max_share::sizes(sim);
-        let mut after = before.clone();
-        self.add.iter().for_each(|&(pool, count)| after[pool] += count);
-        let old = || self.remove.iter().filter_map(|&machine| sim.machine(machine).pool);
-        old().for_each(|pool| after[pool] = after[pool].saturating_sub(1));
-        saving > 0
-            && saving * 100 >= wanted
-            && old().all(|pool| after[pool] >= sim.problem.pools[pool].min.into())
-            && max_share::excess(sim, &after) <= max_share::excess(sim, &before)
     }
 }

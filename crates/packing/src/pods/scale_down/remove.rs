@@ -5,9 +5,9 @@
 //! all of these nodes closed, and a machine stays if that leaves a pod over.
 
 use super::change::Mover;
+use super::closing;
 use super::targets::Takes;
 use super::verdict::{Review, Verdict};
-use super::{closing, score};
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::pods::keep::used;
@@ -25,10 +25,8 @@ pub(super) fn machines<'a>(
     grown: &Grown,
     review: &mut Review<'a>,
 ) -> Mover {
-    let (start, mut mover) = (sim.mark(), Mover::of(sim, grown, review, score::scheduler));
-    let mut tight = Mover::of(sim, grown, review, score::tightest);
-    tight.targets.fill_in_order();
-    let mut search = Search { mover: tight, proposed: Vec::new(), sim, review };
+    let (start, mut mover) = (sim.mark(), Mover::of(sim, grown, review));
+    let mut search = Search { mover: mover.tight(), proposed: Vec::new(), sim, review };
     search.outdated();
     search.above_a_maximum();
     search.unneeded();

@@ -41,6 +41,7 @@ pub(super) struct Seeker {
 /// The work of this plan is used up.
 pub(super) struct OutOfWork;
 
+#[derive(Clone)]
 pub(super) struct Targets {
     /// The best to keep first.
     order: Vec<NodeIx>,
