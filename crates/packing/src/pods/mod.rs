@@ -6,6 +6,7 @@
 //! versions of the scheduler it is measured against, and what it does not cover.
 
 pub(crate) mod binpack;
+mod bound;
 mod decide;
 pub mod fit;
 mod keep;

@@ -1,6 +1,7 @@
 //! One problem, laid out: which machine is which node of the ledger, who may take pods, and how many more
 //! machines there may be.
 
+use super::bound::BoundPod;
 use super::ledger::{Ledger, Mark, NodeIx};
 use super::problem::{Machine, Place, Problem};
 use crate::fleet::{MachineIx, Stage};
@@ -25,8 +26,8 @@ pub(super) struct Simulation<'a> {
     pub(super) takes: Vec<bool>,
     /// Machines in an order that does not depend on that of the lists.
     pub(super) order: Vec<MachineIx>,
-    /// What is bound to each machine, by place in the cluster's pods; in the order of their names.
-    pub(super) pods: Vec<Vec<u32>>,
+    /// What is bound to each machine, in the order of the pods' names.
+    pub(super) pods: Vec<Vec<BoundPod>>,
     /// How much is on a coming machine without anything that was placed there in this plan.
     pub(super) base: Vec<usize>,
     /// Machines that are to be launched, oldest first.
@@ -114,24 +115,6 @@ impl<'a> Simulation<'a> {
         sim
     }
 
-    fn find_pods(&mut self) {
-        let cluster = self.problem.cluster;
-        for (n, pod) in cluster.pods.iter().enumerate() {
-            let Some(node) = pod.node.as_ref().and_then(|name| self.ledger.node(name.as_str())) else {
-                continue;
-            };
-            if let What::Machine(machine) = self.what[node.0 as usize] {
-                self.pods[machine].push(n as u32);
-            }
-        }
-        for pods in &mut self.pods {
-            pods.sort_by(|&a, &b| {
-                let (a, b) = (&cluster.pods[a as usize], &cluster.pods[b as usize]);
-                (&a.name, &a.uid).cmp(&(&b.name, &b.uid))
-            });
-        }
-    }
-
     /// Takes out what is gone, stands the template in for what is coming, and finds who takes pods.
     fn settle_machines(&mut self) {
         let problem = self.problem;
@@ -165,11 +148,8 @@ impl<'a> Simulation<'a> {
         }
         let Some(option) = machine.pool.and_then(|pool| self.problem.pools.get(pool)) else { return };
         let node = self.ledger.add_node(&option.template);
-        for &pod in &self.pods[n] {
-            let pod = &self.problem.cluster.pods[pod as usize];
-            if pod.is_movable() {
-                self.ledger.place(pod.spec, node);
-            }
+        for pod in self.foreign(n).collect::<Vec<_>>() {
+            self.ledger.place(pod.spec, node);
         }
         self.base[n] = self.ledger.pods_on(node).count();
         self.what.push(What::Machine(n));
@@ -248,30 +228,6 @@ impl<'a> Simulation<'a> {
             What::Opened(n) => Some(Place::New(self.opened[n].pool, self.opened[n].nth)),
             What::Nobody => None,
         }
-    }
-
-    /// Pods on a machine that have to go elsewhere if it goes: those that are not of so low a priority that they may be
-    /// lost.
-    pub(super) fn movable(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
-        let cluster = self.problem.cluster;
-        self.foreign(machine).filter(|&pod| !self.is_expendable(cluster.pods[pod as usize].spec))
-    }
-
-    /// What each of those pods asks for.
-    pub(super) fn specs_on(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
-        self.movable(machine).map(|pod| self.problem.cluster.pods[pod as usize].spec)
-    }
-
-    /// Has a pod like one of them been moved in vain?
-    pub(super) fn has_bounced(&self, machine: MachineIx) -> bool {
-        !self.problem.bounced.is_empty()
-            && self.specs_on(machine).any(|spec| self.problem.bounced.contains(&spec))
-    }
-
-    /// Pods on a machine that neither belong to it nor are leaving.
-    pub(super) fn foreign(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
-        let cluster = self.problem.cluster;
-        self.pods[machine].iter().copied().filter(|&pod| cluster.pods[pod as usize].is_movable())
     }
 
     /// May pods of this spec be lost, and wait without bringing a node?

@@ -55,8 +55,7 @@ fn is_passing(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, keep: &Keep) 
 
 /// Are all pods on the machine new that may not be evicted, budgets aside?
 pub(in crate::pods) fn blockers_are_new(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let mut pods = sim.movable(machine).map(|pod| &sim.problem.cluster.pods[pod as usize]);
-    pods.all(|pod| is_new(sim, pod) || sim.problem.blocker(pod).is_none())
+    sim.movable(machine).all(|pod| pod.blocker.is_none() || is_new(sim, pod.whole(sim.problem)))
 }
 
 /// A pod that has run for as long as a node is expected to is likely to go on.
@@ -66,12 +65,12 @@ fn is_new(sim: &Simulation<'_>, pod: &Pod) -> bool {
 
 fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<Item = (&'f Pod, Keep)> {
     let (problem, cluster) = (facts.sim.problem, facts.sim.problem.cluster);
-    facts.sim.foreign(machine).filter_map(move |pod| {
-        let pod = &cluster.pods[pod as usize];
-        if let Some(what) = cluster.specs.get(pod.spec as usize).and_then(|spec| spec.unjudged.clone()) {
+    facts.sim.foreign(machine).filter_map(move |bound| {
+        let pod = bound.whole(problem);
+        if let Some(what) = cluster.specs.get(bound.spec as usize).and_then(|spec| spec.unjudged.clone()) {
             return Some((pod, Keep::CannotJudge { what }));
         }
-        let by = problem.blocker(pod).or_else(|| match *facts.budgets.covering(pod.spec) {
+        let by = bound.blocker.or_else(|| match *facts.budgets.covering(bound.spec) {
             [] => None,
             [budget] => (cluster.budgets[budget].allowed == 0).then_some(Hindrance::Budget),
             _ => Some(Hindrance::Budgets),

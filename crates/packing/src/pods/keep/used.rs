@@ -6,6 +6,7 @@
 //! nothing else is there. Pods that are leaving and those that may be lost are left out too.
 
 use crate::fleet::MachineIx;
+use crate::pods::bound::Role;
 use crate::pods::problem::Keep;
 use crate::pods::simulation::Simulation;
 
@@ -15,22 +16,16 @@ pub(in crate::pods) const WHOLE: u128 = 100_000;
 /// How much the machine is used, in thousandths of a percent.
 pub(in crate::pods) fn share(sim: &Simulation<'_>, machine: MachineIx) -> u32 {
     let Some(node) = sim.nodes[machine] else { return 0 };
-    let cluster = sim.problem.cluster;
     let names = sim.ledger.resource_names();
     let mut usable = sim.ledger.capacity(node).to_vec();
     let mut used = alloc::vec![0_i64; usable.len()];
-    for &pod in &sim.pods[machine] {
-        let pod = &cluster.pods[pod as usize];
+    for pod in &sim.pods[machine] {
         let ask = sim.ledger.request(pod.spec);
-        let sum = if pod.is_of_node() {
-            usable.iter_mut().zip(ask).for_each(|(usable, ask)| *usable = usable.saturating_sub(*ask));
-            continue;
-        } else if pod.terminating || sim.is_expendable(pod.spec) {
-            continue;
-        } else {
-            &mut used
-        };
-        sum.iter_mut().zip(ask).for_each(|(sum, ask)| *sum = sum.saturating_add(*ask));
+        match pod.role {
+            Role::OfNode => usable.iter_mut().zip(ask).for_each(|(sum, ask)| *sum = sum.saturating_sub(*ask)),
+            Role::Movable => used.iter_mut().zip(ask).for_each(|(sum, ask)| *sum = sum.saturating_add(*ask)),
+            Role::Terminating | Role::Expendable => {}
+        }
     }
     let counts = |column: usize| column < 2 || names.get(column).is_some_and(|name| name.contains('/'));
     let part = |column: usize| match (used[column], usable[column]) {

@@ -4,11 +4,12 @@ use super::kinds::Found;
 use super::node::Node;
 use super::statics::Statics;
 use super::table::{Resources, Topology};
-use super::{Ledger, Nomination, Off};
+use super::{Ledger, NodeIx, Nomination, Off};
 use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
-use ostler_model::kube::{Cluster, Filter, PodSpec};
+use ostler_model::NodeId;
+use ostler_model::kube::{Cluster, Filter, Pod, PodSpec};
 
 pub(crate) fn ledger<'a>(cluster: &'a Cluster, off: Off, extra: &'a [PodSpec]) -> Ledger<'a> {
     let specs: Vec<&PodSpec> = cluster.specs.iter().chain(extra).collect();
@@ -16,6 +17,10 @@ pub(crate) fn ledger<'a>(cluster: &'a Cluster, off: Off, extra: &'a [PodSpec]) -
     let topology = Topology::of(&specs);
     let (statics, groups) = Statics::of(&specs);
     let found = Found::of(&specs, &groups, &topology, &cluster.namespaces);
+    // Of two nodes with one name, the first counts.
+    let names = cluster.nodes.iter().enumerate().rev().map(|(n, node)| (node.id.clone(), n as u32));
+    let by_name: BTreeMap<NodeId, u32> = names.collect();
+    let home = |pod: &Pod| by_name.get(pod.node.as_ref()?).copied().map(NodeIx);
     let mut ledger = Ledger {
         cluster,
         kinds: found.kinds,
@@ -30,7 +35,8 @@ pub(crate) fn ledger<'a>(cluster: &'a Cluster, off: Off, extra: &'a [PodSpec]) -
         volume_uses: vec![0; found.drivers.len()],
         drivers: found.drivers,
         nodes: Vec::with_capacity(cluster.nodes.len()),
-        by_name: BTreeMap::new(),
+        homes: cluster.pods.iter().map(home).collect(),
+        by_name,
         free: Vec::new(),
         capacity: Vec::new(),
         nominations: Vec::new(),
@@ -41,8 +47,7 @@ pub(crate) fn ledger<'a>(cluster: &'a Cluster, off: Off, extra: &'a [PodSpec]) -
     ledger.find_plain();
     for facts in &cluster.nodes {
         let class = ledger.statics.class(facts);
-        let ix = ledger.push_node(Node::new(facts, None, class));
-        ledger.by_name.entry(facts.id.as_str()).or_insert(ix.0);
+        ledger.push_node(Node::new(facts, None, class));
     }
     ledger.seat_pods();
     ledger
@@ -75,11 +80,9 @@ impl Ledger<'_> {
             if self.kinds.len() <= pod.spec as usize {
                 continue;
             }
-            if let Some(node) = &pod.node {
-                if let Some(node) = self.node(node.as_str()) {
-                    self.seat(pod.spec, node, pod.terminating);
-                }
-            } else if let Some(node) = pod.nominated.as_ref().filter(|_| !pod.terminating)
+            if let Some(node) = self.home(ix) {
+                self.seat(pod.spec, node, pod.terminating);
+            } else if let Some(node) = pod.nominated.as_ref().filter(|_| pod.waits())
                 && let Some(node) = self.node(node.as_str())
             {
                 self.nodes[node.at()].awaited += 1;

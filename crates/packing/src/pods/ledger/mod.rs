@@ -28,6 +28,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use counts::{Affinities, Antis, Spreads};
+use ostler_model::NodeId;
 use ostler_model::kube::{Cluster, Filter, HostPort, KubePolicy, PodSpec};
 use statics::Statics;
 use table::{Resources, Topology};
@@ -61,7 +62,9 @@ pub struct Ledger<'a> {
     /// Pods that use each volume, on any node.
     pub(super) volume_uses: Vec<u32>,
     nodes: Vec<Node<'a>>,
-    by_name: BTreeMap<&'a str, u32>,
+    by_name: BTreeMap<NodeId, u32>,
+    /// The node that each pod of the cluster is bound to.
+    homes: Vec<Option<NodeIx>>,
     /// What is free, node by node, [`Resources::len`] amounts each.
     free: Vec<i64>,
     /// What there is, likewise.
@@ -129,6 +132,11 @@ impl<'a> Ledger<'a> {
     /// The node of the cluster with this name.
     pub fn node(&self, name: &str) -> Option<NodeIx> {
         self.by_name.get(name).map(|&ix| NodeIx(ix))
+    }
+
+    /// The node that a pod is bound to, by the pod's place in [`Cluster::pods`].
+    pub(super) fn home(&self, pod: u32) -> Option<NodeIx> {
+        self.homes[pod as usize]
     }
 
     /// What a spec number stands for.

@@ -5,6 +5,7 @@ use super::spread::{self, SpreadOut};
 use super::targets::{OutOfWork, Seeker, Takes, Targets};
 use super::verdict::Review;
 use crate::fleet::MachineIx;
+use crate::pods::bound::BoundPod;
 use crate::pods::keep::Budgets;
 use crate::pods::ledger::NodeIx;
 use crate::pods::max_share;
@@ -14,7 +15,7 @@ use crate::pods::simulation::{Checkpoint, Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::kube::{Pod, PodSpec};
+use ostler_model::kube::PodSpec;
 use ostler_model::{LaunchCause, Price};
 
 /// Why a machine cannot be emptied.
@@ -58,6 +59,8 @@ pub(super) struct Mover {
     budgets: Budgets,
     /// How many pods of each spec have a node.
     replicas: Vec<u32>,
+    /// Pods of specs with a lower number are evicted first.
+    turns: Vec<usize>,
     score: Score,
 }
 
@@ -73,6 +76,7 @@ impl Mover {
         specs.for_each(|spec| replicas[spec as usize] += 1);
         Self {
             replicas,
+            turns: eviction_turns(sim),
             targets: Targets::of(sim, review),
             received: grown.promised.clone(),
             headroom,
@@ -205,7 +209,7 @@ impl Mover {
 
     /// Pods beyond what their budget allows at once are evicted later, and so is the last replica of an app. They find the
     /// room that the others have left.
-    fn in_waves<'p>(&self, sim: &Simulation<'_>, pods: Vec<(u32, &'p Pod)>) -> Vec<(u32, &'p Pod)> {
+    fn in_waves(&self, sim: &Simulation<'_>, pods: Vec<BoundPod>) -> Vec<BoundPod> {
         let (mut of_budget, mut of_spec) = (BTreeMap::<usize, u32>::new(), BTreeMap::<u32, u32>::new());
         let mut wave = |spec: u32| {
             let nth = *of_spec.entry(spec).and_modify(|count| *count += 1).or_insert(1);
@@ -216,7 +220,7 @@ impl Mover {
             });
             by_budget.max(is_last.into())
         };
-        let mut waves: Vec<_> = pods.into_iter().map(|(n, pod)| (wave(pod.spec), (n, pod))).collect();
+        let mut waves: Vec<_> = pods.into_iter().map(|pod| (wave(pod.spec), pod)).collect();
         waves.sort_by_key(|&(wave, _)| wave);
         waves.into_iter().map(|(_, pod)| pod).collect()
     }
@@ -230,23 +234,23 @@ impl Mover {
         node: NodeIx,
         vanish: bool,
     ) -> Result<Vec<(u32, NodeIx)>, Stuck> {
-        let (problem, is_replaced) = (sim.problem, sim.machine(machine).replaced);
-        let pods = sim.movable(machine).map(|n| (n, &problem.cluster.pods[n as usize]));
-        let mut pods: Vec<_> = pods.filter(|(_, pod)| !(is_replaced && problem.must_complete(pod))).collect();
-        pods.sort_by_cached_key(|(_, pod)| sim.ledger.spec(pod.spec).map(PodSpec::eviction_order));
+        let is_replaced = sim.machine(machine).replaced;
+        let mut pods: Vec<_> =
+            sim.movable(machine).filter(|pod| !(is_replaced && pod.must_complete())).collect();
+        pods.sort_by_key(|pod| self.turns[pod.spec as usize]);
         let pods = self.in_waves(sim, pods);
         let (mark, spread_out) = (sim.ledger.mark(), SpreadOut::of(sim, &[machine]));
-        vacate(sim, node, pods.iter().map(|(_, pod)| pod.spec), vanish);
-        let moves = pods.into_iter().map(|(n, pod)| {
+        vacate(sim, node, pods.iter().map(|pod| pod.spec), vanish);
+        let moves = pods.into_iter().map(|pod| {
             let mut seeker = seeker(sim, machine, (pod.spec, None));
-            seeker.takes_any_node |= problem.must_complete(pod);
+            seeker.takes_any_node |= pod.must_complete();
             let Some(to) = self.targets.find(sim, seeker, &spread_out, self.score)? else {
                 let fits_beside_the_others = !spread_out.at_risk(sim, pod.spec).is_empty()
                     && self.targets.find(sim, seeker, &SpreadOut::default(), self.score)?.is_some();
-                return Err(if fits_beside_the_others { Stuck::Spread(n) } else { Stuck::Pod(n) });
+                return Err(if fits_beside_the_others { Stuck::Spread(pod.at) } else { Stuck::Pod(pod.at) });
             };
             sim.ledger.place(pod.spec, to);
-            Ok((n, to))
+            Ok((pod.at, to))
         });
         let moves = moves.collect::<Result<Vec<_>, Stuck>>().inspect_err(|_| sim.ledger.back_to(mark))?;
         // For all others it stays where it is, without its pods, until it is gone indeed.
@@ -297,6 +301,15 @@ fn vacate(sim: &mut Simulation<'_>, node: NodeIx, specs: impl Iterator<Item = u3
     if vanish {
         sim.ledger.remove_node(node);
     }
+}
+
+/// By spec. Those that may be evicted in any order have the same number.
+fn eviction_turns(sim: &Simulation<'_>) -> Vec<usize> {
+    let order = |spec: u32| sim.ledger.spec(spec).map(PodSpec::eviction_order);
+    let orders: Vec<_> = (0..sim.rank.len() as u32).map(order).collect();
+    let mut sorted = orders.clone();
+    sorted.sort_unstable();
+    orders.iter().map(|own| sorted.partition_point(|other| other < own)).collect()
 }
 
 fn seeker(sim: &Simulation<'_>, from: MachineIx, (spec, only): Room) -> Seeker {

@@ -15,8 +15,8 @@ impl SpreadOut {
     /// Before these machines are emptied. No preference holds a machine that must go.
     pub(super) fn of(sim: &Simulation<'_>, machines: &[MachineIx]) -> Self {
         let optional = machines.iter().copied().filter(|&machine| !must_go(sim, machine));
-        let pods = optional.flat_map(|machine| sim.movable(machine));
-        let groups = pods.flat_map(|pod| sim.ledger.spreads(sim.problem.cluster.pods[pod as usize].spec));
+        let groups =
+            optional.flat_map(|machine| sim.specs_on(machine)).flat_map(|spec| sim.ledger.spreads(spec));
         Self(groups.filter(|&group| sim.ledger.domains(group) > 1).collect())
     }
 
@@ -35,8 +35,7 @@ pub(super) fn must_go(sim: &Simulation<'_>, machine: MachineIx) -> bool {
 
 /// Does a pod on it have a hard spread over something larger than hosts?
 pub(super) fn holds_a_zone(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let cluster = sim.problem.cluster;
-    let specs = sim.movable(machine).filter_map(|pod| sim.ledger.spec(cluster.pods[pod as usize].spec));
+    let specs = sim.specs_on(machine).filter_map(|spec| sim.ledger.spec(spec));
     specs.flat_map(|spec| &spec.spread).any(|rule| &*rule.topology != HOSTNAME)
 }
 
@@ -47,10 +46,9 @@ pub(super) fn may_vanish(sim: &Simulation<'_>, machine: MachineIx) -> bool {
 
 /// May everything on the machine be evicted without waiting for one another?
 pub(super) fn leaves_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let cluster = sim.problem.cluster;
-    cluster.budgets.iter().all(|budget| {
-        let pods = sim.movable(machine).map(|pod| cluster.pods[pod as usize].spec);
-        let covered = pods.filter_map(|spec| sim.ledger.spec(spec)).filter(|spec| budget.covers(spec));
+    sim.problem.cluster.budgets.iter().all(|budget| {
+        let specs = sim.specs_on(machine).filter_map(|spec| sim.ledger.spec(spec));
+        let covered = specs.filter(|spec| budget.covers(spec));
         covered.count() <= budget.allowed as usize
     })
 }

@@ -4,6 +4,7 @@ use super::score::Score;
 use super::spread::SpreadOut;
 use super::verdict::{Review, Verdict};
 use crate::fleet::MachineIx;
+use crate::pods::bound::BoundPod;
 use crate::pods::keep;
 use crate::pods::ledger::NodeIx;
 use crate::pods::scale_up::has_room;
@@ -191,9 +192,9 @@ fn is_passing(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let problem = sim.problem;
     let has_minimum =
         sim.machine(machine).pool.is_some_and(|pool| sim.size_of(pool) <= problem.pools[pool].min.into());
-    let mut pods = sim.movable(machine).map(|pod| &problem.cluster.pods[pod as usize]).peekable();
+    let mut pods = sim.movable(machine).peekable();
     pods.peek().is_some()
-        && pods.all(|pod| problem.must_complete(pod))
+        && pods.all(BoundPod::must_complete)
         && keep::blockers_are_new(sim, machine)
         && !has_minimum
 }

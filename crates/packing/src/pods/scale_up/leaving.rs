@@ -51,9 +51,7 @@ impl Moved {
             };
             sim.ledger.remove_node(from);
             moved.gone.insert(machine, Vec::new());
-            pods.extend(
-                sim.movable(machine).map(|pod| (sim.problem.cluster.pods[pod as usize].spec, machine)),
-            );
+            pods.extend(sim.specs_on(machine).map(|spec| (spec, machine)));
         }
         pods.sort_by_key(|&(spec, _)| Reverse((sim.ledger.request(spec), sim.rank[spec as usize])));
         let targets = existing_nodes::all(sim);
@@ -77,8 +75,7 @@ impl Moved {
             let mark = sim.ledger.mark();
             // Gone to all that must lie evenly too: it soon will be.
             sim.ledger.remove_node(from);
-            let mut pods: Vec<&Pod> =
-                sim.movable(machine).map(|pod| &sim.problem.cluster.pods[pod as usize]).collect();
+            let mut pods: Vec<&Pod> = sim.movable(machine).map(|pod| pod.whole(sim.problem)).collect();
             pods.sort_by_key(|pod| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec as usize])));
             let mut moved = Vec::new();
             let mut without = Vec::new();

@@ -157,7 +157,7 @@ impl Search<'_, '_> {
         let pods = &self.sim.problem.cluster.pods;
         let holds_an_app = || {
             let mut apps: BTreeMap<_, usize> = BTreeMap::new();
-            let owners = self.sim.movable(machine).filter_map(|pod| pods[pod as usize].owner.as_ref());
+            let owners = self.sim.movable(machine).filter_map(|pod| pods[pod.at as usize].owner.as_ref());
             owners.for_each(|owner| *apps.entry(&owner.uid).or_default() += 1);
             let running = pods.iter().filter(|pod| pod.is_movable() && pod.node.is_some());
             let replicas = |app| {
@@ -174,7 +174,7 @@ fn gets_new_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let (problem, since) = (sim.problem, sim.machine(machine).unneeded_since);
     let mut jobs = sim
         .movable(machine)
-        .map(|pod| &problem.cluster.pods[pod as usize])
+        .map(|pod| pod.whole(problem))
         .filter(|pod| problem.must_complete(pod))
         .peekable();
     problem.policy.close

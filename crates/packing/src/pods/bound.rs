@@ -1,0 +1,85 @@
+//! The pods on each machine. A plan asks about them many times, and in a large cluster they lie scattered over megabytes. So
+//! what most questions need of a pod is worked out once, and kept together by machine.
+
+use super::problem::Problem;
+use super::simulation::{Simulation, What};
+use crate::fleet::MachineIx;
+use ostler_model::kube::{Hindrance, Pod};
+
+/// A pod that is bound to a machine.
+#[derive(Clone, Copy)]
+pub(super) struct BoundPod {
+    /// Its place in the cluster's pods.
+    pub(super) at: u32,
+    pub(super) spec: u32,
+    pub(super) role: Role,
+    /// Why it may not be evicted, budgets aside.
+    pub(super) blocker: Option<Hindrance>,
+}
+
+/// What becomes of a pod if its machine goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It belongs to its node, as mirror pods and those of DaemonSets do.
+    OfNode,
+    Terminating,
+    /// Its priority is so low that it may be lost.
+    Expendable,
+    /// It needs another place.
+    Movable,
+}
+
+impl BoundPod {
+    /// Does it end by itself, and is it let finish?
+    pub(super) fn must_complete(self) -> bool {
+        self.blocker == Some(Hindrance::MustComplete)
+    }
+
+    /// All that is known of it.
+    pub(super) fn whole<'a>(self, problem: &Problem<'a>) -> &'a Pod {
+        &problem.cluster.pods[self.at as usize]
+    }
+}
+
+impl Simulation<'_> {
+    /// Fills [`Simulation::pods`].
+    pub(super) fn find_pods(&mut self) {
+        let problem = self.problem;
+        for (at, pod) in (0..).zip(&problem.cluster.pods) {
+            let Some(What::Machine(machine)) = self.ledger.home(at).map(|node| self.what(node)) else {
+                continue;
+            };
+            let role = match () {
+                () if pod.is_of_node() => Role::OfNode,
+                () if pod.terminating => Role::Terminating,
+                () if self.is_expendable(pod.spec) => Role::Expendable,
+                () => Role::Movable,
+            };
+            self.pods[machine].push(BoundPod { at, spec: pod.spec, role, blocker: problem.blocker(pod) });
+        }
+        for pods in &mut self.pods {
+            pods.sort_by_key(|pod| (&pod.whole(problem).name, &pod.whole(problem).uid));
+        }
+    }
+
+    /// Pods on a machine that have to go elsewhere if it goes.
+    pub(super) fn movable(&self, machine: MachineIx) -> impl Iterator<Item = BoundPod> + '_ {
+        self.pods[machine].iter().copied().filter(|pod| pod.role == Role::Movable)
+    }
+
+    /// What each of those pods asks for.
+    pub(super) fn specs_on(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
+        self.movable(machine).map(|pod| pod.spec)
+    }
+
+    /// Has a pod like one of them been moved in vain?
+    pub(super) fn has_bounced(&self, machine: MachineIx) -> bool {
+        !self.problem.bounced.is_empty()
+            && self.specs_on(machine).any(|spec| self.problem.bounced.contains(&spec))
+    }
+
+    /// Pods on a machine that neither belong to it nor are leaving.
+    pub(super) fn foreign(&self, machine: MachineIx) -> impl Iterator<Item = BoundPod> + '_ {
+        self.pods[machine].iter().copied().filter(|pod| matches!(pod.role, Role::Movable | Role::Expendable))
+    }
+}
