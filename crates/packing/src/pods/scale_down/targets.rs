@@ -9,12 +9,16 @@ use crate::pods::keep;
 use crate::pods::ledger::NodeIx;
 use crate::pods::scale_up::has_room;
 use crate::pods::simulation::{Simulation, What};
+use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 /// How many nodes with room are compared for a pod. kube-scheduler also stops early in a large cluster.
 const WINDOW: usize = 32;
+
+/// So many targets are passed over at once if none of them has room for a pod.
+const BLOCK: usize = 64;
 
 /// Which pods may move to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +50,8 @@ pub(super) struct OutOfWork;
 pub(super) struct Targets {
     /// The best to keep first.
     order: Vec<NodeIx>,
+    /// For each block of them, the most that one has free of each resource. Changes only ever fill a target.
+    most_free: Vec<Vec<i64>>,
     /// By node.
     takes: Vec<Takes>,
     /// The nodes that a change would add. They come before all others.
@@ -55,7 +61,7 @@ pub(super) struct Targets {
     /// Specs that ask the same of a node have the same number.
     sort_of: Vec<usize>,
     /// For each number, one of its specs and the targets that may still have room for it. So a pod that fits nowhere
-    /// costs one look at all nodes, however many of its kind there are.
+    /// costs at most one pass over the nodes, however many of its kind there are.
     shortlists: BTreeMap<usize, (u32, VecDeque<NodeIx>)>,
     /// How many nodes with room are compared for a pod.
     window: usize,
@@ -84,13 +90,15 @@ impl Targets {
             ));
         }
         order.sort_unstable();
+        let order: Vec<NodeIx> = order.into_iter().map(|(_, node)| node).collect();
         let mut sorts: BTreeMap<(u32, &[i64]), usize> = BTreeMap::new();
         let sort_of = |spec: u32| {
             let next = sorts.len();
             *sorts.entry((sim.ledger.nature(spec), sim.ledger.request(spec))).or_insert(next)
         };
         Self {
-            order: order.into_iter().map(|(_, node)| node).collect(),
+            most_free: order.chunks(BLOCK).map(|nodes| most_free(sim, nodes)).collect(),
+            order,
             takes,
             added: Vec::new(),
             closed: BTreeSet::new(),
@@ -121,14 +129,22 @@ impl Targets {
     /// Brings the shortlist of the spec up to date. This must come before a trial, which takes its placements back.
     pub(super) fn prepare(&mut self, sim: &Simulation<'_>, spec: u32) -> Result<(), OutOfWork> {
         let (ledger, sort) = (&sim.ledger, self.sort_of[spec as usize]);
-        if !self.shortlists.contains_key(&sort) {
-            self.work = self.work.checked_sub(self.order.len() as u64).ok_or(OutOfWork)?;
-        }
         let may_take =
             |node: &NodeIx| self.takes[node.0 as usize] != Takes::None && has_space(sim, spec, *node);
-        let all =
-            || self.order.iter().copied().filter(|node| may_take(node) && ledger.static_fit(spec, *node));
-        let (_, list) = self.shortlists.entry(sort).or_insert_with(|| (spec, all().collect()));
+        let (_, list) = match self.shortlists.entry(sort) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let blocks = self.order.chunks(BLOCK).zip(&self.most_free);
+                let roomy = blocks.filter(|(_, most)| has_room(ledger.request(spec), most));
+                let nodes = roomy.flat_map(|(nodes, _)| nodes).copied();
+                let work = self.most_free.len() + nodes.clone().count();
+                self.work = self.work.checked_sub(work as u64).ok_or(OutOfWork)?;
+                new.insert((
+                    spec,
+                    nodes.filter(|node| may_take(node) && ledger.static_fit(spec, *node)).collect(),
+                ))
+            }
+        };
         let first: Vec<NodeIx> =
             core::iter::from_fn(|| list.pop_front()).filter(may_take).take(WINDOW).collect();
         first.into_iter().rev().for_each(|node| list.push_front(node));
@@ -181,6 +197,14 @@ impl Targets {
         }
         Ok(best.map(|(_, node)| node))
     }
+}
+
+fn most_free(sim: &Simulation<'_>, nodes: &[NodeIx]) -> Vec<i64> {
+    let mut most = alloc::vec![0; sim.ledger.resource_names().len()];
+    for &node in nodes {
+        most.iter_mut().zip(sim.ledger.free(node)).for_each(|(most, &free)| *most = free.max(*most));
+    }
+    most
 }
 
 fn has_space(sim: &Simulation<'_>, spec: u32, node: NodeIx) -> bool {

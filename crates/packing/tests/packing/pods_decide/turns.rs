@@ -24,6 +24,37 @@ fn every_candidate_is_looked_at() {
     assert!(decision.kept.iter().all(|(_, keep)| *keep != Keep::NotLookedAt));
 }
 
+/// How many of so many full nodes a plan leaves unexamined with this much work. `cpu` is what the pods on each node ask for.
+fn unexamined(nodes: u64, work: u64, cpu: impl Fn(u64) -> Vec<f64>) -> usize {
+    let mut text = format!("policy work={work}\npool big cpu=3.82 mem=16 max={nodes}\n");
+    for n in 0..nodes {
+        writeln!(text, "node n{n} big").unwrap();
+        for (app, cpu) in cpu(n).into_iter().enumerate() {
+            writeln!(text, "pods 1 app{app} cpu={cpu:.3} mem=0.5 on=n{n}").unwrap();
+        }
+    }
+    let decision = decide(&World::of(&text).problem());
+    assert_eq!(decision.kept.len() as u64, nodes);
+    decision.kept.iter().filter(|(_, keep)| *keep == Keep::NotLookedAt).count()
+}
+
+/// The nodes of `make bench-kubernetes-idle`. One step for each examines them all, so 10,000 are far within a plan.
+#[test]
+fn full_nodes_take_work_in_proportion_to_their_number() {
+    let pods = |_| vec![0.35, 0.38, 0.38, 0.4, 0.4, 0.42, 0.42, 0.45, 0.45];
+    for nodes in [100, 1_000] {
+        assert_eq!(unexamined(nodes, nodes, pods), 0, "of {nodes}");
+    }
+    assert!(unexamined(100, 1, pods) > 0, "the work is counted");
+}
+
+/// Vertical autoscaling gives each app requests of its own.
+#[test]
+fn pods_that_all_differ_are_not_each_tried_on_every_full_node() {
+    let pods = |n| vec![3.0 + n as f64 / 1e3];
+    assert_eq!(unexamined(500, 500 * 10, pods), 0);
+}
+
 /// 300 nodes, each with a pod that can be nowhere else, but for one.
 fn hundreds(policy: &str, one: usize, its_pods: &str) -> String {
     let mut text = format!("{policy}\npool big cpu=4 mem=16\n");
