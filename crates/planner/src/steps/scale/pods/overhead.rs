@@ -1,7 +1,6 @@
 //! What static pods and DaemonSet pods request on existing nodes beyond what placement expects on a new one.
 
 use alloc::collections::BTreeMap;
-use alloc::sync::Arc;
 use ostler_model::kube::{Cluster, Pod, PodSpec};
 use ostler_model::{NodeId, Quantity, Resources};
 
@@ -31,8 +30,8 @@ impl Overhead {
         Self(all)
     }
 
-    pub(super) fn get(&self, node: &NodeId, name: &Arc<str>) -> Quantity {
-        self.0.get(node).map_or(Quantity::ZERO, |more| more.get(name))
+    pub(super) fn on(&self, node: &NodeId) -> Resources {
+        self.0.get(node).cloned().unwrap_or_default()
     }
 }
 
@@ -54,6 +53,7 @@ fn beyond(spec: &PodSpec, expected: Option<&PodSpec>) -> Resources {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloc::sync::Arc;
     use ostler_model::kube::{Daemon, Eviction, Owner};
 
     #[test]
@@ -81,7 +81,7 @@ mod tests {
             ..Cluster::default()
         };
         // 0.3 instead of 0.1, and a static pod.
-        let cpu = Overhead::of(&cluster).get(&"n".into(), &"cpu".into());
+        let cpu = Overhead::of(&cluster).on(&"n".into()).get("cpu");
         assert_eq!(cpu, Quantity::ten_thousandths(3000));
     }
 }

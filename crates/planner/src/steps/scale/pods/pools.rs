@@ -288,10 +288,12 @@ fn is_of(learned: &Learned, pool: &Pool) -> bool {
 fn learned(pool: &Pool, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
     let mut names = BTreeSet::new();
     names.extend(nodes.iter().flat_map(|node| node.allocatable.0.keys()));
+    let overheads: Vec<Resources> = nodes.iter().map(|node| overhead.on(&node.id)).collect();
     let usual = |name: &Arc<str>| {
-        let usable =
-            |node: &&KubeNode| node.allocatable.get(name).saturating_sub(overhead.get(&node.id, name));
-        let amount = usual(nodes.iter().map(usable), pool.resources.get(name));
+        let usable = |(node, overhead): (&&KubeNode, &Resources)| {
+            node.allocatable.get(name).saturating_sub(overhead.get(name))
+        };
+        let amount = usual(nodes.iter().zip(&overheads).map(usable), pool.resources.get(name));
         (!amount.is_zero()).then(|| (name.clone(), amount))
     };
     let allocatable: Resources = names.into_iter().filter_map(usual).collect();
