@@ -193,14 +193,15 @@ impl WorkloadSession {
 
     /// Takes in a look at the workload.
     pub(crate) fn seen(&mut self, now: Timestamp, mut look: Observed<WorkloadState>) {
-        self.by_our_clock(now, &mut look);
         let version = |look: &Observed<WorkloadState>| match &look.result {
             // Zero counts nothing.
             Ok(state) if state.version != 0 => Some((state.version, state.session.clone())),
             _ => None,
         };
         let known = self.state.as_ref().and_then(version);
-        self.noticed(known.is_some() && known == version(&look));
+        let as_before = known.is_some() && known == version(&look);
+        self.noticed(as_before);
+        self.by_our_clock(now, &mut look, as_before);
         if let Ok(state) = &look.result {
             self.seen_session = Some(state.session.clone());
         }
@@ -222,11 +223,14 @@ impl WorkloadSession {
 
     /// What has just happened would otherwise be in the future until our clock has caught up, and nothing would be old
     /// enough to go.
-    fn by_our_clock(&mut self, now: Timestamp, look: &mut Observed<WorkloadState>) {
+    fn by_our_clock(&mut self, now: Timestamp, look: &mut Observed<WorkloadState>, as_before: bool) {
         let Some(cluster) = look.result.as_mut().ok().and_then(|state| state.cluster.as_mut()) else {
             return;
         };
-        self.ahead = self.ahead.max(cluster.latest().since(now));
+        // This reads every pod, and the same cluster is observed every second.
+        if !as_before {
+            self.ahead = self.ahead.max(cluster.latest().since(now));
+        }
         if self.ahead > ADJUSTMENT {
             Arc::make_mut(cluster).set_back(self.ahead);
         }
