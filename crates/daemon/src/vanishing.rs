@@ -3,7 +3,7 @@
 
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, Observed};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
 /// Longer than most outages of an API, and much shorter than a Polars query waits for its workers. A node that its
@@ -28,7 +28,7 @@ impl Vanishing {
         now: Instant,
     ) {
         let Ok(machines) = &listing.result else { return };
-        let ids: BTreeSet<_> = machines.iter().map(|machine| &machine.id).collect();
+        let ids: HashSet<_> = machines.iter().map(|machine| &machine.id).collect();
         // A machine may get another id while it starts, but it keeps its name.
         let names: BTreeSet<_> =
             machines.iter().filter_map(|machine| Some(&machine.launched_for.as_ref()?.0)).collect();

@@ -6,6 +6,7 @@ use crate::proto::instance_status::InstanceState;
 use ostler_model::{CloudId, CloudPhase, FailureClass};
 use ostler_provider::ProviderError;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 /// Machines of a group at most; an answer with more is refused. The largest Kubernetes clusters have a tenth
 /// of it.
@@ -56,10 +57,10 @@ pub(crate) fn look(group: &str, instances: Vec<Instance>) -> Result<Look, Provid
         let id = &instance.id;
         if id.is_empty() || id.len() > ID_MAX || id.chars().any(char::is_control) {
             look.odd.push(format!("group {group}: ignoring {:?}, which is not a valid machine id", cut(id)));
-        } else if look.machines.contains_key(id.as_str()) {
-            look.odd.push(format!("group {group}: {id} is listed twice; using the first entry"));
+        } else if let Entry::Vacant(new) = look.machines.entry(CloudId::from(id.as_str())) {
+            new.insert(seen(&instance));
         } else {
-            look.machines.insert(CloudId::from(id.as_str()), seen(&instance));
+            look.odd.push(format!("group {group}: {id} is listed twice; using the first entry"));
         }
     }
     Ok(look)

@@ -211,19 +211,24 @@ impl Core {
             Some(((group.workload.clone(), group.pool.clone()), min))
         };
         let minimums = looks.iter().filter_map(minimum).collect();
-        let (mut instances, mut skipped) = (BTreeMap::new(), Vec::new());
-        for (node_group, observed) in looks {
+        let (mut listed, mut skipped) = (Vec::new(), Vec::new());
+        for (node_group, observed) in &looks {
+            let (group, machines) = (&node_group.group, observed.look.machines.iter());
             skipped.extend(observed.look.odd.iter().cloned());
-            for (id, seen) in &observed.look.machines {
-                let described = describe(&node_group.group, id, seen, &observed.record);
-                if let Some(first) = instances.insert(id.clone(), described) {
-                    skipped
-                        .push(format!("{id} is listed in two groups, {} among them", node_group.group.group));
-                    instances.insert(id.clone(), first);
-                }
-            }
+            listed.extend(
+                machines.map(|(id, seen)| (describe(group, id, seen, &observed.record), &group.group)),
+            );
         }
-        Ok(Listing { instances: instances.into_values().collect(), skipped, minimums, ..Listing::default() })
+        listed.sort_by(|(a, _), (b, _)| a.id.cmp(&b.id));
+        listed.dedup_by(|(machine, group), (first, _)| {
+            let is_double = machine.id == first.id;
+            if is_double {
+                skipped.push(format!("{} is listed in two groups, {group} among them", machine.id));
+            }
+            is_double
+        });
+        let instances = listed.into_iter().map(|(machine, _)| machine).collect();
+        Ok(Listing { instances, skipped, minimums, ..Listing::default() })
     }
 
     /// The group of a machine, by the server's id.
@@ -253,7 +258,8 @@ impl Core {
 }
 
 fn describe(group: &Group, id: &CloudId, seen: &Seen, record: &Record) -> CloudInstance {
-    let launch = record.ledger.launch_of(id);
+    let counted = record.ledger.machines.get(id);
+    let launch = counted.map_or_else(|| record.ledger.launch_of(id), Option::as_ref);
     let is_head = launch.is_some_and(|launch| record.heads.contains(launch));
     CloudInstance {
         id: id.clone(),
@@ -261,7 +267,7 @@ fn describe(group: &Group, id: &CloudId, seen: &Seen, record: &Record) -> CloudI
         pool: group.pool.clone(),
         launched_for: launch.and_then(launched_for),
         kind: if is_head { NodeKind::Head } else { NodeKind::Worker },
-        phase: if record.ledger.machines.contains_key(id) { seen.phase } else { CloudPhase::Stopping },
+        phase: if counted.is_some() { seen.phase } else { CloudPhase::Stopping },
         notice: None,
         slice: None,
         in_named_group: true,

@@ -123,14 +123,17 @@ impl<'a> Pass<'a> {
 
     /// Members that stay and are not machines yet.
     fn free(&self) -> Vec<&'a Member> {
+        let new: BTreeSet<_> =
+            difference(self.members.keys().copied(), self.ledger.machines.keys()).collect();
         let mut free = self.staying();
-        free.retain(|member| !self.ledger.machines.contains_key(&member.id));
+        free.retain(|member| new.contains(&member.id));
         free
     }
 
     fn follow_members(&mut self) {
         let stage = |id: &CloudId| self.members.get(id).map(|member| &member.stage);
-        let lost = self.ledger.machines.keys().filter(|id| matches!(stage(id), None | Some(Stage::Ending)));
+        let alive = self.members.values().filter(|member| member.stage != Stage::Ending);
+        let lost = difference(self.ledger.machines.keys(), alive.map(|member| &member.id));
         for id in lost.cloned().collect::<Vec<_>>() {
             self.ledger.end(&id, End::Lost, self.now);
         }
@@ -173,8 +176,8 @@ impl<'a> Pass<'a> {
     fn terminate(&mut self) {
         let goes = |member: &&Member| {
             let is_failed = matches!(member.stage, Stage::Failed(_));
-            self.ledger.machines.contains_key(&member.id)
-                && (is_failed || self.requests.terminations.contains(&member.id))
+            (is_failed || self.requests.terminations.contains(&member.id))
+                && self.ledger.machines.contains_key(&member.id)
         };
         let replicas = self.group.members.iter().filter(goes).map(|member| &member.replica).collect();
         self.remove(&replicas);
@@ -311,6 +314,9 @@ impl<'a> Pass<'a> {
     fn remove_spare(&mut self, wanted: i64) {
         let staying = self.staying();
         let excess = usize::try_from(self.replicas_for(staying.len()) - wanted).unwrap_or(0);
+        if excess == 0 {
+            return;
+        }
         let must_stay = |member: &&&Member| {
             let age = self.now.since(member.created_at);
             let may_be_busy = member.stage == Stage::Up && age.0 >= self.rules.grace.0 + MAY_BE_BUSY.0;
@@ -336,4 +342,17 @@ impl<'a> Pass<'a> {
 
 fn record_of(launch: &LaunchToken) -> &str {
     launch.as_str().rsplit_once('.').map_or(launch.as_str(), |(record, _)| record)
+}
+
+/// The ids that are not among the others; both are sorted. Ids of machines share long beginnings, so in a large group one
+/// walk over both is many times faster than a search for each.
+fn difference<'i, 'o>(
+    ids: impl Iterator<Item = &'i CloudId>,
+    others: impl Iterator<Item = &'o CloudId>,
+) -> impl Iterator<Item = &'i CloudId> {
+    let mut others = others.peekable();
+    ids.filter(move |&id| {
+        while others.next_if(|&other| other < id).is_some() {}
+        others.next_if(|&other| other == id).is_none()
+    })
 }
