@@ -144,7 +144,7 @@ fn cluster(case: &Value) -> Result<Cluster, String> {
         map::pod(object, release).and_then(|pod| pod.ok_or_else(|| "it has ended".to_owned()))
     };
     let mut pods = read_all(case, "pods", read)?;
-    pods.good.extend(read_all(case, "probes", read)?.good);
+    pods.good.append(&mut read_all(case, "probes", read)?.good);
     let facts = Facts {
         pods,
         nodes: read_all(case, "nodes", map::node)?,

@@ -104,7 +104,7 @@ impl Cache {
     }
 
     pub(crate) fn requests(&self) -> BTreeMap<Key, Arc<RequestFacts>> {
-        self.lock().facts.requests.good.clone()
+        BTreeMap::clone(&self.lock().facts.requests.good)
     }
 
     pub(crate) fn nodes(&self) -> Vec<Arc<NodeFacts>> {

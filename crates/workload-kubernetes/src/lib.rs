@@ -21,6 +21,7 @@ mod permissions;
 mod publish;
 mod replicas;
 mod requests;
+mod trimmed;
 mod watch;
 
 pub use config::Config;

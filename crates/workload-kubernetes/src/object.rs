@@ -1,8 +1,10 @@
 //! An object of any kind as JSON, with just enough of its metadata to be watched. Decoding it cannot fail,
 //! so that one malformed object costs itself alone and never a list or a watch.
 
+use crate::trimmed::Trimmed;
 use kube::Resource;
 use kube::core::{ApiResource, DynamicResourceScope, ObjectMeta};
+use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -87,7 +89,7 @@ impl Kind {
 #[derive(Debug, Clone)]
 pub(crate) struct Object {
     meta: ObjectMeta,
-    /// All of it.
+    /// All of it that anything reads.
     pub(crate) value: Value,
 }
 
@@ -105,7 +107,7 @@ impl Object {
 
 impl<'de> Deserialize<'de> for Object {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let value = Value::deserialize(deserializer)?;
+        let value = Trimmed::Object.deserialize(deserializer)?;
         let text = |name: &str| value.get("metadata")?.get(name)?.as_str().map(str::to_owned);
         let meta = ObjectMeta {
             name: text("name"),

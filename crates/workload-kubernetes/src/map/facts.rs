@@ -11,6 +11,7 @@ use super::volume::{ClaimFacts, ClassFacts, CsiFacts, VolumeFacts};
 use ostler_model::kube::{Budget, PodGroup};
 use ostler_model::{Labels, NodeId};
 use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 /// Names of skipped objects are for people: a flood of them helps nobody.
@@ -26,14 +27,33 @@ pub type Odd = (Arc<str>, Option<NodeId>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Named<T> {
     /// Those that can be read.
-    pub good: BTreeMap<Key, Arc<T>>,
+    pub good: Objects<T>,
     /// The others.
     pub bad: BTreeMap<Key, Odd>,
 }
 
+/// A map whose copies share their entries until one of them changes. The facts are copied whenever an event arrives during
+/// an observation, and a kubelet's heartbeat must not copy all pods.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Objects<T>(Arc<BTreeMap<Key, Arc<T>>>);
+
+impl<T> Deref for Objects<T> {
+    type Target = BTreeMap<Key, Arc<T>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl<T> DerefMut for Objects<T> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        Arc::make_mut(&mut self.0)
+    }
+}
+
 impl<T> Default for Named<T> {
     fn default() -> Self {
-        Self { good: BTreeMap::new(), bad: BTreeMap::new() }
+        Self { good: Objects(Arc::default()), bad: BTreeMap::new() }
     }
 }
 
@@ -134,4 +154,21 @@ pub(super) fn bounded(mut skipped: Vec<String>) -> Vec<String> {
         skipped.push(format!("and {more} more"));
     }
     skipped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_shares_its_objects_until_one_changes() {
+        let key: Key = ("shop".into(), "web".into());
+        let mut first = Named::default();
+        first.set(key.clone(), Ok(Some(1)));
+        let mut copy = first.clone();
+        assert!(!copy.set(key.clone(), Ok(Some(1))));
+        assert!(Arc::ptr_eq(&first.good.0, &copy.good.0));
+        assert!(copy.set(key.clone(), Ok(Some(2))));
+        assert_eq!((*first.good[&key], *copy.good[&key]), (1, 2));
+    }
 }

@@ -4,6 +4,7 @@
 use super::facts::{Facts, Key, bounded, written};
 use super::farewell::Farewell;
 use super::load::{self, Load};
+use super::node::NodeFacts;
 use super::pod::PodFacts;
 use super::policy::{BufferFacts, DaemonFacts, TemplateFacts};
 use super::provisioning;
@@ -39,8 +40,9 @@ pub struct Joiner {
 }
 
 /// What is on a node, and the facts by which that is known.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Seat {
+    node: Arc<NodeFacts>,
     pods: Vec<Arc<PodFacts>>,
     load: Load,
 }
@@ -216,14 +218,14 @@ impl Joiner {
         self.seats.retain(|node, _| on.contains_key(node.as_str()));
         for node in facts.nodes.good.values() {
             let pods = || on[node.node.id.as_str()].iter().map(|&n| &origins[n].facts);
-            let seat = self.seats.entry(node.node.id.clone()).or_default();
-            if seat.pods.len() == pods().len() && seat.pods.iter().zip(pods()).all(|(a, b)| Arc::ptr_eq(a, b))
-            {
-                continue;
+            let is_current = |seat: &Seat| {
+                Arc::ptr_eq(&seat.node, node) && seat.pods.iter().map(Arc::as_ptr).eq(pods().map(Arc::as_ptr))
+            };
+            if !self.seats.get(&node.node.id).is_some_and(is_current) {
+                let pods: Vec<_> = pods().cloned().collect();
+                let seat = Seat { node: node.clone(), load: Load::of(node, &pods), pods };
+                self.seats.insert(node.node.id.clone(), seat);
             }
-            let mut load = Load::default();
-            pods().for_each(|pod| load.add(pod));
-            *seat = Seat { pods: pods().cloned().collect(), load };
         }
     }
 
@@ -237,7 +239,7 @@ impl Joiner {
         let odd = load::unreadable(facts);
         let (mut workers, mut nodes, mut ends) = (Vec::new(), Vec::new(), Vec::new());
         for node in facts.nodes.good.values() {
-            let (Seat { pods, load }, odd) = (&self.seats[&node.node.id], odd.get(&node.node.id));
+            let (Seat { pods, load, .. }, odd) = (&self.seats[&node.node.id], odd.get(&node.node.id));
             let mut worker = load::worker(node, load, odd, idle_since, now);
             if worker.status == NodeStatus::Drained {
                 let since = idle_since.get(&worker.id).copied().unwrap_or(now);

@@ -28,7 +28,8 @@ pub(super) fn unreadable(facts: &Facts) -> Unreadable {
 /// What is on a node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Load {
-    requests: Resources,
+    /// What the pods leave of the node.
+    available: Resources,
     /// Pods that do not belong to the node.
     foreign: usize,
     names: Vec<String>,
@@ -37,8 +38,20 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) fn add(&mut self, pod: &PodFacts) {
-        self.requests.add(&pod.spec.requests);
+    pub(super) fn of(node: &NodeFacts, pods: &[Arc<PodFacts>]) -> Self {
+        let mut load = Self { available: node.node.allocatable.clone(), ..Self::default() };
+        let mut requests = Resources::default();
+        for pod in pods {
+            requests.add(&pod.spec.requests);
+            load.count(pod);
+        }
+        for (name, amount) in load.available.0.iter_mut() {
+            *amount = amount.saturating_sub(requests.get(name));
+        }
+        load
+    }
+
+    fn count(&mut self, pod: &PodFacts) {
         if pod.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node")) {
             return;
         }
@@ -85,10 +98,6 @@ pub(super) fn worker(
 ) -> Node {
     let id = &facts.node.id;
     let status = status(facts, load, odd.is_some(), now);
-    let mut available = facts.node.allocatable.clone();
-    for (name, amount) in available.0.iter_mut() {
-        *amount = amount.saturating_sub(load.requests.get(name));
-    }
     let since = idle_since.get(id).filter(|_| status == NodeStatus::Idle);
     Node {
         id: id.clone(),
@@ -98,7 +107,7 @@ pub(super) fn worker(
         status,
         idle: since.map_or(Millis(0), |&since| now.since(since)),
         total: facts.node.allocatable.clone(),
-        available,
+        available: load.available.clone(),
         labels: facts.node.labels.clone(),
         address: facts.address.to_string(),
         instance_type: facts.instance_type().to_owned(),

@@ -31,7 +31,7 @@ pub use device_class::{DeviceClassFacts, device_class};
 pub use devices::{
     DeviceClaim, DeviceClaimFacts, DeviceFacts, SliceFacts, claim_template, device_claim, slice,
 };
-pub use facts::{Facts, Key, Named, Odd};
+pub use facts::{Facts, Key, Named, Objects, Odd};
 pub use farewell::{AttachmentFacts, Farewell, attachment};
 pub use group::pod_group;
 pub use join::{Joiner, workload_state};
