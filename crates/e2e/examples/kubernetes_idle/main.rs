@@ -6,6 +6,7 @@
 //! A scripted API server shows 10,000 nodes and 100,000 pods that run; their machines come from a server of the external
 //! gRPC protocol. Kubelets say that they are well every five minutes, as real ones do. Measured from `/proc`: what the
 //! start costs, then a time in which nothing else happens, then one in which a pod goes or comes every three seconds.
+//! Exit code 1: at the full size, it has missed a goal for CPU time or memory.
 #![allow(clippy::print_stdout, reason = "its purpose")]
 
 mod server;
@@ -17,7 +18,7 @@ use serde_json::json;
 use server::Server;
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -27,17 +28,18 @@ const PATIENCE: Duration = Duration::from_secs(600);
 /// Between two reports of a kubelet that nothing has changed for.
 const REPORTS: Duration = Duration::from_secs(300);
 const CHANGES: Duration = Duration::from_secs(3);
-/// Of a core, while nothing happens.
-const GOAL_PERCENT: f64 = 1.0;
+/// The size that the goals are for.
+const FULL_SIZE: &str = "10000:100000";
+/// In percent of a core.
+const GOAL_AT_REST: f64 = 1.0;
+const GOAL_WITH_CHANGES: f64 = 10.0;
 const GOAL_MB: f64 = 1000.0;
-/// Of a look after a pod has changed, in milliseconds.
-const GOAL_LOOK: f64 = 50.0;
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 1)]
-async fn main() {
+async fn main() -> ExitCode {
     let argument = |n: usize, default: &str| std::env::args().nth(n).unwrap_or_else(|| default.to_owned());
     let binary = argument(1, "");
-    let size = argument(2, "10000:100000");
+    let size = argument(2, FULL_SIZE);
     let seconds: u64 = argument(3, "60").parse().expect("seconds");
     let (nodes, pods) = size.split_once(':').expect("NODES:PODS");
     let large = Large { nodes: nodes.parse().expect("a number"), pods: pods.parse().expect("a number") };
@@ -65,7 +67,7 @@ async fn main() {
     tokio::time::sleep(SETTLE).await;
 
     let quiet = ostler.during(&server, async || tokio::time::sleep(Duration::from_secs(seconds)).await).await;
-    quiet.say("nothing happens", &format!("   (goal: under {GOAL_PERCENT} % of a core)"));
+    quiet.say("nothing happens", GOAL_AT_REST);
     let changing = async || {
         for n in 0..seconds / CHANGES.as_secs() {
             server.pod(large.nodes + (n as usize / 2) * 97, if n % 2 == 0 { "DELETED" } else { "ADDED" });
@@ -73,10 +75,21 @@ async fn main() {
         }
     };
     let changed = ostler.during(&server, changing).await;
-    changed.say("a pod each 3 s", &format!("   (goal: a look under {GOAL_LOOK} ms)"));
+    changed.say("a pod each 3 s", GOAL_WITH_CHANGES);
     let pid = ostler.pid();
     let (now, most) = (megabytes(pid, "VmRSS"), megabytes(pid, "VmHWM"));
-    println!("memory                {now:.0} MB, highest {most:.0} MB   (goal: under {GOAL_MB} MB)");
+    println!("memory                {now:.0} MB, highest {most:.0} MB   (goal: at most {GOAL_MB} MB)");
+
+    let goals = [
+        ("CPU time at rest", quiet.percent(), GOAL_AT_REST),
+        ("CPU time while pods change", changed.percent(), GOAL_WITH_CHANGES),
+        ("memory", most, GOAL_MB),
+    ];
+    let missed: Vec<_> = goals.iter().filter(|(_, used, goal)| size == FULL_SIZE && used > goal).collect();
+    for (what, ..) in &missed {
+        println!("FAILED: the {what} is above its goal");
+    }
+    if missed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// As many machines as nodes.
@@ -189,11 +202,16 @@ impl Drop for Ostler {
 }
 
 impl Cost {
-    fn say(&self, what: &str, goal: &str) {
+    /// Of a core.
+    fn percent(&self) -> f64 {
+        100.0 * self.cpu / self.seconds
+    }
+
+    fn say(&self, what: &str, goal: f64) {
         let Self { seconds, cpu, requests, writes, load, .. } = self;
-        let percent = 100.0 * cpu / seconds;
+        let percent = self.percent();
         println!(
-            "{what:<20}  {seconds:7.1} s   CPU {cpu:6.2} s, {percent:.2} % of a core{goal}; load average {load:.1}"
+            "{what:<20}  {seconds:7.1} s   CPU {cpu:6.2} s, {percent:.2} % of a core   (goal: at most {goal} %); load average {load:.1}"
         );
         println!("    looks             {}", in_words(&self.looks));
         println!("    passes            {}", in_words(&self.passes));

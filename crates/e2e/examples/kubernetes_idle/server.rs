@@ -75,7 +75,8 @@ impl Server {
     fn tell(&self, to: &broadcast::Sender<Bytes>, kind: &str, mut object: Value) {
         let version = self.shared.version.fetch_add(1, Ordering::Relaxed) + 1;
         object["metadata"]["resourceVersion"] = version.to_string().into();
-        let line = json!({"type": kind, "object": object});
+        // The API server writes the type first, which spares its clients a copy of the object.
+        let line = format!(r#"{{"type":"{kind}","object":{object}}}"#);
         let _ = to.send(Bytes::from(format!("{line}\n"))); // nobody may watch just now
     }
 }
