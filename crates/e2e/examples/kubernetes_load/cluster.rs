@@ -1,5 +1,6 @@
 //! The control plane and Ostler, and what is asked of them.
 
+use crate::churn::Churn;
 use crate::meter::{self, Moment};
 use crate::work::{self, Deployment, Size};
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -87,6 +88,11 @@ impl Cluster {
         (meter::requests(&self.lab, OSTLER).await, meter::requests(&self.lab, SIMULATOR).await)
     }
 
+    pub(crate) async fn churn(&self) -> Churn {
+        let staying = self.list().await.into_iter().filter(|node| !is_leaving(node));
+        Churn::of(&self.lab, &staying.map(|node| node.name_any()).collect()).await
+    }
+
     /// Makes or changes Deployments.
     pub(crate) async fn apply(&self, all: &[Deployment]) {
         for deployment in all {
@@ -106,11 +112,7 @@ impl Cluster {
     /// Nodes that are there, and those of them that leave.
     pub(crate) async fn nodes(&self) -> (usize, usize) {
         let list = self.list().await;
-        let leaves = |node: &&kube::core::PartialObjectMeta<Node>| {
-            let marks = [ostler_workload_kubernetes::map::EVICT_UNTIL, ostler_provider_kwok::ENDED];
-            marks.iter().any(|mark| node.annotations().contains_key(*mark))
-        };
-        (list.len(), list.iter().filter(leaves).count())
+        (list.len(), list.iter().filter(|node| is_leaving(node)).count())
     }
 
     /// Nodes that are there by pool, and how many of them some record has twice.
@@ -156,6 +158,11 @@ impl Drop for Cluster {
         let _ = self.ostler.kill(); // it may have ended by itself
         let _ = self.ostler.wait();
     }
+}
+
+fn is_leaving(node: &kube::core::PartialObjectMeta<Node>) -> bool {
+    let marks = [ostler_workload_kubernetes::map::EVICT_UNTIL, ostler_provider_kwok::ENDED];
+    marks.iter().any(|mark| node.annotations().contains_key(*mark))
 }
 
 /// Who simulates machines, and how requests of the two are told apart.

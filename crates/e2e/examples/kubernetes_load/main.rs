@@ -5,13 +5,16 @@
 //!
 //! Deployments of several shapes are made where there is no node. Ostler buys nodes, kube-scheduler places the pods;
 //! after a minute of rest two thirds of the replicas go, and the nodes that nothing needs are drained. Exit code 1: a
-//! pod has no place at the end, a node was bought twice, or Ostler took more than PERCENT of the CPU time.
+//! pod has no place at the end, a node was bought twice, Ostler changed nodes too often while pods were pending, or it took
+//! more than PERCENT of the CPU time.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "its purpose")]
 
+mod churn;
 mod cluster;
 mod meter;
 mod work;
 
+use churn::Churn;
 use cluster::Cluster;
 use meter::{Cost, OSTLER, WHO};
 use ostler_e2e::{Spans, load_average, megabytes};
@@ -22,6 +25,10 @@ use work::{Bill, Deployment, Size};
 
 /// Ostler's part of all CPU time while nodes come and go, at most.
 const SHARE_MAX: f64 = 20.0;
+/// While the cluster grows, Ostler may patch nodes once for every so many of them.
+const NODES_PER_PATCH: u64 = 4;
+/// A small cluster may need this many beyond that, for the emptiest node of each zone.
+const SPARE_PATCHES: u64 = 20;
 const REST: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 /// All of a phase is over by then, on a loaded machine too.
@@ -76,6 +83,8 @@ struct Seen {
     phases: Vec<Phase>,
     bought: Bill,
     twice: usize,
+    /// Until all pods ran.
+    churn: Churn,
     /// From the last pod's creation to the last launch.
     lag: f64,
     left: Bill,
@@ -105,7 +114,15 @@ impl Load {
         );
         let (nodes, twice) = self.cluster.bought().await;
         let bought = work::bill(self.size, &nodes);
-        self.say(&format!("{} nodes", bought.nodes));
+        let churn = self.cluster.churn().await;
+        self.say(&format!(
+            "all pods run on {} nodes, after {:.0} s, {} patches of nodes and {} attempts of the scheduler",
+            bought.nodes,
+            phases[0].cost.wall.as_secs_f64(),
+            churn.patches,
+            churn.attempts
+        ));
+        self.say(&format!("the scheduler queued pods for: {}", churn.queued_in_words()));
         phases.push(self.phase("a minute of rest", async |_| tokio::time::sleep(REST).await).await);
         phases.push(
             self.phase("a third is left, nodes go", async |load: &mut Self| load.shrink(&third).await).await,
@@ -113,7 +130,7 @@ impl Load {
         let (left, _) = self.cluster.bought().await;
         let left = work::bill(self.size, &left);
         let pending = self.cluster.pending().await;
-        Seen { phases, bought, twice, lag, left, pending }
+        Seen { phases, bought, twice, churn, lag, left, pending }
     }
 
     fn third(&self) -> Vec<Deployment> {
@@ -250,6 +267,16 @@ impl Load {
         }
         if seen.twice > 0 {
             faults.push(format!("{} nodes were bought twice", seen.twice));
+        }
+        let most = seen.bought.nodes / NODES_PER_PATCH + SPARE_PATCHES;
+        let (patches, seconds) = (seen.churn.patches as u64, seen.phases[0].cost.wall.as_secs_f64());
+        println!(
+            "until all pods run  {seconds:.0} s\npatches of nodes until then  {patches}, {most} at most"
+        );
+        if patches > most {
+            faults.push(format!(
+                "Ostler patched nodes {patches} times while the cluster grew, more than {most}"
+            ));
         }
         let cpu = |of: fn(&Cost) -> f64| -> f64 { seen.phases.iter().map(|phase| of(&phase.cost)).sum() };
         let all = cpu(|cost| cost.cpu.iter().sum::<f64>() - cost.cpu[OSTLER - 1]);

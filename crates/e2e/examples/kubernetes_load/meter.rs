@@ -69,10 +69,15 @@ pub(crate) fn lines(log: &Path) -> usize {
 /// How many requests the API server has taken that were sorted by this FlowSchema.
 pub(crate) async fn requests(lab: &Lab, schema: &str) -> f64 {
     let text = lab.metrics(Component::ApiServer).await.expect("the API server counts");
-    let ours = |line: &&str| {
-        line.starts_with("apiserver_flowcontrol_dispatched_requests_total{")
-            && line.contains(&format!("flow_schema=\"{schema}\""))
-    };
-    let value = |line: &str| line.rsplit(' ').next().and_then(|value| value.parse::<f64>().ok());
-    text.lines().filter(ours).filter_map(value).sum()
+    let counts = samples(&text, "apiserver_flowcontrol_dispatched_requests_total", "flow_schema");
+    counts.filter(|&(one, _)| one == schema).map(|(_, count)| count).sum()
+}
+
+/// The samples of a metric in Prometheus' text format, each with its value of this label.
+pub(crate) fn samples<'t>(text: &'t str, metric: &str, label: &str) -> impl Iterator<Item = (&'t str, f64)> {
+    text.lines().filter_map(move |line| {
+        let (labels, count) = line.strip_prefix(metric)?.strip_prefix('{')?.rsplit_once("} ")?;
+        let value = labels.split(',').find_map(|pair| pair.strip_prefix(label)?.strip_prefix('='))?;
+        Some((value.trim_matches('"'), count.parse().ok()?))
+    })
 }
