@@ -134,6 +134,13 @@ impl Cluster {
         api.list_metadata(&ListParams::default().match_any()).await.expect("a list").items
     }
 
+    /// All pods, including those that are being deleted, which the controllers no longer count.
+    pub(crate) async fn pods(&self) -> usize {
+        let api: Api<Pod> = Api::all(self.client.clone());
+        let first = api.list_metadata(&ListParams::default().limit(1)).await.expect("a list");
+        first.items.len() + first.metadata.remaining_item_count.unwrap_or(0) as usize
+    }
+
     /// Pods that are on no node.
     pub(crate) async fn pending(&self) -> usize {
         let api: Api<Pod> = Api::all(self.client.clone());

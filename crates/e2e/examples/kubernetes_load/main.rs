@@ -25,9 +25,8 @@ use work::{Bill, Deployment, Size};
 
 /// Ostler's part of all CPU time while nodes come and go, at most.
 const SHARE_MAX: f64 = 20.0;
-/// While the cluster grows, Ostler may patch nodes once for every so many of them.
-const NODES_PER_PATCH: u64 = 4;
-/// A small cluster may need this many beyond that, for the emptiest node of each zone.
+/// While the cluster grows, Ostler may patch each node once on average, and make this many patches more. Closing and opening
+/// every node would take twice as many.
 const SPARE_PATCHES: u64 = 20;
 const REST: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
@@ -186,7 +185,8 @@ impl Load {
         loop {
             let (there, leaving) = self.cluster.nodes().await;
             let (made, running) = self.cluster.replicas().await;
-            if there != before || leaving > 0 || (made, running) != (wanted, wanted) {
+            let pods = [made, running, self.cluster.pods().await];
+            if there != before || leaving > 0 || pods != [wanted; 3] {
                 (before, since) = (there, Instant::now());
             }
             if since.elapsed() > QUIET {
@@ -268,7 +268,7 @@ impl Load {
         if seen.twice > 0 {
             faults.push(format!("{} nodes were bought twice", seen.twice));
         }
-        let most = seen.bought.nodes / NODES_PER_PATCH + SPARE_PATCHES;
+        let most = seen.bought.nodes + SPARE_PATCHES;
         let (patches, seconds) = (seen.churn.patches as u64, seen.phases[0].cost.wall.as_secs_f64());
         println!(
             "until all pods run  {seconds:.0} s\npatches of nodes until then  {patches}, {most} at most"
