@@ -15,7 +15,7 @@ use ostler_workload_kubernetes::{Config, Farewell, KubernetesWorkload};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, MutexGuard, OnceCell};
 use tokio::task::JoinHandle;
 
@@ -94,7 +94,16 @@ impl World {
         let api = self.api_of(&value);
         let name = value["metadata"]["name"].as_str().expect("a name").to_owned();
         let object: DynamicObject = serde_json::from_value(value.clone()).expect("an object");
-        let made = api.create(&PostParams::default(), &object).await;
+        let began = Instant::now();
+        let made = loop {
+            let made = api.create(&PostParams::default(), &object).await;
+            // Admission reads priority classes from a cache, which may not have a new one yet.
+            let is_early = made.as_ref().is_err_and(|error| error.to_string().contains("no PriorityClass"));
+            if !is_early || began.elapsed() > PATIENCE {
+                break made;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        };
         made.unwrap_or_else(|error| panic!("{name}: {error}"));
         if let Some(status) = value.get("status") {
             let status = Patch::Merge(json!({ "status": status }));
