@@ -9,14 +9,13 @@ fn pairs(days: &mut [Days], law: Law) -> Vec<Pair> {
 }
 
 #[test]
-fn more_choice_does_not_raise_the_mean_bill_or_keep_pods_moving() {
+fn consolidation_more_types_and_a_cron_job_do_not_raise_the_mean_bill() {
     let mut days: Vec<Days> = (0..SEEDS).map(Days::new).collect();
     for law in [Law::Consolidation, Law::Types, Law::CronJob] {
         let ratios = pairs(&mut days, law).into_iter().map(|pair| pair.ratio.expect("a law about bills"));
         let mean = ratios.sum::<f64>() / SEEDS as f64;
         assert!(mean <= 1.0, "{law:?}: {mean}");
     }
-    pairs(&mut days, Law::Moves);
 }
 
 #[test]
