@@ -6,9 +6,10 @@ use crate::world::{Site, World};
 use ostler_model::{Millis, Pool, PoolId, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
-/// Longer than a machine takes to be found missing, asked for again (over the longest back-off of the scenarios),
-/// and to join.
+/// Longer than a machine takes to be found missing, and to be asked for again.
 const WITHIN: Millis = Millis::secs(180);
+/// From the end of a back-off until there is a machine.
+const AFTER_BACKOFF: Millis = Millis::secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct Minimum {
@@ -35,7 +36,8 @@ impl Check for Minimum {
                     continue;
                 }
                 let since = *self.below_since.entry(key).or_insert(world.now);
-                if world.now.since(since) > WITHIN {
+                let backoff = site.setup.policy.launch_backoff_max.0.saturating_add(AFTER_BACKOFF.0);
+                if world.now.since(since) > WITHIN && world.is_calm(Millis(backoff)) {
                     return Err(format!(
                         "pool {} has {count} machines, its minimum is {}",
                         pool.id, pool.min

@@ -2,12 +2,19 @@
 
 use super::{Check, limits};
 use crate::world::{Site, World};
+use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{Millis, Pool, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
 /// A node that never joins is given up after its start limit, which has doubled up to three times; then another one
 /// has to boot.
 const WITHIN: Millis = Millis::secs(900);
+/// What follows the longest back-off: a launch and a boot.
+const AFTER_BACKOFF: Millis = Millis::secs(300);
+/// What follows once a node is found to take no work: its end, perhaps a back-off, a launch and a boot.
+const AFTER_NOT_TAKEN: Millis = Millis::secs(600);
+/// [`WITHIN`] allows for starts of this length.
+const USUAL_START: Millis = Millis::secs(120);
 /// Between two looks.
 const EVERY: Millis = Millis::secs(10);
 
@@ -26,18 +33,20 @@ impl Check for Neglected {
         if world.now.since(self.looked_at) < EVERY {
             return Ok(());
         }
-        self.looked_at = world.now;
+        let passed = world.now.since(std::mem::replace(&mut self.looked_at, world.now));
         let before = std::mem::take(&mut self.since);
         if !world.is_calm(Millis(0)) {
             return Ok(());
         }
         for (id, site) in &world.sites {
+            let excused = if starts_slowly(site, world.now) { passed } else { Millis(0) };
+            let within = within(site);
             for request in neglected(world, site) {
                 let key = (id.clone(), request);
-                let since = before.get(&key).copied().unwrap_or(world.now);
-                if world.now.since(since) > WITHIN {
+                let since = before.get(&key).map_or(world.now, |&since| since + excused);
+                if world.now.since(since) > within {
                     return Err(format!(
-                        "{} of {id} has waited for {WITHIN}, and a pool could serve it",
+                        "{} of {id} has waited for {within}, and a pool could serve it",
                         key.1
                     ));
                 }
@@ -46,6 +55,29 @@ impl Check for Neglected {
         }
         Ok(())
     }
+}
+
+/// A wait that the settings ask for is no neglect.
+fn within(site: &Site) -> Millis {
+    let policy = &site.setup.policy;
+    let not_taken = policy.ray().map_or(0, |ray| ray.not_taken_after.0.saturating_add(AFTER_NOT_TAKEN.0));
+    Millis(WITHIN.0.max(policy.launch_backoff_max.0.saturating_add(AFTER_BACKOFF.0)).max(not_taken))
+}
+
+/// Does Ostler wait for a machine that takes longer than usual, but is within its time limit?
+fn starts_slowly(site: &Site, now: Timestamp) -> bool {
+    let policy = &site.setup.policy;
+    let is_slow = |record: &Instance| {
+        let start = policy.start_timeouts.get(record.pool()).unwrap_or(&policy.timeouts.allocate);
+        let limit = match record.state().name() {
+            StateName::Requested => policy.timeouts.request,
+            StateName::Allocated => Millis(start.0.saturating_mul(8)),
+            StateName::Installing => policy.timeouts.install,
+            _ => return false,
+        };
+        (USUAL_START..=limit).contains(&now.since(record.since()))
+    };
+    site.records.values().any(is_slow)
 }
 
 /// Requests that wait although a pool could get another machine for them.
