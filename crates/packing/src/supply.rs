@@ -241,6 +241,11 @@ impl Allowance {
         room.and_then(|room| u64::try_from(room).ok()).unwrap_or(u64::MAX)
     }
 
+    /// What one machine of the pool takes of what is left, in millionths.
+    pub(crate) fn share(&self, pool: usize) -> i128 {
+        self.each(pool).saturating_mul(1_000_000) / self.left.max(1)
+    }
+
     pub(crate) fn take(&mut self, pool: usize, machines: i128) {
         self.left = self.left.saturating_sub(self.each(pool).saturating_mul(machines));
     }

@@ -5,10 +5,31 @@ use crate::decision::Launch;
 use alloc::vec::Vec;
 use ostler_model::LaunchCause;
 
-/// First what each pool lacks to its minimum, then what is left to the goal, pool by pool in order of preference.
-/// If all that is free does not suffice, pools launch for the room of workers on their way out, too. Such a launch waits until
-/// they are gone.
+/// Launches up to the goal, from the pools in order of preference. If these would use up a limit too soon, the pools
+/// that take the least of it come first.
 pub(super) fn to_goal(question: &Question, answer: &mut Answer) {
+    let mut preferred: Vec<usize> = (0..question.pools.len()).collect();
+    preferred.sort_by_key(|&n| question.pools[n].recently_failed);
+    let mut best = in_order(question, answer, preferred);
+    if best.1 > 0 {
+        best = core::cmp::min_by_key(best, in_order(question, answer, lightest_first(question)), |one| one.1);
+    }
+    (answer.launches, answer.short) = best;
+}
+
+/// The pools by the largest share of a limit that one worker takes.
+pub(super) fn lightest_first(question: &Question) -> Vec<usize> {
+    let mut pools: Vec<usize> = (0..question.pools.len()).collect();
+    pools.sort_by_key(|&n| question.allowances.iter().map(|one| one.share(n)).max());
+    pools
+}
+
+/// The launches, and how many workers are still missing then.
+///
+/// First what each pool lacks to its minimum, then what is left to the goal, pool by pool. If all that is free does not
+/// suffice, pools launch for the room of workers on their way out, too. Such a launch waits until they are gone.
+fn in_order(question: &Question, answer: &Answer, mut order: Vec<usize>) -> (Vec<Launch>, u32) {
+    let mut launches = Vec::new();
     let mut lacking = answer.goal.saturating_sub(count(question.workers.len() - answer.removals.len()));
     let here = staying(question, answer);
     let mut supply = supply(question, answer);
@@ -18,21 +39,20 @@ pub(super) fn to_goal(question: &Question, answer: &mut Answer) {
         let workers = supply.take_up_to(pool, room.min(wanted.min(lacking).into()));
         if workers > 0 {
             lacking -= workers as u32;
-            answer.launches.push(Launch { pool, count: workers, cause });
+            launches.push(Launch { pool, count: workers, cause });
         }
     };
-    let mut order: Vec<usize> =
-        (0..question.pools.len()).filter(|&n| !question.pools[n].unavailable).collect();
-    for &n in &order {
+    let is_available = |&n: &usize| !question.pools[n].unavailable;
+    for n in (0..question.pools.len()).filter(is_available) {
         let lacks = question.pools[n].min.saturating_sub(here[n]);
         launch(n, LaunchCause::Min, false, lacks);
     }
-    order.sort_by_key(|&n| (question.pools[n].recently_failed, n));
+    order.retain(is_available);
     for &n in &order {
         launch(n, LaunchCause::Target, true, u32::MAX);
     }
     for &n in &order {
         launch(n, LaunchCause::Target, false, u32::MAX);
     }
-    answer.short = lacking;
+    (launches, lacking)
 }

@@ -3,7 +3,8 @@
 //! With each request the scheduler says which workers run a query, and that is true only at that moment. So ready
 //! workers go only when it requests fewer, never because a limit, a pool or a probe has changed since.
 
-use super::{Answer, Bounds, Question, Worker, count, staying, supply};
+use super::bounds::least;
+use super::{Answer, Question, Worker, count, staying, supply};
 use crate::fleet::Stage;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -52,9 +53,7 @@ pub(super) fn to_goal(question: &Question, answer: &mut Answer) {
 /// Lets a worker go. One that is ready goes only if fewer have just been asked for.
 fn release(question: &Question, answer: &mut Answer, n: usize, cause: EndCause) -> bool {
     let spare = !question.workers[n].may_be_busy
-        && question
-            .amount
-            .is_some_and(|amount| left(question, answer) > amount.max(Bounds::of(question).min));
+        && question.amount.is_some_and(|amount| left(question, answer) > amount.max(least(question)));
     let goes = spare || question.workers[n].stage != Stage::Up;
     if goes {
         answer.removals.insert(n, cause);
