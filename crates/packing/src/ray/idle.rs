@@ -30,83 +30,48 @@ pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
     let launches = plan.by_pool(world.fresh.len());
     let (mut removals, mut pending_unneeded) = (Vec::new(), Vec::new());
     for (pool, members) in &pools {
-        let new = pool.map_or(0, |p| launches[p]);
-        let min = pool.map_or(0, |p| u64::from(world.problem.pools[p].pool.min));
-        let mut spare = (members.len() as u64 + new).saturating_sub(min);
-        release(world, plan, *pool, members, min, &mut spare, &mut why, &mut removals);
-        if let Some(p) = *pool {
-            let waits = |&&n: &&usize| is_unneeded_coming(world, plan, n) && why[n] == Some(Keep::Coming);
-            // Without a timeout, the time matters only if a queued launch can be withdrawn.
-            let matters = |&n: &usize| {
-                world.problem.pending_idle_timeout.is_some() || spare > 0 && may_withdraw(world, n)
-            };
-            if members.iter().any(|n| waits(&n) && matters(n)) {
-                pending_unneeded.push(world.problem.pools[p].pool.id.clone());
-            }
+        let option = pool.map(|pool| &world.problem.pools[pool]);
+        let all = members.len() as u64 + pool.map_or(0, |pool| launches[pool]);
+        let spare = all.saturating_sub(option.map_or(0, |option| option.pool.min.into()));
+        let mut spare = usize::try_from(spare).unwrap_or(usize::MAX);
+        let coming = || members.iter().copied().filter(|&n| is_unneeded_coming(world, plan, n));
+        let timeout = world.problem.pending_idle_timeout;
+        let has_waited =
+            option.and_then(|option| option.pending_unneeded) > Some(timeout.unwrap_or_default());
+        let mut withdrawn: Vec<usize> =
+            coming().filter(|&n| has_waited && may_withdraw(world, n)).take(spare).collect();
+        spare -= withdrawn.len();
+        withdrawn.iter().for_each(|&n| why[n] = None);
+
+        let mut expired: Vec<usize> =
+            members.iter().copied().filter(|&n| why[n] == Some(Keep::Min)).collect();
+        expired
+            .sort_by_key(|&n| Reverse(world.problem.machines[n].up.as_ref().map_or(Millis(0), |up| up.idle)));
+        expired.truncate(spare);
+        // A queued launch is a worse minimum than a machine that is there, so it is withdrawn in its place.
+        let is_queued = |&n: &usize| world.problem.machines[n].stage == Stage::Queued && why[n].is_some();
+        let queued: Vec<usize> = coming().filter(is_queued).collect();
+        let swaps = queued.len().saturating_sub(spare - expired.len()).min(expired.len());
+        withdrawn.extend(&queued[..swaps]);
+        expired.truncate(expired.len() - swaps);
+        for (machines, cause) in [(withdrawn, EndCause::PendingIdle), (expired, EndCause::Idle)] {
+            machines.iter().for_each(|&n| why[n] = None);
+            removals.extend(machines.into_iter().map(|n| Removal { machine: MachineIx(n), cause }));
         }
+
+        // Without a timeout, the time matters only if a queued launch can be withdrawn.
+        let waits =
+            coming().any(|n| why[n].is_some() && (timeout.is_some() || spare > 0 && may_withdraw(world, n)));
+        pending_unneeded.extend(option.filter(|_| waits).map(|option| option.pool.id.clone()));
     }
     let kept = why.into_iter().enumerate().filter_map(|(n, keep)| Some((MachineIx(n), keep?))).collect();
     Idle { removals, kept, pending_unneeded }
-}
-
-/// Lets go of a pool's machines that nothing needs, down to its minimum.
-#[allow(clippy::too_many_arguments, reason = "one pool's share of the state above")]
-fn release(
-    world: &World<'_>,
-    plan: &Plan,
-    pool: Option<usize>,
-    members: &[usize],
-    min: u64,
-    spare: &mut u64,
-    why: &mut [Option<Keep>],
-    removals: &mut Vec<Removal>,
-) {
-    let go = |n: usize, cause, why: &mut [Option<Keep>], removals: &mut Vec<Removal>| {
-        why[n] = None;
-        removals.push(Removal { machine: MachineIx(n), cause });
-    };
-    let coming: Vec<usize> =
-        members.iter().copied().filter(|&n| is_unneeded_coming(world, plan, n)).collect();
-    let waited = pool.and_then(|p| world.problem.pools[p].pending_unneeded);
-    if waited.is_some_and(|waited| waited > world.problem.pending_idle_timeout.unwrap_or_default()) {
-        for &n in coming.iter().filter(|&&n| may_withdraw(world, n)) {
-            if *spare > 0 {
-                *spare -= 1;
-                go(n, EndCause::PendingIdle, why, removals);
-            }
-        }
-    }
-    let mut expired: Vec<usize> = members.iter().copied().filter(|&n| why[n] == Some(Keep::Min)).collect();
-    expired.sort_by_key(|&n| Reverse(world.problem.machines[n].up.as_ref().map_or(Millis(0), |up| up.idle)));
-    // A machine that only means to exist is a worse minimum than one that is there: it is called back in its place.
-    let queued =
-        |&n: &usize| world.problem.machines[n].stage == Stage::Queued && why[n] == Some(Keep::Coming);
-    let called_back: Vec<usize> = coming.into_iter().filter(queued).collect();
-    let goes = (expired.len() as u64).min(*spare);
-    let left = members.len() as u64 + plan_new(plan, pool) - gone(members, why);
-    let solid = left.saturating_sub(goes).saturating_sub(called_back.len() as u64);
-    let swap = min.saturating_sub(solid).min(called_back.len() as u64).min(goes);
-    for &n in called_back.iter().take(usize::try_from(swap).unwrap_or(usize::MAX)) {
-        go(n, EndCause::PendingIdle, why, removals);
-    }
-    for &n in expired.iter().take(usize::try_from(goes - swap).unwrap_or(usize::MAX)) {
-        go(n, EndCause::Idle, why, removals);
-    }
 }
 
 /// A launch in progress cannot be cancelled. Its machine is removed once it exists, if there is a timeout for that.
 fn may_withdraw(world: &World<'_>, n: usize) -> bool {
     let stage = world.problem.machines[n].stage;
     stage == Stage::Queued || stage != Stage::Requested && world.problem.pending_idle_timeout.is_some()
-}
-
-fn plan_new(plan: &Plan, pool: Option<usize>) -> u64 {
-    let of_pool = |((p, _), n): (&(usize, ostler_model::LaunchCause), &u64)| (Some(*p) == pool).then_some(*n);
-    plan.launches.iter().filter_map(of_pool).sum()
-}
-
-fn gone(members: &[usize], why: &[Option<Keep>]) -> u64 {
-    members.iter().filter(|&&n| why[n].is_none()).count() as u64
 }
 
 fn is_unneeded_coming(world: &World<'_>, plan: &Plan, n: usize) -> bool {
