@@ -1,5 +1,6 @@
 //! What a Ray cluster requests. Equal requests are one entry with a count, so only distinct ones cost time.
 
+use crate::cause::LaunchCause;
 use crate::id::GangId;
 use crate::label::Selector;
 use crate::quantity::Resources;
@@ -69,14 +70,8 @@ pub struct Gang {
     pub details: alloc::string::String,
 }
 
-/// `count` equal parts of a gang.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Bundle {
-    /// What each part needs.
-    pub shape: Shape,
-    /// How many there are.
-    pub count: u64,
-}
+/// `count` equal parts of any request.
+pub type Bundle = Task;
 
 /// How the bundles of a placement group are distributed over nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -97,6 +92,50 @@ pub enum Strategy {
 pub struct Floor {
     /// Each must fit into the total capacity of a node.
     pub tasks: Vec<Task>,
+}
+
+/// Tasks, a placement group or a `request_resources`, in the form that all of them have.
+#[derive(Debug, Clone, Copy)]
+pub struct Want<'a> {
+    /// Which of the three it is.
+    pub cause: LaunchCause,
+    /// Its place among the requests of that kind.
+    pub index: usize,
+    pub bundles: &'a [Bundle],
+    /// The placement group, if the bundles are of use only together.
+    pub gang: Option<&'a Gang>,
+}
+
+impl<'a> Want<'a> {
+    /// Every request of the three lists.
+    pub fn all(tasks: &'a [Task], gangs: &'a [Gang], floors: &'a [Floor]) -> impl Iterator<Item = Self> {
+        let of = |cause| move |(index, (bundles, gang))| Self { cause, index, bundles, gang };
+        let tasks = tasks.iter().map(|task| (core::slice::from_ref(task), None));
+        let gangs = gangs.iter().map(|gang| (&gang.bundles[..], Some(gang)));
+        let floors = floors.iter().map(|floor| (&floor.tasks[..], None));
+        (tasks.enumerate().map(of(LaunchCause::Demand)))
+            .chain(gangs.enumerate().map(of(LaunchCause::Gang)))
+            .chain(floors.enumerate().map(of(LaunchCause::Floor)))
+    }
+
+    /// Its bundles, and then their alternatives in order of preference.
+    pub fn versions(self) -> impl Iterator<Item = &'a [Bundle]> {
+        let fallbacks = self.gang.into_iter().flat_map(|gang| &gang.fallbacks);
+        core::iter::once(self.bundles).chain(fallbacks.map(Vec::as_slice))
+    }
+
+    /// The strategy of a placement group.
+    pub fn strategy(self) -> Option<Strategy> {
+        self.gang.map(|gang| gang.strategy)
+    }
+}
+
+impl Demand {
+    /// The bundles that wait to be started, with those of the placement groups for which `counts` holds.
+    pub fn pending(&self, counts: impl Fn(&Gang) -> bool) -> Vec<&Bundle> {
+        let wants = Want::all(&self.tasks, &self.gangs, &[]).filter(|want| want.gang.is_none_or(&counts));
+        wants.flat_map(Want::versions).flatten().collect()
+    }
 }
 
 impl Gang {

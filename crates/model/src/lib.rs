@@ -30,7 +30,7 @@ pub mod whereabouts;
 
 pub use cause::{EndCause, LaunchCause};
 pub use cloud::{CloudInstance, CloudPhase, EndNotice, TAG_PREFIX};
-pub use demand::{Bundle, Demand, Floor, Gang, Shape, Strategy, Task};
+pub use demand::{Bundle, Demand, Floor, Gang, Shape, Strategy, Task, Want};
 pub use fingerprint::fingerprint;
 pub use id::{CloudId, GangId, InstanceId, LaunchToken, NodeId, PoolId, ProviderId, WorkloadId};
 pub use label::{Labels, Operator, Selector, Term};

@@ -13,4 +13,5 @@ pub mod polars;
 pub mod quote;
 pub mod ray;
 pub mod ray_exact;
+mod search;
 pub mod supply;

@@ -157,6 +157,20 @@ impl Supply {
         self.allowances.iter().fold(counted, |left, allowance| left.min(allowance.room(pool)))
     }
 
+    /// An upper bound on what further machines can add up to, if one of each pool adds so much.
+    pub(crate) fn most(&self, gains: &(impl Iterator<Item = (usize, i128)> + Clone)) -> i128 {
+        let open = || gains.clone().filter(|&(pool, gain)| gain > 0 && self.left(pool) > 0);
+        let all = |(pool, gain): (usize, i128)| gain.saturating_mul(self.left(pool).into());
+        let by_pools = open().map(all).fold(0, i128::saturating_add);
+        let by_total = open().map(|(_, gain)| gain.saturating_mul(self.total.left().into())).max();
+        let by_limit = |one: &Allowance| {
+            let at_its_rate =
+                |(pool, gain): (usize, i128)| gain.checked_mul(one.left)?.checked_div(one.each(pool));
+            open().map(|gain| at_its_rate(gain).unwrap_or(i128::MAX)).max()
+        };
+        self.allowances.iter().filter_map(by_limit).chain(by_total).fold(by_pools, i128::min)
+    }
+
     /// The same by the pool's own maximum only.
     pub(crate) fn left_in_pool(&self, pool: usize) -> u64 {
         self.pools[pool].own.left()

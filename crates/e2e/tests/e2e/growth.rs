@@ -117,8 +117,8 @@ gate()",
     }
 }
 
-/// Ray reports 1.6 free GPUs of 4 here, although none of them has room for the fifth actor. Whether the actor then
-/// moves to the new node is up to Ray's scheduler, which makes the same mistake.
+/// Ray reports 1.6 free GPUs of 4 here, although none of them has room for the group or for the fifth actor. Whether the
+/// actor then moves to the new node is up to Ray's scheduler, which makes the same mistake.
 #[test]
 fn a_fraction_of_a_gpu_that_fits_on_no_gpu_gets_a_node() {
     let _alone = alone();
@@ -126,19 +126,26 @@ fn a_fraction_of_a_gpu_that_fits_on_no_gpu_gets_a_node() {
     let yaml =
         pools(&cluster, "max_workers: 4", &["gpu: {resources: {GPU: 4}, max_workers: 4, node_config: {}}"]);
     let world = World::start(&cluster, &yaml);
-    let mut driver = cluster.start_driver(
+    let gate = Gate::new(&cluster, "fractions");
+    let mut driver = cluster.start_driver(&gate.script(
         "
-import ray, time
-ray.init(logging_level='ERROR')
 @ray.remote(num_cpus=0, num_gpus=0.6)
 class Actor:
     def node(self): return ray.get_runtime_context().get_node_id()
 actors = [Actor.remote() for _ in range(4)]
 print('four on', len(set(ray.get([actor.node.remote() for actor in actors]))))
+group = placement_group([{'GPU': 0.5}])
+group.wait(3600)
+print('group placed')
+ray.util.remove_placement_group(group)
+gate()
 actors.append(Actor.remote())
 time.sleep(3600)",
-    );
+    ));
     driver.wait_until_said("four on 1");
+    driver.wait_until_said("group placed");
+    world.settle("gpu 1 running");
+    gate.open();
     world.settle("gpu 2 running");
     driver.kill();
 }

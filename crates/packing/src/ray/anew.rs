@@ -32,10 +32,10 @@ pub(super) fn take_off(
         let mut free = machines.iter().copied();
         // The machines of a minimum are filled before others of their pool are launched, so they are needed as much.
         let of_pool = plan.launches.iter().filter(|((of, _), count)| *of == pool && **count > 0);
-        let need_of_minimum = of_pool.map(|(&(_, cause), _)| need(cause)).max().unwrap_or(Need::Nobody);
+        let need_of_minimum = of_pool.map(|(&(_, cause), _)| Need::of(cause)).max().unwrap_or(Need::Nobody);
         for cause in [LaunchCause::Min, LaunchCause::Floor, LaunchCause::Gang, LaunchCause::Demand] {
             let Some(count) = plan.launches.get_mut(&(pool, cause)) else { continue };
-            let need = if cause == LaunchCause::Min { need_of_minimum } else { need(cause) };
+            let need = if cause == LaunchCause::Min { need_of_minimum } else { Need::of(cause) };
             while *count > 0
                 && let Some(machine) = free.next()
             {
@@ -53,12 +53,4 @@ pub(super) fn take_off(
     plan.standing = Rc::clone(standing);
     plan.add_up(world);
     Some(plan)
-}
-
-const fn need(cause: LaunchCause) -> Need {
-    match cause {
-        LaunchCause::Min => Need::Nobody,
-        LaunchCause::Floor => Need::Floor,
-        _ => Need::Demand,
-    }
 }

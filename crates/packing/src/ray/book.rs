@@ -4,31 +4,25 @@ use super::fit::{Ask, Takes};
 use super::ledger::{Kind, Ledger, Slot};
 use super::mark::Mark;
 use super::pass::{Pick, Placed, spec};
+use super::plan::Need;
 use super::world::World;
 use crate::supply::Supply;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
 
 /// Books `placed`. Machines with something new on them come first, in the order in which they were chosen, then
 /// the untouched, then the new ones: Ray's order, which decides ties of later passes.
-pub(super) fn book(
-    world: &World<'_>,
-    ledger: &mut Ledger,
-    ask: &Ask,
-    placed: &Placed,
-    cause: LaunchCause,
-    mut used: impl FnMut(usize),
-) {
+pub(super) fn book(world: &World<'_>, ledger: &mut Ledger, needed: &mut [Need], ask: &Ask, placed: &Placed) {
     let mut slots = core::mem::take(&mut ledger.slots);
     let mut next: Vec<Slot> = Vec::with_capacity(slots.len() + placed.picks.len() + placed.fresh.len());
     for pick in &placed.picks {
         let taken = split(&mut slots[pick.slot], pick.count);
-        taken.machines().iter().for_each(|&machine| used(machine));
+        let need = ask.causes(&pick.takes).map(Need::of).fold(Need::Nobody, Need::max);
+        taken.machines().iter().for_each(|&machine| needed[machine] = needed[machine].max(need));
         next.push(with(world, taken, ask, &pick.takes));
     }
     next.extend(slots.into_iter().filter(|slot| slot.count > 0));
     for pick in &placed.fresh {
-        let slot = Slot::fresh(world, pick.slot, pick.count, cause);
+        let slot = Slot::fresh(world, pick.slot, pick.count, pick.cause(ask));
         ledger.supply.take(pick.slot, pick.count);
         next.push(with(world, slot, ask, &pick.takes));
     }

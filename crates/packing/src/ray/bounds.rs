@@ -6,6 +6,7 @@ use super::world::World;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use crate::supply::{PoolLimit, Supply};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{EndCause, NodeKind};
 
@@ -18,6 +19,8 @@ pub(super) struct Standing {
     pub(super) removals: Vec<Removal>,
     /// `(pool, count)` to launch for the minimums.
     pub(super) minimum: Vec<(usize, u64)>,
+    /// By pool: what its minimum lacks even then.
+    pub(super) lacks: BTreeMap<usize, u64>,
     /// A minimum could not be met for the bound over all pools.
     pub(super) short: bool,
     /// What may be launched beside the minimums.
@@ -34,6 +37,7 @@ pub(super) fn standing(world: &World<'_>) -> Standing {
         stays: alloc::vec![true; machines.len()],
         removals: Vec::new(),
         minimum: Vec::new(),
+        lacks: BTreeMap::new(),
         short: false,
         supply: supply.within(&problem.allowances),
     };
@@ -144,7 +148,7 @@ impl Standing {
             out.supply.give_back(world.pool_of[n], 1);
         }
         out.launch_minimum(world);
-        out
+        Self { lacks: self.lacks.clone(), ..out }
     }
 
     fn launch_minimum(&mut self, world: &World<'_>) {
@@ -153,6 +157,7 @@ impl Standing {
             self.short |= self.supply.left_in_total() < lacks.min(self.supply.left_in_pool(pool));
             let count = self.supply.take_up_to(pool, lacks);
             self.minimum.extend((count > 0).then_some((pool, count)));
+            self.lacks.extend((count < lacks).then_some((pool, lacks - count)));
         }
     }
 }

@@ -9,10 +9,11 @@
 use super::MOST_NEW;
 use super::anew;
 use super::bounds::{Standing, standing};
-use super::ledger::slots;
+use super::ledger::{View, slots};
 use super::plan::Plan;
 use super::rays;
 use super::run::{Way, run};
+use super::search;
 use super::world::World;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
@@ -28,9 +29,9 @@ pub(super) enum Candidates {
 
 pub(super) fn best(world: &World<'_>, candidates: Candidates) -> Plan {
     let standing = Rc::new(standing(world));
-    let free = slots(world, &standing.stays, false);
+    let free = slots(world, &standing.stays, View::Free);
     let scored = run(world, Way::Scored, &standing, &free);
-    if scored.unplaced() == 0 && !launches_for_demand(&scored) {
+    if scored.left.is_empty() && !launches_for_demand(&scored) {
         return scored;
     }
     let asks_ray = can_ask_ray(world, &scored);
@@ -46,7 +47,7 @@ pub(super) fn best(world: &World<'_>, candidates: Candidates) -> Plan {
     }
     if !nothing_coming {
         let standing_anew = Rc::new(standing.without(world, &coming));
-        let free = slots(world, &standing_anew.stays, false);
+        let free = slots(world, &standing_anew.stays, View::Free);
         let ways = [Way::Scored]
             .into_iter()
             .chain(Way::others(world))
@@ -56,7 +57,7 @@ pub(super) fn best(world: &World<'_>, candidates: Candidates) -> Plan {
     }
     plans.retain(|plan| plan.places_all_of(&ray) && !is_more_than(world, plan, &ray));
     // `min_by_key` takes the first of equals.
-    plans.into_iter().min_by_key(|plan| quality(world, plan)).unwrap_or(ray)
+    search::improve(world, plans.into_iter().min_by_key(|plan| quality(world, plan)).unwrap_or(ray))
 }
 
 /// Ray's plan is made machine by machine, and its counts may overflow: absurd problems are decided without it. So
@@ -65,8 +66,8 @@ fn can_ask_ray(world: &World<'_>, scored: &Plan) -> bool {
     if world.has_shortage() {
         return false;
     }
-    let wanted = world.wanted();
-    let requests = wanted.iter().chain(world.floors.iter().flatten()).map(|(_, count)| *count);
+    let requests =
+        world.items(LaunchCause::Demand).chain(world.items(LaunchCause::Floor)).map(|item| item.left);
     let launches = scored.launches.values().copied();
     requests.fold(0, u64::saturating_add) < u64::MAX && launches.fold(0, u64::saturating_add) <= MOST_NEW
 }
@@ -80,6 +81,7 @@ fn quality(world: &World<'_>, plan: &Plan) -> impl Ord + use<> {
     let spared = if world.has_prices { 0 } else { idle_accelerators };
     (
         plan.unplaced(),
+        plan.unproven.len(),
         launches,
         plan.deferred(),
         passed_over,

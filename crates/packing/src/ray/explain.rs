@@ -2,48 +2,44 @@
 
 use super::plan::Plan;
 use super::problem::{Decision, PoolOption, Unplaced};
+use super::want::WantId;
 use super::world::World;
 use crate::decision::Unfit;
 use crate::supply::Supply;
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use ostler_model::{PoolId, Quantity};
+use ostler_model::{LaunchCause, PoolId, Quantity};
 
 /// Reports everything that is left.
 pub(super) fn unplaced(world: &World<'_>, plan: &Plan, decision: &mut Decision) {
-    for (index, &count) in plan.tasks_left.iter().enumerate().filter(|(_, count)| **count > 0) {
-        let why = pools(world, plan, world.tasks[index]);
-        decision.unplaced_tasks.push(Unplaced { index, count, why });
-    }
-    for (index, _) in plan.gangs_left.iter().enumerate().filter(|(_, left)| **left) {
-        decision.unplaced_gangs.push(Unplaced { index, count: 1, why: gang(world, plan, index) });
-    }
-    for (index, missing) in plan.floors_left.iter().enumerate() {
-        let Some((request, _)) = missing else { continue };
-        decision.unmet_floors.push(Unplaced { index, count: 1, why: pools(world, plan, *request) });
+    let unproven = plan.unproven.iter().map(|&gang| ((LaunchCause::Gang, gang), 1));
+    for (id @ (cause, index), missing) in plan.missing().chain(unproven) {
+        let (list, count) = match cause {
+            LaunchCause::Min => continue,
+            LaunchCause::Floor => (&mut decision.unmet_floors, 1),
+            LaunchCause::Gang => (&mut decision.unplaced_gangs, 1),
+            _ => (&mut decision.unplaced_tasks, missing),
+        };
+        list.push(Unplaced { index, count, why: why(world, plan, id) });
     }
 }
 
-fn pools(world: &World<'_>, plan: &Plan, request: usize) -> Vec<(PoolId, Unfit)> {
-    let all = world.problem.configured().iter().enumerate();
-    all.map(|(pool, option)| (option.pool.id.clone(), unfit(world, &plan.ledger.supply, pool, request)))
-        .collect()
-}
-
-/// The first part of the gang that a pool cannot take. If it can take each, the gang would need more of its machines
-/// than some limit allows.
-fn gang(world: &World<'_>, plan: &Plan, gang: usize) -> Vec<(PoolId, Unfit)> {
-    let parts: Vec<usize> =
-        world.gangs[gang].first().into_iter().flat_map(|set| &set.parts).map(|p| p.0).collect();
-    let mut supply = plan.ledger.supply.clone();
+/// The first part of the want that a pool cannot take. If it can take each part of a gang, the gang would need more of
+/// its machines than some limit allows.
+fn why(world: &World<'_>, plan: &Plan, id: WantId) -> Vec<(PoolId, Unfit)> {
+    let parts = plan.left.get(&id).unwrap_or(&world.wants[&id][0]).iter().filter(|item| item.left > 0);
+    let (is_gang, mut supply) = (id.0 == LaunchCause::Gang, plan.ledger.supply.clone());
+    plan.withheld.iter().for_each(|(&pool, &count)| supply.give_back(pool, count));
     let of_pool = |(pool, option): (usize, &PoolOption)| {
-        let mut reasons = parts.iter().map(|&part| unfit(world, &supply, pool, part));
+        let mut reasons = parts.clone().map(|part| unfit(world, &supply, pool, part.request));
         let why = match reasons.find(|why| *why != Unfit::Strategy) {
-            None | Some(Unfit::PoolAtMax { .. }) if world.problem.shortages.contains_key(&pool) => {
+            None | Some(Unfit::PoolAtMax { .. })
+                if is_gang && world.problem.shortages.contains_key(&pool) =>
+            {
                 Some(Unfit::BackingOff)
             }
-            None if !world.has_shortage() => {
-                supply.take_up_to(pool, world.problem.gangs[gang].size().saturating_sub(1));
+            None if is_gang && plan.waits(id) => {
+                supply.take_up_to(pool, world.problem.gangs[id.1].size().saturating_sub(1));
                 supply.blocker(pool).map(|why| as_configured(option, why))
             }
             why => why,
@@ -68,7 +64,7 @@ fn unfit(world: &World<'_>, supply: &Supply, pool: usize, request: usize) -> Unf
     let (spec, wanted) = (&world.fresh[pool], &world.requests.all[request]);
     if let Some(&(r, amount)) = wanted.need.iter().find(|(r, amount)| spec.total[*r] < *amount) {
         return Unfit::TooLarge {
-            resource: world.names.name(r).to_string(),
+            resource: world.names.all().nth(r).unwrap_or_default().to_string(),
             asked: Quantity::ten_thousandths(amount),
             has: Quantity::ten_thousandths(spec.total[r]),
         };

@@ -6,7 +6,7 @@ use super::world::World;
 use crate::fleet::Stage;
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use ostler_model::{Quantity, Resources, Shape};
+use ostler_model::{Bundle, Quantity, Resources};
 
 pub(super) fn faults(world: &World<'_>, standing: &Standing) -> Vec<Fault> {
     let mut out = Vec::new();
@@ -54,26 +54,14 @@ fn below_zero(resources: &Resources) -> bool {
 }
 
 fn of_demand(world: &World<'_>, out: &mut Vec<Fault>) {
-    let problem = world.problem;
-    let mut look = |record: &dyn Fn() -> alloc::string::String, shape: &Shape, count: u64| {
-        if below_zero(&shape.resources) {
-            out.push(Fault { record: record(), kind: FaultKind::NegativeAmount });
+    for want in world.problem.wants() {
+        for Bundle { shape, count } in want.bundles {
+            let record = || want.gang.map_or_else(|| shape.to_string(), |gang| gang.id.to_string());
+            let negative = below_zero(&shape.resources).then_some(FaultKind::NegativeAmount);
+            let kinds = negative.into_iter().chain((*count == 0).then_some(FaultKind::Empty));
+            out.extend(kinds.map(|kind| Fault { record: record(), kind }));
         }
-        if count == 0 {
-            out.push(Fault { record: record(), kind: FaultKind::Empty });
-        }
-    };
-    for task in &problem.tasks {
-        look(&|| task.shape.to_string(), &task.shape, task.count);
+        let empty = want.gang.filter(|gang| gang.bundles.is_empty());
+        out.extend(empty.map(|gang| Fault { record: gang.id.to_string(), kind: FaultKind::Empty }));
     }
-    for task in problem.floors.iter().flat_map(|floor| &floor.tasks) {
-        look(&|| task.shape.to_string(), &task.shape, task.count);
-    }
-    for gang in &problem.gangs {
-        for bundle in &gang.bundles {
-            look(&|| gang.id.to_string(), &bundle.shape, bundle.count);
-        }
-    }
-    let empty = problem.gangs.iter().filter(|gang| gang.bundles.is_empty());
-    out.extend(empty.map(|gang| Fault { record: gang.id.to_string(), kind: FaultKind::Empty }));
 }

@@ -5,13 +5,13 @@
 
 use super::book::book;
 use super::bounds::limit;
-use super::fit::Ask;
-use super::order;
+use super::fit::{Ask, Item};
+use super::ledger::{FillOrder, View, slots};
 use super::pass::{Pick, Placed};
-use super::plan::Need;
+use super::plan::Plan;
 use super::problem::Shortage;
-use super::run::Run;
-use super::world::BundleSet;
+use super::run::{Run, Way};
+use super::world::World;
 use crate::fleet::Stage;
 use crate::supply::Supply;
 use alloc::vec::Vec;
@@ -23,7 +23,7 @@ pub(super) fn place_all(run: &mut Run<'_, '_>, of: impl Fn(Strategy) -> bool) {
     let mut queue: Vec<usize> = (0..gangs.len()).filter(|&n| of(gangs[n].strategy)).collect();
     queue.sort_by(|&a, &b| rank(&gangs[b]).cmp(&rank(&gangs[a])).then_with(|| gangs[a].id.cmp(&gangs[b].id)));
     for n in queue {
-        run.plan.gangs_left[n] = !place_one(run, n);
+        place_one(run, n);
     }
 }
 
@@ -33,73 +33,78 @@ fn rank(gang: &Gang) -> (u64, u64) {
     (if strict { gang.size() } else { 0 }, gang.size())
 }
 
-/// Returns whether all machines of the gang exist or are launched.
-fn place_one(run: &mut Run<'_, '_>, gang: usize) -> bool {
-    let world = run.world;
-    let (shortages, mut supply) = (&world.problem.shortages, run.plan.ledger.supply.clone());
-    for (&pool, shortage) in shortages {
+fn place_one(run: &mut Run<'_, '_>, gang: usize) {
+    let (world, id, mut supply) = (run.world, (LaunchCause::Gang, gang), supply(run));
+    if let Some((ask, placed)) = attempt(run, gang, Some(&supply)) {
+        return commit(run, &ask, placed, &[gang]);
+    }
+    run.plan.left.insert(id, world.wants[&id][0].clone());
+    let held = || world.problem.shortages.iter().filter(|(_, one)| **one == Shortage::Hold);
+    held().for_each(|(&pool, _)| supply.uncap(pool, limit(world, pool)));
+    if let Some((ask, placed)) = held().next().and_then(|_| attempt(run, gang, Some(&supply))) {
+        // Tasks may use the nodes meanwhile, so only a copy of the ledger is booked.
+        book(world, &mut run.plan.ledger.clone(), &mut run.plan.needed, &ask, &placed);
+    }
+}
+
+/// What gangs may count on.
+pub(super) fn supply(run: &Run<'_, '_>) -> Supply {
+    let mut supply = run.plan.ledger.supply.clone();
+    for (&pool, shortage) in run.world.problem.shortages.iter().filter(|_| run.world.has_shortage()) {
         let Shortage::Only(most) = *shortage else { continue };
-        let has = limit(world, pool).saturating_sub(supply.left_in_pool(pool));
+        let has = limit(run.world, pool).saturating_sub(supply.left_in_pool(pool));
         supply.cap(pool, most.saturating_sub(has));
     }
-    if let Some((ask, mut placed)) = attempt(run, gang, &supply).or_else(|| of_one_pool(run, gang, &supply)) {
-        let machines = placed.fresh.len();
-        if is_unproven(run, &placed) {
-            placed.fresh.retain(|pick| shortages.get(&pick.slot) == Some(&Shortage::Probe));
-        }
-        run.commit(&ask, &placed, LaunchCause::Gang, Need::Demand);
-        return placed.fresh.len() == machines;
-    }
-    let held = || shortages.iter().filter(|(_, one)| **one == Shortage::Hold).map(|(&pool, _)| pool);
-    held().for_each(|pool| supply.uncap(pool, limit(world, pool)));
-    if let Some((ask, placed)) = held().next().and_then(|_| attempt(run, gang, &supply)) {
-        // Tasks may use the nodes meanwhile, so only a copy of the ledger is booked.
-        let needed = &mut run.plan.needed;
-        let keep = |machine: usize| needed[machine] = Need::Demand;
-        book(world, &mut run.plan.ledger.clone(), &ask, &placed, LaunchCause::Gang, keep);
-    }
-    false
+    supply
 }
 
-/// The best machines for the first bundles can use up a limit that smaller ones would have stayed within.
-fn of_one_pool(run: &Run<'_, '_>, gang: usize, supply: &Supply) -> Option<(Ask, Placed)> {
-    let pools = || 0..run.world.problem.pools.len();
-    pools().filter(|&pool| !run.world.problem.allowances.is_empty() && supply.left(pool) > 0).find_map(
-        |only| {
-            let mut supply = supply.clone();
-            for pool in pools().filter(|&pool| pool != only) {
-                supply.cap(pool, 0);
-            }
-            attempt(run, gang, &supply)
-        },
-    )
-}
-
-/// Does the placement count on a machine that the provider refused last time, and has not given since?
-fn is_unproven(run: &Run<'_, '_>, placed: &Placed) -> bool {
-    let world = run.world;
-    let probes = |pool: usize| world.problem.shortages.get(&pool) == Some(&Shortage::Probe);
-    let is_probe = |&n: &usize| {
-        world.problem.machines[n].stage <= Stage::Requested && world.pool_of[n].is_some_and(probes)
+/// Books the placement of these gangs. If it counts on a machine that a provider has refused and not given since,
+/// their other new machines wait for that one.
+pub(super) fn commit(run: &mut Run<'_, '_>, ask: &Ask, mut placed: Placed, gangs: &[usize]) {
+    let (world, plan) = (run.world, &mut run.plan);
+    let shortage = |pool: usize| world.problem.shortages.get(&pool);
+    let is_in_doubt = |&n: &usize| {
+        world.problem.machines[n].stage <= Stage::Requested && world.pool_of[n].and_then(shortage).is_some()
     };
-    let on_probe = |pick: &Pick| run.plan.ledger.slots[pick.slot].machines().iter().any(is_probe);
-    world.has_shortage()
-        && (placed.fresh.iter().any(|pick| probes(pick.slot)) || placed.picks.iter().any(on_probe))
+    // A plan that is made as if nothing were on its way launches the machines in doubt again.
+    let is_asked = |pool| world.canonical.iter().any(|n| world.pool_of[*n] == Some(pool) && is_in_doubt(n));
+    let is_probe =
+        |pick: &Pick| shortage(pick.slot).is_some_and(|one| *one == Shortage::Probe || is_asked(pick.slot));
+    let on_doubtful = |pick: &Pick| plan.ledger.slots[pick.slot].machines().iter().any(is_in_doubt);
+    if world.has_shortage() && (placed.fresh.iter().any(is_probe) || placed.picks.iter().any(on_doubtful)) {
+        let waits = |pick: &mut Pick| pick.cause(ask) == LaunchCause::Gang && !is_probe(pick);
+        let withheld: Vec<Pick> = placed.fresh.extract_if(.., waits).collect();
+        plan.unproven.extend(gangs.iter().filter(|_| !withheld.is_empty()));
+        for Pick { slot: pool, count, .. } in withheld {
+            *plan.launches.entry((pool, LaunchCause::Gang)).or_default() += count;
+            *plan.withheld.entry(pool).or_default() += count;
+            plan.ledger.supply.take(pool, count);
+        }
+    }
+    run.commit(ask, &placed);
+}
+
+/// The gangs that fit on the nodes that are up, each on its own.
+pub(super) fn startable(world: &World<'_>, plan: &Plan) -> Vec<usize> {
+    if world.problem.gangs.is_empty() {
+        return Vec::new();
+    }
+    let mut run =
+        Run::new(world, Way::Scored, &plan.standing, &slots(world, &plan.standing.stays, View::Free));
+    run.plan.ledger.slots.retain(|slot| slot.order != FillOrder::Coming);
+    (0..world.problem.gangs.len()).filter(|&gang| attempt(&run, gang, None).is_some()).collect()
 }
 
 /// The first version of the gang of which everything finds a place.
-fn attempt(run: &Run<'_, '_>, gang: usize, supply: &Supply) -> Option<(Ask, Placed)> {
-    let all = |parts: &[(usize, u64)], apart: Option<usize>, supply: Option<&Supply>| {
-        let mut ask = Ask::of(run.world, order::sorted(run.world, parts.iter().copied()), apart);
+fn attempt(run: &Run<'_, '_>, gang: usize, supply: Option<&Supply>) -> Option<(Ask, Placed)> {
+    let all = |items: Vec<Item>, supply: Option<&Supply>| {
+        let mut ask = Ask::of(run.world, items);
         let placed = run.attempt(&mut ask, supply);
         ask.is_done().then_some((ask, placed))
     };
-    run.world.gangs[gang].iter().find_map(|BundleSet { parts, whole }| {
-        let on_one = whole.and_then(|whole| all(&[(whole, 1)], None, Some(supply)));
-        on_one.or_else(|| match run.world.problem.gangs[gang].strategy {
-            Strategy::StrictSpread => all(parts, Some(gang), Some(supply)),
-            Strategy::Spread => all(parts, Some(gang), None).or_else(|| all(parts, None, Some(supply))),
-            _ => all(parts, None, Some(supply)),
-        })
+    let prefers_apart = run.world.problem.gangs[gang].strategy == Strategy::Spread;
+    run.world.wants[&(LaunchCause::Gang, gang)].iter().find_map(|items| {
+        let apart = || all(items.iter().map(|item| Item { apart: Some(gang), ..*item }).collect(), None);
+        prefers_apart.then(apart).flatten().or_else(|| all(items.clone(), supply))
     })
 }

@@ -1,6 +1,5 @@
 //! What is free where: machines that are alike, with a count. Placing is tried on it and booked when it holds.
 
-use super::bounds::Standing;
 use super::fit::fits;
 use super::idle::is_unused;
 use super::mark::Mark;
@@ -62,10 +61,15 @@ pub(super) struct Ledger {
     pub(super) supply: Supply,
 }
 
-impl Ledger {
-    pub(super) fn of(standing: &Standing, slots: Vec<Slot>) -> Self {
-        Self { slots, supply: standing.supply.clone() }
-    }
+/// How machines are seen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum View {
+    /// With what is free on them.
+    Free,
+    /// As if nothing ran on them, as floors see them.
+    Whole,
+    /// With what is free on them, but full ones count too, since they can hold a floor.
+    Both,
 }
 
 impl Slot {
@@ -88,14 +92,14 @@ impl Slot {
     }
 }
 
-/// Groups the machines that stay. `whole`: as if nothing ran on them, as floors see them. Machines on which no
-/// request fits are left out: nothing can happen to them.
-pub(super) fn slots(world: &World<'_>, stays: &[bool], whole: bool) -> Vec<Slot> {
+/// Groups the machines that stay. Those on which no request fits are left out: nothing can happen to them.
+pub(super) fn slots(world: &World<'_>, stays: &[bool], view: View) -> Vec<Slot> {
+    let whole = view == View::Whole;
     let mut groups: BTreeMap<(usize, FillOrder, &[i128]), Vec<usize>> = BTreeMap::new();
     for &machine in &world.canonical {
         let (true, Some((spec, free))) = (stays[machine], &world.hosts[machine]) else { continue };
         let free = if whole { &world.specs[*spec].total } else { free };
-        if !world.requests.all.iter().any(|request| fits(request, free)) {
+        if view != View::Both && !world.requests.all.iter().any(|request| fits(request, free)) {
             continue;
         }
         let order = fill_order(world, machine, whole);

@@ -3,7 +3,8 @@
 //! The steps, each of which sees what the earlier ones placed: outdated machines go, pools are brought between their
 //! minimum and maximum, then come `request_resources` (on whole machines), placement groups and tasks (on what is free,
 //! then on new machines), and idle machines go last. Placing is greedy, so several plans are made, Ray's own among
-//! them, and the best is taken ([`choose`]). `docs/internals/ray-differences.md` says where and why this differs from Ray 2.60.0.
+//! them, and the best is taken ([`choose`]). For what still waits there is a [`search`], and idle machines make [`room`].
+//! `docs/internals/ray-differences.md` says where and why this differs from Ray 2.60.0.
 //!
 //! Equal machines and equal requests are one entry with a count, and no float decides.
 #![deny(clippy::float_arithmetic)]
@@ -30,11 +31,14 @@ mod purchase;
 mod race;
 mod rays;
 mod request;
+mod room;
 mod run;
 mod score;
+mod search;
 #[cfg(test)]
 mod tests;
 mod victims;
+mod want;
 mod world;
 mod yielding;
 
@@ -92,8 +96,10 @@ fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
     let mut world = world::World::of(problem);
     let (plan, idle) = settle(&mut world, candidates);
     let mut decision = Decision::default();
-    for (&(pool, cause), &count) in plan.launches.iter().filter(|(_, count)| **count > 0) {
-        decision.launches.push(Launch { pool, count, cause });
+    for (&(pool, cause), &count) in &plan.launches {
+        let withheld = plan.withheld.get(&pool).filter(|_| cause == LaunchCause::Gang);
+        let count = count.saturating_sub(withheld.copied().unwrap_or(0));
+        decision.launches.extend((count > 0).then_some(Launch { pool, count, cause }));
     }
     if world.has_prices && decision.launches.iter().any(|launch| purchase::is_for_work(launch.cause)) {
         decision.quote = Some(plan.purchase.quote(&world));
@@ -102,6 +108,7 @@ fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
     decision.removals.append(&mut world.released);
     decision.faults = faults::faults(&world, &plan.standing);
     explain::unplaced(&world, &plan, &mut decision);
+    decision.startable_gangs = gang::startable(&world, &plan);
     decision.kept = idle.kept;
     decision.pending_unneeded = idle.pending_unneeded;
     decision
@@ -112,10 +119,14 @@ fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
 fn settle(world: &mut world::World<'_>, candidates: Candidates) -> (plan::Plan, idle::Idle) {
     loop {
         let plan = choose::best(world, candidates);
-        let plan = yielding::to_cheaper(world, candidates, plan);
+        let mut plan = yielding::to_cheaper(world, candidates, plan);
         let mut idle = idle::idle(world, &plan);
-        if idle.removals.is_empty() {
-            idle.removals = yielding::to_waiting(world, candidates, &plan);
+        if idle.removals.is_empty()
+            && let Some(mut removals) = room::make(world, candidates, &mut plan)
+        {
+            idle = idle::idle(world, &plan);
+            idle.removals.retain(|_| removals.is_empty());
+            idle.removals.append(&mut removals);
         }
         if idle.removals.is_empty() {
             return (plan, idle);

@@ -5,7 +5,7 @@ use super::request::bit;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::demand::{ACCELERATORS, is_custom};
-use ostler_model::{Resources, Shape};
+use ostler_model::{Resources, Shape, Want};
 
 /// Every machine has one of whatever carries this prefix (Ray: `IMPLICIT_RESOURCE_PREFIX`).
 const IMPLICIT: &str = "node:__internal_implicit_resource_";
@@ -49,9 +49,9 @@ impl<'a> Names<'a> {
     pub(super) const fn accelerators(&self) -> u128 {
         self.accelerators
     }
-    /// The name behind a number.
-    pub(super) fn name(&self, number: usize) -> &'a str {
-        self.index.iter().find(|(_, n)| **n == number).map_or("", |(name, _)| name)
+    /// In the order of their numbers.
+    pub(super) fn all(&self) -> impl Iterator<Item = &'a str> {
+        self.index.keys().copied()
     }
     pub(super) fn get(&self, name: &str) -> Option<usize> {
         self.index.get(name).copied()
@@ -73,9 +73,5 @@ impl<'a> Names<'a> {
 
 /// Every shape that the problem asks for.
 pub(super) fn shapes(problem: &Problem) -> impl Iterator<Item = &Shape> {
-    let tasks = problem.tasks.iter().map(|task| &task.shape);
-    let sets = problem.gangs.iter().flat_map(|g| core::iter::once(&g.bundles).chain(&g.fallbacks));
-    let bundles = sets.flatten().map(|bundle| &bundle.shape);
-    let floors = problem.floors.iter().flat_map(|floor| &floor.tasks).map(|task| &task.shape);
-    tasks.chain(bundles).chain(floors)
+    problem.wants().flat_map(Want::versions).flatten().map(|bundle| &bundle.shape)
 }

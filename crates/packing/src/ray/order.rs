@@ -7,14 +7,13 @@ use alloc::vec::Vec;
 use core::cmp::{Ordering, Reverse};
 
 /// Equal requests added up and put in order.
-pub(super) fn sorted(world: &World<'_>, wanted: impl Iterator<Item = (usize, u64)>) -> Vec<Item> {
-    let mut items: Vec<Item> = Vec::new();
-    let mut at: BTreeMap<usize, usize> = BTreeMap::new();
-    for (request, count) in wanted.filter(|(_, count)| *count > 0) {
-        let position = *at.entry(request).or_insert(items.len());
+pub(super) fn sorted(world: &World<'_>, wanted: impl IntoIterator<Item = Item>) -> Vec<Item> {
+    let (mut items, mut at): (Vec<Item>, BTreeMap<_, usize>) = Default::default();
+    for new in wanted.into_iter().filter(|item| item.left > 0) {
+        let position = *at.entry((new.request, new.cause, new.apart)).or_insert(items.len());
         match items.get_mut(position) {
-            Some(item) => item.left = item.left.saturating_add(count),
-            None => items.push(Item { request, left: count }),
+            Some(item) => item.left = item.left.saturating_add(new.left),
+            None => items.push(new),
         }
     }
     items.sort_by(|a, b| hardest_first(world, a.request, b.request));

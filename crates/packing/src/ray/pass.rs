@@ -4,8 +4,9 @@ use super::book::cheapen;
 use super::fit::{Ask, Takes};
 use super::ledger::{FillOrder, Kind, Ledger, Slot};
 use super::pack::pack;
-use super::race::Race;
+use super::race::race;
 use super::run::Way;
+use super::search;
 use super::world::{Spec, World};
 use crate::supply::Supply;
 use alloc::vec::Vec;
@@ -16,6 +17,13 @@ pub(super) struct Pick {
     pub(super) slot: usize,
     pub(super) count: u64,
     pub(super) takes: Takes,
+}
+
+impl Pick {
+    /// What new machines are launched for. Those for a floor or a gang are launched all at once.
+    pub(super) fn cause(&self, ask: &Ask) -> LaunchCause {
+        ask.causes(&self.takes).min().unwrap_or(LaunchCause::Demand)
+    }
 }
 
 /// What a pass found; nothing is booked yet.
@@ -41,7 +49,7 @@ pub(super) fn place(
     way: Way,
     ledger: &Ledger,
     ask: &mut Ask,
-    supply: Option<Supply>,
+    supply: Option<&Supply>,
 ) -> Placed {
     let mut placed = Placed::default();
     // Machines at work come first: what waits can start there at once. So what was launched for the rest is found to
@@ -52,14 +60,21 @@ pub(super) fn place(
     for order in orders {
         let of_order = |(n, slot): (usize, &Slot)| (slot.order == order).then_some((n, slot.count));
         let candidates = ledger.slots.iter().enumerate().filter_map(of_order).collect();
-        Race::new(world, &ledger.slots, candidates).run(ask, |_, count| count, &mut placed.picks);
+        placed.picks.extend(race(world, &ledger.slots, candidates, ask, |_, count| count));
     }
-    let Some(mut supply) = supply else { return placed };
+    let Some(whole) = supply.filter(|_| !ask.is_done()) else { return placed };
+    let (rest, mut supply) = (ask.clone(), whole.clone());
     if let Some(mut preferred) = supply.preferred() {
         placed.fresh = launch(world, way, &mut preferred, ask);
         placed.fresh.iter().for_each(|pick| supply.take(pick.slot, pick.count));
     }
     placed.fresh.extend(launch(world, way, &mut supply, ask));
+    if !ask.is_done()
+        && let Some(found) = search::place(world, &[], &rest, whole)
+    {
+        placed.fresh = found.fresh;
+        ask.items.iter_mut().for_each(|item| item.left = 0);
+    }
     placed
 }
 
@@ -67,17 +82,15 @@ pub(super) fn place(
 fn launch(world: &World<'_>, way: Way, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick> {
     let mut fresh = Vec::new();
     while !ask.is_done() {
-        let mut picks = Vec::new();
-        if way == Way::Packed && ask.apart.is_none() {
-            picks = pack(world, supply, ask);
+        let picks = if way == Way::Packed && ask.items.iter().all(|item| item.apart.is_none()) {
+            pack(world, supply, ask)
         } else {
             let pools = 0..world.fresh.len();
             let slots: Vec<Slot> =
                 pools.clone().map(|pool| Slot::fresh(world, pool, 1, LaunchCause::Demand)).collect();
             let candidates = pools.map(|pool| (pool, supply.left(pool))).filter(|(_, left)| *left > 0);
-            let mut race = Race::new(world, &slots, candidates.collect());
-            race.run(ask, |pool, count| supply.take_up_to(pool, count), &mut picks);
-        }
+            race(world, &slots, candidates.collect(), ask, |pool, count| supply.take_up_to(pool, count))
+        };
         if picks.is_empty() {
             break;
         }

@@ -1,8 +1,10 @@
 //! What one way of placing comes to, and what it costs.
 
 use super::bounds::Standing;
-use super::ledger::Ledger;
+use super::fit::Item;
+use super::ledger::{Ledger, Slot};
 use super::purchase::Purchase;
+use super::want::WantId;
 use super::world::World;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
@@ -17,6 +19,16 @@ pub(super) enum Need {
     Demand,
 }
 
+impl Need {
+    pub(super) const fn of(cause: LaunchCause) -> Self {
+        match cause {
+            LaunchCause::Min => Self::Nobody,
+            LaunchCause::Floor => Self::Floor,
+            _ => Self::Demand,
+        }
+    }
+}
+
 /// Where everything goes, and what has to be launched for it.
 #[derive(Clone)]
 pub(super) struct Plan {
@@ -27,12 +39,12 @@ pub(super) struct Plan {
     pub(super) purchase: Purchase,
     /// By machine.
     pub(super) needed: Vec<Need>,
-    /// By task: how many of it found no place.
-    pub(super) tasks_left: Vec<u64>,
-    /// By gang: it found no place.
-    pub(super) gangs_left: Vec<bool>,
-    /// By floor: a request of it that found no place, and how many requests of the floor did not.
-    pub(super) floors_left: Vec<Option<(usize, u64)>>,
+    /// The first version of each want that waits, with the counts that have no place.
+    pub(super) left: BTreeMap<WantId, Vec<Item>>,
+    /// Gangs that wait for a provider to give a machine that it has refused.
+    pub(super) unproven: Vec<usize>,
+    /// Their other machines, by pool. These are among the `launches`, but are not requested yet.
+    pub(super) withheld: BTreeMap<usize, u64>,
     /// Preferred label selectors that were passed over.
     pub(super) passed_over: u64,
     /// New machines with custom resources that nothing on them asks for, though all of it could go elsewhere.
@@ -49,22 +61,21 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Only minimums are launched, and nothing has been placed.
-    pub(super) fn new(world: &World<'_>, standing: &Rc<Standing>, ledger: Ledger) -> Self {
-        let problem = world.problem;
+    pub(super) fn new(world: &World<'_>, standing: &Rc<Standing>, slots: Vec<Slot>) -> Self {
         Self {
             standing: Rc::clone(standing),
             launches: standing.minimum.iter().map(|&(pool, n)| ((pool, LaunchCause::Min), n)).collect(),
-            needed: alloc::vec![Need::Nobody; problem.machines.len()],
-            tasks_left: alloc::vec![0; problem.tasks.len()],
-            gangs_left: alloc::vec![false; problem.gangs.len()],
-            floors_left: alloc::vec![None; problem.floors.len()],
+            needed: alloc::vec![Need::Nobody; world.problem.machines.len()],
+            left: BTreeMap::new(),
+            unproven: Vec::new(),
+            withheld: BTreeMap::new(),
             purchase: Purchase::within(standing),
             passed_over: 0,
             idle_custom: 0,
             idle_accelerators: 0,
             price: 0,
             weight: 0,
-            ledger,
+            ledger: Ledger { slots, supply: standing.supply.clone() },
         }
     }
     /// Counts what lies idle on `count` new machines. `touched`: resources that something on them asks for; `elsewhere`:
@@ -105,22 +116,35 @@ impl Plan {
         let launches = self.launches.iter().filter(|((_, cause), _)| *cause != LaunchCause::Min);
         launches.map(|(&(pool, _), &n)| n - preferred.take_up_to(pool, n)).fold(0, u64::saturating_add)
     }
-    /// Requests, gangs and floors that found no place.
+    pub(super) fn waits(&self, want: WantId) -> bool {
+        self.left.contains_key(&want)
+    }
+    /// How much is missing of each want that waits, and of each minimum. A gang counts as one.
+    pub(super) fn missing(&self) -> impl Iterator<Item = (WantId, u64)> {
+        let count = |(&id, items): (&WantId, &Vec<Item>)| match id.0 {
+            LaunchCause::Gang => (id, 1),
+            _ => (id, items.iter().fold(0, |sum: u64, item| sum.saturating_add(item.left))),
+        };
+        let minimums = self.standing.lacks.iter().map(|(&pool, &count)| ((LaunchCause::Min, pool), count));
+        minimums.chain(self.left.iter().map(count))
+    }
+    /// All of that together.
     pub(super) fn unplaced(&self) -> u64 {
-        let tasks = self.tasks_left.iter().fold(0, |sum: u64, n| sum.saturating_add(*n));
-        let gangs = self.gangs_left.iter().filter(|left| **left).count() as u64;
-        let floors = self.floors_left.iter().flatten().fold(0, |sum: u64, (_, n)| sum.saturating_add(*n));
-        tasks.saturating_add(gangs).saturating_add(floors)
+        self.missing().fold(0, |sum, (_, count)| sum.saturating_add(count))
     }
     /// Does it place everything that `other` places?
     pub(super) fn places_all_of(&self, other: &Self) -> bool {
-        let fewer = |(a, b): (&u64, &u64)| a <= b;
-        self.tasks_left.iter().zip(&other.tasks_left).all(fewer)
-            && self.gangs_left.iter().zip(&other.gangs_left).all(|(a, b)| a <= b)
-            && self.floors_left.iter().zip(&other.floors_left).all(|(a, b)| missing(a) <= missing(b))
+        let allowed: BTreeMap<WantId, u64> = other.missing().collect();
+        self.missing().all(|(want, count)| allowed.get(&want).is_some_and(|allowed| count <= *allowed))
     }
-}
-
-fn missing(floor: &Option<(usize, u64)>) -> u64 {
-    floor.map_or(0, |(_, n)| n)
+    /// The requests that have a place.
+    pub(super) fn served(&self, world: &World<'_>) -> Vec<Item> {
+        let mut served = Vec::new();
+        for (id, versions) in &world.wants {
+            let missing = |n: usize| self.left.get(id).map_or(0, |left| left[n].left);
+            let items = versions[0].iter().enumerate();
+            served.extend(items.map(|(n, item)| Item { left: item.left - missing(n), ..*item }));
+        }
+        served
+    }
 }

@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_model::{
-    Floor, Gang, InstanceId, Labels, Millis, NodeId, NodeKind, Pool, PoolId, Quantity, Resources, Task,
+    Floor, Gang, InstanceId, Labels, Millis, NodeId, NodeKind, Pool, PoolId, Quantity, Resources, Task, Want,
 };
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +28,8 @@ pub struct Problem {
     pub allowances: Vec<Allowance>,
     /// Pools whose provider gave fewer machines than were asked for, by place in `pools`.
     pub shortages: BTreeMap<usize, Shortage>,
+    /// Pools that are asked for one machine at a time, because the last launch was refused.
+    pub probed: BTreeSet<usize>,
     /// Pools that are used only if no other will do, by place in `pools`.
     pub last_resort: BTreeSet<usize>,
     /// Pools that launch machines only for work that asks for their accelerators or custom resources.
@@ -52,6 +54,11 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// All that is asked for.
+    pub fn wants(&self) -> impl Iterator<Item = Want<'_>> {
+        Want::all(&self.tasks, &self.gangs, &self.floors)
+    }
+
     /// The pools without the former ones.
     pub fn configured(&self) -> &[PoolOption] {
         &self.pools[..self.pools.len().saturating_sub(self.former_pools)]
@@ -107,7 +114,7 @@ pub struct Machine {
 pub struct Up {
     /// The workload's id.
     pub node: NodeId,
-    /// Capacity.
+    /// Capacity. It is empty if the node takes no work.
     pub total: Resources,
     /// What of it is free.
     pub available: Resources,
@@ -118,6 +125,13 @@ pub struct Up {
     pub unused: Millis,
     /// The workload says that it is at work.
     pub busy: bool,
+}
+
+impl Machine {
+    /// Is its node up, and of no use?
+    pub fn takes_no_work(&self) -> bool {
+        self.up.as_ref().is_some_and(|up| up.total.0.is_empty())
+    }
 }
 
 /// What to launch, what to remove, and what cannot be placed.
@@ -135,6 +149,8 @@ pub struct Decision {
     pub unplaced_gangs: Vec<Unplaced>,
     /// Floors that cannot be met, by index into `floors`.
     pub unmet_floors: Vec<Unplaced>,
+    /// Gangs that Ray should start at once, because each fits on the nodes that are up.
+    pub startable_gangs: Vec<usize>,
     /// Why each machine stays that does not go.
     pub kept: Vec<(MachineIx, Keep)>,
     /// Pools whose machines on their way nothing needs, for the planner to remember since when.

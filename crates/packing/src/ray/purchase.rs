@@ -47,17 +47,10 @@ impl Purchase {
         }
     }
 
-    pub(super) fn book(
-        &mut self,
-        world: &World<'_>,
-        ledger: &Ledger,
-        ask: &Ask,
-        placed: &Placed,
-        cause: LaunchCause,
-    ) {
-        placed.fresh.iter().for_each(|pick| self.launch(world, cause, pick.slot, pick.count));
+    pub(super) fn book(&mut self, world: &World<'_>, ledger: &Ledger, ask: &Ask, placed: &Placed) {
+        placed.fresh.iter().for_each(|pick| self.launch(world, pick.cause(ask), pick.slot, pick.count));
         let earlier = placed.picks.iter().filter_map(|pick| Some((ledger.slots[pick.slot].cause?, pick)));
-        for (cause, pick) in earlier.chain(placed.fresh.iter().map(|pick| (cause, pick))) {
+        for (cause, pick) in earlier.chain(placed.fresh.iter().map(|pick| (pick.cause(ask), pick))) {
             for &(item, each) in &pick.takes {
                 self.hold(cause, ask.items[item].request, each.saturating_mul(pick.count));
             }

@@ -11,129 +11,102 @@ use super::score::{Filled, Score, score};
 use super::world::World;
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
-use core::cell::RefCell;
 use core::cmp::Reverse;
 
-/// Candidates that compete for requests.
-pub(super) struct Race<'r, 'a> {
+struct Race<'r, 'a> {
     world: &'r World<'a>,
     slots: &'r [Slot],
-    supply: Vec<(usize, u64)>,
+    offers: Vec<Offer>,
+    queue: BinaryHeap<(Score, Reverse<u32>, u32)>,
+    /// By item: the offers that take some of it.
+    takers: Vec<Vec<usize>>,
+    /// By item: the most that one of those takes.
+    most: Vec<u64>,
     /// What is left on the candidate that is being judged.
-    scratch: RefCell<Vec<i128>>,
+    free: Vec<i128>,
 }
 
-/// What a candidate would take.
-#[derive(Default)]
+/// What each of `count` machines of a slot would take.
 struct Offer {
+    slot: usize,
+    count: u64,
     takes: Takes,
     /// Changes with every new judgement; an entry of the queue with another number is void.
     version: u32,
 }
 
-type Queue = BinaryHeap<(Score, Reverse<u32>, u32)>;
+/// Runs until no candidate, a slot and a count, can take anything. `grant` says how many of so many machines of a slot
+/// can be had.
+pub(super) fn race(
+    world: &World<'_>,
+    slots: &[Slot],
+    candidates: Vec<(usize, u64)>,
+    ask: &mut Ask,
+    mut grant: impl FnMut(usize, u64) -> u64,
+) -> Vec<Pick> {
+    let offer = |(slot, count)| Offer { slot, count, takes: Vec::new(), version: 0 };
+    let offers = candidates.into_iter().map(offer).collect();
+    let (takers, most) = (alloc::vec![Vec::new(); ask.items.len()], alloc::vec![0; ask.items.len()]);
+    let mut race = Race { world, slots, offers, queue: BinaryHeap::new(), takers, most, free: Vec::new() };
+    (0..race.offers.len()).for_each(|n| race.judge(n, ask));
+    let mut picks = Vec::new();
+    while let Some(entry @ (_, Reverse(n), version)) = race.queue.pop() {
+        let offer = &mut race.offers[n as usize];
+        if offer.version != version {
+            continue;
+        }
+        let count = grant(offer.slot, steady(&offer.takes, ask, &race.most).min(offer.count));
+        if count == 0 {
+            continue;
+        }
+        let pick = Pick { slot: offer.slot, count, takes: offer.takes.clone() };
+        pick.takes.iter().for_each(|&(item, takes)| ask.items[item].left -= takes * count);
+        if pick.takes.iter().any(|&(item, _)| ask.items[item].left == 0) {
+            ask.refresh(world);
+        }
+        offer.count -= count;
+        if offer.count > 0 {
+            race.queue.push(entry);
+        } else {
+            offer.takes.clear();
+        }
+        pick.takes.iter().for_each(|&(item, _)| race.review(item, ask));
+        picks.push(pick);
+    }
+    picks
+}
 
-impl<'r, 'a> Race<'r, 'a> {
-    pub(super) fn new(world: &'r World<'a>, slots: &'r [Slot], supply: Vec<(usize, u64)>) -> Self {
-        Self { world, slots, supply, scratch: RefCell::default() }
+impl Race<'_, '_> {
+    /// Judges those again that counted on more of an item than is left.
+    fn review(&mut self, item: usize, ask: &Ask) {
+        let left = ask.items[item].left;
+        if left >= self.most[item] {
+            return;
+        }
+        let takes = |n: usize| self.offers[n].takes.iter().find(|(i, _)| *i == item).map_or(0, |(_, n)| *n);
+        let mut takers = core::mem::take(&mut self.takers[item]);
+        takers.sort_unstable();
+        takers.dedup();
+        let (stale, fine): (Vec<_>, Vec<_>) =
+            takers.into_iter().filter(|&n| takes(n) > 0).partition(|&n| takes(n) > left);
+        self.most[item] = fine.iter().map(|&n| takes(n)).max().unwrap_or(0);
+        self.takers[item] = fine;
+        stale.into_iter().for_each(|n| self.judge(n, ask));
     }
 
-    /// Runs until nobody can take anything. `grant` says how many of so many machines of a slot can be had.
-    pub(super) fn run(
-        &mut self,
-        ask: &mut Ask,
-        mut grant: impl FnMut(usize, u64) -> u64,
-        picks: &mut Vec<Pick>,
-    ) {
-        let mut offers: Vec<Offer> = self.supply.iter().map(|_| Offer::default()).collect();
-        let mut queue = Queue::new();
-        // For each item who takes how many of it, at most `most` of them at once.
-        let mut takers: Vec<Vec<usize>> = ask.items.iter().map(|_| Vec::new()).collect();
-        let mut most: Vec<u64> = alloc::vec![0; ask.items.len()];
-        for (n, offer) in offers.iter_mut().enumerate() {
-            self.judge(n, ask, offer, &mut queue, &mut takers, &mut most);
-        }
-        while let Some((best, Reverse(n), version)) = queue.pop() {
-            let n = n as usize;
-            if offers[n].version != version {
-                continue;
-            }
-            let (slot, supply) = self.supply[n];
-            let count = grant(slot, steady(&offers[n].takes, ask, &most).min(supply));
-            if count == 0 {
-                continue;
-            }
-            for &(item, takes) in &offers[n].takes {
-                ask.items[item].left -= takes * count;
-            }
-            if offers[n].takes.iter().any(|&(item, _)| ask.items[item].left == 0) {
-                ask.refresh(self.world);
-            }
-            picks.push(Pick { slot, count, takes: offers[n].takes.clone() });
-            self.supply[n].1 -= count;
-            if self.supply[n].1 > 0 {
-                queue.push((best, Reverse(n as u32), version));
-            } else {
-                offers[n].version = offers[n].version.wrapping_add(1);
-                offers[n].takes.clear();
-            }
-            let taken = picks.last().map(|pick| pick.takes.clone()).unwrap_or_default();
-            self.review(&taken, ask, &mut offers, &mut queue, &mut takers, &mut most);
-        }
-    }
-
-    /// Judges those again that counted on more of a request than is left.
-    fn review(
-        &self,
-        taken: &Takes,
-        ask: &Ask,
-        offers: &mut [Offer],
-        queue: &mut Queue,
-        takers: &mut [Vec<usize>],
-        most: &mut [u64],
-    ) {
-        for &(item, _) in taken {
-            let left = ask.items[item].left;
-            if left >= most[item] {
-                continue;
-            }
-            let takes = |offer: &Offer| offer.takes.iter().find(|(i, _)| *i == item).map_or(0, |(_, n)| *n);
-            let (stale, fine): (Vec<_>, Vec<_>) =
-                core::mem::take(&mut takers[item]).into_iter().partition(|&n| takes(&offers[n]) > left);
-            most[item] = fine.iter().map(|&n| takes(&offers[n])).max().unwrap_or(0);
-            takers[item] = fine.into_iter().filter(|&n| takes(&offers[n]) > 0).collect();
-            takers[item].sort_unstable();
-            takers[item].dedup();
-            for n in stale {
-                if takes(&offers[n]) > left {
-                    self.judge(n, ask, &mut offers[n], queue, takers, most);
-                }
-            }
-        }
-    }
-
-    fn judge(
-        &self,
-        n: usize,
-        ask: &Ask,
-        offer: &mut Offer,
-        queue: &mut Queue,
-        takers: &mut [Vec<usize>],
-        most: &mut [u64],
-    ) {
+    fn judge(&mut self, n: usize, ask: &Ask) {
+        let (offer, free) = (&mut self.offers[n], &mut self.free);
         offer.version = offer.version.wrapping_add(1);
-        let slot = &self.slots[self.supply[n].0];
+        let slot = &self.slots[offer.slot];
         let spec = spec(self.world, slot.kind);
-        let mut scratch = self.scratch.borrow_mut();
-        let free: &mut Vec<i128> = &mut scratch;
         free.clone_from(&slot.free);
         fill(self.world, ask, spec.class, free, &mut offer.takes);
-        if offer.takes.is_empty() || self.supply[n].1 == 0 {
+        if offer.takes.is_empty() || offer.count == 0 {
             return;
         }
         for &(item, takes) in &offer.takes {
-            takers[item].push(n);
-            most[item] = most[item].max(takes);
+            self.takers[item].push(n);
+            self.most[item] = self.most[item].max(takes);
         }
         let mark = Mark::with(self.world, slot, spec, ask, &offer.takes);
         let has_gpu = self.world.names.gpu.is_some_and(|gpu| spec.total[gpu] > 0);
@@ -149,18 +122,13 @@ impl<'r, 'a> Race<'r, 'a> {
             gpu_ok: !self.world.problem.conserve_gpu || !has_gpu || mark.gpu,
             touched: mark.touched,
         };
-        queue.push((score(&filled), Reverse(n as u32), offer.version));
+        self.queue.push((score(&filled), Reverse(n as u32), offer.version));
     }
 }
 
 /// How many machines may take the same before any candidate would have to be judged again.
 fn steady(takes: &Takes, ask: &Ask, most: &[u64]) -> u64 {
     let spare = |&(item, n): &(usize, u64)| ask.items[item].left.saturating_sub(most[item]) / n;
-    takes
-        .iter()
-        .map(spare)
-        .min()
-        .unwrap_or(0)
-        .saturating_add(1)
-        .min(takes.iter().map(|&(item, n)| ask.items[item].left / n).min().unwrap_or(1))
+    let possible = takes.iter().map(|&(item, n)| ask.items[item].left / n).min().unwrap_or(1);
+    takes.iter().map(spare).min().unwrap_or(0).saturating_add(1).min(possible)
 }

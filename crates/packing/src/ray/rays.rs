@@ -1,12 +1,12 @@
 //! What Ray 2.60.0 itself would launch on the same state: the measure of our own plans, and one of them.
 
 use super::bounds::{Standing, limit};
+use super::fit::Item;
 use super::labels::Class;
-use super::ledger::Ledger;
 use super::plan::{Need, Plan};
 use super::world::World;
 use crate::ray_exact::adapter::{self, GangLabels};
-use crate::ray_exact::{self as ray, Demand, Instance, Kind, NodeRef, Placed, State};
+use crate::ray_exact::{self as ray, Demand, Instance, Kind, NodeRef, State};
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
@@ -64,25 +64,31 @@ fn read(
     minimum: &[usize],
     there: &[usize],
 ) -> Option<Plan> {
-    let mut plan = Plan::new(world, standing, Ledger::of(standing, Vec::new()));
+    let mut plan = Plan::new(world, standing, Vec::new());
     let mut new: BTreeMap<usize, New> = BTreeMap::new();
+    let floors: Vec<Item> = world.items(LaunchCause::Floor).collect();
+    let whole = |cause, n: usize| &world.wants[&(cause, n)][0];
     for placed in &decision.placed {
-        let requests = requests(world, placed.demand);
+        // Of a gang it is not known which of its requests this is.
+        let (cause, items) = match placed.demand {
+            Demand::Request(n) => (LaunchCause::Demand, &whole(LaunchCause::Demand, n)[..]),
+            Demand::Gang(n) => (LaunchCause::Gang, &whole(LaunchCause::Gang, n)[..]),
+            Demand::Constraint(n) => (LaunchCause::Floor, floors.get(n..=n).unwrap_or_default()),
+        };
+        let requests: Vec<usize> = items.iter().map(|item| item.request).collect();
         let class = match placed.node {
             NodeRef::New(number, pool) => {
-                let cause = cause(placed);
                 let one = new.entry(number).or_insert_with(|| New { pool, cause, requests: Vec::new() });
                 one.requests.extend(&requests);
-                if let Demand::Request(n) = placed.demand {
-                    plan.purchase.hold(one.cause, world.tasks[n], placed.count);
+                if cause == LaunchCause::Demand {
+                    plan.purchase.hold(one.cause, requests[0], placed.count);
                 }
                 world.fresh[pool].class
             }
             NodeRef::Instance(n) => match n.checked_sub(minimum.len()) {
                 None => world.fresh[minimum[n]].class,
                 Some(n) => {
-                    let need = if cause(placed) == LaunchCause::Floor { Need::Floor } else { Need::Demand };
-                    plan.needed[there[n]] = plan.needed[there[n]].max(need);
+                    plan.needed[there[n]] = plan.needed[there[n]].max(Need::of(cause));
                     world.hosts[there[n]].as_ref().map_or(0, |(spec, _)| world.specs[*spec].class)
                 }
             },
@@ -107,37 +113,15 @@ fn read(
         }
         plan.judge(world, pool, 1, touched, requests.iter().all(|&n| world.elsewhere[n]));
     }
-    for left in &decision.infeasible_requests {
-        plan.tasks_left[left.request] = left.count;
+    for left in decision.infeasible_requests.iter().filter(|left| left.count > 0) {
+        let item = Item { left: left.count, ..whole(LaunchCause::Demand, left.request)[0] };
+        plan.left.insert((LaunchCause::Demand, left.request), alloc::vec![item]);
     }
-    decision.infeasible_gangs.iter().for_each(|&n| plan.gangs_left[n] = true);
-    if decision.infeasible_constraint {
-        for (left, floor) in plan.floors_left.iter_mut().zip(&world.floors) {
-            let count = floor.iter().fold(0, |sum: u64, (_, count)| sum.saturating_add(*count));
-            *left = floor.first().map(|(request, _)| (*request, count));
-        }
-    }
+    let gangs = decision.infeasible_gangs.iter().map(|&n| (LaunchCause::Gang, n));
+    let floors = (0..world.problem.floors.len()).filter(|_| decision.infeasible_constraint);
+    let waiting = gangs.chain(floors.map(|n| (LaunchCause::Floor, n)));
+    plan.left
+        .extend(waiting.map(|id| (id, whole(id.0, id.1).clone())).filter(|(_, items)| !items.is_empty()));
     plan.add_up(world);
     Some(plan)
-}
-
-const fn cause(placed: &Placed) -> LaunchCause {
-    match placed.demand {
-        Demand::Request(_) => LaunchCause::Demand,
-        Demand::Gang(_) => LaunchCause::Gang,
-        Demand::Constraint(_) => LaunchCause::Floor,
-    }
-}
-
-/// The requests that a piece of demand may be; of a gang it is not known which.
-fn requests(world: &World<'_>, demand: Demand) -> Vec<usize> {
-    match demand {
-        Demand::Request(n) => alloc::vec![world.tasks[n]],
-        Demand::Gang(n) => {
-            world.gangs[n].first().into_iter().flat_map(|set| &set.parts).map(|p| p.0).collect()
-        }
-        Demand::Constraint(n) => {
-            world.floors.iter().flatten().nth(n).map(|(request, _)| *request).into_iter().collect()
-        }
-    }
 }

@@ -1,16 +1,18 @@
 //! The problem in the form that placing needs: distinct machines with counts, requests and names by number.
 
-use super::fit::fits;
+use super::fit::{Item, fits};
 use super::idle::is_unused;
 use super::labels::{Class, Classes};
 use super::names::{Names, shapes};
 use super::problem::{Machine, PoolOption, Problem};
 use super::request::{Request, Requests, bit};
+use super::want::{WantId, versions};
 use crate::decision::Removal;
 use crate::fleet::Stage;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{NodeKind, PoolId, Resources, Strategy};
+use core::cell::Cell;
+use ostler_model::{LaunchCause, NodeKind, PoolId};
 
 /// What is the same for all machines of one kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,14 +29,6 @@ pub(super) struct Spec {
     pub(super) class: usize,
     /// Rank of its pool by recoverable availability, priority, availability; higher is better.
     pub(super) standing: u32,
-}
-
-/// The bundles of a gang in one of its versions: `(request, count)`.
-pub(super) struct BundleSet {
-    /// The parts as they are; those of a strict pack merged by selector.
-    pub(super) parts: Vec<(usize, u64)>,
-    /// All of them on one machine (strict pack only, and only if that is not what `parts` already says).
-    pub(super) whole: Option<usize>,
 }
 
 /// The problem, prepared.
@@ -65,12 +59,10 @@ pub(super) struct World<'a> {
     pub(super) canonical: Vec<usize>,
     /// Machines that were found idle, and go.
     pub(super) released: Vec<Removal>,
-    /// The request of each task.
-    pub(super) tasks: Vec<usize>,
-    /// The versions of each gang, in order of preference.
-    pub(super) gangs: Vec<Vec<BundleSet>>,
-    /// The requests of each floor, with counts.
-    pub(super) floors: Vec<Vec<(usize, u64)>>,
+    /// The ways to serve each want, in order of preference.
+    pub(super) wants: BTreeMap<WantId, Vec<Vec<Item>>>,
+    /// How many steps the searches of the current plan may still take.
+    pub(super) steps: Cell<u32>,
 }
 
 impl<'a> World<'a> {
@@ -93,9 +85,8 @@ impl<'a> World<'a> {
             specs: Vec::new(),
             hosts: Vec::new(),
             released: Vec::new(),
-            tasks: Vec::new(),
-            gangs: Vec::new(),
-            floors: Vec::new(),
+            wants: BTreeMap::new(),
+            steps: Cell::new(0),
             problem,
             names,
             canonical,
@@ -111,23 +102,9 @@ impl<'a> World<'a> {
         for shape in shapes(self.problem) {
             self.requests.intern(shape, &self.names, &largest);
         }
-        let (requests, names) = (&mut self.requests, &self.names);
-        let mut number = |shape| requests.intern(shape, names, &largest);
-        self.tasks = self.problem.tasks.iter().map(|task| number(&task.shape)).collect();
-        let floors = self.problem.floors.iter();
-        self.floors = floors.map(|f| f.tasks.iter().map(|t| (number(&t.shape), t.count)).collect()).collect();
-        for gang in &self.problem.gangs {
-            let versions = core::iter::once(&gang.bundles).chain(&gang.fallbacks);
-            let sets = versions.map(|set| {
-                let parts: Vec<_> =
-                    set.iter().map(|b| (requests.intern(&b.shape, names, &largest), b.count)).collect();
-                if gang.strategy == Strategy::StrictPack {
-                    strict_pack(requests, parts, &largest)
-                } else {
-                    BundleSet { parts, whole: None }
-                }
-            });
-            self.gangs.push(sets.collect());
+        for want in self.problem.wants() {
+            let versions = versions(want, &mut self.requests, &self.names, &largest);
+            self.wants.insert((want.cause, want.index), versions);
         }
     }
 
@@ -200,7 +177,7 @@ impl<'a> World<'a> {
 
     /// Is there a placement group that may need machines which a provider has refused?
     pub(super) fn has_shortage(&self) -> bool {
-        !self.problem.shortages.is_empty() && !self.gangs.is_empty()
+        !self.problem.shortages.is_empty() && !self.problem.gangs.is_empty()
     }
 
     /// What a machine of the pool costs; without prices, what it weighs.
@@ -232,9 +209,13 @@ impl<'a> World<'a> {
     pub(super) fn has_idle_accelerators(&self, pool: usize, touched: u128) -> bool {
         self.problem.conserve_gpu && self.fresh[pool].has & self.names.accelerators() & !touched != 0
     }
-    /// The request of each task, with how many there are.
-    pub(super) fn wanted(&self) -> Vec<(usize, u64)> {
-        self.tasks.iter().zip(&self.problem.tasks).map(|(&request, task)| (request, task.count)).collect()
+    /// The wants of one kind, each in its first version.
+    pub(super) fn wanted(&self, cause: LaunchCause) -> impl DoubleEndedIterator<Item = (WantId, &[Item])> {
+        self.wants.range((cause, 0)..=(cause, usize::MAX)).map(|(&id, versions)| (id, &versions[0][..]))
+    }
+    /// Their requests in one list.
+    pub(super) fn items(&self, cause: LaunchCause) -> impl Iterator<Item = Item> {
+        self.wanted(cause).flat_map(|(_, items)| items).copied()
     }
     /// Does the configuration still have the pool of this machine?
     pub(super) fn is_configured(&self, machine: usize) -> bool {
@@ -260,19 +241,6 @@ impl<'a> World<'a> {
     }
 }
 
-/// The bundles of a strict pack are one request. Those with other selectors stay apart, since Ray places them
-/// apart; that they fit one machine together is tried first.
-fn strict_pack(requests: &mut Requests<'_>, parts: Vec<(usize, u64)>, largest: &[i128]) -> BundleSet {
-    let mut by_lists: BTreeMap<Vec<usize>, Vec<(usize, u64)>> = BTreeMap::new();
-    for &(request, count) in &parts {
-        by_lists.entry(requests.all[request].lists.clone()).or_default().push((request, count));
-    }
-    let merged: Vec<_> =
-        by_lists.values().filter_map(|p| requests.merged(p, largest)).map(|r| (r, 1)).collect();
-    let whole = if merged.len() > 1 { requests.merged(&parts, largest) } else { None };
-    BundleSet { parts: merged, whole }
-}
-
 /// What a machine weighs, in 2⁻²⁰ ten-thousandths of a CPU. The machine itself counts as two CPUs, for what runs on it to
 /// make it one of the cluster, and for cutting what is free into pieces.
 fn weight(total: &[i128], weights: &[i128]) -> i128 {
@@ -292,18 +260,10 @@ fn weights(names: &Names<'_>) -> Vec<i128> {
     weights
 }
 
-/// The most of each resource that one machine, there or to be had, has.
+/// The most of each resource that a new machine has.
 fn largest(problem: &Problem, names: &Names<'_>) -> Vec<i128> {
-    let mut largest = alloc::vec![0; names.len()];
-    let mut see = |resources: &Resources| {
-        for (name, amount) in resources.iter() {
-            if let Some(r) = names.get(name) {
-                largest[r] = amount.as_ten_thousandths().max(largest[r]);
-            }
-        }
-    };
-    problem.pools.iter().for_each(|option| see(&option.pool.resources));
-    largest
+    let most = |name| problem.pools.iter().map(|one| one.pool.resources.get(name).as_ten_thousandths()).max();
+    names.all().map(|name| most(name).unwrap_or(0)).collect()
 }
 
 /// How many pools are less likely to be had, or as likely and of lower priority.

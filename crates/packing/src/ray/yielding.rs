@@ -1,9 +1,8 @@
-//! Idle machines give way: to work that waits at a limit, and to cheaper machines for a standing `request_resources`.
-//! Both ask what the plan would be without them.
+//! Idle machines give way to cheaper ones for a standing `request_resources`, if the plan is better without them.
 
 use super::bounds::is_free_to_go;
 use super::choose::{self, Candidates};
-use super::idle::{is_unused, timeout};
+use super::idle::is_unused;
 use super::plan::{Need, Plan};
 use super::victims::{self, is_busy};
 use super::world::World;
@@ -11,41 +10,10 @@ use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, LaunchCause, Millis};
+use ostler_model::{EndCause, LaunchCause};
 
 /// How many prices are tried in one plan, the highest first. Each costs a plan of its own.
 const PRICES: usize = 3;
-
-/// The fewest idle machines that must go before their timeout, so that waiting work gets its machines.
-pub(super) fn to_waiting(world: &mut World<'_>, candidates: Candidates, plan: &Plan) -> Vec<Removal> {
-    let has_shared_limit = world.problem.max_machines.is_some() || !world.problem.allowances.is_empty();
-    if plan.unplaced() == 0 || !has_shared_limit {
-        return Vec::new();
-    }
-    let idle = spare(world, plan, |n| {
-        plan.needed[n] == Need::Nobody
-            && world.problem.machines[n].up.as_ref().is_some_and(|up| !up.busy && up.idle > Millis(0))
-            && timeout(world, n).is_some_and(|timeout| timeout < Millis::NEVER)
-    });
-    let helps = |other: &Plan| other.unplaced() < plan.unplaced() && other.places_all_of(plan);
-    // Machines above a maximum go in any case. Otherwise they would take the room of the idle ones.
-    let (forced, before) = (plan.standing.removals.clone(), world.released.len());
-    world.released.extend_from_slice(&forced);
-    let other = without(world, candidates, &idle).filter(helps);
-    world.released.truncate(before);
-    let Some(other) = other else { return Vec::new() };
-    let mut supply = other.ledger.supply;
-    let is_in_the_way = |&n: &usize| match world.pool_of[n] {
-        Some(pool) => {
-            // The machine exists, so it needs no new room of a pool that is closed.
-            supply.uncap(pool, super::bounds::limit(world, pool));
-            supply.take_up_to(pool, 1) == 0
-        }
-        None => true,
-    };
-    let idle: Vec<Removal> = idle.into_iter().rev().filter(is_in_the_way).map(removal).collect();
-    if idle.is_empty() { idle } else { [forced, idle].concat() }
-}
 
 /// Moves a standing request from machines that are kept only for it to cheaper ones. The old ones stay until the new
 /// ones are up, because the request is a promise of capacity.
@@ -107,23 +75,25 @@ fn is_better(world: &World<'_>, other: &Plan, plan: &Plan) -> bool {
 }
 
 /// Nodes for which `wanted` holds and which their pools can spare, the first to go in front.
-fn spare(world: &World<'_>, plan: &Plan, wanted: impl Fn(usize) -> bool) -> Vec<usize> {
+pub(super) fn spare(world: &World<'_>, plan: &Plan, wanted: impl Fn(usize) -> bool) -> Vec<usize> {
     let is_up = |&n: &usize| plan.standing.stays[n] && world.problem.machines[n].stage == Stage::Up;
     let up: Vec<usize> = world.canonical.iter().copied().filter(is_up).collect();
     let mut above: Vec<i64> = world.problem.pools.iter().map(|option| -i64::from(option.pool.min)).collect();
-    up.iter().filter_map(|&n| world.pool_of[n]).for_each(|pool| above[pool] += 1);
+    let is_of_use = |n: usize| !world.problem.machines[n].takes_no_work();
+    up.iter().filter(|&&n| is_of_use(n)).filter_map(|&n| world.pool_of[n]).for_each(|pool| above[pool] += 1);
     let mut spare = victims::ranked(world, &up.into_iter().filter(|&n| wanted(n)).collect::<Vec<_>>());
     spare.retain(|&n| {
         world.pool_of[n].is_none_or(|pool| {
-            above[pool] -= 1;
-            above[pool] >= 0
+            above[pool] -= i64::from(is_of_use(n));
+            // A node that takes no work can be spared if its replacement can be launched.
+            above[pool] >= 0 || !is_of_use(n) && !plan.standing.lacks.contains_key(&pool)
         })
     });
     spare
 }
 
 /// The best plan if these machines were leaving; `None` if there are none.
-fn without(world: &mut World<'_>, candidates: Candidates, machines: &[usize]) -> Option<Plan> {
+pub(super) fn without(world: &mut World<'_>, candidates: Candidates, machines: &[usize]) -> Option<Plan> {
     let before = world.released.len();
     world.released.extend(machines.iter().copied().map(removal));
     let plan = (!machines.is_empty()).then(|| choose::best(world, candidates));
@@ -131,6 +101,6 @@ fn without(world: &mut World<'_>, candidates: Candidates, machines: &[usize]) ->
     plan
 }
 
-const fn removal(machine: usize) -> Removal {
+pub(super) const fn removal(machine: usize) -> Removal {
     Removal { machine: MachineIx(machine), cause: EndCause::Idle }
 }

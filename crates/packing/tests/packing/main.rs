@@ -7,4 +7,5 @@ mod pods_world;
 mod ray_brute;
 mod ray_compare;
 mod ray_exact_oracle;
+mod ray_fits;
 mod ray_laws;

@@ -13,19 +13,19 @@ use ostler_packing::ray::problem::{Decision, Machine, PoolOption, Problem, Up};
 const PROBLEMS: u64 = 3_000;
 
 /// A small generator of its own, so that a seed means the same problem for ever (Knuth's MMIX constants).
-struct Dice(u64);
+pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {
-    fn below(&mut self, n: u64) -> u64 {
+    pub(crate) fn below(&mut self, n: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % n
     }
-    fn one_of<T: Copy>(&mut self, of: &[T]) -> T {
+    pub(crate) fn one_of<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.below(of.len() as u64) as usize]
     }
 }
 
-fn resources(cpu: i64, gpu: i64) -> Resources {
+pub(crate) fn resources(cpu: i64, gpu: i64) -> Resources {
     [("CPU", cpu), ("GPU", gpu)]
         .into_iter()
         .filter(|(_, n)| *n > 0)
@@ -49,33 +49,36 @@ fn shape(dice: &mut Dice, wishes: bool) -> Shape {
     Shape { resources: resources(cpu, gpu), selectors }
 }
 
+/// A pool without labels and a price, which may have no machine.
+pub(crate) fn pool(n: u64, resources: Resources) -> PoolOption {
+    let pool = Pool {
+        id: format!("pool-{n}").into(),
+        workload: "tiny".into(),
+        provider: "none".into(),
+        resources,
+        labels: ostler_model::Labels::new(),
+        min: 0,
+        max: 0,
+        idle_timeout: None,
+        priority: 0,
+        price: Price::ZERO,
+        launch_hash: String::new(),
+        instance_type: String::new(),
+        node: None,
+    };
+    let (availability, recoverable) = (Quantity::ONE, Quantity::ONE);
+    PoolOption { pool, availability, recoverable, backing_off: false, pending_unneeded: None }
+}
+
 fn random(seed: u64) -> Problem {
     let mut dice = Dice(seed);
     let wishes = dice.below(2) == 0;
     let mut problem = Problem { conserve_gpu: wishes, ..Problem::default() };
     for n in 0..1 + dice.below(4) {
-        let id = format!("pool-{n}");
-        problem.pools.push(PoolOption {
-            pool: Pool {
-                id: id.as_str().into(),
-                workload: "tiny".into(),
-                provider: "none".into(),
-                resources: resources(dice.one_of(&[1, 2, 4, 8]), dice.one_of(&[0, 0, 1, 2])),
-                labels: zone(&mut dice),
-                min: 0,
-                max: dice.below(4) as u32,
-                idle_timeout: None,
-                priority: 0,
-                price: Price::ZERO,
-                launch_hash: String::new(),
-                instance_type: String::new(),
-                node: None,
-            },
-            availability: Quantity::ONE,
-            recoverable: Quantity::ONE,
-            backing_off: false,
-            pending_unneeded: None,
-        });
+        let has = resources(dice.one_of(&[1, 2, 4, 8]), dice.one_of(&[0, 0, 1, 2]));
+        let mut option = pool(n, has);
+        (option.pool.labels, option.pool.max) = (zone(&mut dice), dice.below(4) as u32);
+        problem.pools.push(option);
     }
     for n in 0..dice.below(3) {
         let pool = &problem.pools[dice.below(problem.pools.len() as u64) as usize].pool;
@@ -233,7 +236,7 @@ fn all_launches(problem: &Problem) -> Vec<Vec<u64>> {
 
 #[test]
 fn tiny_problems_beside_all_that_could_be_decided() {
-    let (mut missed, mut heavier, mut twice) = (0, 0, 0);
+    let (mut heavier, mut twice) = (0, 0);
     for seed in 0..PROBLEMS {
         let problem = random(seed);
         let decision = decide(&problem);
@@ -249,7 +252,7 @@ fn tiny_problems_beside_all_that_could_be_decided() {
         );
         let everything = placed(&problem, &Decision::default());
         let possible = all.iter().any(|l| fits(&everything, &mut rooms(&problem, l)));
-        missed += u64::from(possible && parts.len() < everything.len());
+        assert!(!possible || parts.len() == everything.len(), "seed {seed}: something waits that fits");
         if problem.conserve_gpu {
             continue;
         }
@@ -261,8 +264,7 @@ fn tiny_problems_beside_all_that_could_be_decided() {
         heavier += u64::from(mine > least);
     }
     // Greedy placing is no search; how often it falls short is watched, so that a change for the worse is seen.
-    assert!(missed * 200 < PROBLEMS, "{missed} of {PROBLEMS} leave something that could be placed");
     assert!(twice * 1000 < PROBLEMS, "{twice} of {PROBLEMS} launch more than twice the least");
     assert!(heavier * 20 < PROBLEMS, "{heavier} of {PROBLEMS} launch more than the least");
-    println!("{missed} leave something, {heavier} launch more than the least, of {PROBLEMS}");
+    println!("{heavier} launch more than the least, of {PROBLEMS}");
 }

@@ -4,7 +4,9 @@
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use ostler_model::{Floor, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape, WorkloadPolicy};
+use ostler_model::{
+    Floor, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape, Want, WorkloadPolicy,
+};
 
 /// Whose terms a text uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,6 +143,15 @@ impl Vocabulary {
     pub fn floor(self, floor: &Floor) -> String {
         let tasks = floor.tasks.iter().map(|task| (task.count, &task.shape));
         format!("request_resources: {}", self.parts(tasks))
+    }
+
+    /// Any of these three.
+    pub fn want(self, want: Want<'_>) -> String {
+        match (want.gang, want.bundles) {
+            (Some(gang), _) => self.gang(gang),
+            (None, [task]) if want.cause == LaunchCause::Demand => self.shape(&task.shape),
+            (None, tasks) => self.floor(&Floor { tasks: tasks.to_vec() }),
+        }
     }
 
     fn parts<'s>(self, parts: impl Iterator<Item = (u64, &'s Shape)>) -> String {

@@ -215,6 +215,7 @@ fn answer(
             .cloned()
             .collect(),
         faults: decision.faults.iter().map(|fault| self::fault(problem, fault)).collect(),
+        ..Decision::default()
     }
 }
 

@@ -10,26 +10,24 @@ use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use ostler_model::demand::{ACCELERATORS, SHARES};
-use ostler_model::{Millis, Node, NodeStatus, Quantity, Resources, Task, WorkloadState};
+use ostler_model::{Bundle, Millis, Node, NodeId, NodeStatus, Quantity, Resources, Want, WorkloadState};
 use ostler_packing::ray::problem::{Problem, Up};
 
 const ONE: i128 = Quantity::ONE.as_ten_thousandths();
-/// Smaller fractions waste less than a ninth of an accelerator, and would only make the question larger.
-const MOST_SHARES: i128 = 8;
+/// Each kind of share makes the question larger. Those of the largest fractions are counted, since they waste the most.
+const MOST_SHARES: usize = 16;
 /// Ray starts work that fits within a second, and reports it within a few.
 const PATIENCE: Millis = Millis::secs(15);
 
 /// The problem with the shares that its fractions need.
 pub(super) fn counted(problem: &Problem) -> Cow<'_, Problem> {
-    let bundles = problem.gangs.iter().flat_map(|gang| gang.fallbacks.iter().flatten().chain(&gang.bundles));
-    let tasks = problem.tasks.iter().chain(problem.floors.iter().flat_map(|floor| &floor.tasks));
-    let shapes = tasks.map(|task| &task.shape).chain(bundles.map(|bundle| &bundle.shape));
+    let shapes = problem.wants().flat_map(Want::versions).flatten().map(|bundle| &bundle.shape);
     let amounts = shapes.flat_map(|shape| ACCELERATORS.map(|name| (name, shape.resources.get(name))));
-    let uneven = amounts.map(|(name, amount)| (name, amount.as_ten_thousandths()));
-    let uneven =
-        uneven.filter(|&(_, part)| (ONE / (MOST_SHARES + 1) + 1..ONE).contains(&part) && ONE % part > 0);
+    let parts = amounts.map(|(name, amount)| (name, amount.as_ten_thousandths()));
+    let uneven = parts.filter(|&(_, part)| (1..ONE).contains(&part) && ONE % part > 0);
+    let kinds: BTreeSet<_> = uneven.map(|(name, part)| (ONE / part, name)).collect();
     let mut problem = Cow::Borrowed(problem);
-    for (name, k) in uneven.map(|(name, part)| (name, ONE / part)).collect::<BTreeSet<_>>() {
+    for (k, name) in kinds.into_iter().take(MOST_SHARES) {
         add_shares(problem.to_mut(), name, k);
     }
     problem
@@ -57,24 +55,40 @@ fn add_shares(problem: &mut Problem, accelerator: &str, k: i128) {
     shapes.for_each(|shape| add(&mut shape.resources, &takes));
 }
 
-/// Times the nodes whose partly used accelerators seem to have room for pending tasks.
-pub(super) fn watch(draft: &mut Draft<'_>, state: &WorkloadState) {
-    let seems_to_fit = |node: &&Node| {
-        ACCELERATORS.iter().any(|name| {
-            let (total, free) = (node.total.get(name), node.available.get(name));
-            let asks = |task: &&Task| task.count > 0 && !task.shape.resources.get(name).is_zero();
-            total > Quantity::ONE
-                && (Quantity::ten_thousandths(1)..total).contains(&free)
-                && state.demand.tasks.iter().filter(asks).any(|task| fits(&task.shape, node))
-        })
-    };
-    let nodes = state.nodes.iter().filter(|node| node.status == NodeStatus::Running).filter(seems_to_fit);
-    draft.memory.fragmented_since.observe(nodes.map(|node| node.id.clone()), draft.snapshot.now);
+/// Do the partly used accelerators of the node seem to have room for one of the bundles?
+fn seem_to_fit(bundles: &[&Bundle], node: &Node) -> bool {
+    ACCELERATORS.iter().any(|name| {
+        let (total, free) = (node.total.get(name), node.available.get(name));
+        let asks = |bundle: &Bundle| bundle.count > 0 && !bundle.shape.resources.get(name).is_zero();
+        total > Quantity::ONE
+            && node.status == NodeStatus::Running
+            && (Quantity::ten_thousandths(1)..total).contains(&free)
+            && bundles.iter().any(|bundle| asks(bundle) && fits(&bundle.shape, node))
+    })
+}
+
+/// Forgets the nodes on which nothing that is pending seems to fit any longer.
+pub(super) fn review(draft: &mut Draft<'_>, state: &WorkloadState) {
+    let (timers, pending) = (&mut draft.memory.fragmented_since, state.demand.pending(|_| true));
+    let nodes =
+        state.nodes.iter().filter(|node| timers.contains_key(&node.id) && seem_to_fit(&pending, node));
+    timers.observe(nodes.map(|node| node.id.clone()).collect::<BTreeSet<_>>(), draft.snapshot.now);
+}
+
+/// Times the nodes that seem to have room for some of `startable`.
+pub(super) fn notice(draft: &mut Draft<'_>, state: &WorkloadState, startable: &[&Bundle]) {
+    let nodes = state.nodes.iter().filter(|node| is_overdue(draft, &node.id) || seem_to_fit(startable, node));
+    let nodes: BTreeSet<NodeId> = nodes.map(|node| node.id.clone()).collect();
+    draft.memory.fragmented_since.observe(nodes, draft.snapshot.now);
+}
+
+fn is_overdue(draft: &Draft<'_>, node: &NodeId) -> bool {
+    draft.memory.fragmented_since.elapsed(node, draft.snapshot.now) >= Some(PATIENCE)
 }
 
 /// Accelerators on which pending work has not started for too long are no capacity.
 pub(super) fn discount(draft: &Draft<'_>, up: &mut Up) {
-    if draft.memory.fragmented_since.elapsed(&up.node, draft.snapshot.now) >= Some(PATIENCE) {
+    if is_overdue(draft, &up.node) {
         up.available.0.retain(|name, _| !ACCELERATORS.contains(&&**name));
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::snapshot::Snapshot;
 use alloc::vec::Vec;
-use ostler_model::{Bundle, Floor, Gang, Labels, Resources, Selector, Shape, Strategy, Task, WorkloadState};
+use ostler_model::{Bundle, Labels, Resources, Selector, Shape, Strategy, Want, WorkloadState};
 
 /// Resources and labels that Ray finds out on the node itself. A node type that does not name them may have them.
 const FOUND_ON_NODE: [&str; 5] = ["node:", "ray.io/", "accelerator_type:", "memory", "object_store_memory"];
@@ -18,29 +18,17 @@ impl<'a> Hosts<'a> {
         Self(types.chain(up.map(|node| (&node.total, &node.labels))).collect())
     }
 
-    pub(super) fn can_run_task(&self, task: &Task) -> bool {
-        self.take(&[(&task.shape, 1)])
-    }
-
-    pub(super) fn can_run_gang(&self, gang: &Gang) -> bool {
-        let fits = |bundles: &Vec<Bundle>| {
-            let all: Vec<_> = bundles.iter().map(|bundle| (&bundle.shape, bundle.count)).collect();
-            match gang.strategy {
-                Strategy::StrictPack => self.take(&all),
-                _ => all.iter().all(|(shape, _)| self.take(&[(shape, 1)])),
-            }
-        };
-        fits(&gang.bundles) || gang.fallbacks.iter().any(fits)
-    }
-
-    pub(super) fn can_run_floor(&self, floor: &Floor) -> bool {
-        floor.tasks.iter().all(|task| self.can_run_task(task))
+    pub(super) fn can_run(&self, want: Want<'_>) -> bool {
+        want.versions().any(|bundles| match want.strategy() {
+            Some(Strategy::StrictPack) => self.take(bundles),
+            _ => bundles.iter().all(|bundle| self.take(&[Bundle { count: 1, ..bundle.clone() }])),
+        })
     }
 
     /// Does one of them take all of these together?
-    fn take(&self, shapes: &[(&Shape, u64)]) -> bool {
+    fn take(&self, bundles: &[Bundle]) -> bool {
         let mut sum = Resources::default();
-        for (shape, count) in shapes {
+        for Bundle { shape, count } in bundles {
             sum.add(
                 &shape.resources.iter().map(|(name, amount)| (name.clone(), amount.times(*count))).collect(),
             );
@@ -48,7 +36,7 @@ impl<'a> Hosts<'a> {
         self.0.iter().any(|(has, labels)| {
             let unknown = |name: &str| !has.0.contains_key(name) && is_found_on_node(name);
             sum.iter().all(|(name, asked)| asked <= has.get(name) || unknown(name))
-                && shapes.iter().all(|(shape, _)| suits(shape, labels))
+                && bundles.iter().all(|bundle| suits(&bundle.shape, labels))
         })
     }
 }

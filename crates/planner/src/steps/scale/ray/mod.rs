@@ -16,13 +16,15 @@ use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason, Vocabulary};
 use crate::report::DemandReport;
 use crate::steps::overrides::hold_if_paused;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use impossible::Hosts;
-use ostler_model::{LaunchCause, OtherAutoscaler, PoolId, RayPolicy, Scoring, Timestamp, WorkloadState};
+use ostler_model::{
+    LaunchCause, OtherAutoscaler, PoolId, RayPolicy, Scoring, Timestamp, Want, WorkloadState,
+};
 use ostler_packing::decision::Unfit;
 use ostler_packing::ray;
-use ostler_packing::ray::problem::{Decision, Fault, FaultKind, Keep, Problem, Unplaced};
+use ostler_packing::ray::problem::{Decision, Fault, FaultKind, Keep, Problem};
 use problem::{Question, problem};
 use removals::removals;
 
@@ -33,7 +35,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
         memory::learn_sizes(draft);
         not_taken::review(draft, policy, state);
         not_taken::warn(draft, policy);
-        fractions::watch(draft, state);
+        fractions::review(draft, state);
     }
     if state.demand.tasks.len() == SHAPES_MAX {
         draft.warn(Subject::Workload, Reason::DemandCut);
@@ -47,6 +49,11 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     draft.displaced = decision.unplaced_tasks.iter().any(|left| left.index >= own);
     decision.unplaced_tasks.retain(|left| left.index < own);
     report(draft, state, &question, &decision);
+    let ids: BTreeSet<_> = decision.startable_gangs.iter().map(|&n| &question.problem.gangs[n].id).collect();
+    let startable = state.demand.pending(|gang| ids.contains(&gang.id));
+    if policy.scoring == Scoring::Ray {
+        fractions::notice(draft, state, &startable);
+    }
     if let Some(why) = held(policy, state) {
         draft.report.hold = Some(why.clone());
         draft.note(Subject::Workload, Severity::Warning, Reason::WorkloadHeld { why });
@@ -60,7 +67,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     }
     if policy.scoring == Scoring::Ray {
         memory::remember_needed(draft, state, &question, &decision);
-        not_taken::notice(draft, state);
+        not_taken::notice(draft, policy, state, &startable);
     }
     if hold_if_paused(draft) {
         return;
@@ -112,38 +119,25 @@ fn report(draft: &mut Draft<'_>, state: &WorkloadState, question: &Question, dec
         draft.explain(serial, Some(Keep::Marked), None);
     }
     draft.report.faults = faults(draft, problem, decision, serials);
-    let lists: [(LaunchCause, &Vec<Unplaced>); 3] = [
+    let lists = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
         (LaunchCause::Gang, &decision.unplaced_gangs),
         (LaunchCause::Floor, &decision.unmet_floors),
     ];
-    let words = Vocabulary::Ray;
     let mut unplaced = Vec::new();
     for (kind, list) in lists {
-        for left in list {
-            let said = match kind {
-                LaunchCause::Gang => {
-                    problem.gangs.get(left.index).map(|gang| (words.gang(gang), hosts.can_run_gang(gang)))
-                }
-                LaunchCause::Floor => problem
-                    .floors
-                    .get(left.index)
-                    .map(|floor| (words.floor(floor), hosts.can_run_floor(floor))),
-                _ => problem
-                    .tasks
-                    .get(left.index)
-                    .map(|task| (words.shape(&task.shape), hosts.can_run_task(task))),
-            };
-            let Some((demand, possible)) = said else { continue };
-            unplaced.push(DemandReport {
+        let wants: Vec<Want<'_>> = problem.wants().filter(|want| want.cause == kind).collect();
+        unplaced.extend(list.iter().filter_map(|left| {
+            let want = *wants.get(left.index)?;
+            Some(DemandReport {
                 kind,
                 index: order.index(kind, left.index),
-                demand,
+                demand: Vocabulary::Ray.want(want),
                 count: left.count,
-                impossible: !possible,
+                impossible: !hosts.can_run(want),
                 why: left.why.iter().map(|why| as_configured(draft, why)).collect(),
-            });
-        }
+            })
+        }));
     }
     // By words, so that the order in which the workload lists its demand shows nowhere.
     unplaced.sort_by(|a, b| (a.kind, &a.demand, a.count).cmp(&(b.kind, &b.demand, b.count)));

@@ -1,5 +1,5 @@
-//! Pending tasks that fit on a free node and are not started there. Either the node hangs, or the tasks want something that
-//! Ray does not report, such as one particular node.
+//! Pending tasks and placement groups that fit on free nodes and are not started there. Either a node hangs, or the
+//! tasks want something that Ray does not report, such as one particular node.
 //!
 //! First the node is blamed: it no longer counts as capacity, and others take its place. If one of these does not take the
 //! tasks either, the tasks are to blame, and nothing more is launched for them.
@@ -10,7 +10,7 @@ use crate::plan::Subject;
 use crate::reason::{Reason, Vocabulary};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{Millis, Node, NodeId, NodeStatus, RayPolicy, Shape, Task, Timestamp, WorkloadState};
+use ostler_model::{Bundle, Millis, Node, NodeId, NodeStatus, RayPolicy, Shape, Timestamp, WorkloadState};
 
 /// Tasks that no node took are tried again after this time.
 const TRY_AGAIN: Millis = Millis::secs(3600);
@@ -22,11 +22,11 @@ pub(super) fn review(draft: &mut Draft<'_>, policy: &RayPolicy, state: &Workload
     if draft.memory.passed_over.is_empty() {
         return;
     }
-    let now = draft.snapshot.now;
+    let (now, pending) = (draft.snapshot.now, state.demand.pending(|_| true));
     let up = state.nodes.iter().filter(|node| node.status.is_up());
     let nodes: BTreeMap<&NodeId, &Node> = up.map(|node| (&node.id, node)).collect();
     draft.memory.passed_over.retain(|id, one| {
-        one.count = one.count.min(pending(state, &one.shape));
+        one.count = one.count.min(count(&pending, &one.shape));
         let (after, is_over) = (now.since(one.since), is_over(policy, one, now));
         let Some(node) = nodes.get(id) else { return is_over && one.count > 0 && after < TRY_AGAIN };
         let is_free = node.status == NodeStatus::Idle && node.idle.0 + TOLERANCE.0 >= after.0;
@@ -34,28 +34,31 @@ pub(super) fn review(draft: &mut Draft<'_>, policy: &RayPolicy, state: &Workload
     });
 }
 
-/// Remembers free nodes that pending tasks need: Ray should use them at once.
-pub(super) fn notice(draft: &mut Draft<'_>, state: &WorkloadState) {
-    let memory = &mut draft.memory;
+/// Remembers free nodes that are needed for `startable`: Ray should use them at once.
+pub(super) fn notice(
+    draft: &mut Draft<'_>,
+    policy: &RayPolicy,
+    state: &WorkloadState,
+    startable: &[&Bundle],
+) {
+    let (memory, now) = (&mut draft.memory, draft.snapshot.now);
+    // A node is not to blame while a placement group waits for others.
+    memory.passed_over.retain(|_, one| is_over(policy, one, now) || count(startable, &one.shape) > 0);
     for node in state.nodes.iter().filter(|node| node.status == NodeStatus::Idle) {
         if !memory.needed.contains(&node.id) || memory.passed_over.contains_key(&node.id) {
             continue;
         }
         // The smallest, so that the order in which Ray lists them means nothing.
-        let task =
-            state.demand.tasks.iter().filter(|task| fits(&task.shape, node)).min_by_key(|task| &task.shape);
-        if let Some(Task { shape, .. }) = task {
-            let count = pending(state, shape);
-            let one = PassedOver { shape: shape.clone(), count, since: draft.snapshot.now };
+        if let Some(shape) = startable.iter().map(|one| &one.shape).filter(|shape| fits(shape, node)).min() {
+            let one = PassedOver { shape: shape.clone(), count: count(startable, shape), since: now };
             memory.passed_over.insert(node.id.clone(), one);
         }
     }
 }
 
-/// How many such tasks there are.
-fn pending(state: &WorkloadState, shape: &Shape) -> u64 {
-    let like = state.demand.tasks.iter().filter(|task| task.shape == *shape);
-    like.fold(0, |sum, task| sum.saturating_add(task.count))
+/// How many of the bundles have this shape.
+fn count(bundles: &[&Bundle], shape: &Shape) -> u64 {
+    bundles.iter().filter(|one| one.shape == *shape).fold(0, |sum, one| sum.saturating_add(one.count))
 }
 
 pub(super) fn fits(shape: &Shape, node: &Node) -> bool {
@@ -102,9 +105,12 @@ impl<'a> NotTaken<'a> {
         self.by.contains_key(node)
     }
 
-    /// How many of these tasks need a place.
-    pub(super) fn left(&self, task: &Task) -> u64 {
-        task.count.saturating_sub(self.tasks.get(&task.shape).map_or(0, |(count, _)| *count))
+    /// How many of these requests need a place; `None` if all of them are among those that no node takes.
+    pub(super) fn left(&mut self, bundle: &Bundle) -> Option<u64> {
+        let Some((blamed, _)) = self.tasks.get_mut(&bundle.shape) else { return Some(bundle.count) };
+        let left = bundle.count.saturating_sub(*blamed);
+        *blamed = blamed.saturating_sub(bundle.count);
+        (left > 0 || bundle.count == 0).then_some(left)
     }
 }
 

@@ -51,23 +51,18 @@ impl Order {
 
     /// The place in the workload's list.
     pub(crate) fn index(&self, kind: LaunchCause, n: usize) -> usize {
-        let order = match kind {
-            LaunchCause::Gang => &self.gangs,
-            LaunchCause::Demand => &self.tasks,
-            LaunchCause::Floor
-            | LaunchCause::Min
-            | LaunchCause::Target
-            | LaunchCause::Headroom
-            | LaunchCause::Replacement => return n,
-        };
-        order.get(n).copied().unwrap_or(n)
+        match kind {
+            LaunchCause::Gang => self.gangs[n],
+            LaunchCause::Demand => self.tasks[n],
+            _ => n,
+        }
     }
 }
 
 /// Asks what should be.
 pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadState) -> Question {
     let all = &draft.snapshot.policy;
-    let not_taken = NotTaken::of(&draft.memory, policy, draft.snapshot.now);
+    let mut not_taken = NotTaken::of(&draft.memory, policy, draft.snapshot.now);
     let (mut machines, serials) = machines(draft, policy);
     for up in machines.iter_mut().filter_map(|machine| machine.up.as_mut()) {
         fractions::discount(draft, up);
@@ -76,11 +71,14 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         }
     }
     let mut demand = Order::of(policy, &state.demand);
-    demand.tasks.retain(|&n| not_taken.left(&state.demand.tasks[n]) > 0 || state.demand.tasks[n].count == 0);
-    let task = |&n: &usize| {
-        let task = &state.demand.tasks[n];
-        Task { count: not_taken.left(task), shape: task.shape.clone() }
-    };
+    let mut tasks = Vec::new();
+    demand.tasks.retain(|&n| {
+        let left = not_taken.left(&state.demand.tasks[n]);
+        left.map(|count| tasks.push(Task { count, ..state.demand.tasks[n].clone() })).is_some()
+    });
+    demand
+        .gangs
+        .retain(|&n| state.demand.gangs[n].bundles.iter().all(|bundle| not_taken.left(bundle).is_some()));
     let marked = marked(draft, state);
     for (machine, serial) in machines.iter_mut().zip(&serials) {
         machine.keep |= serial.is_some_and(|serial| marked.contains(&serial));
@@ -99,6 +97,7 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         let here = draft.instances.values().filter(|i| *i.pool() == pool.id && stays(i.state().name()));
         Some((n, draft.health(pool).shortage(|| here.count())?))
     };
+    let refused = pools().filter(|(_, pool)| draft.health(pool).refusals().next().is_some());
     let loses = pools().filter(|(_, pool)| draft.health(pool).loses_machines().is_some());
     // Ray's own policy knows only the node types of the configuration.
     let former = if policy.scoring == Scoring::Ray { draft.former_pools() } else { Vec::new() };
@@ -110,13 +109,14 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
             .collect(),
         allowances: draft.allowances(|_| true),
         shortages: pools().filter_map(shortage).collect(),
+        probed: refused.map(|(n, _)| n).collect(),
         last_resort: loses.map(|(n, _)| n).collect(),
         reserved: policy.reserved.clone(),
         head_pool: policy.head_pool.clone(),
         max_machines: all.max_workers.map(|workers| u64::from(workers) + heads(policy, state)),
         machines,
         // What the workload asks for comes first.
-        tasks: demand.tasks.iter().map(task).chain(displaced(draft)).collect(),
+        tasks: [tasks, displaced(draft)].concat(),
         gangs: demand.gangs.iter().map(|&n| state.demand.gangs[n].clone()).collect(),
         floors: state.demand.floors.clone(),
         idle_timeout: policy.idle_timeout,
@@ -259,9 +259,10 @@ fn share_use(
         for n in slice.iter().filter_map(place) {
             let timeout = former_pools::idle_timeout_of(draft.pool(&machines[n].pool), policy);
             // A slice goes only as a whole, so none of its machines may make room before the timeout.
-            let idle = if timeout.is_some_and(|timeout| idle > timeout) { idle } else { Millis(0) };
+            let once_over =
+                |time| if timeout.is_some_and(|timeout| time > timeout) { time } else { Millis(0) };
             if let Some(up) = &mut machines[n].up {
-                (up.busy, up.idle, up.unused) = (busy, idle, unused);
+                (up.busy, up.idle, up.unused) = (busy, once_over(idle), once_over(unused));
             }
         }
     }
@@ -270,10 +271,13 @@ fn share_use(
 fn idle(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance, node: &Node) -> Millis {
     match policy.scoring {
         Scoring::RayExact => node.idle,
-        // It cannot be drained yet, so nothing may count on its room.
-        Scoring::Ray if !draft.is_observed(instance) => Millis(0),
-        Scoring::Ray => memory::idle(draft, node),
+        Scoring::Ray => memory::idle(draft, node).min(unused(draft, instance, node)),
     }
+}
+
+/// Until it has been observed, a node cannot be drained, so nothing may count on its room.
+fn unused(draft: &Draft<'_>, instance: &Instance, node: &Node) -> Millis {
+    if draft.is_observed(instance) { node.idle } else { Millis(0) }
 }
 
 /// Machines that are gone or about to go. Their nodes are no capacity, even if the workload still lists them.
@@ -305,7 +309,11 @@ fn machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machin
             || !draft.is_seen(instance.pool())
             || draft.notices.cannot_end(instance)
             || draft.memory.overrides.protected.contains(instance.id()),
-        up: node.map(|node| Up { idle: idle(draft, policy, instance, node), ..up(node) }),
+        up: node.map(|node| Up {
+            idle: idle(draft, policy, instance, node),
+            unused: unused(draft, instance, node),
+            ..up(node)
+        }),
     }
 }
 

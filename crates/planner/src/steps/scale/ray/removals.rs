@@ -82,10 +82,10 @@ impl Spare {
         }
     }
 
-    /// A pool that the configuration no longer has needs none of its machines.
+    /// A pool that the configuration no longer has needs none of its machines, and none needs a node that takes no work.
     fn has(&self, machine: &Machine) -> bool {
         let spare = if machine.stage == Stage::Up { &self.up } else { &self.all };
-        spare.get(&machine.pool).is_none_or(|spare| *spare > 0)
+        machine.takes_no_work() || spare.get(&machine.pool).is_none_or(|spare| *spare > 0)
     }
 
     fn take(&mut self, machine: &Machine) {
