@@ -21,7 +21,8 @@ pub(super) fn forced(question: &Question, answer: &mut Answer) {
         }
     }
     for n in victims(question, answer) {
-        if question.workers[n].pool.is_none() {
+        // A launch in flight cannot be cancelled, so another worker in its place would be one too many.
+        if question.workers[n].pool.is_none() && question.workers[n].stage != Stage::Requested {
             release(question, answer, n, EndCause::PoolGone);
         }
     }
