@@ -1,11 +1,10 @@
 //! Plays scenarios: one from a file, or days on which many things break at once.
 
+use crate::seeds;
 use clap::Args;
 use ostler_sim::bad_days::{play, scenario, shorten, steady};
 use ostler_sim::{Score, Simulation, load_scenario};
-use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 /// Failures of which the shortest history is looked for.
@@ -43,30 +42,18 @@ pub(crate) fn run(args: &BadDays) -> Result<bool, String> {
     if let Some(directory) = &args.save {
         std::fs::create_dir_all(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
     }
-    let (next, failed, began) = (AtomicU64::new(args.from), Mutex::new(Vec::new()), Instant::now());
-    std::thread::scope(|scope| {
-        for _ in 0..args.jobs.max(1) {
-            scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= args.from + args.seeds {
-                        return;
-                    }
-                    let (result, _) = if args.steady {
-                        steady::play(&steady::scenario(seed), false)
-                    } else {
-                        play(&scenario(seed), false)
-                    };
-                    if let Err(broken) = result {
-                        println!("seed {seed} {broken}");
-                        failed.lock().push(seed);
-                    }
-                }
-            });
-        }
+    let began = Instant::now();
+    let passes = seeds::play(args.from, args.seeds, args.jobs, |seed| {
+        let (result, _) = if args.steady {
+            steady::play(&steady::scenario(seed), false)
+        } else {
+            play(&scenario(seed), false)
+        };
+        result.inspect_err(|broken| println!("seed {seed} {broken}")).is_ok()
     });
     let took = began.elapsed().as_secs_f64();
-    let failed = failed.into_inner();
+    let failed: Vec<u64> =
+        passes.into_iter().filter_map(|(seed, passed)| (!passed).then_some(seed)).collect();
     for &seed in &failed {
         let day = if args.steady { steady::scenario(seed) } else { scenario(seed) };
         // The marker separates the days once they are in one file.

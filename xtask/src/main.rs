@@ -10,6 +10,7 @@ mod pairs;
 mod policy;
 mod race;
 mod ray_prices;
+mod seeds;
 
 use std::process::ExitCode;
 

@@ -1,17 +1,18 @@
 //! Plays pairs of days that differ in one thing, and checks the laws between them.
 
-use clap::Args;
-use ostler_sim::pairs::{Days, Law, Pair};
-use parking_lot::Mutex;
+use crate::seeds;
+use clap::{Args, ValueEnum};
+use ostler_sim::pairs::{self, Days, Pair};
+use ostler_sim::ray_pairs;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::fmt::Debug;
 
 /// Of the pairs of a law about bills, so many percent must be within the tolerance.
 const WITHIN_PERCENT: usize = 99;
 const TOLERANCE: f64 = 1.1;
 
-/// The pairs of one law, by seed.
-type Results = BTreeMap<u64, Result<Pair, String>>;
+/// A pair, or what did not hold and the scenario that shows it.
+type Outcome = Result<Pair, String>;
 
 #[derive(Debug, Args)]
 pub(crate) struct Pairs {
@@ -24,39 +25,64 @@ pub(crate) struct Pairs {
     /// How many seeds to play at a time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Only this law: consolidation, types, cronjob, restarts, served or moves.
-    #[arg(long, value_parser = law)]
-    law: Option<Law>,
+    /// Only this law: consolidation, types, cronjob, restarts, served, moves, fits, renames or group.
+    #[arg(long)]
+    law: Option<String>,
+    /// Only this kind of workload.
+    #[arg(long)]
+    workload: Option<Workload>,
 }
 
-fn law(name: &str) -> Result<Law, String> {
-    let found = Law::ALL.into_iter().find(|law| format!("{law:?}").eq_ignore_ascii_case(name));
-    found.ok_or_else(|| "there is no such law; see --help".to_owned())
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Workload {
+    Kubernetes,
+    Ray,
+    Polars,
 }
 
 pub(crate) fn run(args: &Pairs) -> bool {
-    let chosen = Law::ALL.into_iter().filter(|&law| args.law.is_none_or(|only| only == law));
-    let laws: Vec<(Law, Mutex<Results>)> = chosen.map(|law| (law, Mutex::default())).collect();
-    let (next, end) = (AtomicU64::new(args.from), args.from.saturating_add(args.seeds));
-    let take_seed = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|&seed| seed < end);
-    let play_seeds = || {
-        while let Some(seed) = take_seed() {
-            let mut days = Days::new(seed);
-            for (law, results) in &laws {
-                let result = days.pair(*law);
-                results.lock().insert(seed, result);
-            }
-        }
+    let mut verdicts = check(args, Workload::Kubernetes, &pairs::Law::ALL, |seed, laws| {
+        let mut days = Days::new(seed);
+        laws.iter().map(|&law| days.pair(law)).collect()
+    });
+    let others = [(Workload::Ray, ray_pairs::Workload::Ray), (Workload::Polars, ray_pairs::Workload::Polars)];
+    for (workload, kind) in others {
+        verdicts.extend(check(args, workload, ray_pairs::Law::of(kind), |seed, laws| {
+            laws.iter().map(|&law| ray_pairs::play(kind, law, seed)).collect()
+        }));
+    }
+    if verdicts.is_empty() {
+        println!("there is no such law; see --help");
+    }
+    !verdicts.is_empty() && !verdicts.contains(&false)
+}
+
+/// Whether each of the laws that were asked for holds. All laws of a seed are played together, since they share days.
+fn check<L: Copy + Debug + Sync>(
+    args: &Pairs,
+    workload: Workload,
+    laws: &[L],
+    play: impl Fn(u64, &[L]) -> Vec<Outcome> + Sync,
+) -> Vec<bool> {
+    if args.workload.is_some_and(|only| only != workload) {
+        return Vec::new();
+    }
+    let is_chosen =
+        |law: &L| args.law.as_ref().is_none_or(|only| only.eq_ignore_ascii_case(&format!("{law:?}")));
+    let laws: Vec<L> = laws.iter().copied().filter(is_chosen).collect();
+    let played = seeds::play(args.from, args.seeds, args.jobs, |seed| play(seed, &laws));
+    let verdict = |(n, law): (usize, &L)| {
+        let results = played.iter().map(|(&seed, outcomes)| (seed, &outcomes[n])).collect();
+        holds(&format!("{workload:?}, {law:?}"), &results)
     };
-    std::thread::scope(|scope| (0..args.jobs.max(1)).for_each(|_| drop(scope.spawn(play_seeds))));
-    laws.into_iter().filter(|(law, results)| !holds(*law, &results.lock())).count() == 0
+    laws.iter().enumerate().map(verdict).collect()
 }
 
 /// Prints the result, and the scenarios of the worst pair if the law does not hold.
-fn holds(law: Law, results: &Results) -> bool {
+fn holds(name: &str, results: &BTreeMap<u64, &Outcome>) -> bool {
     let failures: Vec<(&u64, &String)> =
         results.iter().filter_map(|(seed, result)| Some((seed, result.as_ref().err()?))).collect();
-    println!("{law:?}: {} of {} pairs failed", failures.len(), results.len());
+    println!("{name}: {} of {} pairs failed", failures.len(), results.len());
     for (seed, what) in &failures {
         println!("  seed {seed}: {}", what.lines().next().unwrap_or_default());
     }

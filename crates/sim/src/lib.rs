@@ -20,6 +20,7 @@ mod operator;
 pub mod pairs;
 pub mod polars;
 pub mod ray;
+pub mod ray_pairs;
 pub mod recorded;
 mod score;
 mod shell;

@@ -1,6 +1,7 @@
 //! The first few of the paired days. `cargo xtask pairs` plays more.
 
 use ostler_sim::pairs::{Days, Law, Pair};
+use ostler_sim::ray_pairs::{self, Workload};
 
 const SEEDS: u64 = 5;
 
@@ -21,4 +22,19 @@ fn consolidation_more_types_and_a_cron_job_do_not_raise_the_mean_bill() {
 #[test]
 fn a_demand_that_was_served_still_is_with_more_choice() {
     pairs(&mut (0..SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Served);
+}
+
+#[test]
+fn ray_and_polars_serve_what_fits_and_lose_nothing_by_more_choice() {
+    for workload in [Workload::Ray, Workload::Polars] {
+        for &law in ray_pairs::Law::of(workload) {
+            let seeds = if law == ray_pairs::Law::Fits { 20 * SEEDS } else { 2 * SEEDS };
+            let play = |seed| {
+                let pair = ray_pairs::play(workload, law, seed);
+                pair.unwrap_or_else(|what| panic!("{workload:?}, {law:?}, seed {seed}: {what}")).ratio
+            };
+            let ratios: Vec<f64> = (0..seeds).filter_map(play).collect();
+            assert!(ratios.iter().sum::<f64>() <= ratios.len() as f64, "{workload:?}, {law:?}: {ratios:?}");
+        }
+    }
 }
