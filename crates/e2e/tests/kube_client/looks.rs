@@ -118,27 +118,37 @@ async fn a_change_is_signalled_and_a_heartbeat_is_not() {
     let workload = world.workload();
     workload.observe().await.expect("a look");
     let changes = workload.changes().expect("it signals changes");
-    // What began before the first look is over after this.
-    while tokio::time::timeout(Duration::from_secs(2), changes.wait()).await.is_ok() {}
     let nodes: Api<Node> = Api::all(world.admin.clone());
-    let beat = json!({"status": {"conditions": [{"type": "Ready", "status": "True", "lastHeartbeatTime": "2026-02-02T00:00:00Z"}]}});
-    nodes
-        .patch_status("signal-1", &PatchParams::default(), &Patch::Strategic(beat))
-        .await
-        .expect("a heartbeat");
-    let quiet = tokio::time::timeout(Duration::from_secs(2), changes.wait()).await;
-    assert!(quiet.is_err(), "a heartbeat changes nothing");
+    // The controllers may still be clearing up after other tests, which is a change too. If heartbeats were signalled, none
+    // would be followed by silence.
+    let is_silent_after = async |minute: u32| {
+        let time = format!("2026-02-02T00:{minute:02}:00Z");
+        let beat = json!({"status": {"conditions": [{"type": "Ready", "status": "True", "lastHeartbeatTime": time}]}});
+        let (params, patch) = (PatchParams::default(), Patch::Strategic(beat));
+        nodes.patch_status("signal-1", &params, &patch).await.expect("a heartbeat");
+        tokio::time::timeout(Duration::from_secs(2), changes.wait()).await.is_err()
+    };
+    let mut minute = 0;
+    while !is_silent_after(minute).await {
+        minute += 1;
+        assert!(minute < 20, "a heartbeat changes nothing");
+        while tokio::time::timeout(Duration::from_secs(2), changes.wait()).await.is_ok() {}
+    }
 
     let before = workload.observe().await.expect("a look").version;
     let begun = Instant::now();
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "signal-pod", "namespace": "default"},
         "spec": {"containers": [{"name": "c", "image": "none"}], "nodeSelector": {"no": "where"}}});
     world.make_one(pod.clone()).await;
-    tokio::time::timeout(PATIENCE, changes.wait()).await.expect("a pod is a change");
+    let after = loop {
+        tokio::time::timeout(PATIENCE, changes.wait()).await.expect("a pod is a change");
+        let after = workload.observe().await.expect("an observation");
+        if cluster(&after).pods.iter().any(|pod| &*pod.name == "signal-pod") {
+            break after;
+        }
+    };
     println!("signalled {:?} after the pod was asked for", begun.elapsed());
-    let after = workload.observe().await.expect("a look");
     assert!(after.version > before);
-    assert!(cluster(&after).pods.iter().any(|pod| &*pod.name == "signal-pod"));
     world.delete(pod).await;
     world.clean(&["signal-1"], &[]).await;
 }
