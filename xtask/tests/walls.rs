@@ -81,8 +81,8 @@ const PURE: &[&str] = &[
     "ostler-audit",
     "ostler-engine",
 ];
-/// What the pure rings may use of others: none of these does IO.
-const PURE_MAY_USE: &[&str] = &["serde"];
+/// What the pure rings may use of others. They do no IO, since jiff is used only with its built-in time zones.
+const PURE_MAY_USE: &[&str] = &["jiff", "serde"];
 
 /// No source names these dependencies: the code that is generated for gRPC does.
 const GENERATED_CODE_USES: &[&str] = &["prost", "tonic-prost"];

@@ -8,6 +8,7 @@ use crate::service::{DAY, SECOND};
 use crate::settings::settings;
 use crate::value::{Named, Text, choices, texts};
 use ostler_model::calendar::{DAYS, Window, time_of_day};
+use ostler_model::time_zone::{ClockChange, TimeZone};
 use ostler_model::{Millis, Pool, ScheduledMin};
 use std::collections::BTreeSet;
 
@@ -16,12 +17,14 @@ settings! {
     struct Scheduled("workloads.NAME.pools.POOL.schedule.ENTRY") {
         /// The pool's minimum during this time.
         min: u32 = required;
-        /// The days on which it begins (UTC): `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
+        /// The days on which it begins: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
         days: BTreeSet<Day> = ("every day");
-        /// The time of day at which it begins (UTC). Leave time for the machines to start.
+        /// The time of day at which it begins. Leave time for the machines to start.
         from: Option<TimeOfDay> = ("midnight");
         /// How long it lasts.
         lasts: Millis [SECOND..=7 * DAY] = "24h";
+        /// The time zone of `days` and `from`. Its changes of the clocks are followed.
+        time_zone: Option<TimeZone> = ("UTC");
     }
 }
 
@@ -29,7 +32,7 @@ settings! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Day(u8);
 
-/// Since midnight, UTC.
+/// Since midnight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeOfDay(Millis);
 
@@ -37,7 +40,7 @@ choices! {
     Day: std::array::from_fn::<_, 7, _>(|n| (DAYS[n], Day(n as u8)));
 }
 
-texts! { TimeOfDay }
+texts! { TimeOfDay TimeZone }
 
 impl Text for TimeOfDay {
     const NAME: &'static str = "time of day";
@@ -48,12 +51,44 @@ impl Text for TimeOfDay {
     }
 }
 
-pub(crate) fn window(days: &BTreeSet<Day>, from: Option<TimeOfDay>, lasts: Millis) -> Window {
+impl Text for TimeZone {
+    const NAME: &'static str = "time zone";
+    const EXAMPLE: &'static str = "Europe/Berlin";
+
+    fn parse(text: &str) -> Option<Self> {
+        Self::named(text)
+    }
+}
+
+pub(crate) fn window(
+    days: &BTreeSet<Day>,
+    from: Option<TimeOfDay>,
+    lasts: Millis,
+    zone: Option<&TimeZone>,
+) -> Window {
     Window {
         days: days.iter().map(|day| day.0).collect(),
         from: from.map_or(Millis(0), |time| time.0),
         lasts,
+        zone: zone.cloned(),
     }
+}
+
+/// Warns if the entry begins at a time that does not occur exactly once on some day of the year.
+pub(crate) fn check_clock_change(window: &Window, entry: &Cursor<'_>) {
+    let at = entry.key("from");
+    let (Some(zone), Some(change)) = (&window.zone, window.clock_change().filter(|_| at.is_set())) else {
+        return;
+    };
+    let (what, then) = match change {
+        ClockChange::Skips => ("skip", "it begins after the change on that day, and lasts as long as usual"),
+        ClockChange::Repeats => ("repeat", "it begins only the first time on that day"),
+    };
+    at.warning(
+        Code::Unlikely,
+        format!("once a year, the clocks of {} {what} the time in {at}", zone.name()),
+        format!("{then}; choose another time if that matters"),
+    );
 }
 
 /// The schedules of all pools. Offerings provide a minimum in their order, as they do for `min`.
@@ -67,16 +102,17 @@ pub(crate) fn minimums<T>(
     for (pool, settings) in &settings.0 {
         for (name, entry) in &schedule(settings).0 {
             let offerings: Vec<&Pool> = offerings(pool, pools).collect();
-            check(entry.min, &at.key(pool).key("schedule").key(name), &offerings);
+            let window = window(&entry.days, entry.from, entry.lasts, entry.time_zone.as_ref());
+            check(entry.min, &window, &at.key(pool).key("schedule").key(name), &offerings);
             let mut left = entry.min;
             for offering in offerings {
-                let (min, window) = (left.min(offering.max), window(&entry.days, entry.from, entry.lasts));
+                let min = left.min(offering.max);
                 left -= min;
                 all.extend((min > 0).then(|| ScheduledMin {
                     pool: offering.id.clone(),
                     name: name.clone(),
                     min,
-                    window,
+                    window: window.clone(),
                 }));
             }
         }
@@ -89,7 +125,8 @@ pub(crate) fn offerings<'p>(name: &str, pools: &'p [PoolConfig]) -> impl Iterato
     pools.iter().map(|pool| &pool.pool).filter(move |pool| pool.id.as_str().split('/').next() == Some(name))
 }
 
-fn check(min: u32, at: &Cursor<'_>, offerings: &[&Pool]) {
+fn check(min: u32, window: &Window, at: &Cursor<'_>, offerings: &[&Pool]) {
+    check_clock_change(window, at);
     let sum = |bound: fn(&Pool) -> u32| offerings.iter().map(|pool| bound(pool)).fold(0, u32::saturating_add);
     let shared = offerings.first().and_then(|pool| pool.node.as_ref()?.group_max).unwrap_or(u32::MAX);
     check_bounds(at, ("min", min), ("the pool's `max`", sum(|pool| pool.max).min(shared)));

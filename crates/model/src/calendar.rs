@@ -1,6 +1,7 @@
-//! Times of the week, and months. All of them are in UTC.
+//! Times of the week, and months in UTC.
 
 use crate::time::{Millis, Timestamp};
+use crate::time_zone::{ClockChange, ClockTime, TimeZone};
 use alloc::collections::BTreeSet;
 use core::ops::Range;
 use serde::{Deserialize, Serialize};
@@ -11,24 +12,31 @@ pub const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const DAY: u64 = 24 * 3_600_000;
 const WEEK: u64 = 7 * DAY;
 /// The epoch was a Thursday; 0 is Monday.
-const EPOCH_DAY: u64 = 3;
+const EPOCH_DAY: i128 = 3;
 /// The calendar repeats after 400 years.
 const CYCLE: u64 = 146_097 * DAY;
 
-/// A time of the week, UTC.
+/// A time of the week, by the clocks of a time zone.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Window {
     /// Days, 0 is Monday; none is every day.
     pub days: BTreeSet<u8>,
     /// From this time of the day.
     pub from: Millis,
-    /// For so long.
+    /// Until the clocks have moved on by so much.
     pub lasts: Millis,
+    /// UTC if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<TimeZone>,
 }
 
 impl Window {
-    /// Reads `22:00-04:00` or `sat,sun 22:00-04:00`. Equal times mean 24 hours.
+    /// Reads `22:00-04:00`, `sat,sun 22:00-04:00` or `22:00-04:00 Europe/Berlin`. Equal times mean 24 hours.
     pub fn parse(text: &str) -> Option<Self> {
+        let (text, zone) = match text.trim().rsplit_once(' ') {
+            Some((text, zone)) if !zone.contains(':') => (text, Some(TimeZone::named(zone)?)),
+            _ => (text, None),
+        };
         let (days, hours) = text.trim().rsplit_once(' ').unwrap_or(("", text.trim()));
         let day =
             |name: &str| DAYS.iter().position(|day| day.eq_ignore_ascii_case(name.trim())).map(|n| n as u8);
@@ -36,16 +44,36 @@ impl Window {
         let (from, to) = hours.split_once('-')?;
         let (from, to) = (time_of_day(from)?, time_of_day(to)?);
         let end = if to > from { to } else { Millis(to.0 + DAY) };
-        Some(Self { days, from, lasts: Millis(end.0 - from.0) })
+        Some(Self { days, from, lasts: Millis(end.0 - from.0), zone })
     }
 
-    /// A window may last past midnight, and into the next week.
+    /// A window may last past midnight, and into the next week. If the clocks skip its beginning, it opens that much later
+    /// and keeps its length. Of a time that they show twice, the first counts.
     pub fn contains(&self, now: Timestamp) -> bool {
-        let moment = (now.0 % WEEK + EPOCH_DAY * DAY) % WEEK;
-        (0..7).filter(|day| self.days.is_empty() || self.days.contains(day)).any(|day| {
-            let start = (u64::from(day) * DAY + self.from.0) % WEEK;
-            (moment + WEEK - start) % WEEK < self.lasts.0
+        let (zone, lasts) = (self.zone.clone().unwrap_or_default(), i128::from(self.lasts.0));
+        self.openings_near(zone.clock_at(now)).any(|opening| {
+            let (start, change) = zone.when(opening);
+            let end =
+                if change == Some(ClockChange::Skips) { start + lasts } else { zone.when(opening + lasts).0 };
+            (start..end).contains(&now.0.into())
         })
+    }
+
+    /// What the yearly changes of the clocks do to the time at which it opens.
+    pub fn clock_change(&self) -> Option<ClockChange> {
+        let zone = self.zone.as_ref()?;
+        let mut openings = zone.yearly_changes().flat_map(|change| self.openings_near(zone.clock_at(change)));
+        openings.find_map(|opening| zone.when(opening).1)
+    }
+
+    /// Every opening whose window may include this time. A day more on each side allows for a change of the clocks.
+    fn openings_near(&self, clock: ClockTime) -> impl Iterator<Item = ClockTime> {
+        let day = i128::from(DAY);
+        let earliest = clock - i128::from(self.lasts.0.min(WEEK)) - i128::from(self.from.0);
+        let days = earliest.div_euclid(day) - 1..=clock.div_euclid(day) + 1;
+        let opens =
+            |n: &i128| self.days.is_empty() || self.days.contains(&((n + EPOCH_DAY).rem_euclid(7) as u8));
+        days.filter(opens).map(move |n| n * day + i128::from(self.from.0))
     }
 }
 
@@ -83,13 +111,14 @@ mod tests {
         let hour = 3_600_000;
         let at = |days: u64, hours: u64| Timestamp(days * DAY + hours * hour);
         // Sundays from 22:00 for four hours; the first Sunday of 1970 was the fourth day.
-        let window = Window { days: [6].into(), from: Millis(22 * hour), lasts: Millis(4 * hour) };
+        let window =
+            Window { days: [6].into(), from: Millis(22 * hour), lasts: Millis(4 * hour), zone: None };
         let seen: Vec<bool> = [at(3, 21), at(3, 22), at(4, 1), at(4, 2), at(10, 23)]
             .iter()
             .map(|&now| window.contains(now))
             .collect();
         assert_eq!(seen, [false, true, true, false, true]);
-        let daily = Window { days: [].into(), from: Millis(23 * hour), lasts: Millis(2 * hour) };
+        let daily = Window { days: [].into(), from: Millis(23 * hour), lasts: Millis(2 * hour), zone: None };
         assert!(daily.contains(at(1, 0)) && daily.contains(at(1, 23)) && !daily.contains(at(1, 1)));
     }
 
@@ -98,11 +127,55 @@ mod tests {
         let hours = |n: u64| Millis::secs(n * 3600);
         assert_eq!(
             Window::parse("Sat, sun 22:00-04:00"),
-            Some(Window { days: [5, 6].into(), from: hours(22), lasts: hours(6) })
+            Some(Window { days: [5, 6].into(), from: hours(22), lasts: hours(6), zone: None })
         );
         assert_eq!(Window::parse("00:00-00:00"), Some(Window { lasts: hours(24), ..Window::default() }));
-        for text in ["", "sat", "22:00", "24:00-01:00", "someday 01:00-02:00"] {
+        for text in ["", "sat", "22:00", "24:00-01:00", "someday 01:00-02:00", "01:00-02:00 Europe/Nowhere"] {
             assert_eq!(Window::parse(text), None, "{text}");
+        }
+    }
+
+    /// 29 March and 25 October 2026. On these Sundays, Berlin's clocks are changed at 01:00 UTC.
+    const SPRING: u64 = 20_541;
+    const AUTUMN: u64 = 20_751;
+
+    /// The half hours of this day in UTC at which the window is open.
+    fn open(window: &str, day: u64) -> Vec<f64> {
+        let window = Window::parse(window).expect("a window");
+        let open = (0..48_u32).filter(|&n| window.contains(Timestamp(day * DAY + u64::from(n) * 1_800_000)));
+        open.map(|n| f64::from(n) / 2.0).collect()
+    }
+
+    #[test]
+    fn office_hours_follow_the_clocks_of_their_zone() {
+        assert_eq!(open("mon 08:00-09:00 Europe/Berlin", SPRING - 6), [7.0, 7.5]);
+        assert_eq!(open("mon 08:00-09:00 europe/berlin", SPRING + 1), [6.0, 6.5]);
+        assert_eq!(open("mon 08:00-09:00 Pacific/Auckland", SPRING), [19.0, 19.5]);
+        assert_eq!(open("sun 20:00-21:00 America/Los_Angeles", SPRING + 1), [3.0, 3.5]);
+    }
+
+    #[test]
+    fn a_window_opens_once_on_a_day_that_skips_or_repeats_its_hour() {
+        assert_eq!(open("02:00-02:30 Europe/Berlin", SPRING), [1.0]);
+        assert_eq!(open("02:00-02:30 Europe/Berlin", AUTUMN), [0.0]);
+        assert_eq!(open("sun 02:30-03:30 Europe/Berlin", AUTUMN), [0.5, 1.0, 1.5, 2.0]);
+        for day in [SPRING - 1, SPRING, SPRING + 1, AUTUMN - 1, AUTUMN, AUTUMN + 1] {
+            assert_eq!(open("02:30-02:30 Europe/Berlin", day).len(), 48, "whole days leave no gap");
+        }
+    }
+
+    #[test]
+    fn a_window_knows_whether_a_change_of_the_clocks_meets_its_opening() {
+        let change = |text: &str| Window::parse(text).expect("a window").clock_change();
+        assert_eq!(change("02:30-04:00 America/New_York"), Some(ClockChange::Skips));
+        assert_eq!(change("sun 01:30-04:00 America/New_York"), Some(ClockChange::Repeats));
+        for text in [
+            "mon 02:30-04:00 Europe/Berlin",
+            "03:00-04:00 Europe/Berlin",
+            "02:30-04:00 Asia/Tokyo",
+            "02:30-04:00",
+        ] {
+            assert_eq!(change(text), None, "{text}");
         }
     }
 

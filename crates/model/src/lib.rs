@@ -25,6 +25,7 @@ pub mod quantity;
 pub mod shared_map;
 pub mod target;
 pub mod time;
+pub mod time_zone;
 pub mod totals;
 pub mod whereabouts;
 

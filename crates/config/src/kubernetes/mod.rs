@@ -17,6 +17,7 @@ use ostler_model::kube::{
     DrainBudget, DrainReason, DrainRules, Expander, Filter, KubePolicy, PODS, PoolHeadroom, Share, Taint,
     TaintEffect, WhilePending,
 };
+use ostler_model::time_zone::TimeZone;
 use ostler_model::{
     FailureClass, Labels, Millis, Policy, PoolId, Price, Quantity, Resources, Timeouts, Totals, WorkloadId,
     WorkloadPolicy,
@@ -197,12 +198,14 @@ settings! {
         /// Apply the limit only to nodes removed for these reasons: `empty`, `underused`, `outdated`, `over_max`, `unready`.
         /// Without `empty`, empty nodes do not count. `outdated` includes `max_age`.
         reasons: BTreeSet<DrainReason> = ("all");
-        /// Apply the limit only on these days (UTC): `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
+        /// Apply the limit only on these days: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
         days: BTreeSet<Day> = ("every day");
-        /// Apply the limit from this time of day (UTC), for as long as `lasts` says.
+        /// Apply the limit from this time of day, for as long as `lasts` says.
         from: Option<TimeOfDay> = ("all day");
         /// How long the limit applies, starting at `from`.
         lasts: Millis = "24h";
+        /// The time zone of `days` and `from`. Its changes of the clocks are followed.
+        time_zone: Option<TimeZone> = ("UTC");
     }
 
     /// Nodes of one kind, or of several kinds with common limits (`offerings`).
@@ -388,6 +391,11 @@ pub(crate) fn workload(
         offerings.chain([name.clone()]).map(|id| (id, pool.start_timeout))
     });
     let start_timeouts = start_timeouts(own);
+    for (name, budget) in &settings.scale_down.budgets.0 {
+        for window in &drain_budget(budget).windows {
+            schedule::check_clock_change(window, &at.key("scale_down").key("budgets").key(name));
+        }
+    }
     let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &pools);
     let mut policy = Policy {
         start_timeouts,
@@ -470,7 +478,7 @@ fn headroom(name: &str, pool: &NodePool) -> Option<PoolHeadroom> {
 }
 
 fn drain_budget(budget: &Budget) -> DrainBudget {
-    let window = schedule::window(&budget.days, budget.from, budget.lasts);
+    let window = schedule::window(&budget.days, budget.from, budget.lasts, budget.time_zone.as_ref());
     let always = budget.days.is_empty() && budget.from.is_none();
     DrainBudget {
         nodes: budget.nodes,

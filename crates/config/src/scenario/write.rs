@@ -195,11 +195,12 @@ fn budget(budget: &DrainBudget) -> Json {
     let reasons: Vec<&str> = budget.reasons.iter().map(|reason| reason.name()).collect();
     let mut text = json!({ "nodes": nodes, "per": budget.per, "reasons": reasons });
     text["within"] = json!(budget.within.map(write_span));
-    if let Some(Window { days, from, lasts }) = budget.windows.first() {
+    if let Some(Window { days, from, lasts, zone }) = budget.windows.first() {
         let minutes = from.0 / 60_000;
         text["days"] = days.iter().filter_map(|day| DAYS.get(usize::from(*day))).copied().collect();
         text["from"] = json!(format!("{:02}:{:02}", minutes / 60, minutes % 60));
         text["lasts"] = json!(write_span(*lasts));
+        text["time_zone"] = json!(zone);
     }
     without_empty(text)
 }

@@ -51,3 +51,28 @@ fn of_idle_stop() {
     );
     names("kind: ray, idle_stop: {after: 1h}", ["`command`", "`url`"]);
 }
+
+#[test]
+fn of_times_and_their_zone() {
+    let load = |when: &str| {
+        let pool =
+            format!("provider: k, max: 3, resources: {{cpu: 4}}, schedule: {{night: {{min: 1, {when}}}}}");
+        let budgets = format!("budgets: {{night: {{nodes: 0, {when}}}}}");
+        let workload = format!("kind: kubernetes, pools: {{p: {{{pool}}}}}, scale_down: {{{budgets}}}");
+        general(&format!("providers: {{k: {{type: kwok}}}}\nworkloads: {{w: {{{workload}}}}}"))
+    };
+    let errors = load("time_zone: Europe/Nowhere").expect_err("there is no such zone");
+    assert_eq!(
+        errors.to_string().matches("`Europe/Nowhere` is not a valid time zone").count(),
+        2,
+        "{errors}"
+    );
+    for (when, what, count) in [
+        ("from: '02:30', time_zone: Europe/Berlin", "the clocks of Europe/Berlin skip", 2),
+        ("from: '01:30', time_zone: America/New_York", "the clocks of America/New_York repeat", 2),
+        ("from: '02:30', days: [mon], time_zone: Europe/Berlin", "the clocks", 0),
+    ] {
+        let warnings = load(when).expect(when).warnings;
+        assert_eq!(warnings.iter().filter(|one| one.message.contains(what)).count(), count, "{warnings:?}");
+    }
+}

@@ -344,7 +344,9 @@ impl fmt::Display for Hindrance {
         f.write_str(match self {
             Self::NotSafe => "an annotation forbids it",
             Self::OutsideWindow => "its `disruption-window` is closed",
-            Self::BadWindow => "its `disruption-window` is not valid; write it like `sat,sun 22:00-04:00`",
+            Self::BadWindow => {
+                "its `disruption-window` is not valid; write it like `sat,sun 22:00-04:00 Europe/Berlin`"
+            }
             Self::MustComplete => "it must run to completion",
             Self::Uncontrolled => "no controller would recreate it",
             Self::LocalStorage => "it uses local storage",

@@ -33,7 +33,7 @@ pub(crate) const SAFE_VOLUMES: &[&str] = &[
 ];
 /// `true`, or for a pod a length of time from its start.
 pub(crate) const DO_NOT_DISRUPT: &[&str] = &["ostler.dev/do-not-disrupt", "karpenter.sh/do-not-disrupt"];
-/// The hours at which a pod may be evicted, in UTC: `sat,sun 22:00-04:00`.
+/// The hours at which a pod may be evicted: `sat,sun 22:00-04:00`, in UTC unless a time zone follows.
 pub(crate) const DISRUPTION_WINDOW: &[&str] = &["ostler.dev/disruption-window"];
 /// For how long a pod that waits brings no node.
 pub(crate) const SCALE_UP_DELAY: &[&str] =
