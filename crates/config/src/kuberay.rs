@@ -149,6 +149,7 @@ pub fn load_kuberay(
     overrides: &Overrides,
 ) -> Result<Loaded, Diagnostics> {
     let file = File::new(Path::new("RayCluster"), "", env, overrides);
+    warn_of_ignored_settings(cluster, &file);
     let configuration = match RayCluster::deserialize(cluster) {
         Ok(cluster) => Some(read(&cluster, options, &file)),
         Err(error) => {
@@ -160,6 +161,25 @@ pub fn load_kuberay(
     let warning = |one: &Diagnostic| format!("{}; {} [{}]", one.message, one.hint, one.code);
     loaded.configuration.warnings = loaded.warnings.iter().map(warning).collect();
     Ok(loaded)
+}
+
+/// Ray's own autoscaler acts on these, so somebody who switches would expect the same.
+fn warn_of_ignored_settings(cluster: &Json, file: &File<'_>) {
+    let ignored = [
+        (
+            &cluster["spec"]["idleTerminationOptions"],
+            "`idleTerminationOptions` has no effect: Ostler neither suspends nor deletes an idle RayCluster",
+            "remove it, or keep Ray's own autoscaler for this cluster",
+        ),
+        (
+            &cluster["metadata"]["annotations"]["ray.io/ippr"],
+            "the annotation `ray.io/ippr` has no effect: Ostler does not resize pods",
+            "add a worker group for tasks that fit only on a resized pod",
+        ),
+    ];
+    for (_, message, hint) in ignored.into_iter().filter(|(value, ..)| !value.is_null()) {
+        file.general_warning(Code::NoEffect, message.to_owned(), hint);
+    }
 }
 
 fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Configuration {

@@ -116,3 +116,20 @@ fn the_rest_follows_ray() {
     "#]]
     .assert_eq(&summaries.concat());
 }
+
+#[test]
+fn settings_that_only_rays_own_autoscaler_acts_on_get_a_warning() {
+    let ippr = json!({"groups": {"small": {"max-cpu": 4, "max-memory": "8Gi"}}}).to_string();
+    let cluster = json!({
+        "metadata": {"name": "demo", "annotations": {"ray.io/ippr": ippr}},
+        "spec": {"headGroupSpec": {}, "idleTerminationOptions": {"timeoutSeconds": 600, "policy": "Delete"}},
+    });
+    let connection = KubeConnection { kubeconfig: None, context: None };
+    let options = KubeRayOptions { give_up_after: None, connection };
+    let loaded = load_kuberay(&cluster, &options, &|_| None, &Overrides::default()).expect("it is accepted");
+    let warnings = loaded.configuration.warnings;
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
+    for setting in ["`idleTerminationOptions` has no effect", "`ray.io/ippr` has no effect"] {
+        assert!(warnings.iter().any(|warning| warning.contains(setting)), "{warnings:?}");
+    }
+}
