@@ -112,7 +112,7 @@ fn days(law: Law, mut first: Day, random: &mut Random) -> [Day; 2] {
 impl Day {
     /// Adds earlier work that leaves idle machines behind, and sometimes a minimum or a standing request.
     fn put_in_the_way(&mut self, random: &mut Random) {
-        if random.chance(30) {
+        if random.chance(30) && self.allows_one(&self.pools[0]) {
             self.pools[0].min = 1;
         }
         if self.workload == Workload::Polars {

@@ -119,6 +119,11 @@ impl Day {
         }
     }
 
+    /// A minimum that the limits do not allow is an error in the configuration.
+    pub(super) fn allows_one(&self, pool: &Pool) -> bool {
+        self.limits.iter().zip(pool.takes()).all(|(limit, takes)| limit.is_none_or(|most| takes <= most))
+    }
+
     /// Does any fleet within the minimums, maximums and limits hold the request and the standing one? Tries all.
     pub(super) fn fits(&self) -> bool {
         let mut fleets: Vec<Vec<u64>> = vec![Vec::new()];
