@@ -177,6 +177,8 @@ settings! {
         priority: Option<i32> = ("as before");
         /// Time from the placement of a pod until it is available.
         startup: Option<Millis> [0..=DAY] = ("as before");
+        /// Time that a pod takes to stop once it is deleted or evicted. It keeps its room until then, unless it is preempted.
+        grace_period: Option<Millis> [0..=DAY] = ("as before");
         /// Replace the pods by a rolling update, with `maxSurge` and `maxUnavailable` of 25 %. Without it, the other
         /// settings change the pods in place.
         rollout: bool = false;

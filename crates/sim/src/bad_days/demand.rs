@@ -40,11 +40,11 @@ fn pods(random: &mut Random, facts: &Facts, features: &mut Features, app: u64) -
     let pools = facts.of("kubernetes");
     let cpu = random.pick(&pools).cpus * *random.pick(&[250, 500, 900]);
     let replicas = random.between(0, 6) * features.size();
-    let placement = features.placement();
+    let (placement, grace) = (features.placement(), features.grace_period());
     let budget = if random.chance(20) { format!(", min_available: {}", replicas / 2) } else { String::new() };
     let job = if random.chance(10) { ", job: true" } else { "" };
     format!(
-        "event: pods, app: app{app}, replicas: {replicas}, requests: {{cpu: {cpu}m, memory: 1Gi, pods: 1}}{budget}{job}{placement}"
+        "event: pods, app: app{app}, replicas: {replicas}, requests: {{cpu: {cpu}m, memory: 1Gi, pods: 1}}{budget}{job}{placement}{grace}"
     )
 }
 

@@ -41,6 +41,8 @@ const SHARES: [(Feature, u64); 11] = [
 pub(super) struct Features {
     used: Vec<Feature>,
     random: Random,
+    /// Set on days with pods that take time to stop.
+    grace_periods: Option<Random>,
 }
 
 impl Features {
@@ -48,11 +50,12 @@ impl Features {
         let mut random = Random::stream(seed, "features");
         let used =
             SHARES.into_iter().filter(|(_, share)| random.chance(*share)).map(|(one, _)| one).collect();
-        Self { used, random }
+        let mut own = Random::stream(seed, "grace periods");
+        Self { used, random, grace_periods: own.chance(40).then_some(own) }
     }
 
     pub(super) fn none() -> Self {
-        Self { used: Vec::new(), ..Self::of(0) }
+        Self { used: Vec::new(), grace_periods: None, ..Self::of(0) }
     }
 
     fn has(&self, feature: Feature) -> bool {
@@ -62,6 +65,12 @@ impl Features {
     /// The text of a feature for one of several pools or events, of which about half get it.
     fn sometimes(&mut self, feature: Feature, text: impl FnOnce(&mut Random) -> String) -> String {
         if self.has(feature) && self.random.chance(50) { text(&mut self.random) } else { String::new() }
+    }
+
+    /// The setting of an app, after a comma.
+    pub(super) fn grace_period(&mut self) -> String {
+        let seconds = self.grace_periods.as_mut().map(|random| *random.pick(&[5, 30, 90]));
+        seconds.map_or_else(String::new, |seconds| format!(", grace_period: {seconds}s"))
     }
 
     /// By how much maximums and demand are multiplied.

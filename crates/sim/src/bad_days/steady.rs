@@ -34,11 +34,13 @@ pub fn scenario(seed: u64) -> String {
         }
     }
     text += "timeline:\n";
+    let grace = Random::stream(seed, "grace periods").pick(&["", ", grace_period: 30s"]).to_owned();
     for app in 0..random.between(2, 6) {
         let cpu = (*random.pick(&[250, 500, 1000, 1500, 2000, 3000, 5000])).min(largest * 750);
         let memory = (cpu * random.pick(&[1, 2, 4])).min(largest * 1500);
         let rule = random.pick(&["", "", "", ", spread: zone", ", anti_affinity: kubernetes.io/hostname"]);
-        let pods = format!("event: pods, app: app{app}, requests: {{cpu: {cpu}m, memory: {memory}Mi}}{rule}");
+        let pods =
+            format!("event: pods, app: app{app}, requests: {{cpu: {cpu}m, memory: {memory}Mi}}{rule}{grace}");
         for _ in 0..random.between(1, 2) {
             let (at, replicas) = (random.between(0, BUSY_MINUTES), random.between(1, 6));
             line(&mut text, format_args!("  - {{at: {at}min, {pods}, replicas: {replicas}}}"));

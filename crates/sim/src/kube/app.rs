@@ -24,6 +24,8 @@ pub struct App {
     pub min_available: Option<usize>,
     /// Time from the placement of a pod until it is available.
     pub startup: Millis,
+    /// Time from the deletion or eviction of a pod until it has stopped.
+    pub grace_period: Millis,
 }
 
 impl App {
@@ -42,7 +44,8 @@ impl App {
             ..PodSpec::default()
         };
         let (owner, eviction) = (Some("ReplicaSet"), Eviction::default());
-        Self { spec, replicas, owner, eviction, ignored: None, min_available: None, startup: Millis(0) }
+        let (startup, grace_period) = (Millis(0), Millis(0));
+        Self { spec, replicas, owner, eviction, ignored: None, min_available: None, startup, grace_period }
     }
 }
 
@@ -128,6 +131,7 @@ impl VirtualKube {
         app.spec.requests.0.extend(event.requests.0.0.clone());
         app.spec.priority = event.priority.unwrap_or(app.spec.priority);
         app.startup = event.startup.unwrap_or(app.startup);
+        app.grace_period = event.grace_period.unwrap_or(app.grace_period);
         app.ignored = event.gated.then_some("it has a scheduling gate");
         app.spec.group = event.gang.then(|| event.app.as_str().into());
         constrain(&mut app.spec, event);
@@ -154,7 +158,7 @@ impl VirtualKube {
             let surplus = new.len().saturating_sub(replicas);
             deleted.extend(first_to_go(new, surplus, now).chain(first_to_go(old, may_go, now)));
         }
-        deleted.iter().for_each(|name| self.delete(name));
+        deleted.iter().for_each(|name| self.terminate(now, name));
         for (app, count) in missing {
             (0..count).for_each(|_| self.create(now, &app));
         }
@@ -169,8 +173,10 @@ impl VirtualKube {
         self.touch();
     }
 
+    /// Without a grace period.
     pub(super) fn delete(&mut self, pod: &str) {
         self.pods.remove(pod);
+        self.terminating.remove(pod);
         self.touch();
     }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 impl VirtualKube {
     pub(super) fn look(&self, now: Timestamp) -> WorkloadState {
         let mut cluster = self.view.clone().unwrap_or_else(|| self.pods_and_specs());
-        let hosts: BTreeSet<&NodeId> = self.pods.values().filter_map(|pod| pod.node.as_ref()).collect();
+        let hosts: BTreeSet<&NodeId> = self.listed_pods().filter_map(|(_, pod)| pod.node.as_ref()).collect();
         let mut nodes = Vec::new();
         for (id, member) in &self.members {
             let kube = self.node(now, member);
@@ -87,7 +87,7 @@ impl VirtualKube {
             node: state.node.clone(),
             nominated: None,
             created_at: state.created_at,
-            terminating: false,
+            terminating: self.terminating.contains_key(name),
             ignored: app.and_then(|app| app.ignored).filter(|_| state.node.is_none()).map(Arc::from),
             owner,
             eviction: app.map(|app| app.eviction.clone()).unwrap_or_default(),
@@ -104,7 +104,7 @@ impl VirtualKube {
         };
         // The pods of an app follow each other, and comparing specs takes time.
         let mut last: Option<(&PodSpec, u32)> = None;
-        for (name, state) in &self.pods {
+        for (name, state) in self.listed_pods() {
             let spec = self.spec_of(state);
             let known = last.filter(|(last, _)| std::ptr::eq(*last, spec));
             let (_, at) = *last.insert(known.unwrap_or_else(|| (spec, place(spec))));

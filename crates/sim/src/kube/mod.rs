@@ -7,6 +7,7 @@ mod look;
 mod nodes;
 mod scheduler;
 mod spending;
+mod terminating;
 
 pub use app::{App, PodState};
 pub use bench::KubeWorld;
@@ -28,6 +29,7 @@ use ostler_planner::Report;
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use terminating::Terminating;
 
 /// The cluster.
 #[derive(Debug, Clone, Default)]
@@ -58,6 +60,8 @@ pub struct VirtualKube {
     pub fewest: BTreeMap<Arc<str>, usize>,
     /// How long pods waited for their node: the app of each, in the order in which they were placed.
     pub waits: Vec<(Arc<str>, Millis)>,
+    /// By name. They are not among `pods`.
+    terminating: BTreeMap<Arc<str>, Terminating>,
     /// Nodes with our taint.
     draining: BTreeMap<NodeId, Drain>,
     members: BTreeMap<CloudId, Member>,
@@ -106,6 +110,7 @@ impl Cluster for VirtualKube {
         }
         // Whatever changes below calls for another round.
         self.idle_until = Timestamp(u64::MAX);
+        self.stop_pods(now);
         self.evict(now);
         self.reconcile(now);
         self.schedule(now);
@@ -277,11 +282,12 @@ impl VirtualKube {
         (self.view, self.idle_until) = (None, Timestamp(0));
     }
 
-    /// When a node or a pod next becomes ready, or the scheduler wakes up.
+    /// When a node or a pod next becomes ready, a pod stops, or the scheduler wakes up.
     fn next_change(&self, now: Timestamp) -> Timestamp {
         let ready =
             self.members.values().filter_map(|member| Some((member.ready_at?, member.habits.startup)));
         let pods = self.pods.values().filter_map(|pod| pod.available_at);
+        let pods = pods.chain(self.terminating.values().map(|one| one.until));
         let times =
             ready.flat_map(|(at, startup)| [at, at + startup]).chain(pods).chain(self.scheduler_rests_until);
         times.filter(|at| *at > now).min().unwrap_or(Timestamp(u64::MAX))

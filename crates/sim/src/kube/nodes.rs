@@ -82,9 +82,7 @@ impl VirtualKube {
             let Some(member) = self.members.remove(&id) else { continue };
             self.draining.remove(&member.node);
             self.lost.remove(&member.node);
-            let here = |pod: &PodState| pod.node.as_ref() == Some(&member.node);
-            let work = self.pods.values().filter(|pod| here(pod)).count() as u64;
-            self.pods.retain(|_, pod| !here(pod));
+            let work = self.lose_pods(&member.node) as u64;
             let given_up = member.may_go_at.is_some_and(|at| now.since(at) < GIVEN_UP_FOR);
             let by_us = ended.get(&id).copied().filter(|_| !given_up);
             if work > 0 {
@@ -192,7 +190,7 @@ impl VirtualKube {
             let least = app.and_then(|app| app.min_available).unwrap_or(0).max(keeps_one.into());
             let left = self.available(&pod.app, now) - usize::from(pod.is_available(now));
             if left >= least {
-                self.delete(&name);
+                self.terminate(now, &name);
                 self.evictions += 1;
                 self.fewest.entry(pod.app.clone()).and_modify(|fewest| *fewest = left.min(*fewest));
                 if let Some(drain) = self.draining.get_mut(&node).filter(|_| is_saving) {

@@ -10,6 +10,7 @@ use super::targets::Takes;
 use super::verdict::{Review, Verdict};
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
+use crate::pods::bound::Role;
 use crate::pods::keep::used;
 use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_up::Grown;
@@ -185,7 +186,8 @@ impl Search<'_, '_> {
 fn cause(sim: &Simulation<'_>, machine: MachineIx) -> EndCause {
     match () {
         () if !sim.problem.node(machine).is_some_and(|node| node.ready) => EndCause::Unready,
-        () if sim.foreign(machine).next().is_none() => EndCause::Idle,
+        // A pod that is terminating is still at work, and the drain must wait for it.
+        () if sim.pods[machine].iter().all(|pod| pod.role == Role::OfNode) => EndCause::Idle,
         () if used::is_little(sim, machine) => EndCause::Underused,
         () => EndCause::Consolidated,
     }

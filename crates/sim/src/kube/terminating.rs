@@ -1,0 +1,51 @@
+//! Pods that were deleted or evicted, and have yet to stop. They keep their room and their node, but their controller has
+//! already replaced them.
+
+use super::{PodState, VirtualKube};
+use ostler_model::{Millis, NodeId, Timestamp};
+use std::sync::Arc;
+
+/// A pod in its grace period.
+#[derive(Debug, Clone)]
+pub(super) struct Terminating {
+    pub(super) pod: PodState,
+    pub(super) until: Timestamp,
+}
+
+impl VirtualKube {
+    /// A pod without a node has nothing to stop.
+    pub(super) fn terminate(&mut self, now: Timestamp, name: &Arc<str>) {
+        self.touch();
+        let Some(mut pod) = self.pods.remove(name) else { return };
+        let Some(app) =
+            self.apps.get(&pod.app).filter(|app| app.grace_period > Millis(0) && pod.node.is_some())
+        else {
+            return;
+        };
+        // Later events change the app, or remove it.
+        pod.old_spec.get_or_insert_with(|| Arc::new(app.spec.clone()));
+        self.terminating.insert(name.clone(), Terminating { pod, until: now + app.grace_period });
+    }
+
+    /// Removes the pods whose grace period is over.
+    pub(super) fn stop_pods(&mut self, now: Timestamp) {
+        let before = self.terminating.len();
+        self.terminating.retain(|_, one| now < one.until);
+        if self.terminating.len() < before {
+            self.touch();
+        }
+    }
+
+    /// Every pod that the API server lists.
+    pub(super) fn listed_pods(&self) -> impl Iterator<Item = (&Arc<str>, &PodState)> {
+        self.pods.iter().chain(self.terminating.iter().map(|(name, one)| (name, &one.pod)))
+    }
+
+    /// Removes all pods of a node that is gone, and returns how many there were.
+    pub(super) fn lose_pods(&mut self, node: &NodeId) -> usize {
+        let before = self.pods.len() + self.terminating.len();
+        self.pods.retain(|_, pod| pod.node.as_ref() != Some(node));
+        self.terminating.retain(|_, one| one.pod.node.as_ref() != Some(node));
+        before - self.pods.len() - self.terminating.len()
+    }
+}
