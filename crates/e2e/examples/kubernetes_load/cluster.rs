@@ -83,6 +83,12 @@ impl Cluster {
         lines[lines.len().saturating_sub(20)..].join("\n")
     }
 
+    /// The first line of the log in which Ostler reports a fault of its own, such as a plan that it had to discard.
+    pub(crate) fn first_bug(&self) -> Option<String> {
+        let log = fs::read_to_string(self.log()).unwrap_or_default();
+        log.lines().find(|line| line.contains("bug in Ostler")).map(str::to_owned)
+    }
+
     /// Requests of Ostler, and of the simulator of machines, so far.
     pub(crate) async fn requests(&self) -> (f64, f64) {
         (meter::requests(&self.lab, OSTLER).await, meter::requests(&self.lab, SIMULATOR).await)

@@ -5,8 +5,8 @@
 //!
 //! Deployments of several shapes are made where there is no node. Ostler buys nodes, kube-scheduler places the pods;
 //! after a minute of rest two thirds of the replicas go, and the nodes that nothing needs are drained. Exit code 1: a
-//! pod has no place at the end, a node was bought twice, Ostler changed nodes too often while pods were pending, or it took
-//! more than PERCENT of the CPU time.
+//! pod has no place at the end, a node was bought twice, too many nodes are left, Ostler logged a bug of its own, it changed
+//! nodes too often while pods were pending, or it took more than PERCENT of the CPU time.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "its purpose")]
 
 mod churn;
@@ -28,6 +28,8 @@ const SHARE_MAX: f64 = 20.0;
 /// While the cluster grows, Ostler may patch each node once on average, and make this many patches more. Closing and opening
 /// every node would take twice as many.
 const SPARE_PATCHES: u64 = 20;
+/// At the end there may be a quarter more nodes than one plan for all pods would buy, and one more for each pool.
+const SPARE_NODES_PERCENT: u64 = 25;
 const REST: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 /// All of a phase is over by then, on a loaded machine too.
@@ -257,10 +259,10 @@ impl Load {
             seen.left.nodes, seen.left.price, third.nodes, third.price
         );
         println!("nodes bought twice  {}\npods without a place at the end  {}", seen.twice, seen.pending);
-        self.faults(seen, bound)
+        self.faults(seen, third, bound)
     }
 
-    fn faults(&self, seen: &Seen, bound: f64) -> Vec<String> {
+    fn faults(&self, seen: &Seen, needed: Bill, bound: f64) -> Vec<String> {
         let mut faults = Vec::new();
         if seen.pending > 0 {
             faults.push(format!("{} pods have no place", seen.pending));
@@ -268,6 +270,11 @@ impl Load {
         if seen.twice > 0 {
             faults.push(format!("{} nodes were bought twice", seen.twice));
         }
+        let most = needed.nodes * (100 + SPARE_NODES_PERCENT) / 100 + work::pools(self.size).len() as u64;
+        if seen.left.nodes > most {
+            faults.push(format!("{} nodes are left, more than {most}", seen.left.nodes));
+        }
+        faults.extend(self.cluster.first_bug());
         let most = seen.bought.nodes + SPARE_PATCHES;
         let (patches, seconds) = (seen.churn.patches as u64, seen.phases[0].cost.wall.as_secs_f64());
         println!(
