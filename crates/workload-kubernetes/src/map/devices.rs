@@ -200,7 +200,10 @@ impl Devices {
 
     /// Only ResourceSlices say which devices a node has.
     pub(super) fn equip(&self, mut node: KubeNode) -> KubeNode {
-        node.allocatable.0.retain(|name, _| !name.starts_with(RESOURCE));
+        // Any write would copy the map, which nodes of one size share.
+        if node.allocatable.0.keys().any(|name| name.starts_with(RESOURCE)) {
+            node.allocatable.0.retain(|name, _| !name.starts_with(RESOURCE));
+        }
         if let Some(devices) = self.allocatable.get(node.id.as_str()) {
             node.allocatable.add(devices);
         }

@@ -10,8 +10,8 @@ use super::policy::{BufferFacts, DaemonFacts, TemplateFacts};
 use super::provisioning;
 use super::specs::{Kind, Specs};
 use ostler_model::kube::{Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec, ProvisioningRequest};
-use ostler_model::{Millis, Node, NodeId, NodeStatus, Timestamp, WorkloadState};
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 /// Looks that are kept: whoever was given the last one may still have it, the one before is free as a rule.
@@ -34,6 +34,8 @@ pub struct Joiner {
     farewell: Farewell,
     specs: Specs,
     seats: HashMap<NodeId, Seat>,
+    /// Nodes of one size share what they offer. A plan then compares them by address, and reads far less memory.
+    sizes: BTreeSet<Resources>,
     kept: VecDeque<Kept>,
     /// When time alone changes the last look.
     next: Option<Timestamp>,
@@ -45,6 +47,8 @@ struct Seat {
     node: Arc<NodeFacts>,
     pods: Vec<Arc<PodFacts>>,
     load: Load,
+    /// One of the joiner's `sizes`.
+    allocatable: Resources,
 }
 
 /// A look, and what its pods were made of.
@@ -223,10 +227,20 @@ impl Joiner {
             };
             if !self.seats.get(&node.node.id).is_some_and(is_current) {
                 let pods: Vec<_> = pods().cloned().collect();
-                let seat = Seat { node: node.clone(), load: Load::of(node, &pods), pods };
+                let allocatable = self.size(&node.node.allocatable);
+                let seat = Seat { node: node.clone(), load: Load::of(node, &pods), pods, allocatable };
                 self.seats.insert(node.node.id.clone(), seat);
             }
         }
+    }
+
+    fn size(&mut self, allocatable: &Resources) -> Resources {
+        // There are more sizes than nodes only if some belong to nodes that are gone.
+        if self.sizes.len() > self.seats.len() {
+            self.sizes.clear();
+        }
+        self.sizes.insert(allocatable.clone());
+        self.sizes.get(allocatable).unwrap_or(allocatable).clone()
     }
 
     /// All nodes, as they work and as the scheduler sees them.
@@ -239,7 +253,8 @@ impl Joiner {
         let odd = load::unreadable(facts);
         let (mut workers, mut nodes, mut ends) = (Vec::new(), Vec::new(), Vec::new());
         for node in facts.nodes.good.values() {
-            let (Seat { pods, load, .. }, odd) = (&self.seats[&node.node.id], odd.get(&node.node.id));
+            let (Seat { pods, load, allocatable, .. }, odd) =
+                (&self.seats[&node.node.id], odd.get(&node.node.id));
             let mut worker = load::worker(node, load, odd, idle_since, now);
             if worker.status == NodeStatus::Drained {
                 let since = idle_since.get(&worker.id).copied().unwrap_or(now);
@@ -249,7 +264,9 @@ impl Joiner {
                 }
             }
             workers.push(worker);
-            nodes.push(self.specs.devices.equip(load::kube_node(facts, node, odd)));
+            let node_as_scheduled =
+                KubeNode { allocatable: allocatable.clone(), ..load::kube_node(facts, node, odd) };
+            nodes.push(self.specs.devices.equip(node_as_scheduled));
             if node.evict_until.is_some() && node.silent {
                 ends.extend(load.lingering().filter(|&at| at >= now));
             }

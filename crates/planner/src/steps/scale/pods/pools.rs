@@ -286,21 +286,22 @@ fn is_of(learned: &Learned, pool: &Pool) -> bool {
 }
 
 fn learned(pool: &Pool, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
-    let mut names = BTreeSet::new();
-    names.extend(nodes.iter().flat_map(|node| node.allocatable.0.keys()));
-    let overheads: Vec<Resources> = nodes.iter().map(|node| overhead.on(&node.id)).collect();
+    let mut sizes: BTreeMap<(&Resources, Resources), usize> = BTreeMap::new();
+    nodes.iter().for_each(|node| *sizes.entry((&node.allocatable, overhead.on(&node.id))).or_default() += 1);
+    let names: BTreeSet<&Arc<str>> = sizes.keys().flat_map(|(allocatable, _)| allocatable.0.keys()).collect();
     let usual = |name: &Arc<str>| {
-        let usable = |(node, overhead): (&&KubeNode, &Resources)| {
-            node.allocatable.get(name).saturating_sub(overhead.get(name))
-        };
-        let amount = usual(nodes.iter().zip(&overheads).map(usable), pool.resources.get(name));
+        let usable = sizes.iter().flat_map(|((allocatable, overhead), &count)| {
+            core::iter::repeat_n(allocatable.get(name).saturating_sub(overhead.get(name)), count)
+        });
+        let amount = usual(usable, pool.resources.get(name));
         (!amount.is_zero()).then(|| (name.clone(), amount))
     };
     let allocatable: Resources = names.into_iter().filter_map(usual).collect();
-    let labels = nodes.iter().take(1).flat_map(|node| &node.labels).filter(|(key, value)| {
-        &***key != HOSTNAME && nodes.iter().all(|node| node.labels.get(*key) == Some(value))
-    });
-    let labels: Labels = labels.map(|(key, value)| (key.clone(), value.clone())).collect();
+    let mut labels: Labels = nodes.first().map(|node| node.labels.clone()).unwrap_or_default();
+    labels.remove(HOSTNAME);
+    for node in nodes {
+        labels.retain(|key, value| node.labels.get(key) == Some(value));
+    }
     let (launch_hash, declared) = (pool.launch_hash.clone(), pool.resources.clone());
     Learned { allocatable, labels, launch_hash, declared, ..Learned::default() }
 }
