@@ -19,6 +19,12 @@ fn consolidation_more_types_and_a_cron_job_do_not_raise_the_mean_bill() {
     }
 }
 
+/// The first needs a margin for the scheduler, the others a model of evictions that wait for a budget.
+#[test]
+fn a_steady_pod_is_not_moved_by_changes_that_only_work_by_luck() {
+    pairs(&mut [60, 121, 129, 192].map(Days::new), Law::Moves);
+}
+
 #[test]
 fn a_demand_that_was_served_still_is_with_more_choice() {
     pairs(&mut (0..SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Served);

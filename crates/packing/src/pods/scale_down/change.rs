@@ -114,6 +114,19 @@ impl Mover {
         }
     }
 
+    /// The first machine that could not be emptied if the scheduler chose nodes by this score. Nothing is changed.
+    pub(super) fn stuck(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        change: &Change,
+        score: Score,
+    ) -> Option<MachineIx> {
+        let usual = core::mem::replace(&mut self.score, score);
+        let trial = self.try_change(sim, change);
+        self.score = usual;
+        trial.map(|trial| self.undo(sim, trial)).err().map(|(machine, _)| machine)
+    }
+
     /// Later changes start from this one. Returns the machine that each pod goes to.
     pub(super) fn keep(&mut self, sim: &Simulation<'_>, trial: Trial) -> Vec<(u32, MachineIx)> {
         trial.emptied.iter().for_each(|(node, _)| drop(self.headroom.remove(node)));
@@ -207,22 +220,23 @@ impl Mover {
         Ok(())
     }
 
-    /// Pods beyond what their budget allows at once are evicted later, and so is the last replica of an app. They find the
-    /// room that the others have left.
-    fn in_waves(&self, sim: &Simulation<'_>, pods: Vec<BoundPod>) -> Vec<BoundPod> {
+    /// The pods that are evicted at once, and those that follow: the ones beyond what their budget allows, and the last
+    /// replica of an app. These wait for pods to start, which takes an unknown time, so they come in the worst order.
+    fn in_waves(&self, sim: &Simulation<'_>, mut pods: Vec<BoundPod>) -> [Vec<BoundPod>; 2] {
         let (mut of_budget, mut of_spec) = (BTreeMap::<usize, u32>::new(), BTreeMap::<u32, u32>::new());
-        let mut wave = |spec: u32| {
+        let goes_at_once = |&BoundPod { spec, .. }: &BoundPod| {
             let nth = *of_spec.entry(spec).and_modify(|count| *count += 1).or_insert(1);
             let is_last = nth > 1 && nth == self.replicas[spec as usize];
-            let by_budget = self.budgets.covering(spec).first().map_or(0, |&budget| {
+            let is_allowed = self.budgets.covering(spec).first().is_none_or(|&budget| {
                 let before = *of_budget.entry(budget).and_modify(|count| *count += 1).or_default();
-                before / sim.problem.cluster.budgets[budget].allowed.max(1)
+                before < sim.problem.cluster.budgets[budget].allowed.max(1)
             });
-            by_budget.max(is_last.into())
+            is_allowed && !is_last
         };
-        let mut waves: Vec<_> = pods.into_iter().map(|pod| (wave(pod.spec), pod)).collect();
-        waves.sort_by_key(|&(wave, _)| wave);
-        waves.into_iter().map(|(_, pod)| pod).collect()
+        pods.sort_by_key(|pod| self.turns[pod.spec as usize]);
+        let (first, mut later): (Vec<_>, Vec<_>) = pods.into_iter().partition(goes_at_once);
+        later.sort_by_key(|pod| Reverse(self.turns[pod.spec as usize]));
+        [first, later]
     }
 
     /// In the order of their eviction. A Job does not move, but the next one of its kind will need room elsewhere too,
@@ -235,13 +249,17 @@ impl Mover {
         vanish: bool,
     ) -> Result<Vec<(u32, NodeIx)>, Stuck> {
         let is_replaced = sim.machine(machine).replaced;
-        let mut pods: Vec<_> =
-            sim.movable(machine).filter(|pod| !(is_replaced && pod.must_complete())).collect();
-        pods.sort_by_key(|pod| self.turns[pod.spec as usize]);
-        let pods = self.in_waves(sim, pods);
+        let pods = sim.movable(machine).filter(|pod| !(is_replaced && pod.must_complete())).collect();
+        let [first, later] = self.in_waves(sim, pods);
         let (mark, spread_out) = (sim.ledger.mark(), SpreadOut::of(sim, &[machine]));
-        vacate(sim, node, pods.iter().map(|pod| pod.spec), vanish);
-        let moves = pods.into_iter().map(|pod| {
+        // Until its own eviction, a pod still counts for the topology spread of the others.
+        let gone = first.len() + if vanish { later.len() } else { 0 };
+        let pods = [first, later].concat();
+        vacate(sim, node, pods[..gone].iter().map(|pod| pod.spec), vanish);
+        let moves = pods.into_iter().enumerate().map(|(nth, pod)| {
+            if nth >= gone {
+                sim.ledger.unplace(pod.spec, node);
+            }
             let mut seeker = seeker(sim, machine, (pod.spec, None));
             seeker.takes_any_node |= pod.must_complete();
             let Some(to) = self.targets.find(sim, seeker, &spread_out, self.score)? else {

@@ -1,6 +1,7 @@
 //! New machines that can stand in for a set of old ones.
 
 use super::change::{Mover, Room};
+use super::score::Score;
 use super::spread;
 use super::verdict::Review;
 use crate::fleet::MachineIx;
@@ -80,17 +81,17 @@ impl Market<'_> {
         (is_served && !change.add.is_empty()).then_some(Offer { change, terms })
     }
 
-    /// An old machine whose pods the scheduler would not all place once the new ones are up.
+    /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores.
     pub(super) fn stuck(
         &mut self,
         sim: &mut Simulation<'_>,
         review: &Review<'_>,
         offer: &Offer,
+        scores: impl IntoIterator<Item = Score>,
     ) -> Option<MachineIx> {
         let mut change = offer.change.clone();
         change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
-        let trial = self.mover.try_change(sim, &change);
-        trial.map(|trial| self.mover.undo(sim, trial)).err().map(|(machine, _)| machine)
+        scores.into_iter().find_map(|score| self.mover.stuck(sim, &change, score))
     }
 
     /// Opens machines as for pending pods. Returns whether all have a place.

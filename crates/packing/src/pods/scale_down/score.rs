@@ -1,4 +1,4 @@
-//! Two ways to score the node for a pod that moves.
+//! Ways to score the node for a pod that moves.
 
 use crate::pods::ledger::{Ledger, NodeIx};
 use ostler_model::kube::HOSTNAME;
@@ -19,16 +19,30 @@ pub(super) fn tightest(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
     (((dot(ask, free).pow(2) / dot(free, free).max(1)) << 20) / dot(ask, ask).max(1)) as i64
 }
 
-/// What kube-scheduler does by default: it takes the node with the fewest replicas, and of those the emptiest, with a
-/// bonus if the pod evens out CPU and memory.
+/// What kube-scheduler does by default: it takes the node with the fewest replicas, and of those the emptiest.
 pub(super) fn scheduler(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
-    let [ask, before] =
-        [ledger.request(spec), ledger.free(node)].map(|one| parts(one, ledger.capacity(node)));
-    let after = [before[0] - ask[0], before[1] - ask[1]];
-    let evens_out = (before[0] - before[1]).abs() - (after[0] - after[1]).abs();
     // Constraints of a pod's own replace the default ones, which spread it over hosts.
     let mut own = ledger.spec(spec).into_iter().flat_map(|one| one.spread.iter().chain(&one.soft_spread));
     let is_spread = own.clone().next().is_none() || own.any(|rule| &*rule.topology == HOSTNAME);
     let replicas = ledger.pods_on(node).filter(|&(other, _)| is_spread && other == spec).count() as i64;
-    (after[0] + after[1]) / 2 + evens_out / 4 - (replicas << 20)
+    emptiness(ledger, spec, node) - (replicas << 20)
+}
+
+/// What the scheduler might do instead. It also weighs zones and images, and chooses among equal nodes at random.
+pub(super) const DEVIATIONS: [Score; 4] = [deviating::<1>, deviating::<2>, deviating::<3>, deviating::<4>];
+
+/// Adds or takes up to half a node. That depends only on amounts, so that the same cluster gives the same plan.
+fn deviating<const SEED: i64>(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+    let amounts = ledger.request(spec).iter().take(2).chain(ledger.free(node).iter().take(2));
+    let mix = |hash: i64, &amount: &i64| (hash.rotate_left(29) ^ amount).wrapping_mul(0x5851_f42d_4c95_7f2d);
+    emptiness(ledger, spec, node) + (amounts.fold(SEED, mix) >> 44)
+}
+
+/// The part of the node that stays free, with a bonus if the pod evens out CPU and memory.
+fn emptiness(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+    let [ask, before] =
+        [ledger.request(spec), ledger.free(node)].map(|one| parts(one, ledger.capacity(node)));
+    let after = [before[0] - ask[0], before[1] - ask[1]];
+    let evens_out = (before[0] - before[1]).abs() - (after[0] - after[1]).abs();
+    (after[0] + after[1]) / 2 + evens_out / 4
 }

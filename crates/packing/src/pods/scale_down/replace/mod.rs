@@ -5,6 +5,7 @@ mod savings;
 
 use super::change::Mover;
 use super::market::{Market, Offer, Terms};
+use super::score::{self, Score};
 use super::spread;
 use super::verdict::{Review, Verdict};
 use crate::decision::Removal;
@@ -135,7 +136,10 @@ impl Search<'_, '_> {
 
     fn possible(&mut self, machine: MachineIx, terms: Terms) -> Option<Offer> {
         let offer = self.market.offer(self.sim, &[machine], terms, |_| true, None)?;
-        self.market.stuck(self.sim, self.review, &offer).is_none().then_some(offer)
+        self.market
+            .stuck(self.sim, self.review, &offer, [score::scheduler as Score])
+            .is_none()
+            .then_some(offer)
     }
 
     /// May the machine go before its replacement comes? Its pods wait meanwhile, so their PodDisruptionBudgets must allow that.

@@ -6,6 +6,7 @@ use crate::fleet::MachineIx;
 use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_down::change::Room;
 use crate::pods::scale_down::market::{Offer, Terms};
+use crate::pods::scale_down::score::{self, Score};
 use crate::pods::scale_down::verdict::Verdict;
 use crate::pods::{keep, purchase};
 use alloc::collections::BTreeSet;
@@ -123,14 +124,15 @@ impl Search<'_, '_> {
     }
 
     /// The possible offer that saves the most. Pods move one machine at a time, which packs less tightly than planned, so
-    /// an offer loses the machines that would be stuck.
+    /// an offer loses the machines that would be stuck. It must not rest on luck, since a failed one has cost a launch too.
     fn best(&mut self, mut found: Vec<Offer>) -> Option<Offer> {
         found.sort_by_cached_key(|offer| (Reverse(offer.change.saving(self.sim)), offer.change.remove.len()));
         let mut best: Option<Offer> = None;
         for mut offer in found.into_iter().take(FINALISTS) {
             let to_beat = best.as_ref().map(|best| best.change.saving(self.sim));
             while offer.change.pays(self.sim) && Some(offer.change.saving(self.sim)) > to_beat {
-                match self.market.stuck(self.sim, self.review, &offer) {
+                let scores = core::iter::once(score::scheduler as Score).chain(score::DEVIATIONS);
+                match self.market.stuck(self.sim, self.review, &offer, scores) {
                     Some(machine) => offer.change.remove.retain(|&old| old != machine),
                     None => {
                         best = Some(offer);
