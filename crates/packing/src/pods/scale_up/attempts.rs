@@ -3,7 +3,7 @@
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
-use super::{bounds, constrained, new_nodes};
+use super::{constrained, maximums, new_nodes};
 use crate::pods::binpack::Bits;
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Place;
@@ -111,7 +111,7 @@ impl Attempts {
             return first;
         }
         let mut best = (first.score.clone(), None);
-        for pools in bounds::ever_larger(sim, probes, &self.start) {
+        for pools in maximums::ever_larger(sim, probes, &self.start) {
             self.among = Some(pools);
             let found = self.repeat(sim, probes, &first);
             // A lower price alone is no reason, since the mix and the expander have chosen the first machines.
@@ -220,7 +220,7 @@ impl Attempts {
             missing: self.levels.iter().map(missing).collect(),
             above_max_share: max_share::excess(sim, &max_share::sizes(sim)),
             price: prices.sum(),
-            is_tight: left.is_empty() && bounds::is_tight(sim, probes, self.start.opened, &self.specs()),
+            is_tight: left.is_empty() && maximums::is_tight(sim, probes, self.start.opened, &self.specs()),
         }
     }
 

@@ -8,7 +8,6 @@
 //! shrinking afterwards.
 
 mod attempts;
-mod bounds;
 mod constrained;
 mod existing_nodes;
 mod explain;
@@ -16,6 +15,7 @@ mod gangs;
 mod headroom;
 mod impossible;
 mod leaving;
+mod maximums;
 pub(super) mod new_nodes;
 pub(super) mod pending;
 mod preempt;
