@@ -147,7 +147,7 @@ fn workload_text(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut
     }
     out.lines(workload.would.iter().take(limit).map(indented))?;
     out.lines(left_off(workload.would.len(), limit))?;
-    out.lines(workload.target.iter().chain(&workload.last_launch).map(indented))?;
+    out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
     let (pool, nodes) =
         (workload.pool_term.to_uppercase(), format!("{}S", workload.node_term.to_uppercase()));
     let pools = workload.pools.iter().map(|one| (one.states.is_empty(), pool_row(one)));

@@ -60,6 +60,7 @@ codes! {
     RayMonitor "C039" "Warning: `ray up` would not start Ostler with this Ray cluster file.";
     RayRefuses "C040" "`ray up` refuses this Ray cluster file. This is a warning if Ostler can use the file without `ray up`.";
     Unlikely "C041" "Warning: a value is valid, but probably does not mean what was intended, such as `memory: 16` (bytes) or `cpu` in a Ray pool.";
+    HeadroomTooLarge "C042" "Warning: the `headroom` of a pool fits on none of its nodes, or needs more nodes than a limit allows. Ostler keeps the part that fits.";
 }
 
 impl fmt::Display for Code {

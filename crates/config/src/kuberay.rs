@@ -10,7 +10,7 @@ use crate::file::File;
 use crate::quantity::kubernetes_quantity;
 use crate::settings::{Settings, settings};
 use crate::value::OrNever;
-use crate::{Loaded, finish, ray, ray_cluster, service};
+use crate::{Loaded, finish, headroom, ray, ray_cluster, service};
 use ostler_model::{Labels, Millis, Policy, Pool, Price, Quantity, Resources, WorkloadId};
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -69,6 +69,7 @@ struct Metadata {
     name: String,
     #[serde(default)]
     namespace: String,
+    annotations: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Deserialize)]
@@ -208,11 +209,14 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
     };
     // A launch takes until its pod has a node, and costs nothing meanwhile.
     let limits = CallLimits { max_concurrent_calls: Some(LAUNCHES_AT_ONCE), ..CallLimits::default() };
-    let policy = policy(&cluster.spec.autoscaler_options, &pools, file);
-    let pools = pools
+    let mut policy = policy(&cluster.spec.autoscaler_options, &pools, file);
+    let pools: Vec<PoolConfig> = pools
         .into_iter()
         .map(|pool| PoolConfig { pool, template: Json::Null, tags: BTreeMap::new() })
         .collect();
+    if let Some(text) = cluster.metadata.annotations.as_ref().and_then(|all| all.get(headroom::ANNOTATION)) {
+        headroom::apply_annotation(text, file, &mut policy, &pools);
+    }
     Configuration {
         workloads: vec![WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools }],
         providers: BTreeMap::from([(PROVIDER.into(), ProviderConfig::KubeRay(provider))]),

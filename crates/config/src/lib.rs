@@ -17,6 +17,7 @@ mod document;
 mod duration;
 mod file;
 mod hash;
+mod headroom;
 mod idle_stop;
 mod kuberay;
 mod kubernetes;

@@ -5,6 +5,7 @@ use crate::configuration::{PoolConfig, RayAuth, RayConfig, WorkloadConfig, Workl
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::file::File;
+use crate::headroom::{self, Auto, RayHeadroom};
 use crate::idle_stop::{self, IdleStopConfig};
 use crate::limits;
 use crate::pools::{Tags, check_pool, check_total, start_timeouts};
@@ -41,6 +42,8 @@ settings! {
         idle_stop: Option<IdleStopConfig> = ("never");
         /// Limits on the resources and the cost of all machines together.
         limits: Option<Totals> = ("no limits");
+        /// Spare capacity that follows the growth of demand. Use it if tasks often wait for a boot.
+        headroom: Option<Auto> = ("none");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
         /// The node types, each under a name of your choice.
@@ -121,6 +124,8 @@ settings! {
         schedule: Named<Scheduled> = ("none");
         /// Maximum number of workers, not counting the head.
         max: u32 = required;
+        /// Spare capacity to keep free on nodes of this type.
+        headroom: Option<RayHeadroom> = ("none");
         /// Remove nodes of this type that have been idle for this long.
         idle_timeout: Option<OrNever> = ("the policy's");
         /// How long a machine of this type may take to join the cluster.
@@ -222,6 +227,8 @@ pub(crate) fn workload(
     };
     reserve(&settings.pools, &named, &mut policy);
     limits::check(&policy, at, &pools);
+    let of_pools = settings.pools.0.iter().map(|(name, pool)| (name, &pool.headroom));
+    headroom::apply(settings.headroom, of_pools, at, &mut policy, &pools);
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
     WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools }
 }

@@ -7,6 +7,7 @@ use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::file::File;
 use crate::hash::launch_hash;
+use crate::headroom;
 use crate::pools::{check_bounds, check_tag, check_total};
 use crate::providers::check_command;
 use crate::quantity::check_ray_names;
@@ -215,7 +216,8 @@ pub(crate) fn cluster(
     };
     let pools: Vec<PoolConfig> = settings.available_node_types.0.iter().map(pool).collect();
     check_total(&root.key("max_workers"), Some(settings.max_workers), &pools);
-    let policy = policy(&settings, head, root.file);
+    let mut policy = policy(&settings, head, root.file);
+    headroom::apply_extras(&root.key("provider").key("ostler"), &mut policy, &pools);
     (
         WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools },
         config.map(|config| (maker.as_str().into(), config)),

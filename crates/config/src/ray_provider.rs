@@ -3,6 +3,7 @@
 use crate::configuration::{ProcessConfig, ProviderConfig, StoreConfig};
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
+use crate::headroom::RayExtras;
 use crate::providers::{process, process_parts};
 use crate::ray_cluster::{ClusterNodeType, RayCluster};
 use crate::ray_up;
@@ -38,6 +39,8 @@ settings! {
         max_machines: u32 [0..=100_000] = 64;
         /// Price of a machine per hour for each node type, such as `{cpu.small: 0.19}`, in any currency.
         prices: BTreeMap<Arc<str>, Price> = ("none");
+        /// Settings that Ray does not have. Every type of provider takes them.
+        ostler: Option<RayExtras> = ("none");
         /// `false` replaces machines that were launched with an older configuration.
         disable_launch_config_check: bool = true;
         /// Has no effect, because these machines join the cluster by themselves.
@@ -50,6 +53,8 @@ settings! {
         head_ip: Arc<str> = required;
         /// The hosts of the workers.
         worker_ips: Vec<Arc<str>> = required;
+        /// Settings that Ray does not have. Every type of provider takes them.
+        ostler: Option<RayExtras> = ("none");
         /// For `ray up`.
         external_head_ip: Option<String> = ("none");
         /// Set by `ray up`. Ostler does not read it.
@@ -94,7 +99,11 @@ impl Value for RayProvider {
             Some("local") if !at.key("coordinator_address").is_set() => {
                 at.section(Some("type")).map_or(Self::None, Self::Hosts)
             }
-            Some(name) => Hidden::read(at).map_or(Self::None, |settings| Self::Nodes(name, settings)),
+            Some(name) => Hidden::read(at).map_or(Self::None, |mut settings| {
+                // These are not for the provider, and a change of them must not make its machines outdated.
+                settings.0.as_object_mut().and_then(|settings| settings.remove("ostler"));
+                Self::Nodes(name, settings)
+            }),
             None => Self::None,
         })
     }

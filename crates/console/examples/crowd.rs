@@ -96,6 +96,7 @@ impl ReadModel for Crowd {
             target: None,
             pods: None,
             last_launch: None,
+            headroom: None,
             would: Vec::new(),
         };
         let workload = WorkloadStatus {

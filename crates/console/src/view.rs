@@ -58,6 +58,9 @@ pub struct WorkloadView {
     /// What the last launch costs, and how far that can be from the cheapest possible.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_launch: Option<String>,
+    /// The room that is kept free, and what it costs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub headroom: Option<String>,
     pub pools: Vec<PoolView>,
     pub machines: Vec<MachineView>,
     pub nodes: Vec<NodeView>,
@@ -209,6 +212,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
         warnings: report.iter().flat_map(|r| &r.warnings).map(warning).collect(),
         target: report.and_then(|report| Some(target_text(report.target.as_ref()?, now, language))),
         last_launch: report.and_then(|report| Some(report.last_launch?.text(words))),
+        headroom: report.and_then(|report| Some(report.headroom.as_ref()?.text(words))),
         pools: report.iter().flat_map(|r| &r.pools).map(pool).collect(),
         machines: report.iter().flat_map(|r| &r.instances).map(machine).collect(),
         nodes: workload.nodes.iter().map(|line| node_view(line, words, language)).collect(),

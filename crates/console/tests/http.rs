@@ -367,6 +367,8 @@ async fn metrics_for_a_scraper() {
         # HELP ostler_last_launch_bound_per_hour No machines for the same demand cost less than this; 0 if nothing was proven.
         # TYPE ostler_last_launch_bound_per_hour gauge
         ostler_last_launch_bound_per_hour{workload="demo"} 0.4175
+        # HELP ostler_headroom_cost_per_hour What the machines cost in an hour that run or start only as headroom.
+        # TYPE ostler_headroom_cost_per_hour gauge
         # HELP ostler_nodes Nodes as the cluster reports them, without dead ones: `running`, `idle`, `draining`, `drained`, `not_ready` or `unknown`.
         # TYPE ostler_nodes gauge
         ostler_nodes{workload="batch",status="draining"} 0.0

@@ -17,7 +17,7 @@ pub enum LaunchCause {
     Demand,
     /// The number of workers that a Polars scheduler requested.
     Target,
-    /// Configured headroom.
+    /// Room that is kept free.
     Headroom,
     /// It is cheaper than the machines that it replaces, which are removed once it is up.
     Replacement,

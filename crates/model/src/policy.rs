@@ -1,6 +1,7 @@
 //! How a workload is scaled: every setting with its unit and default.
 
 use crate::calendar::Window;
+use crate::headroom::{AutoHeadroom, PoolHeadroom};
 use crate::id::PoolId;
 use crate::kube::KubePolicy;
 use crate::ownership::Ownership;
@@ -27,6 +28,9 @@ pub struct Policy {
     /// Higher minimums at certain hours.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedule: Vec<ScheduledMin>,
+    /// `headroom: auto`. Not for Polars.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_headroom: Option<AutoHeadroom>,
     /// Launches of one pool in one pass: `ceil(speed × running)`, at least one; in hundredths (100 is Ray's 1.0).
     pub upscaling_speed_percent: u32,
     /// Instances in `Requested` at most, over all pools.
@@ -115,6 +119,9 @@ pub struct RayPolicy {
     /// `None`: the cluster is never stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_stop: Option<IdleStop>,
+    /// Headroom of pools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub headroom: Vec<PoolHeadroom>,
 }
 
 const fn default_not_taken_after() -> Millis {
@@ -198,6 +205,15 @@ impl Policy {
         self.ray()?.head_pool.as_ref()
     }
 
+    /// The room that single pools keep free.
+    pub fn pool_headroom(&self) -> &[PoolHeadroom] {
+        match &self.workload {
+            WorkloadPolicy::Ray(ray) => &ray.headroom,
+            WorkloadPolicy::Kubernetes(kube) => &kube.headroom,
+            WorkloadPolicy::Polars(_) => &[],
+        }
+    }
+
     /// The highest minimum that is scheduled for the pool now.
     pub fn scheduled(&self, pool: &PoolId, now: Timestamp) -> Option<&ScheduledMin> {
         self.schedule
@@ -247,6 +263,7 @@ impl Default for RayPolicy {
             conserve_gpu: true,
             reserved: BTreeSet::new(),
             idle_stop: None,
+            headroom: Vec::new(),
             not_taken_after: default_not_taken_after(),
         }
     }
@@ -266,6 +283,7 @@ impl From<RayPolicy> for Policy {
             max_workers: None,
             limits: None,
             schedule: Vec::new(),
+            auto_headroom: None,
             upscaling_speed_percent: 100,
             max_concurrent_launches: 10,
             replace_outdated: false,

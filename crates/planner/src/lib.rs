@@ -15,6 +15,7 @@ mod evidence;
 mod fleet;
 mod former_pools;
 mod goes_at;
+mod headroom;
 mod looks;
 mod memory;
 mod notices;
@@ -31,6 +32,7 @@ mod target_status;
 mod worker_stays;
 
 pub use action::{Action, Overrides};
+pub use headroom::{Growth, HeadroomReport, Places};
 pub use memory::{
     Identity, Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory,
     RefusedRequest, Replacing, Smaller, TakenTurn, Timers,

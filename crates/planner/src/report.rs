@@ -3,6 +3,7 @@
 use crate::action::Overrides;
 use crate::draft::{Explained, Serial};
 use crate::goes_at::GoesAt;
+use crate::headroom::HeadroomReport;
 use crate::memory::{LastLaunch, RefusedRequest};
 use crate::ownership::UnownedMachine;
 use crate::plan::Note;
@@ -60,6 +61,9 @@ pub struct Report {
     /// The cost of the last launch for demand; in shadow mode, of the one that Ostler would make.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_launch: Option<LastLaunch>,
+    /// The room that is kept free, and what it costs. Only with `headroom`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headroom: Option<HeadroomReport>,
     /// What Ostler would do now. Shadow mode only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub would: Vec<String>,
@@ -225,6 +229,7 @@ impl Report {
             target: None,
             pods: None,
             last_launch: snapshot.memory.last_launch,
+            headroom: None,
             would: Vec::new(),
         }
     }
@@ -245,6 +250,7 @@ impl Report {
             target: None,
             pods: None,
             last_launch: None,
+            headroom: None,
             would: Vec::new(),
         }
     }
@@ -279,6 +285,7 @@ impl Report {
                 ..describe(instance)
             });
         }
+        self.add_up_headroom();
     }
 }
 

@@ -18,7 +18,9 @@ pub struct Score {
     pub waiting: u64,
     /// Polars queries among the served ones that a real scheduler would have given up by then.
     pub timed_out: u64,
-    /// Half of the requests waited for less than this; those that still wait count until the end.
+    /// How long requests waited in the mean; those that still wait count until the end.
+    pub wait_mean: Millis,
+    /// Half of the requests waited for less than this.
     pub wait_p50: Millis,
     /// 95 of 100 did.
     pub wait_p95: Millis,
@@ -74,6 +76,7 @@ impl Score {
                     },
                 )
                 .sum(),
+            wait_mean: Millis(waits.iter().map(|wait| wait.0).sum::<u64>() / waits.len().max(1) as u64),
             wait_p50: percentile(&waits, 50),
             wait_p95: percentile(&waits, 95),
             wait_max: percentile(&waits, 100),
@@ -110,7 +113,8 @@ impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "simulated  {}", self.simulated)?;
         writeln!(f, "requests   {} served, {} waiting", self.served, self.waiting)?;
-        writeln!(f, "wait       median {}, p95 {}, max {}", self.wait_p50, self.wait_p95, self.wait_max)?;
+        let Self { wait_mean, wait_p50, wait_p95, wait_max, .. } = self;
+        writeln!(f, "wait       median {wait_p50}, p95 {wait_p95}, max {wait_max}, mean {wait_mean}")?;
         writeln!(
             f,
             "machines   {} launched, {} machine-seconds, cost {}",

@@ -39,9 +39,12 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
             Some(LaunchCause::Demand) => *is_work_waiting,
             Some(LaunchCause::Gang) => !demand.gangs.is_empty(),
             Some(LaunchCause::Floor) => !demand.floors.is_empty(),
-            Some(LaunchCause::Headroom | LaunchCause::Replacement) => {
-                world.snapshot.policy.kubernetes().is_some()
+            Some(LaunchCause::Headroom) => {
+                let policy = &world.snapshot.policy;
+                let is_set = policy.auto_headroom.is_some() || !policy.pool_headroom().is_empty();
+                policy.kubernetes().is_some() || is_set && !policy.is_ray_exact()
             }
+            Some(LaunchCause::Replacement) => world.snapshot.policy.kubernetes().is_some(),
             // The minimum of a pool that cannot be asked is given by another one.
             Some(LaunchCause::Target) => {
                 let has_min = world.snapshot.pools.iter().any(|pool| pool.min > 0);

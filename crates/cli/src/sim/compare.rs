@@ -155,6 +155,7 @@ fn show(
         let heads = [
             "SETTINGS",
             "COST",
+            "WAIT (MEAN)",
             "WAIT (MEDIAN)",
             "WAIT (95 %)",
             "UNSERVED",
@@ -181,6 +182,7 @@ fn cells(row: &Row) -> Vec<String> {
     vec![
         settings.clone(),
         score.rounded_cost(),
+        score.wait_mean.to_string(),
         score.wait_p50.to_string(),
         score.wait_p95.to_string(),
         (score.waiting + score.timed_out).to_string(),

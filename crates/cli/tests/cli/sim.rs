@@ -56,7 +56,7 @@ fn a_timeline() {
 
             simulated  10 min
             requests   10 served, 0 waiting
-            wait       median 34.4 s, p95 36.4 s, max 36.4 s
+            wait       median 34.4 s, p95 36.4 s, max 36.4 s, mean 34 s
             machines   3 launched, 669 machine-seconds, cost 0.0372
             failures   0 by Ostler, 0 by others
             in use     44 %
@@ -103,7 +103,7 @@ fn a_directory() {
         "#]],
     );
     world.check("sim s/good.yaml --format json", expect![[r#"
-        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"timed_out":0,"wait_p50":34400,"wait_p95":36400,"wait_max":36400,"machines":3,"machine_seconds":669,"cost":37210,"evictions":0,"utilization":44,"failures_by_us":0,"failures_by_world":0}}
+        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"timed_out":0,"wait_mean":34000,"wait_p50":34400,"wait_p95":36400,"wait_max":36400,"machines":3,"machine_seconds":669,"cost":37210,"evictions":0,"utilization":44,"failures_by_us":0,"failures_by_world":0}}
         --- exit 0
     "#]]);
     world.check("sim missing.yaml", expect![[r#"
@@ -135,10 +135,10 @@ workloads:
     let variants = "ray-exact,policy.idle_timeout=5min+pools.spot.max=0,other.yaml";
     world.check(&format!("sim spot.yaml --compare {variants} --chart c.svg"), expect![[r#"
         spot.yaml
-          SETTINGS                                   COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-          ray-exact                                  0.0047  487.4 s        489.4 s      0         3         0        60 %
-          policy.idle_timeout=5min+pools.spot.max=0  0.0772  33.4 s         35.4 s       0         3         3        21 %
-          other.yaml                                 0.1158  32.2 s         32.2 s       0         1         1        16 %
+          SETTINGS                                   COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
+          ray-exact                                  0.0047  487.3 s      487.4 s        489.4 s      0         3         0        60 %
+          policy.idle_timeout=5min+pools.spot.max=0  0.0772  33.3 s       33.4 s         35.4 s       0         3         3        21 %
+          other.yaml                                 0.1158  32.2 s       32.2 s         32.2 s       0         1         1        16 %
 
         --- exit 0
     "#]]);
@@ -185,9 +185,9 @@ fn what_does_not_apply() {
         "sim spot.yaml --compare least-waste",
         expect![[r#"
             spot.yaml
-              SETTINGS     COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-              baseline     0.0372  34.4 s         36.4 s       0         3         3        44 %
-              least-waste  0.0372  34.4 s         36.4 s       0         3         3        44 %
+              SETTINGS     COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
+              baseline     0.0372  34 s         34.4 s         36.4 s       0         3         3        44 %
+              least-waste  0.0372  34 s         34.4 s         36.4 s       0         3         3        44 %
 
             --- stderr
             warning: `least-waste` has no effect: spot.yaml has no workload of kind `kubernetes`
@@ -225,9 +225,9 @@ workloads:
         "replay recorded --with other.yaml",
         expect![[r#"
             recorded
-              SETTINGS     COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-              as recorded  0.0458  35.4 s         37.4 s       0         3         3        54 %
-              other.yaml   0.0858  34.4 s         36.4 s       0         3         3        28 %
+              SETTINGS     COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
+              as recorded  0.0458  35 s         35.4 s         37.4 s       0         3         3        54 %
+              other.yaml   0.0858  34.3 s       34.4 s         36.4 s       0         3         3        28 %
 
             --- exit 0
         "#]],
@@ -264,9 +264,9 @@ fn a_query_that_polars_would_give_up_is_unserved() {
         "sim slow.yaml --compare pools.p.template.boot=1min,pools.p.template.boot=6min",
         expect![[r#"
             slow.yaml
-              SETTINGS                    COST    WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-              pools.p.template.boot=1min  0.0000  63.2 s         63.2 s       0         1         1        32 %
-              pools.p.template.boot=6min  0.0000  607.4 s        607.4 s      1         2         2        8 %
+              SETTINGS                    COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
+              pools.p.template.boot=1min  0.0000  63.2 s       63.2 s         63.2 s       0         1         1        32 %
+              pools.p.template.boot=6min  0.0000  607.4 s      607.4 s        607.4 s      1         2         2        8 %
 
             --- exit 0
         "#]],

@@ -6,6 +6,7 @@ mod rules;
 
 use crate::configuration::{PoolConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
+use crate::headroom::Auto;
 use crate::limits;
 use crate::pools::{Tags, check_total, start_timeouts};
 use crate::providers::Providers;
@@ -19,8 +20,8 @@ use ostler_model::kube::{
 };
 use ostler_model::time_zone::TimeZone;
 use ostler_model::{
-    FailureClass, Labels, Millis, Policy, PoolId, Price, Quantity, Resources, Timeouts, Totals, WorkloadId,
-    WorkloadPolicy,
+    FailureClass, Labels, Millis, Policy, Pool, PoolId, Price, Quantity, Resources, Timeouts, Totals,
+    WorkloadId, WorkloadPolicy,
 };
 use rules::Rules;
 use serde_json::{Value as Json, json};
@@ -101,6 +102,8 @@ settings! {
         cost: cost::Cost = ("defaults");
         /// Maximum number of nodes in all pools together.
         max_nodes: Option<u32> = ("the sum of the pools' `max`");
+        /// Spare capacity that follows the growth of demand. Use it if pods often wait for a boot.
+        headroom: Option<Auto> = ("none");
         /// Which nodes to remove, and when.
         scale_down: ScaleDown = ("defaults");
         /// Add nodes only for pods of these schedulers.
@@ -401,12 +404,19 @@ pub(crate) fn workload(
         start_timeouts,
         schedule,
         limits: settings.limits.clone(),
+        auto_headroom: settings.headroom.map(|auto| auto.0),
         ..policy(&settings, at.file.overrides.shadow)
     };
     if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
         kube.pools = rules::of_pools(&settings, &named, &pools);
     }
     limits::check(&policy, at, &pools);
+    for (name, pool) in &settings.pools.0 {
+        let Some(headroom) = headroom(name, pool) else { continue };
+        let is_offering = |pool: &&Pool| pool.id.as_str().split('/').next() == Some(name);
+        let offerings: Vec<&Pool> = pools.iter().map(|pool| &pool.pool).filter(is_offering).collect();
+        crate::headroom::check(&named.key(name).key("headroom"), &headroom, &offerings, &policy);
+    }
     WorkloadConfig { id, kind: WorkloadKind::Kubernetes(Box::new(settings.cluster)), policy, pools }
 }
 

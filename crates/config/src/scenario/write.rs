@@ -13,6 +13,8 @@ use std::path::Path;
 pub fn write_workload(name: &str, policy: &Policy, pools: &[(Pool, Millis)]) -> String {
     let (kind, mut settings) = settings(policy);
     settings["limits"] = json!(policy.limits.as_ref().map(limits));
+    settings["headroom"] =
+        json!(policy.auto_headroom.map(|auto| json!({ "used_every": write_span(auto.used_every) })));
     let usual = default_policy(kind);
     let settings = without(settings, &self::settings(&usual).1).unwrap_or_default();
     let mut text = format!("  {}:\n    kind: {kind}\n", flow(&json!(name)));
@@ -239,8 +241,7 @@ fn pool(policy: &Policy, pool: &Pool, boot: Millis) -> Json {
             text["boot_time"] = json!(write_span(node.terms.boot_time));
         }
     }
-    let headroom = policy.kubernetes().and_then(|kube| kube.headroom.iter().find(|one| one.pool == pool.id));
-    if let Some(headroom) = headroom {
+    if let Some(headroom) = policy.pool_headroom().iter().find(|one| one.pool == pool.id) {
         text["headroom"] = json!({ "count": headroom.count, "shape": write_resources(&headroom.shape) });
     }
     if boot != Habits::default().boot {

@@ -7,6 +7,7 @@ mod errors;
 mod examples;
 mod general;
 mod generated;
+mod headroom;
 mod hostile;
 mod kuberay;
 mod kubernetes;

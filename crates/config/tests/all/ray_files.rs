@@ -165,6 +165,7 @@ fn rays_variables_are_honoured() {
                     not_taken_after: 5 min,
                     reserved: {},
                     idle_stop: None,
+                    headroom: [],
                 },
             ),
             max_workers: Some(
@@ -172,6 +173,7 @@ fn rays_variables_are_honoured() {
             ),
             limits: None,
             schedule: [],
+            auto_headroom: None,
             upscaling_speed_percent: 100,
             max_concurrent_launches: 4294967295,
             replace_outdated: false,

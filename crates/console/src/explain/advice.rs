@@ -33,6 +33,8 @@ impl Because {
 const MINIMUM: Advice =
     ["It can go if you lower the minimum of its pool.", "プールの最小台数を下げれば削除できる。"];
 
+const HEADROOM: Advice = ["It can go if you configure less headroom.", "余裕の設定を減らせば削除できる。"];
+
 const fn node(why: Keep) -> Option<Advice> {
     Some(match why {
         Keep::Busy => [
@@ -43,6 +45,7 @@ const fn node(why: Keep) -> Option<Advice> {
             "It can go if you ask for less with `request_resources`. A request stays after its job has ended.",
             "`request_resources` の要求を減らせば削除できる。要求はジョブの終了後も残る。",
         ],
+        Keep::Headroom => HEADROOM,
         Keep::Min => MINIMUM,
         Keep::NotIdleLongEnough => [
             "It goes sooner with a shorter idle timeout.",
@@ -62,9 +65,7 @@ const fn node(why: Keep) -> Option<Advice> {
 const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
     Some(match why {
         NodeStays::Min => MINIMUM,
-        NodeStays::Headroom => {
-            ["It can go if you configure less headroom.", "余裕の設定を減らせば削除できる。"]
-        }
+        NodeStays::Headroom => HEADROOM,
         NodeStays::Used { .. } => [
             "It can go once its utilization is below the threshold and its pods fit on other nodes.",
             "使用率がしきい値を下回り、Pod を他へ移せれば削除できる。",

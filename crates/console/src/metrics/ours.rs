@@ -127,6 +127,13 @@ metrics! {
     };
     "ostler_last_launch_cost_per_hour" Gauge ["workload"] "What the machines of the last launch for demand cost in an hour." => |f, s| last_launch(f, s, |last| last.quote.cost);
     "ostler_last_launch_bound_per_hour" Gauge ["workload"] "No machines for the same demand cost less than this; 0 if nothing was proven." => |f, s| last_launch(f, s, |last| last.quote.bound);
+    "ostler_headroom_cost_per_hour" Gauge ["workload"] "What the machines cost in an hour that run or start only as headroom." => |f, s| {
+        for workload in &f.status.workloads {
+            if let Some(headroom) = workload.report.as_ref().and_then(|report| report.headroom.as_ref()) {
+                s.add(&[workload.workload.as_str()], headroom.price.0 as f64 / 1_000_000.0);
+            }
+        }
+    };
     "ostler_nodes" Gauge ["workload", "status"] "Nodes as the cluster reports them, without dead ones: `running`, `idle`, `draining`, `drained`, `not_ready` or `unknown`." => |f, s| {
         for workload in &f.status.workloads {
             for (status, count) in by_status(&workload.nodes) {

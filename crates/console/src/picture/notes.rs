@@ -5,7 +5,7 @@ use crate::language::{Coded, Text};
 use crate::view::{target_text, warning};
 use ostler_model::{Price, Timestamp};
 use ostler_packing::quote::{Caveat, Quote};
-use ostler_planner::{HoldReason, Reason, Report, Vocabulary};
+use ostler_planner::{HeadroomReport, HoldReason, Reason, Report, Vocabulary};
 use ostler_wire::{Status, WorkloadStatus};
 
 /// What somebody should look at, the most serious first.
@@ -44,13 +44,15 @@ fn of_workload(workload: &WorkloadStatus, now: Timestamp) -> impl Iterator<Item 
     reasons.map(move |reason| Coded::new(&reason, words, now)).chain(warnings)
 }
 
-/// What a workload was asked for, what its last launch costs, and what would be done outside shadow mode. A line that
-/// is empty in a language is not shown in it.
+/// What a workload was asked for, what its last launch and its headroom cost, and what would be done outside shadow
+/// mode. A line that is empty in a language is not shown in it.
 pub(super) fn of(report: &Report, words: Vocabulary, now: Timestamp) -> impl Iterator<Item = Text> {
     let target =
         report.target.as_ref().map(|target| Text::new(|language| target_text(target, now, language)));
     let launch =
         report.last_launch.map(|last| Text { text: last.text(words), ja: quote_in_japanese(last.quote) });
+    let headroom =
+        report.headroom.as_ref().map(|one| Text { text: one.text(words), ja: headroom_in_japanese(one) });
     let mut japanese = report.pods.iter().flat_map(|pods| {
         let launches = pods
             .would_launch
@@ -63,7 +65,14 @@ pub(super) fn of(report: &Report, words: Vocabulary, now: Timestamp) -> impl Ite
         (None, None) => None,
         (text, ja) => Some(Text { text: text.unwrap_or_default(), ja: ja.unwrap_or_default() }),
     });
-    target.into_iter().chain(launch).chain(would)
+    target.into_iter().chain(launch).chain(headroom).chain(would)
+}
+
+fn headroom_in_japanese(headroom: &HeadroomReport) -> String {
+    let HeadroomReport { machines, price, .. } = headroom;
+    let places = headroom.list().unwrap_or_else(|| "なし".to_owned());
+    let cost = if price.is_zero() { String::new() } else { format!("、1時間あたり {price}") };
+    format!("余裕: {places}。予備のノードは {machines} 台{cost}")
 }
 
 fn quote_in_japanese(Quote { machines, cost, bound, caveat }: Quote) -> String {

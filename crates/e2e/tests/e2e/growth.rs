@@ -1,8 +1,8 @@
 //! The cluster grows with what is asked for, and shrinks to its minimum.
 
 use crate::versions::{NEWEST, OLDEST};
-use ostler_e2e::{Gate, World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, Options};
+use ostler_e2e::{Gate, Picture, World, alone, pools, step};
+use ostler_testkit::ray::{Cluster, Options, wait_for};
 
 #[test]
 fn a_newest_ray_grows_and_shrinks() {
@@ -148,4 +148,61 @@ time.sleep(3600)",
     gate.open();
     world.settle("gpu 2 running");
     driver.kill();
+}
+
+/// Actors arrive one after the other, and each fills a node.
+#[test]
+fn actors_that_keep_coming_start_on_a_spare_node() {
+    let _alone = alone();
+    let cluster = &Cluster::start(Options::of(NEWEST));
+    let types = ["lane: {resources: {lane: 1}, node_config: {}}"];
+    let yaml = pools(cluster, "max_workers: 20\nidle_timeout_minutes: 0.05", &types);
+    let with = |used_every: &str| {
+        let provider = format!("provider:\n  ostler: {{headroom: {{used_every: {used_every}}}}}\n");
+        yaml.replacen("provider:\n", &provider, 1)
+    };
+    step("actors that keep coming get a spare node");
+    let mut world = World::start(cluster, &with("1h"));
+    let mut driver = cluster.start_driver(&Gate::new(cluster, "lane").script(
+        "
+@ray.remote(num_cpus=0, resources={'lane': 1})
+class Actor:
+    def node(self): return ray.get_runtime_context().get_node_id()
+actors = []
+while True:
+    while not os.path.exists(f'{END}-{len(actors)}'): time.sleep(0.05)
+    actors.append(Actor.remote())
+    print(f'actor {len(actors) - 1} on', ray.get(actors[-1].node.remote()), flush=True)",
+    ));
+    let mut actors = 0..15;
+    let mut next_actor = || {
+        let n = actors.next().expect("headroom is kept after a few actors");
+        Gate::new(cluster, &format!("lane-{n}")).open();
+        driver.wait_until_said(&format!("actor {n} on "));
+    };
+    let has_places =
+        |picture: &Picture| Some(!picture.0["report"]["headroom"]["places"].as_array()?.is_empty());
+    while !world.wait_for("a report of the headroom", has_places) {
+        next_actor();
+    }
+    let spares = |picture: &Picture| -> Vec<String> {
+        let spares = picture.records().filter(|one| one["kept"] == "headroom");
+        spares.filter_map(|one| Some(one["node"].as_str()?.to_owned())).collect()
+    };
+    let is_complete = |picture: &Picture| picture.records().all(|one| one["state"] == "running");
+    let spare_nodes = world.wait_for("a spare node", |picture| {
+        Some(spares(picture)).filter(|nodes| !nodes.is_empty() && is_complete(picture))
+    });
+    step("the next one starts there");
+    next_actor();
+    wait_for("the last actor to be on a spare node", || {
+        spare_nodes.iter().any(|node| driver.output().contains(node)).then_some(())
+    });
+    step("the spare goes when nothing has arrived for long enough");
+    driver.kill();
+    world.ostler.kill();
+    world.ostler.configure(&with("1s"));
+    world.ostler.start();
+    world.ostler.wait_until_ready();
+    world.settle("");
 }

@@ -17,6 +17,7 @@ mod selector;
 mod zones;
 
 pub use crate::calendar::Window;
+pub use crate::headroom::PoolHeadroom;
 pub use budget::{Disruption, DrainBudget, DrainReason, Share};
 pub use cost::{CostPolicy, Terms};
 pub use counts::PodCounts;
@@ -27,9 +28,7 @@ pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,
     VolumeNeed,
 };
-pub use policy::{
-    DrainRules, Expander, Filter, Hindrance, KubePolicy, PoolHeadroom, PoolRules, WhilePending,
-};
+pub use policy::{DrainRules, Expander, Filter, Hindrance, KubePolicy, PoolRules, WhilePending};
 pub use provisioning::{Provisioning, ProvisioningRequest, RequestStage};
 pub use selector::{
     Field, LabelOperator, LabelRequirement, LabelSelector, NodeOperator, NodeRequirement, NodeSelector,

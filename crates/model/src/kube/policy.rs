@@ -1,8 +1,8 @@
 //! How the nodes of a Kubernetes cluster are scaled: every setting with its unit and default.
 
 use super::{Cluster, CostPolicy, DrainBudget, PodSpec};
+use crate::headroom::PoolHeadroom;
 use crate::id::PoolId;
-use crate::quantity::Resources;
 use crate::time::Millis;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -166,16 +166,6 @@ pub enum Hindrance {
     Budget,
     /// More than one PodDisruptionBudget covers it, and the API server never evicts such pods.
     Budgets,
-}
-
-/// `count` machines' worth of free places of this shape on nodes of a pool.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PoolHeadroom {
-    /// The pool, or one of its offerings: room on any of them will do.
-    pub pool: PoolId,
-    /// One place.
-    pub shape: Resources,
-    pub count: u32,
 }
 
 /// A filter of the scheduler, by the name of its plug-in.

@@ -8,7 +8,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    CLOSED_TAINTS, Cluster, Disruption, Hindrance, KubeNode, KubePolicy, Pod, PoolRules, Provisioning,
+    CLOSED_TAINTS, Cluster, Disruption, Hindrance, KubeNode, KubePolicy, Pod, PodSpec, PoolRules,
+    Provisioning,
 };
 use ostler_model::{EndCause, Millis, PoolId, Price, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,8 @@ pub struct Problem<'a> {
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
     /// Pending pods have needed a new machine within the `lifetime` of the cost policy.
     pub is_growing: bool,
+    /// Places that `headroom: auto` keeps free, and how many of each.
+    pub auto_headroom: Vec<(PodSpec, u64)>,
     /// Recent drains that budgets still count.
     pub disruptions: Vec<Disruption>,
     /// How many nodes may be examined for removals: [`WORK`].
@@ -83,6 +86,7 @@ impl<'a> Problem<'a> {
             steady_since: None,
             moves: BTreeMap::new(),
             is_growing: false,
+            auto_headroom: Vec::new(),
             disruptions: Vec::new(),
             work: WORK,
             turn: Turn::default(),
@@ -287,6 +291,8 @@ pub struct Decision {
     /// Headroom that no pool can give, by place in [`Cluster::headroom`] and then in the policy's; how many
     /// places.
     pub headroom_short: Vec<(usize, u32)>,
+    /// The policy's part of that, with the reason for each offering of its pool.
+    pub pool_headroom_short: Vec<Unplaced>,
 }
 
 /// Machines that go, and those that come in their place.
@@ -352,13 +358,18 @@ pub enum Closed {
         /// After how many groups of cheaper ones it comes.
         rank: usize,
     },
+    /// It is empty and kept for `headroom: auto`. The scheduler would otherwise give it the next small pod.
+    Spare {
+        /// 1 for the cheapest of such nodes, which should be used first.
+        rank: usize,
+    },
 }
 
 impl Closed {
     /// The keys of the taints that the node should have.
     pub fn taints(self) -> &'static [&'static str] {
         let count = match self {
-            Self::Reserved { rank } => rank,
+            Self::Reserved { rank } | Self::Spare { rank } => rank,
             _ => 1,
         };
         &CLOSED_TAINTS[..count.min(CLOSED_TAINTS.len())]

@@ -87,7 +87,7 @@ pub(super) fn cheapen(world: &World<'_>, supply: &mut Supply, ask: &Ask, fresh: 
 }
 
 /// The cheapest pool of which a machine takes the same, if there is a cheaper one.
-fn cheaper(world: &World<'_>, supply: &Supply, ask: &Ask, pick: &Pick) -> Option<usize> {
+pub(super) fn cheaper(world: &World<'_>, supply: &Supply, ask: &Ask, pick: &Pick) -> Option<usize> {
     let mut need = alloc::vec![0_i128; world.names.len()];
     let (mut touched, mut elsewhere) = (0, true);
     for &(item, n) in &pick.takes {

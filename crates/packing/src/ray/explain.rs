@@ -55,7 +55,7 @@ fn as_configured(option: &PoolOption, why: Unfit) -> Unfit {
 }
 
 /// `Strategy` if nothing speaks against one more machine of this pool.
-fn unfit(world: &World<'_>, supply: &Supply, pool: usize, request: usize) -> Unfit {
+pub(super) fn unfit(world: &World<'_>, supply: &Supply, pool: usize, request: usize) -> Unfit {
     let problem = world.problem;
     let option = &problem.pools[pool];
     if world.head_pool() == Some(pool) && option.pool.max == 0 {

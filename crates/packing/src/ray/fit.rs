@@ -103,7 +103,7 @@ pub(super) fn fits(request: &Request, free: &[i128]) -> bool {
 }
 
 /// How many of it fit; without limit if it needs nothing.
-fn times(request: &Request, free: &[i128]) -> u64 {
+pub(super) fn times(request: &Request, free: &[i128]) -> u64 {
     request.need.iter().map(|&(r, amount)| divide(free[r], amount)).min().unwrap_or(u64::MAX)
 }
 

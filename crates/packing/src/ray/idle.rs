@@ -90,6 +90,7 @@ fn reason(world: &World<'_>, plan: &Plan, n: usize) -> Keep {
     match plan.needed[n] {
         Need::Demand => return Keep::NeededByDemand,
         Need::Floor => return Keep::NeededByFloor,
+        Need::Headroom => return Keep::Headroom,
         Need::Nobody => {}
     }
     if machine.keep {

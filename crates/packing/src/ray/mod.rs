@@ -2,7 +2,8 @@
 //!
 //! The steps, each of which sees what the earlier ones placed: outdated machines go, pools are brought between their
 //! minimum and maximum, then come `request_resources` (on whole machines), placement groups and tasks (on what is free,
-//! then on new machines), and idle machines go last. Placing is greedy, so several plans are made, Ray's own among
+//! then on new machines), then [`headroom`], and idle machines go last.
+//! Placing is greedy, so several plans are made, Ray's own among
 //! them, and the best is taken ([`choose`]). For what still waits there is a [`search`], and idle machines make [`room`].
 //! `docs/internals/ray-differences.md` says where and why this differs from Ray 2.60.0.
 //!
@@ -17,6 +18,7 @@ mod explain;
 mod faults;
 mod fit;
 mod gang;
+mod headroom;
 mod idle;
 mod labels;
 mod ledger;
@@ -44,6 +46,7 @@ mod yielding;
 
 use crate::decision::Launch;
 use crate::fleet::Stage;
+use alloc::vec::Vec;
 use choose::Candidates;
 use ostler_model::{InstanceId, LaunchCause, NodeKind};
 use problem::{Decision, Machine, Problem};
@@ -66,7 +69,10 @@ pub fn decide(problem: &Problem) -> Decision {
 }
 
 fn new_for_demand(decision: &Decision) -> u64 {
-    let launches = decision.launches.iter().filter(|launch| launch.cause != LaunchCause::Min);
+    let launches = decision
+        .launches
+        .iter()
+        .filter(|launch| !matches!(launch.cause, LaunchCause::Min | LaunchCause::Headroom));
     launches.fold(0, |sum, launch| sum.saturating_add(launch.count))
 }
 
@@ -94,8 +100,9 @@ fn carried_out(problem: &Problem, decision: &Decision) -> Problem {
 
 fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
     let mut world = world::World::of(problem);
-    let (plan, idle) = settle(&mut world, candidates);
-    let mut decision = Decision::default();
+    let (mut plan, idle, lacks) = settle(&mut world, candidates);
+    let headroom_short = headroom::launch(&world, &mut plan, lacks);
+    let mut decision = Decision { headroom_short, ..Decision::default() };
     for (&(pool, cause), &count) in &plan.launches {
         let withheld = plan.withheld.get(&pool).filter(|_| cause == LaunchCause::Gang);
         let count = count.saturating_sub(withheld.copied().unwrap_or(0));
@@ -116,10 +123,14 @@ fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
 
 /// An idle machine that goes leaves its room to others, in this same decision: so it is made again without them,
 /// until none goes. Each round but the last lets at least one machine go.
-fn settle(world: &mut world::World<'_>, candidates: Candidates) -> (plan::Plan, idle::Idle) {
+fn settle(
+    world: &mut world::World<'_>,
+    candidates: Candidates,
+) -> (plan::Plan, idle::Idle, Vec<headroom::Lack>) {
     loop {
         let plan = choose::best(world, candidates);
         let mut plan = yielding::to_cheaper(world, candidates, plan);
+        let lacks = headroom::keep(world, &mut plan);
         let mut idle = idle::idle(world, &plan);
         if idle.removals.is_empty()
             && let Some(mut removals) = room::make(world, candidates, &mut plan)
@@ -129,7 +140,7 @@ fn settle(world: &mut world::World<'_>, candidates: Candidates) -> (plan::Plan, 
             idle.removals.append(&mut removals);
         }
         if idle.removals.is_empty() {
-            return (plan, idle);
+            return (plan, idle, lacks);
         }
         world.released.append(&mut idle.removals);
     }

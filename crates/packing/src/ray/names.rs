@@ -73,5 +73,6 @@ impl<'a> Names<'a> {
 
 /// Every shape that the problem asks for.
 pub(super) fn shapes(problem: &Problem) -> impl Iterator<Item = &Shape> {
-    problem.wants().flat_map(Want::versions).flatten().map(|bundle| &bundle.shape)
+    let headroom = problem.headroom.iter().map(|headroom| &headroom.places);
+    problem.wants().flat_map(Want::versions).flatten().chain(headroom).map(|bundle| &bundle.shape)
 }

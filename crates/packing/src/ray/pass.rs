@@ -79,7 +79,7 @@ pub(super) fn place(
 }
 
 /// Takes new machines from the supply. Exchanging them for cheaper ones may leave room for more.
-fn launch(world: &World<'_>, way: Way, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick> {
+pub(super) fn launch(world: &World<'_>, way: Way, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick> {
     let mut fresh = Vec::new();
     while !ask.is_done() {
         let picks = if way == Way::Packed && ask.items.iter().all(|item| item.apart.is_none()) {

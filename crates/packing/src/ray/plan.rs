@@ -15,6 +15,7 @@ use ostler_model::LaunchCause;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
     Nobody,
+    Headroom,
     Floor,
     Demand,
 }

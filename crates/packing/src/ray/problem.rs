@@ -42,6 +42,10 @@ pub struct Problem {
     pub gangs: Vec<Gang>,
     /// Capacity that must exist, free or not.
     pub floors: Vec<Floor>,
+    /// Room to keep free.
+    pub headroom: Vec<Headroom>,
+    /// Launches have just been decided or still wait for their turn, so none is added for headroom yet.
+    pub is_launching: bool,
     /// A machine idle for strictly longer goes; `None` is never. A pool's own timeout overrides it.
     pub idle_timeout: Option<Millis>,
     /// A machine on its way that nothing has needed for strictly longer is withdrawn. With `None`, only queued
@@ -63,6 +67,14 @@ impl Problem {
     pub fn configured(&self) -> &[PoolOption] {
         &self.pools[..self.pools.len().saturating_sub(self.former_pools)]
     }
+}
+
+/// Equal places to keep free.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Headroom {
+    pub places: Task,
+    /// Their pool, by place in [`Problem::pools`]; `None` is any.
+    pub pool: Option<usize>,
 }
 
 /// A pool as an option: its shape and bounds, and how likely it is to be had.
@@ -149,6 +161,8 @@ pub struct Decision {
     pub unplaced_gangs: Vec<Unplaced>,
     /// Floors that cannot be met, by index into `floors`.
     pub unmet_floors: Vec<Unplaced>,
+    /// Headroom that its pool cannot give, by index into `headroom`.
+    pub headroom_short: Vec<Unplaced>,
     /// Gangs that Ray should start at once, because each fits on the nodes that are up.
     pub startable_gangs: Vec<usize>,
     /// Why each machine stays that does not go.
@@ -182,6 +196,8 @@ pub enum Keep {
     NeededByDemand,
     /// A floor has its place here.
     NeededByFloor,
+    /// It holds room that is kept free.
+    Headroom,
     /// Its pool would fall below its minimum.
     Min,
     /// Idle, but not for long enough.

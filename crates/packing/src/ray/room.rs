@@ -44,11 +44,12 @@ fn may_give_way(world: &World<'_>, plan: &Plan, n: usize) -> bool {
     let (problem, machine) = (world.problem, &world.problem.machines[n]);
     let is_idle = machine.up.as_ref().filter(|up| !up.busy).is_some_and(|up| match plan.needed[n] {
         Need::Nobody => up.idle > Millis(0),
-        Need::Floor => up.unused > Millis(0),
+        Need::Headroom | Need::Floor => up.unused > Millis(0),
         Need::Demand => false,
     });
     let has_shared_limit = problem.max_machines.is_some() || !problem.allowances.is_empty();
-    let may_expire = timeout(world, n).is_some_and(|timeout| timeout < Millis::NEVER);
+    let may_expire =
+        plan.needed[n] == Need::Headroom || timeout(world, n).is_some_and(|timeout| timeout < Millis::NEVER);
     is_idle && (machine.takes_no_work() || has_shared_limit && may_expire)
 }
 

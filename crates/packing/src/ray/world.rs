@@ -61,6 +61,8 @@ pub(super) struct World<'a> {
     pub(super) released: Vec<Removal>,
     /// The ways to serve each want, in order of preference.
     pub(super) wants: BTreeMap<WantId, Vec<Vec<Item>>>,
+    /// The request of each of the problem's headroom.
+    pub(super) headroom: Vec<usize>,
     /// How many steps the searches of the current plan may still take.
     pub(super) steps: Cell<u32>,
 }
@@ -86,6 +88,7 @@ impl<'a> World<'a> {
             hosts: Vec::new(),
             released: Vec::new(),
             wants: BTreeMap::new(),
+            headroom: Vec::new(),
             steps: Cell::new(0),
             problem,
             names,
@@ -105,6 +108,9 @@ impl<'a> World<'a> {
         for want in self.problem.wants() {
             let versions = versions(want, &mut self.requests, &self.names, &largest);
             self.wants.insert((want.cause, want.index), versions);
+        }
+        for headroom in &self.problem.headroom {
+            self.headroom.push(self.requests.intern(&headroom.places.shape, &self.names, &largest));
         }
     }
 

@@ -7,6 +7,7 @@ pub use identity::Identity;
 pub use timers::Timers;
 
 use crate::action::Overrides;
+use crate::headroom::Growth;
 use crate::ownership::IdParts;
 use crate::reason::Vocabulary;
 use crate::supply::health::{Losses, Refusal, Shortage};
@@ -62,6 +63,9 @@ pub struct Memory {
     /// Since when pending tasks have seemed to fit on the partly used accelerators of a node. Ray only.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub fragmented_since: Timers<NodeId>,
+    /// How demand has grown recently. Ray only.
+    #[serde(default, skip_serializing_if = "Growth::is_empty")]
+    pub growth: Growth<Shape>,
     /// Since when the workload no longer lists the node of a record.
     pub missing_since: Timers<InstanceId>,
     /// What the month has cost. Only with `limits.per_month`.
@@ -146,6 +150,9 @@ pub struct KubeMemory {
     /// The pending pods that each new machine is for.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub seats: BTreeMap<InstanceId, Seats>,
+    /// How demand has grown recently.
+    #[serde(default, skip_serializing_if = "Growth::is_empty")]
+    pub growth: Growth<PodSpec>,
     /// Where the next plan begins if there are too many nodes to examine at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turn: Option<TakenTurn>,

@@ -66,13 +66,13 @@ impl Memory {
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
             pools, needed_until, passed_over, fragmented_since, missing_since, spending, idle, announced, target,
-            refused, kube,
+            refused, kube, growth,
             seed: _, serial: _, session: _, needed: _, reported: _, overrides: _, found: _, last_launch: _,
             mark: _, sites: _, identity: _, measured: _, known_pools: _,
         } = self;
         let KubeMemory {
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,
-            waste_fades_at, used: _, learned: _, moves: _, seats: _,
+            waste_fades_at, growth: pod_growth, used: _, learned: _, moves: _, seats: _,
         } = kube;
         [unneeded_since, unready_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
             .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))
@@ -95,6 +95,7 @@ impl Memory {
             .chain(idle.iter_mut().flat_map(|one| one.warned_at.iter_mut().chain([&mut one.since])))
             .chain(not_taken.iter_mut().map(|one| &mut one.at))
             .chain(disruptions.iter_mut().map(|one| &mut one.at))
+            .chain(growth.times_mut().chain(pod_growth.times_mut()))
             .chain(turn.as_mut().map(|one| &mut one.at))
             .for_each(|time| visit(Counts::Always, time));
     }

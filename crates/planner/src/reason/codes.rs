@@ -38,7 +38,7 @@ reasons! {
     Self::Wanted { cause: L::Gang } => "launch_gang", "A new node is needed to place a placement group.", "";
     Self::Wanted { cause: L::Demand } => "launch_demand", "A new node is needed for pending tasks, actors or pods.", "";
     Self::Wanted { cause: L::Target } => "launch_target", "A new worker brings the Polars cluster to the size that its scheduler requested.", "";
-    Self::Wanted { cause: L::Headroom } => "launch_headroom", "A new node provides the configured headroom.", "";
+    Self::Wanted { cause: L::Headroom } => "launch_headroom", "A new node provides headroom.", "";
     Self::Wanted { cause: L::Replacement } => "launch_replacement", "A new node replaces more expensive or outdated ones, which are drained once it is up.", "";
     Self::LaunchTurn => "launch_turn", "The provider was asked for the machine.", "";
     Self::LaunchHeld { why: H::ConcurrentLaunches { .. } } => "held_concurrent", "A launch waits because the limit of concurrent launches is reached.", "Raise `max_concurrent_launches` if the provider can handle more.";
@@ -117,6 +117,7 @@ reasons! {
     Self::NodeClosed { .. } => "node_closed", "The node should go, or its room is kept for large pods, so it has the taint `ostler.dev/closed:PreferNoSchedule`. The scheduler places a pod there only if no open node has room.", "`scale_down.close: false` turns this off.";
     Self::NotTaken { .. } => "not_taken", "A pod should fit on a node, but the scheduler has not placed it there for a long time. Ostler no longer keeps the node for it, and launches no more nodes of that pool for pods like it.", "`kubectl describe pod` shows the scheduler's reason. Ostler tries again when the pool changes, when such a pod runs there, or after `not_taken_retry`.";
     Self::TasksNotTaken { .. } => "tasks_not_taken", "A pending task or actor fits on a free node, but Ray has not started it there for `not_taken_after`. Ostler no longer counts on that node. If another node does not take the task either, Ostler launches no more nodes for it, and tries again after an hour.", "Must the task run on one particular node (`NodeAffinitySchedulingStrategy`)? If not, read the raylet's log on the node.";
+    Self::HeadroomShort { .. } => "headroom_short", "A pool cannot keep all of its `headroom` free.", "The message names the reason: use a smaller `shape` or `count`, or raise the limit.";
     Self::NodesSmaller { .. } => "nodes_smaller", "Nodes have less than their node type declares. Ostler plans with what they have.", "Correct `resources`, or pass them on to `ray start`. If a GPU is missing, check its driver.";
     Self::SizeUnknown => "size_unknown", "Work waits, and the size of a node type is not known: it has no `resources`, its provider has not told them, and none of its nodes has run. No work counts as impossible meanwhile.", "`ostler status` shows the provider's error, if there is one. Setting `resources` always helps.";
     Self::DemandCut => "demand_cut", "Ray reports exactly 100 different shapes of demand, the limit of a node. Others may be hidden.", "Start the head node with `RAY_max_resource_shapes_per_load_report=-1`.";

@@ -206,6 +206,13 @@ pub enum Reason {
         /// Pool by pool.
         why: alloc::vec::Vec<(PoolId, Unfit)>,
     },
+    /// A pool cannot give all of its headroom.
+    HeadroomShort {
+        /// How many places are missing.
+        missing: u64,
+        /// For the pool, or for each of its offerings.
+        why: alloc::vec::Vec<(PoolId, Unfit)>,
+    },
     /// A pod waits for something else than room, or for somebody else.
     PodIgnored {
         /// What it says.

@@ -124,6 +124,9 @@ impl Reason {
                 "closed until cheaper new nodes are filled, so that its room is left for larger pods"
                     .to_string()
             }
+            Self::NodeClosed { why: Closed::Spare { .. } } => {
+                "closed as a spare node, so that it takes only pods that fit on no other".to_string()
+            }
             Self::NodeClosed { why: Closed::Emptiest } => {
                 "closed as the emptiest node of its zone, so that the others are filled first".to_string()
             }
@@ -144,6 +147,9 @@ impl Reason {
                     format!("fits on {node}, but was not started there; using other nodes instead")
                 }
             },
+            Self::HeadroomShort { missing, why } => {
+                format!("its headroom is short by {missing}; {}", words.unfits(why).join("; "))
+            }
             Self::NodesSmaller { what } => format!("its nodes have less than configured: {what}"),
             Self::SizeUnknown => "its size is not known yet, so waiting work may fit after all".to_string(),
             Self::DemandCut => {
@@ -329,6 +335,7 @@ impl Vocabulary {
             (Keep::Busy, _) => "in use",
             (Keep::NeededByDemand, _) => "needed for pending tasks or actors",
             (Keep::NeededByFloor, _) => "needed for request_resources",
+            (Keep::Headroom, _) => "needed as headroom",
             (Keep::Min, Self::Ray) => "needed for the minimum of its node type",
             (Keep::Min, _) => "needed for the minimum of its pool",
             (Keep::NotIdleLongEnough, _) => "idle for less than the idle timeout",

@@ -51,7 +51,7 @@ fn at_rest(world: &World, site: &Site, clock: Timestamp) -> Result<(), String> {
     for pool in &site.setup.pools {
         let count = workers.get(&pool.id).copied().unwrap_or(0);
         let min = u64::from(pool.min.min(pool.max));
-        let headroom = policy.kubernetes().into_iter().flat_map(|kube| &kube.headroom);
+        let headroom = policy.pool_headroom().iter();
         let group = |pool: &Pool| pool.node.as_ref().and_then(|node| node.group.clone());
         let is_here = |one: &Pool| one.id == pool.id || group(one).is_some() && group(one) == group(pool);
         let headroom: u32 =

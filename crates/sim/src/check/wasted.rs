@@ -44,10 +44,13 @@ impl Check for Wasted {
             let Some(site) = world.sites.get(&id).filter(|site| !site.cluster.has_worked(&machine)) else {
                 continue;
             };
-            // Schedules and `max_age` ask for machines to come and go without work.
+            // Schedules, `max_age` and `headroom: auto` ask for machines to come and go without work.
             let policy = &site.setup.policy;
             let max_age = policy.kubernetes().and_then(|kube| kube.pools.get(&pool)?.max_age);
-            if max_age.is_some() || policy.schedule.iter().any(|one| one.pool == pool) {
+            if max_age.is_some()
+                || policy.auto_headroom.is_some()
+                || policy.schedule.iter().any(|one| one.pool == pool)
+            {
                 continue;
             }
             let most = site.pool(&pool).map_or(0, |pool| pool.max);

@@ -55,6 +55,8 @@ pub struct VirtualRay {
     open: usize,
     /// No work before this waits.
     started: usize,
+    /// When it was last advanced.
+    turned_at: Timestamp,
 }
 
 /// Dead nodes are shown for this long; Ray keeps the last thousand.
@@ -83,6 +85,7 @@ impl VirtualRay {
             running: Vec::new(),
             open: 0,
             started: 0,
+            turned_at: Timestamp(0),
         };
         ray.join(None, None, Timestamp(0));
         ray
@@ -277,8 +280,9 @@ impl Cluster for VirtualRay {
                 .iter()
                 .take_while(|work| !matches!(work.stage, Stage::Waiting))
                 .count();
-            place::place(&mut self.work[self.started..], &mut self.nodes, now);
+            place::place(&mut self.work[self.started..], &mut self.nodes, self.turned_at, now);
         }
+        self.turned_at = now;
         for node in self.nodes.values_mut().filter(|node| node.running > 0 && !node.worked) {
             node.worked = true;
             self.worked.extend(node.cloud.clone());

@@ -10,8 +10,8 @@ type Nodes = BTreeMap<NodeId, VirtualNode>;
 /// Where the search for a task of a shape begins, `None` if there is no room: room only shrinks while work is placed.
 type Fronts = BTreeMap<Shape, Option<NodeId>>;
 
-/// Starts whatever fits, in the order in which it was asked for.
-pub(super) fn place(work: &mut [Work], nodes: &mut Nodes, now: Timestamp) {
+/// Starts whatever fits, in the order in which it was asked for. `before` is the time of the previous turn.
+pub(super) fn place(work: &mut [Work], nodes: &mut Nodes, before: Timestamp, now: Timestamp) {
     let mut fronts = Fronts::new();
     for work in work.iter_mut().filter(|work| work.waits(now)) {
         let places = match &work.kind {
@@ -25,7 +25,8 @@ pub(super) fn place(work: &mut [Work], nodes: &mut Nodes, now: Timestamp) {
                 node.take(work.shape());
             }
         }
-        work.started.get_or_insert(now);
+        // Ray starts at once what has room, so the time until the simulator's next turn is no wait.
+        work.started.get_or_insert(if work.arrives >= before { work.arrives } else { now });
         work.stage = Stage::Running { on, until: now + work.lasts };
     }
 }

@@ -94,11 +94,16 @@ impl Names {
         if let Some(limits) = &mut policy.limits {
             limits.resources = self.resources(&limits.resources);
         }
+        let headroom: &mut [_] = match &mut policy.workload {
+            WorkloadPolicy::Ray(ray) => &mut ray.headroom,
+            WorkloadPolicy::Kubernetes(kube) => &mut kube.headroom,
+            WorkloadPolicy::Polars(_) => &mut [],
+        };
+        for headroom in headroom {
+            headroom.pool = self.pool(&headroom.pool).into();
+            headroom.shape = self.resources(&headroom.shape);
+        }
         if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
-            for headroom in &mut kube.headroom {
-                headroom.pool = self.pool(&headroom.pool).into();
-                headroom.shape = self.resources(&headroom.shape);
-            }
             for (pool, mut rules) in std::mem::take(&mut kube.pools) {
                 rules.rollout_taints =
                     rules.rollout_taints.iter().map(|key| Arc::from(self.key(key))).collect();

@@ -4,6 +4,7 @@ mod bad_days;
 mod cost;
 mod crash;
 mod former_pools;
+mod headroom;
 mod kube;
 mod kube_changes;
 mod kube_labels;

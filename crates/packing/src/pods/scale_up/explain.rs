@@ -41,7 +41,7 @@ fn priority(sim: &Simulation<'_>, spec: u32) -> i32 {
 }
 
 /// What stands against one more machine of this pool: the machine itself, then whether it can be had.
-fn why(sim: &mut Simulation<'_>, spec: u32, pool: usize) -> (PoolId, Unfit) {
+pub(super) fn why(sim: &mut Simulation<'_>, spec: u32, pool: usize) -> (PoolId, Unfit) {
     let problem = sim.problem;
     let option = &problem.pools[pool];
     let mark = sim.ledger.mark();

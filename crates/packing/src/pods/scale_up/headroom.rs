@@ -3,9 +3,10 @@
 use super::pending::PendingGroup;
 use super::probe::Probes;
 use super::seats::FreeSeats;
-use super::{attempts, existing_nodes};
+use super::{attempts, existing_nodes, explain};
+use crate::decision::Unfit;
 use crate::pods::ledger::NodeIx;
-use crate::pods::problem::Problem;
+use crate::pods::problem::{Problem, Unplaced};
 use crate::pods::simulation::{Simulation, What};
 use alloc::vec::Vec;
 use ostler_model::LaunchCause;
@@ -20,7 +21,7 @@ pub(in crate::pods) struct Kept {
     pub(in crate::pods) only: Option<usize>,
 }
 
-/// Specs that stand for the shapes of the policy's headroom, in its order.
+/// Specs that stand for the shapes of the policy's headroom in its order, and then for those of `headroom: auto`.
 pub(in crate::pods) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
     let shape = |headroom: &ostler_model::kube::PoolHeadroom| {
         let mut requests = headroom.shape.clone();
@@ -29,18 +30,24 @@ pub(in crate::pods) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
         let bears_all = Toleration { key: None, value: None, effect: None, compare: None };
         PodSpec { requests, tolerations: alloc::vec![bears_all], ..PodSpec::default() }
     };
-    problem.policy.headroom.iter().map(shape).collect()
+    let as_a_pod = |(spec, _): &(PodSpec, u64)| {
+        let mut spec = spec.clone();
+        spec.requests.0.insert(PODS.into(), Quantity::ONE);
+        spec
+    };
+    problem.policy.headroom.iter().map(shape).chain(problem.auto_headroom.iter().map(as_a_pod)).collect()
 }
 
-/// Finds the room, opens machines for what is missing, and says what cannot be had.
+/// Finds the room, opens machines for what is missing, and says what cannot be had. `hopeless` are pods without a place.
 pub(super) fn keep(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     seats: &mut FreeSeats,
+    hopeless: &[PendingGroup],
 ) -> (Vec<Kept>, Vec<(usize, u32)>) {
     let problem = sim.problem;
     let cluster = problem.cluster;
-    let mut pending: Vec<(usize, PendingGroup)> = Vec::new();
+    let mut pending: Vec<(Option<usize>, PendingGroup)> = Vec::new();
     // That of a pool has less choice, so it comes first.
     for (n, headroom) in problem.policy.headroom.iter().enumerate() {
         let Some(pool) = problem.pools.iter().position(|pool| pool.id == headroom.pool && !pool.gone) else {
@@ -48,12 +55,18 @@ pub(super) fn keep(
         };
         let mut group = PendingGroup::of_others((cluster.specs.len() + n) as u32, headroom.count.into());
         group.only = Some(pool);
-        pending.push((cluster.headroom.len() + n, group));
+        pending.push((Some(cluster.headroom.len() + n), group));
     }
     for (n, headroom) in cluster.headroom.iter().enumerate() {
         if (headroom.spec as usize) < cluster.specs.len() {
-            pending.push((n, PendingGroup::of_others(headroom.spec, headroom.count.into())));
+            pending.push((Some(n), PendingGroup::of_others(headroom.spec, headroom.count.into())));
         }
+    }
+    if !problem.auto_headroom.is_empty() && !hopeless.iter().any(|group| is_crowded_out(sim, probes, group)) {
+        let specs = (cluster.specs.len() + problem.policy.headroom.len()) as u32..;
+        let groups =
+            specs.zip(&problem.auto_headroom).map(|(spec, one)| PendingGroup::of_others(spec, one.1));
+        pending.extend(groups.map(|group| (None, group)));
     }
     let mut kept = Vec::new();
     let mut short = Vec::new();
@@ -67,13 +80,34 @@ pub(super) fn keep(
         let [group] = list;
         let left = attempts::bring(sim, probes, &[alloc::vec![group]], LaunchCause::Headroom);
         let left: u64 = left.iter().map(PendingGroup::left).sum();
-        if left > 0 {
+        if let Some(place) = place.filter(|_| left > 0) {
             short.push((place, u32::try_from(left).unwrap_or(u32::MAX)));
         }
         kept.extend(placed_since(sim, &before, spec, only));
     }
     short.sort_unstable();
     (kept, short)
+}
+
+/// Do these pods wait for room under a limit that several pools share? Then spare nodes must not hold that room.
+fn is_crowded_out(sim: &mut Simulation<'_>, probes: &mut Probes, group: &PendingGroup) -> bool {
+    let is_shared = |limit: Unfit| !matches!(limit, Unfit::PoolAtMax { .. });
+    probes.holds(sim, group.spec).iter().any(|pool| sim.supply.blocker(pool).is_some_and(is_shared))
+}
+
+/// Why pools cannot give their headroom, of all that is `short`.
+pub(in crate::pods) fn explain_headroom(sim: &mut Simulation<'_>, short: &[(usize, u32)]) -> Vec<Unplaced> {
+    let problem = sim.problem;
+    let explain = |&(place, count): &(usize, u32)| {
+        let n = place.checked_sub(problem.cluster.headroom.len())?;
+        let own = problem.pools.iter().position(|pool| pool.id == problem.policy.headroom[n].pool);
+        let is_offering = |&pool: &usize| !problem.pools[pool].gone && sim.is_of(Some(pool), own);
+        let offerings: Vec<usize> = (0..problem.pools.len()).filter(is_offering).collect();
+        let spec = (problem.cluster.specs.len() + n) as u32;
+        let why = offerings.into_iter().map(|pool| explain::why(sim, spec, pool)).collect();
+        Some(Unplaced { spec, count: count.into(), why })
+    };
+    short.iter().filter_map(explain).collect()
 }
 
 /// Places what fits on nodes that are up. Those that replace others come last: their room is for the pods of these.

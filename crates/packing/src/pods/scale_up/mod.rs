@@ -27,7 +27,7 @@ pub(super) mod seats;
 pub(super) use constrained::most_on_a_host;
 pub(super) use existing_nodes::has_room;
 pub(super) use gangs::grow_whole;
-pub(super) use headroom::shapes;
+pub(super) use headroom::{explain_headroom, shapes};
 
 use super::problem::Unplaced;
 use super::purchase::Purchase;
@@ -96,7 +96,7 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         }
     }
     let (booked, requests) = requests::serve(sim, &mut probes, &mut seats);
-    let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes, &mut seats);
+    let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes, &mut seats, &hopeless);
     headroom.extend(booked);
     let unplaced = explain::all(sim, &hopeless);
     let displaced = hopeless.iter().any(|group| group.left() > group.waiting());

@@ -193,6 +193,7 @@ fn answer(
     Decision {
         launches: launches(decision),
         quote: None,
+        headroom_short: Vec::new(),
         kept: kept(problem, input, decision, &removals),
         removals,
         unplaced_tasks: unplaced_tasks(problem, &launched, decision),

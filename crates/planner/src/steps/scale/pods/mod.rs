@@ -23,6 +23,7 @@ pub(crate) use pools::could_take_pods_of;
 pub(crate) use promise::Promises;
 
 use crate::draft::Draft;
+use crate::headroom;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::steps::overrides::hold_if_paused;
@@ -43,10 +44,12 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     }
     replacements::follow(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);
+    let auto_headroom = headroom::pods::wanted(draft, policy, cluster, seen_at);
     // Pods that a node has not taken for long are placed anew, until each has a place that it may really get.
     loop {
         let seen = not_taken::avoided(draft, cluster);
-        let question = problem::question(draft, policy, &seen);
+        let mut question = problem::question(draft, policy, &seen);
+        question.problem.auto_headroom.clone_from(&auto_headroom);
         if withdraw_surplus(draft, &question) {
             continue;
         }
@@ -71,6 +74,7 @@ fn decided(
 ) {
     draft.displaced = decision.displaced;
     words::report(draft, question, decision);
+    headroom::pods::warn(draft, decision);
     rules::say_drained_first(draft, question, decision);
     problem::remember(draft, question, decision);
     outcome::forget(draft, &question.problem);

@@ -21,7 +21,9 @@ const PATIENCE: Millis = Millis::secs(15);
 
 /// The problem with the shares that its fractions need.
 pub(super) fn counted(problem: &Problem) -> Cow<'_, Problem> {
-    let shapes = problem.wants().flat_map(Want::versions).flatten().map(|bundle| &bundle.shape);
+    let headroom = problem.headroom.iter().map(|headroom| &headroom.places);
+    let shapes =
+        problem.wants().flat_map(Want::versions).flatten().chain(headroom).map(|bundle| &bundle.shape);
     let amounts = shapes.flat_map(|shape| ACCELERATORS.map(|name| (name, shape.resources.get(name))));
     let parts = amounts.map(|(name, amount)| (name, amount.as_ten_thousandths()));
     let uneven = parts.filter(|&(_, part)| (1..ONE).contains(&part) && ONE % part > 0);
@@ -51,7 +53,8 @@ fn add_shares(problem: &mut Problem, accelerator: &str, k: i128) {
     let tasks = problem.tasks.iter_mut().chain(problem.floors.iter_mut().flat_map(|floor| &mut floor.tasks));
     let gangs = problem.gangs.iter_mut();
     let bundles = gangs.flat_map(|gang| gang.fallbacks.iter_mut().flatten().chain(&mut gang.bundles));
-    let shapes = tasks.map(|task| &mut task.shape).chain(bundles.map(|bundle| &mut bundle.shape));
+    let headroom = problem.headroom.iter_mut().map(|headroom| &mut headroom.places);
+    let shapes = tasks.chain(bundles).chain(headroom).map(|task| &mut task.shape);
     shapes.for_each(|shape| add(&mut shape.resources, &takes));
 }
 

@@ -26,15 +26,17 @@ pub(super) fn idle(draft: &Draft<'_>, node: &Node) -> Millis {
     memory.needed_until.elapsed(&node.id, draft.snapshot.now).map_or(node.idle, |since| since.min(node.idle))
 }
 
-/// Remembers which nodes pending demand needs.
+/// Remembers which nodes pending demand or headroom needs.
 pub(super) fn remember_needed(
     draft: &mut Draft<'_>,
     state: &WorkloadState,
     question: &Question,
     decision: &Decision,
 ) {
-    let needed =
-        decision.kept.iter().filter(|(_, keep)| matches!(keep, Keep::NeededByDemand | Keep::NeededByFloor));
+    let needed = decision
+        .kept
+        .iter()
+        .filter(|(_, keep)| matches!(keep, Keep::NeededByDemand | Keep::NeededByFloor | Keep::Headroom));
     let node = |(machine, _): &(MachineIx, Keep)| {
         Some(question.problem.machines[*machine].up.as_ref()?.node.clone())
     };

@@ -12,6 +12,7 @@ mod slices;
 
 use super::carry_out;
 use crate::draft::{Draft, Serial};
+use crate::headroom;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason, Vocabulary};
 use crate::report::DemandReport;
@@ -40,7 +41,8 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     if state.demand.tasks.len() == SHAPES_MAX {
         draft.warn(Subject::Workload, Reason::DemandCut);
     }
-    let question = problem(draft, policy, state);
+    let headroom = headroom::ray::wanted(draft, policy, state, seen_at);
+    let question = problem(draft, policy, state, headroom);
     let mut decision = match policy.scoring {
         Scoring::Ray => ray::decide(&fractions::counted(&question.problem)),
         Scoring::RayExact => exact::decide(&question.problem, policy),
@@ -49,6 +51,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     draft.displaced = decision.unplaced_tasks.iter().any(|left| left.index >= own);
     decision.unplaced_tasks.retain(|left| left.index < own);
     report(draft, state, &question, &decision);
+    headroom::ray::warn(draft, &decision);
     let ids: BTreeSet<_> = decision.startable_gangs.iter().map(|&n| &question.problem.gangs[n].id).collect();
     let startable = state.demand.pending(|gang| ids.contains(&gang.id));
     if policy.scoring == Scoring::Ray {

@@ -15,7 +15,7 @@ use ostler_model::{
     RayPolicy, Resources, Scoring, Task, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Machine, PoolOption, Problem, Up};
+use ostler_packing::ray::problem::{Headroom, Machine, PoolOption, Problem, Up};
 
 /// The question, and what its numbers mean to us.
 pub(crate) struct Question {
@@ -60,7 +60,12 @@ impl Order {
 }
 
 /// Asks what should be.
-pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadState) -> Question {
+pub(crate) fn problem(
+    draft: &Draft<'_>,
+    policy: &RayPolicy,
+    state: &WorkloadState,
+    headroom: Vec<Headroom>,
+) -> Question {
     let all = &draft.snapshot.policy;
     let mut not_taken = NotTaken::of(&draft.memory, policy, draft.snapshot.now);
     let (mut machines, serials) = machines(draft, policy);
@@ -119,12 +124,23 @@ pub(crate) fn problem(draft: &Draft<'_>, policy: &RayPolicy, state: &WorkloadSta
         tasks: [tasks, displaced(draft)].concat(),
         gangs: demand.gangs.iter().map(|&n| state.demand.gangs[n].clone()).collect(),
         floors: state.demand.floors.clone(),
+        is_launching: !headroom.is_empty() && is_launching(draft),
+        headroom,
         idle_timeout: policy.idle_timeout,
         pending_idle_timeout: policy.pending_idle_timeout,
         replace_outdated: all.replace_outdated,
         conserve_gpu: policy.conserve_gpu,
     };
     Question { problem, serials, demand }
+}
+
+/// Does a launch wait for its turn, or has one been requested within the last second?
+fn is_launching(draft: &Draft<'_>) -> bool {
+    draft.instances.values().any(|instance| match instance.state().name() {
+        StateName::Queued => true,
+        StateName::Requested => draft.snapshot.now.since(instance.since()) < Millis::secs(1),
+        _ => false,
+    })
 }
 
 /// Machines that the label of a node keeps, with the rest of their slices.

@@ -1,0 +1,214 @@
+//! Spare capacity: that of a pool, `headroom: auto`, and both in Ray's own files.
+
+use crate::configuration::PoolConfig;
+use crate::cursor::Cursor;
+use crate::diagnostic::{Code, suggest};
+use crate::file::File;
+use crate::service::{DAY, SECOND};
+use crate::settings::{Range, Section, Settings, settings};
+use crate::value::{Named, Value};
+use crate::yaml::{self, Dialect};
+use ostler_model::{
+    AutoHeadroom, Millis, Policy, Pool, PoolHeadroom, Quantity, Resources, Timestamp, WorkloadPolicy,
+};
+use serde_json::{Value as Json, json};
+use std::path::Path;
+
+/// The annotation of a RayCluster that holds [`RayExtras`].
+pub(crate) const ANNOTATION: &str = "ostler.dev/settings";
+
+settings! {
+    /// Keeps as much room free as demand has recently grown within one boot, in the shapes that arrived. `headroom: auto`
+    /// is this section with its defaults.
+    impl AutoHeadroom("workloads.NAME.headroom") {
+        /// Keep a place free if it would recently have been used at least this often. A longer time costs more and
+        /// shortens more waits.
+        used_every: Millis [SECOND..=DAY] = "30min";
+    }
+}
+
+settings! {
+    /// Spare capacity.
+    struct RayHeadroom("workloads.NAME.pools.POOL.headroom (kind: ray)") {
+        /// How many tasks or actors of this shape must always fit.
+        count: u32 = required;
+        /// The resources of one of them, such as `{CPU: 4, GPU: 1}`.
+        shape: Resources = required;
+    }
+
+    /// Settings of Ostler that Ray does not have. A RayCluster takes the same section in its annotation
+    /// `ostler.dev/settings`.
+    struct RayExtras("provider.ostler") {
+        /// Spare capacity that follows the growth of demand.
+        headroom: Option<Auto> = ("none");
+        /// Settings of node types or worker groups, by name.
+        pools: Named<PoolExtras> = ("none");
+    }
+
+    /// Settings of one node type or worker group.
+    struct PoolExtras("provider.ostler.pools.NAME") {
+        /// Spare capacity to keep free on its nodes.
+        headroom: Option<RayHeadroom> = ("none");
+    }
+}
+
+/// The word `auto`, or the section that it stands for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Auto(pub(crate) AutoHeadroom);
+
+impl Value for Auto {
+    fn what() -> String {
+        "`auto`, or a section".to_owned()
+    }
+    fn schema(range: Range) -> Json {
+        json!({ "anyOf": [{ "const": "auto" }, AutoHeadroom::schema(range)] })
+    }
+    fn sections() -> Vec<Section> {
+        AutoHeadroom::sections()
+    }
+    fn read(at: &Cursor<'_>) -> Option<Self> {
+        match &at.node?.value {
+            yaml::Value::Text(word) if word == "auto" => Some(Self::unset(at)),
+            yaml::Value::Map(_) if at.key("count").is_set() || at.key("shape").is_set() => {
+                let message =
+                    format!("{at} has a `count` or a `shape`, which only the `headroom` of a pool has");
+                at.error(Code::UnknownKey, message, "move it to a pool, or write `headroom: auto`");
+                None
+            }
+            yaml::Value::Map(_) => at.section(None).map(Self),
+            _ => at.mismatch("`auto` or a section", "write `auto` or `{used_every: 30min}`, or remove it"),
+        }
+    }
+    fn unset(at: &Cursor<'_>) -> Self {
+        Self(Settings::read(&Cursor::root(at.file, None)))
+    }
+}
+
+/// Gives a Ray policy its headroom. `at` is the section with `headroom` and `pools`.
+pub(crate) fn apply<'s>(
+    auto: Option<Auto>,
+    of_pools: impl Iterator<Item = (&'s String, &'s Option<RayHeadroom>)>,
+    at: &Cursor<'_>,
+    policy: &mut Policy,
+    pools: &[PoolConfig],
+) {
+    let is_exact = policy.is_ray_exact();
+    let check_scoring = |at: &Cursor<'_>| {
+        if is_exact {
+            let message =
+                format!("{at} has no effect, because `ray-exact` decides as Ray, which has no headroom");
+            at.file.warning(Code::NoEffect, at.key_at, message, "remove it, or use `scoring: ray`");
+        }
+    };
+    if let Some(Auto(auto)) = auto {
+        check_scoring(&at.key("headroom"));
+        policy.auto_headroom = Some(auto);
+    }
+    let named = at.key("pools");
+    for (name, headroom) in of_pools {
+        let at = named.key(name);
+        let Some(pool) = pools.iter().find(|pool| pool.pool.id.as_str() == name) else {
+            let hint = suggest(name, pools.iter().map(|pool| pool.pool.id.as_str()));
+            at.file.error(Code::UnknownPool, at.key_at, format!("{at}: there is no such node type"), hint);
+            continue;
+        };
+        let Some(RayHeadroom { count, shape }) = headroom.clone() else { continue };
+        let (at, headroom) = (at.key("headroom"), PoolHeadroom { pool: pool.pool.id.clone(), shape, count });
+        check_scoring(&at);
+        check_shape(&at.key("shape"), &headroom.shape);
+        check(&at, &headroom, &[&pool.pool], policy);
+        if let WorkloadPolicy::Ray(ray) = &mut policy.workload {
+            ray.headroom.push(headroom);
+        }
+    }
+}
+
+fn check_shape(at: &Cursor<'_>, shape: &Resources) {
+    if at.is_set() && shape.iter().all(|(_, amount)| amount.is_zero()) {
+        at.error(Code::BadForm, format!("{at} asks for nothing"), "name a resource, such as `{CPU: 1}`");
+    }
+}
+
+/// Reads `provider.ostler` of a cluster file, or the same section elsewhere.
+pub(crate) fn apply_extras(at: &Cursor<'_>, policy: &mut Policy, pools: &[PoolConfig]) {
+    let Some(extras) = at.section::<RayExtras>(None) else { return };
+    apply(
+        extras.headroom,
+        extras.pools.0.iter().map(|(name, pool)| (name, &pool.headroom)),
+        at,
+        policy,
+        pools,
+    );
+}
+
+/// An invalid annotation is ignored with a warning, because the cluster must still be scaled.
+pub(crate) fn apply_annotation(text: &str, file: &File<'_>, policy: &mut Policy, pools: &[PoolConfig]) {
+    let (inner, mut changed) = (file.beside(Path::new(ANNOTATION), text), policy.clone());
+    if let Some(root) = yaml::parse(text, Dialect::Ostler, &inner) {
+        apply_extras(&Cursor::root(&inner, Some(&root)), &mut changed, pools);
+    }
+    let (problems, verdict) = match inner.verdict() {
+        Ok(warnings) => {
+            *policy = changed;
+            (warnings, "")
+        }
+        Err(errors) => (errors.all, " is ignored"),
+    };
+    for problem in problems {
+        let message = format!("annotation `{ANNOTATION}`{verdict}: {}", problem.message);
+        let hint = if problem.hint.is_empty() { "correct it in the RayCluster" } else { &problem.hint };
+        file.general_warning(problem.code, message, hint);
+    }
+}
+
+/// Warns of headroom that cannot be had even while no work runs. `offerings` are the kinds of machines of its pool.
+pub(crate) fn check(at: &Cursor<'_>, headroom: &PoolHeadroom, offerings: &[&Pool], policy: &Policy) {
+    // The size of a pool without `resources` is learned from its nodes.
+    if headroom.count == 0 || offerings.iter().any(|pool| pool.resources.0.is_empty()) {
+        return;
+    }
+    let asked = || headroom.shape.iter().filter(|(_, amount)| *amount > Quantity::ZERO);
+    let on_one = |pool: &Pool| {
+        let times = |(name, amount): (&std::sync::Arc<str>, Quantity)| {
+            (pool.resources.get(name).as_ten_thousandths() / amount.as_ten_thousandths(), name.clone())
+        };
+        asked().map(times).min()
+    };
+    let Some((each, scarce)) = offerings.iter().filter_map(|pool| on_one(pool)).max() else { return };
+    if each == 0 {
+        let message = format!("{at} fits on no node of the pool, which has too little `{scarce}`");
+        return at.file.warning(Code::HeadroomTooLarge, at.key_at, message, "use a smaller `shape`");
+    }
+    // Offerings can be mixed, so only their sum is certain to be too much.
+    let most = |pool: &&Pool| {
+        let (nodes, limit) = most_nodes(pool, policy);
+        (nodes.saturating_mul(on_one(pool).map_or(0, |(each, _)| each)), limit)
+    };
+    let places = offerings.iter().map(|pool| most(pool).0).fold(0, i128::saturating_add);
+    if let Some((_, limit)) = offerings.iter().map(most).max().filter(|_| places < headroom.count.into()) {
+        let message =
+            format!("{at} has a `count` of {}, but {limit} leaves room for {places}", headroom.count);
+        at.file.warning(Code::HeadroomTooLarge, at.key_at, message, "lower the count, or raise the limit");
+    }
+}
+
+/// How many nodes the pool could have on its own, and the setting that allows no more.
+fn most_nodes(pool: &Pool, policy: &Policy) -> (i128, String) {
+    let head = i128::from(policy.head_pool() == Some(&pool.id));
+    let total = if policy.kubernetes().is_some() { "`max_nodes`" } else { "`max_workers`" };
+    let mut bounds = vec![(i128::from(pool.max), "the pool's maximum".to_owned())];
+    bounds.extend(policy.max_workers.map(|most| (most.into(), total.to_owned())));
+    if let Some(limits) = &policy.limits {
+        for (name, most) in limits.resources.iter() {
+            let nodes = most.as_ten_thousandths().checked_div(pool.resources.get(name).as_ten_thousandths());
+            bounds.extend(nodes.map(|nodes| (nodes, format!("`limits.resources.{name}`"))));
+        }
+        let rates = [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))];
+        for (key, most) in rates {
+            let nodes = most.and_then(|most| most.0.checked_div(pool.price.0));
+            bounds.extend(nodes.map(|nodes| (nodes.into(), format!("`limits.{key}`"))));
+        }
+    }
+    let (nodes, limit) = bounds.into_iter().min_by_key(|(nodes, _)| *nodes).unwrap_or_default();
+    (nodes + head, limit)
+}

@@ -1,0 +1,123 @@
+//! The places to keep free: those that would have been used in enough of the recent periods.
+//!
+//! Periods are alternatives to each other, so one place serves all the shapes that fit into it. Rare shapes would
+//! get no place on their own, so those of a similar size count together, and the largest of them gives the place its size.
+
+use super::{Growth, Request, fitting, ratios};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use ostler_model::{AutoHeadroom, Millis, Pool, Price, Resources, Timestamp};
+
+/// A place must have been of use in so many periods, within so many times `used_every`. One burst is not enough.
+const USES: usize = 3;
+/// Nothing is kept after so many times `used_every` without any growth.
+const SILENCE: u64 = 2;
+/// A request is a reason to keep a place if it fills this percentage of it. Smaller ones only use it if it is there.
+const SIMILAR_SIZE: u128 = 35;
+/// It must also need a machine of at least this percentage of the price.
+const SIMILAR_PRICE: u64 = 45;
+
+impl<R> Growth<R> {
+    /// Forgets what is too old to count, and returns the places with their numbers, the largest first.
+    pub(super) fn places(&mut self, auto: AutoHeadroom, pools: &[Pool], now: Timestamp) -> Vec<(R, u64)>
+    where
+        R: Request,
+    {
+        let ago = |times: u64| now - Millis(auto.used_every.0.saturating_mul(times));
+        self.forget(ago(USES as u64));
+        let last = self.periods.iter().rfind(|period| !period.arrived.is_empty());
+        if last.is_none_or(|last| last.since < ago(SILENCE)) {
+            return Vec::new();
+        }
+        let (mut unserved, order) = (self.table(), largest_first(&self.shapes));
+        let prices: Vec<Price> = self.shapes.iter().map(|shape| price(shape.resources(), pools)).collect();
+        let mut places = Vec::new();
+        for &place in &order {
+            let most = unserved.iter().map(|period| period[place]).max().unwrap_or(0);
+            if most == 0 {
+                continue;
+            }
+            let held = held_by(&self.shapes, &prices, place, &order);
+            let count = often_needed(&unserved, &held).min(most);
+            if count > 0 {
+                unserved.iter_mut().for_each(|period| serve(period, &held, count));
+                places.push((self.shapes[place].clone(), count));
+            }
+        }
+        places
+    }
+
+    /// For each period, how many of each shape arrived.
+    fn table(&self) -> Vec<Vec<u64>> {
+        let row = |arrived: &[(usize, u64)]| {
+            let mut row = alloc::vec![0; self.shapes.len()];
+            arrived.iter().for_each(|&(shape, count)| row[shape] = count);
+            row
+        };
+        self.periods.iter().map(|period| row(&period.arrived)).collect()
+    }
+}
+
+/// The price of the cheapest machine that holds the shape.
+fn price(shape: &Resources, pools: &[Pool]) -> Price {
+    let holding = pools.iter().filter(|pool| pool.max > 0 && fitting(shape, &pool.resources) > 0);
+    holding.map(|pool| pool.price).min().unwrap_or_default()
+}
+
+/// A shape that fits into a place.
+struct Held {
+    shape: usize,
+    /// How many of it fit.
+    each: u64,
+    is_similar: bool,
+}
+
+/// Those of the `candidates` that fit into the place.
+fn held_by<R: Request>(shapes: &[R], prices: &[Price], place: usize, candidates: &[usize]) -> Vec<Held> {
+    let held = |&shape: &usize| {
+        let (resources, room) = (shapes[shape].resources(), shapes[place].resources());
+        let each = Some(fitting(resources, room)).filter(|&each| each > 0)?;
+        let is_similar = share(resources, room) * 100 >= SIMILAR_SIZE * WHOLE
+            && prices[shape].times(100) >= prices[place].times(SIMILAR_PRICE);
+        shapes[place].shares_nodes_with(&shapes[shape]).then_some(Held { shape, each, is_similar })
+    };
+    candidates.iter().filter_map(held).collect()
+}
+
+/// The number of places that was needed in at least [`USES`] periods.
+fn often_needed(unserved: &[Vec<u64>], held: &[Held]) -> u64 {
+    let needed = |period: &Vec<u64>| {
+        let similar = held.iter().filter(|one| one.is_similar);
+        similar.map(|one| period[one.shape].div_ceil(one.each)).fold(0, u64::saturating_add)
+    };
+    let mut needs: Vec<u64> = unserved.iter().map(needed).collect();
+    needs.sort_unstable_by_key(|&count| Reverse(count));
+    needs.get(USES - 1).copied().unwrap_or(0)
+}
+
+/// Takes off the requests of a period that so many places hold.
+fn serve(period: &mut [u64], held: &[Held], mut places: u64) {
+    for &Held { shape, each, .. } in held {
+        let used = places.min(period[shape].div_ceil(each));
+        period[shape] = period[shape].saturating_sub(used.saturating_mul(each));
+        places -= used;
+    }
+}
+
+/// Each shape comes before those that fit into it.
+fn largest_first<R: Request>(shapes: &[R]) -> Vec<usize> {
+    let mut all = Resources::default();
+    shapes.iter().for_each(|shape| all.add(shape.resources()));
+    let mut order: Vec<usize> = (0..shapes.len()).collect();
+    order.sort_by_cached_key(|&n| (Reverse(share(shapes[n].resources(), &all)), &shapes[n]));
+    order
+}
+
+const WHOLE: u128 = 1 << 32;
+
+/// How much of the room the shape takes, in the mean over the room's resources. All of it is [`WHOLE`].
+fn share(shape: &Resources, room: &Resources) -> u128 {
+    let shares = ratios(room, shape).map(|(room, taken)| taken.min(room).saturating_mul(WHOLE) / room);
+    let (sum, resources) = shares.fold((0, 0), |(sum, resources), share| (sum + share, resources + 1));
+    sum / resources.max(1)
+}

@@ -1,0 +1,143 @@
+//! `headroom: auto`, with the same jobs as Ray tasks and as pods.
+
+use ostler_model::{Millis, Price};
+use ostler_planner::{HeadroomReport, Vocabulary};
+use ostler_sim::{START, Score, Simulation, load_scenario};
+use std::fmt::Write as _;
+use std::path::Path;
+
+const KINDS: [&str; 2] = ["ray", "kubernetes"];
+const AUTO: &str = "headroom: {used_every: 10min}";
+
+/// Its start and its length in minutes, and its CPUs.
+type Job = (u64, u64, u32);
+
+fn simulation(kind: &str, settings: &str, jobs: &[Job]) -> Simulation {
+    let cpu = if kind == "ray" { "CPU" } else { "cpu" };
+    let mut text = format!(
+        "end: 90min
+speed: {{poll: 10s}}
+providers: {{cloud: {{boots: 60s, stops: 10s}}}}
+workloads:
+  main:
+    kind: {kind}
+    {settings}
+    pools:
+      small: {{provider: cloud, resources: {{{cpu}: 4}}, price: 1, max: 30}}
+      large: {{provider: cloud, resources: {{{cpu}: 32}}, price: 9, max: 30}}
+timeline:
+"
+    );
+    for (n, &(at, lasts, cpus)) in jobs.iter().enumerate() {
+        let pods = format!("event: pods, app: job-{n}, job: true, requests: {{cpu: {cpus}}}");
+        let written = if kind == "ray" {
+            writeln!(text, "- {{at: {at}min, event: tasks, shape: {{CPU: {cpus}}}, lasts: {lasts}min}}")
+        } else {
+            let end = (at + lasts).min(90);
+            writeln!(text, "- {{at: {at}min, {pods}, replicas: 1}}\n- {{at: {end}min, {pods}, replicas: 0}}")
+        };
+        written.expect("a String takes every text");
+    }
+    Simulation::new(load_scenario(&text, Path::new("headroom.yaml")).unwrap_or_else(|all| panic!("{all}")))
+}
+
+/// Plays until this minute.
+fn play(simulation: &mut Simulation, minute: u64) -> Score {
+    simulation.run_until(START + Millis::secs(60 * minute)).unwrap_or_else(|broken| panic!("{broken}"));
+    Score::of(&simulation.world)
+}
+
+fn headroom(simulation: &Simulation) -> Option<HeadroomReport> {
+    simulation.plans.values().next().expect("there is a plan").report.headroom.clone()
+}
+
+/// One job every three minutes. All of them end in minute 40.
+fn stream(count: u64, cpus: u32) -> Vec<Job> {
+    (1..=count).map(|n| (3 * n, 40 - 3 * n, cpus)).collect()
+}
+
+#[test]
+fn jobs_that_keep_coming_find_a_spare_node_which_goes_when_they_stop() {
+    for kind in KINDS {
+        let without = play(&mut simulation(kind, "", &stream(10, 4)), 35);
+        let mut with = simulation(kind, AUTO, &stream(10, 4));
+        let score = play(&mut with, 35);
+        assert!(score.wait_mean.0 * 3 < without.wait_mean.0, "{kind}: {score}against\n{without}");
+        assert_eq!(score.machines, 11, "{kind}");
+        let cpu = if kind == "ray" { "CPU" } else { "cpu" };
+        assert_eq!(
+            headroom(&with).expect("it is reported").text(Vocabulary::of_kind(kind)),
+            format!("Headroom: 1 × {{{cpu}: 4}}, with 1 spare node for 1 per hour")
+        );
+        play(&mut with, 70);
+        assert_eq!(with.world.machines().count(), 0, "{kind}");
+        assert_eq!(headroom(&with), Some(HeadroomReport { places: vec![], machines: 0, price: Price::ZERO }));
+    }
+}
+
+#[test]
+fn one_burst_gets_no_headroom() {
+    for kind in KINDS {
+        assert_eq!(play(&mut simulation(kind, AUTO, &[(3, 30, 4); 8]), 20).machines, 8, "{kind}");
+    }
+}
+
+#[test]
+fn jobs_that_take_over_the_room_of_others_are_no_growth() {
+    let jobs: Vec<Job> = (1..=8).map(|n| (4 * n, 4, 4)).collect();
+    for kind in KINDS {
+        let mut simulation = simulation(kind, AUTO, &jobs);
+        play(&mut simulation, 33);
+        assert_eq!(headroom(&simulation).expect("it is reported").places, [], "{kind}");
+    }
+}
+
+#[test]
+fn jobs_that_fit_nowhere_get_no_headroom() {
+    for kind in KINDS {
+        assert_eq!(play(&mut simulation(kind, AUTO, &stream(5, 64)), 20).machines, 0, "{kind}");
+    }
+}
+
+#[test]
+fn a_spare_node_gives_way_to_a_job_under_a_limit() {
+    let jobs = [stream(4, 4), vec![(16, 20, 32)]].concat();
+    for kind in KINDS {
+        let mut simulation = simulation(kind, &format!("{AUTO}\n    limits: {{per_hour: 13}}"), &jobs);
+        assert_eq!(play(&mut simulation, 15).machines, 5, "{kind}");
+        let score = play(&mut simulation, 21);
+        assert_eq!((score.waiting, score.machines), (0, 6), "{kind}");
+    }
+}
+
+#[test]
+fn a_large_idle_node_is_exchanged_for_a_small_spare() {
+    // The large job ends just as the small ones get their headroom, and no small one comes to take its node.
+    let jobs = [(1, 7, 32), (3, 60, 4), (5, 60, 4), (7, 60, 4)];
+    for kind in KINDS {
+        let mut simulation = simulation(kind, "headroom: auto", &jobs);
+        play(&mut simulation, 45);
+        let spare = headroom(&simulation).expect("it is reported");
+        assert_eq!((spare.machines, spare.price.to_string().as_str()), (1, "1"), "{kind}");
+    }
+}
+
+#[test]
+fn a_small_pod_leaves_the_large_spare_node_alone() {
+    let jobs = [stream(3, 30), vec![(14, 20, 1)]].concat();
+    let mut simulation = simulation("kubernetes", AUTO, &jobs);
+    assert_eq!(play(&mut simulation, 13).machines, 4);
+    assert_eq!(play(&mut simulation, 17).machines, 4);
+    let report = &simulation.plans.values().next().expect("there is a plan").report;
+    let spare = report.instances.last().expect("there are nodes");
+    let why = spare.closed.as_ref().map(|why| format!("{why:?}"));
+    assert_eq!(why.as_deref(), Some("NodeClosed { why: Spare { rank: 1 } }"));
+}
+
+#[test]
+fn ray_exact_keeps_no_headroom() {
+    let exact = "policy: {scoring: ray-exact}";
+    let mut with = simulation("ray", &format!("{AUTO}\n    {exact}"), &stream(6, 4));
+    assert_eq!(play(&mut with, 25), play(&mut simulation("ray", exact, &stream(6, 4)), 25));
+    assert_eq!(headroom(&with), None);
+}
