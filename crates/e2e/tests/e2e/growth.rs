@@ -123,8 +123,8 @@ gate()",
 fn a_fraction_of_a_gpu_that_fits_on_no_gpu_gets_a_node() {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(NEWEST));
-    let yaml =
-        pools(&cluster, "max_workers: 4", &["gpu: {resources: {GPU: 4}, max_workers: 4, node_config: {}}"]);
+    let types = ["gpu: {resources: {GPU: 4}, max_workers: 4, node_config: {}}"];
+    let yaml = pools(&cluster, "max_workers: 4\nidle_timeout_minutes: 0.1", &types);
     let world = World::start(&cluster, &yaml);
     let gate = Gate::new(&cluster, "fractions");
     let mut driver = cluster.start_driver(&gate.script(
