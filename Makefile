@@ -195,7 +195,7 @@ bench-store: kube-lab ## Time commits to the store in ConfigMaps, with 10,000 ma
 	$(BENCH)/examples/store_load $(if $(SMALLEST),200 3,$(MACHINES))
 
 docs: ## Update the generated pages in docs/reference
-	UPDATE_DOCS=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs
+	UPDATE_DOCS=1 UPDATE_EXPECT=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs generated::
 
 .PHONY: help demo demo-polars demo-kubernetes dist picture test check lint docs fuzz-ray oracle-kube \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
