@@ -25,7 +25,10 @@ pub(super) fn first(configuration: &Configuration) -> Vec<String> {
         if listed >= configuration.providers.len() {
             listed_by.get_or_insert(status.at);
         }
-        if listed_by.is_some_and(|at| has_planned_since(&status, at)) || begun.elapsed() > PATIENCE {
+        // A workload is missing from the status until it has been observed once.
+        let has_all = status.workloads.len() >= configuration.workloads.len();
+        let is_planned = has_all && listed_by.is_some_and(|at| has_planned_since(&status, at));
+        if is_planned || begun.elapsed() > PATIENCE {
             // Those about the configuration were printed when it was read.
             let is_new = |notice: &String| !configuration.warnings.contains(notice);
             return status.notices.into_iter().filter(is_new).collect();
