@@ -84,6 +84,8 @@ fn a_pool_that_is_renamed_with_the_upgrade_still_counts() {
     for (workload, old, machines) in [("ray", "small", 1), ("polars", "worker", 2)] {
         let launches = |per_hour: u64| {
             let mut snapshot = recording(&format!("e7f56f0/{workload}")).snapshot;
+            // An idle machine would otherwise make room for the minimum.
+            snapshot.memory.overrides.protected.extend(snapshot.instances.iter().map(|one| one.id().clone()));
             let pool = snapshot.pools.iter_mut().find(|pool| pool.id.as_str() == old).expect("the pool");
             (pool.id, pool.min, pool.max) = ("renamed".into(), 8, 8);
             snapshot.policy.limits.as_mut().expect("limits").per_hour = Some(Price(per_hour));
