@@ -64,6 +64,27 @@ fn typed<T: DeserializeOwned>(object: &Value) -> T {
     serde_json::from_value(object.clone()).unwrap_or_else(|why| panic!("{why}: {object}"))
 }
 
+/// Asks until the API server answers. A burst of requests uses connections that have long been idle, and the server may
+/// be closing one of these just then.
+async fn answer<T, F: Future<Output = kube::Result<T>>>(ask: impl Fn() -> F) -> kube::Result<T> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match ask().await {
+            Err(kube::Error::Service(_)) if Instant::now() < deadline => {}
+            answer => return answer,
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+async fn create<T>(api: &Api<T>, object: &Value)
+where
+    T: Resource + Clone + std::fmt::Debug + DeserializeOwned + serde::Serialize,
+{
+    let (how, new) = (PostParams::default(), typed(object));
+    answer(|| api.create(&how, &new)).await.unwrap_or_else(|why| panic!("{why}\n{object:#}"));
+}
+
 impl Cluster {
     /// Starts it, with what all worlds have in common.
     pub(crate) async fn new() -> Self {
@@ -74,11 +95,11 @@ impl Cluster {
         let cluster = Self { client: lab.client().await, lab };
         for (name, team) in SPACES {
             let object = json!({"metadata": {"name": name, "labels": {"team": team}}});
-            cluster.create(Api::<Namespace>::all(cluster.client.clone()), &object).await;
+            create(&Api::<Namespace>::all(cluster.client.clone()), &object).await;
         }
         for (name, value, preemption) in CLASSES {
             let object = json!({"metadata": {"name": name}, "value": value, "preemptionPolicy": preemption});
-            cluster.create(Api::<PriorityClass>::all(cluster.client.clone()), &object).await;
+            create(&Api::<PriorityClass>::all(cluster.client.clone()), &object).await;
         }
         for (name, _) in SPACES {
             let accounts: Api<ServiceAccount> = Api::namespaced(cluster.client.clone(), name);
@@ -89,14 +110,6 @@ impl Cluster {
             }
         }
         cluster
-    }
-
-    async fn create<T>(&self, api: Api<T>, object: &Value)
-    where
-        T: Resource + Clone + std::fmt::Debug + DeserializeOwned + serde::Serialize,
-    {
-        let made = api.create(&PostParams::default(), &typed(object)).await;
-        made.unwrap_or_else(|why| panic!("{why}\n{object:#}"));
     }
 
     fn nodes(&self) -> Api<Node> {
@@ -134,12 +147,11 @@ impl Cluster {
         for node in nodes {
             let (api, node) = (self.nodes(), node.clone());
             tasks.spawn(async move {
-                let made = api.create(&PostParams::default(), &typed(&node)).await;
-                let made = made.unwrap_or_else(|why| panic!("{why}\n{node:#}"));
+                create(&api, &node).await;
+                let name = typed::<Node>(&node).name_any();
                 let taints = Patch::Merge(json!({"spec": {"taints": node["spec"]["taints"]}}));
-                api.patch(&made.name_any(), &PatchParams::default(), &taints)
-                    .await
-                    .expect("taints can be set");
+                let how = PatchParams::default();
+                answer(|| api.patch(&name, &how, &taints)).await.expect("taints can be set");
             });
         }
         tasks.join_all().await;
@@ -153,10 +165,7 @@ impl Cluster {
         let mut tasks = JoinSet::new();
         for ((namespace, _), pod) in missing {
             let (api, pod) = (self.pods(namespace), pod.clone());
-            tasks.spawn(async move {
-                let made = api.create(&PostParams::default(), &typed(&pod)).await;
-                made.unwrap_or_else(|why| panic!("{why}\n{pod:#}"));
-            });
+            tasks.spawn(async move { create(&api, &pod).await });
         }
         tasks.join_all().await.len()
     }
