@@ -1,11 +1,11 @@
 //! The whole decision: growth, then what can be spared.
 
-use super::problem::{Closed, Decision, Keep, Problem};
+use super::problem::{Decision, Problem};
 use super::scale_down;
 use super::scale_up;
 use super::simulation::Simulation;
 use crate::decision::{Launch, Removal};
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use ostler_model::LaunchCause;
 
 /// Which nodes should exist for these pods. The same for any order of the lists, but for the order of the pools.
@@ -35,26 +35,11 @@ pub fn decide_and_count(problem: &Problem<'_>) -> (Decision, u64) {
     };
     decision.placed.sort_unstable();
     scale_down::shrink(&mut sim, &grown, &mut decision);
-    close_spares(&sim, &mut decision);
     refill(&mut sim, &mut decision);
     if let Some(purchase) = grown.purchase {
         purchase.quote(problem, &mut decision);
     }
     (decision, sim.ledger.checks.get())
-}
-
-/// Spare nodes take only the pods that fit on no other node, and the cheapest of them takes those first.
-fn close_spares(sim: &Simulation<'_>, decision: &mut Decision) {
-    if !sim.problem.policy.close || sim.problem.auto_headroom.is_empty() {
-        return;
-    }
-    let kept = decision.kept.iter().filter(|(_, why)| *why == Keep::Headroom).map(|&(machine, _)| machine);
-    let spares: BTreeSet<_> = kept.filter(|&machine| sim.movable(machine).next().is_none()).collect();
-    let prices: BTreeSet<_> = spares.iter().map(|&machine| sim.machine(machine).price).collect();
-    let rank = |machine| prices.range(..=sim.machine(machine).price).count();
-    let mut closed: BTreeMap<_, _> = decision.closed.drain(..).collect();
-    closed.extend(spares.into_iter().map(|machine| (machine, Closed::Spare { rank: rank(machine) })));
-    decision.closed.extend(closed);
 }
 
 /// Machines of an older configuration go also where their pool is at its minimum, and others follow at once.

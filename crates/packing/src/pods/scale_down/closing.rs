@@ -44,7 +44,21 @@ pub(super) fn machines(
     let up = sim.problem.each_machine().filter(may_close);
     closed.extend(reserved(sim, decision));
     closed.extend(up.filter_map(|machine| Some((machine, why(sim, review, machine, pods_move)?))));
+    closed.extend(spares(sim, review));
     closed.into_iter().collect()
+}
+
+/// Spare nodes take only the pods that fit on no other node, and the cheapest of them takes those first.
+fn spares(sim: &Simulation<'_>, review: &Review<'_>) -> Vec<(MachineIx, Closed)> {
+    let is_spare = |&machine: &MachineIx| {
+        !sim.problem.auto_headroom.is_empty()
+            && review.machines[machine].verdict.reason() == Some(&Keep::Headroom)
+            && sim.movable(machine).next().is_none()
+    };
+    let spares: Vec<MachineIx> = sim.problem.each_machine().filter(is_spare).collect();
+    let prices: BTreeSet<_> = spares.iter().map(|&machine| sim.machine(machine).price).collect();
+    let rank = |machine| prices.range(..=sim.machine(machine).price).count();
+    spares.into_iter().map(|machine| (machine, Closed::Spare { rank: rank(machine) })).collect()
 }
 
 fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move: bool) -> Option<Closed> {
