@@ -371,7 +371,7 @@ impl Vocabulary {
             }
             NodeStays::AwaitsTurn { cause } => {
                 return format!(
-                    "{}, but waits for other nodes that are starting or leaving",
+                    "{}, but waits for other nodes that are starting or leaving, or for the scheduler",
                     self.end_cause(*cause)
                 );
             }

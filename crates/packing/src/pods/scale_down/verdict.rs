@@ -62,7 +62,8 @@ pub(super) struct Review<'a> {
     /// Holds all machines that could go.
     pub(super) gate: Option<Keep>,
     is_settling: bool,
-    awaits_a_domain: bool,
+    /// It is too early to tell where evicted pods would go.
+    awaits_the_scheduler: bool,
     /// Replacements begin one at a time, however often Ostler plans, so the next waits until the last one's machines exist.
     pub(super) awaits_a_launch: bool,
     pub(super) sizes: Sizes,
@@ -95,7 +96,7 @@ impl<'a> Review<'a> {
             machines: sim.problem.each_machine().map(standing).collect(),
             gate: keep::gate(sim.problem),
             is_settling: is_settling(sim, decision),
-            awaits_a_domain: awaits_a_domain(sim, decision),
+            awaits_the_scheduler: awaits_a_domain(sim, decision) || keep::has_backlog(sim, &decision.placed),
             awaits_a_launch: awaits_a_launch(sim),
             sizes: Sizes::of(sim),
             drains: Drains::of(sim, facts.budgets),
@@ -167,7 +168,7 @@ impl<'a> Review<'a> {
     /// Does a removal that only saves money rest on a cluster that is about to look different?
     pub(super) const fn is_about_to_change(&self, cause: EndCause) -> bool {
         match cause {
-            EndCause::Underused | EndCause::Consolidated => self.is_settling || self.awaits_a_domain,
+            EndCause::Underused | EndCause::Consolidated => self.is_settling || self.awaits_the_scheduler,
             EndCause::Idle => self.is_settling,
             _ => false,
         }

@@ -524,3 +524,22 @@ fn expendable_pods_keep_no_node() {
         "#]],
     );
 }
+
+/// The pods of `n2` fit on `n1`. Three pending pods are no backlog for three nodes, but four are.
+#[test]
+fn no_pod_is_evicted_while_the_scheduler_is_behind() {
+    let with = |pending: u32| {
+        format!(
+            "pool small cpu=4 mem=16
+             pool batch cpu=8 mem=16
+             node n1 small
+             node n2 small
+             node n3 batch
+             pods 2 api cpu=1 mem=1 on=n1 select.pool=small
+             pods 1 web cpu=1 mem=1 on=n2 select.pool=small
+             pods {pending} job cpu=1 mem=1 select.pool=batch"
+        )
+    };
+    check(&with(3), &expect![[r#""#]]);
+    check(&with(4), &expect![[r#""#]]);
+}
