@@ -161,6 +161,15 @@ fn actors_that_keep_coming_start_on_a_spare_node() {
         let provider = format!("provider:\n  ostler: {{headroom: {{used_every: {used_every}}}}}\n");
         yaml.replacen("provider:\n", &provider, 1)
     };
+    step("Ray's own tools accept the setting");
+    let checked = cluster.run_driver(&format!(
+        "
+import yaml
+from ray.autoscaler._private.util import validate_config
+validate_config(dict(yaml.safe_load({:?}), auth={{}}, cluster_synced_files=[]))",
+        with("1h")
+    ));
+    assert!(checked.status.success(), "{}", checked.output);
     step("actors that keep coming get a spare node");
     let mut world = World::start(cluster, &with("1h"));
     let mut driver = cluster.start_driver(&Gate::new(cluster, "lane").script(
@@ -193,6 +202,10 @@ while True:
     let spare_nodes = world.wait_for("a spare node", |picture| {
         Some(spares(picture)).filter(|nodes| !nodes.is_empty() && is_complete(picture))
     });
+    let (_, page) = world.ostler.get("/api/v1/picture").expect("an answer");
+    for shown in [world.ostler.call(&["status"]).out, page] {
+        assert!(shown.contains("Headroom: ") && shown.contains(" spare node"), "{shown}");
+    }
     step("the next one starts there");
     next_actor();
     wait_for("the last actor to be on a spare node", || {
