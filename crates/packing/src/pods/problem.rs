@@ -348,6 +348,9 @@ pub enum Closed {
     Overpriced {
         /// What those would cost, in percent of its price.
         worth: u32,
+        /// It takes pods only after the spare nodes of `headroom: auto`.
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        last: bool,
     },
     /// It is the emptiest of its zone, and takes only what fits on no other. So small pods fill the gaps on those, and the
     /// free room stays in one piece.
@@ -370,6 +373,7 @@ impl Closed {
     pub fn taints(self) -> &'static [&'static str] {
         let count = match self {
             Self::Reserved { rank } | Self::Spare { rank } => rank,
+            Self::Overpriced { last: true, .. } => CLOSED_TAINTS.len(),
             _ => 1,
         };
         &CLOSED_TAINTS[..count.min(CLOSED_TAINTS.len())]

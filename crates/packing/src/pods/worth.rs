@@ -8,6 +8,9 @@ use crate::fleet::MachineIx;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+/// A node whose pods cannot be moved is overpriced if they are worth less than this percentage of its price.
+pub(super) const OVERPRICED: u32 = 60;
+
 /// The hourly worth of one pod of each spec that runs on a machine of ours. Constraints between pods are left out.
 pub(super) struct Worth(BTreeMap<u32, u64>);
 

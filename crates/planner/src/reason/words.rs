@@ -130,7 +130,7 @@ impl Reason {
             Self::NodeClosed { why: Closed::Emptiest } => {
                 "closed as the emptiest node of its zone, so that the others are filled first".to_string()
             }
-            Self::NodeClosed { why: Closed::Overpriced { worth } } => {
+            Self::NodeClosed { why: Closed::Overpriced { worth, .. } } => {
                 format!("closed to new pods: its pods could run for {worth}% of its price")
             }
             Self::NotTaken { by, node } => {

@@ -1,8 +1,10 @@
 //! `headroom: auto`, with the same jobs as Ray tasks and as pods.
 
+use ostler_lifecycle::StateName;
 use ostler_model::{Millis, Price};
 use ostler_planner::{HeadroomReport, Vocabulary};
 use ostler_sim::{START, Score, Simulation, load_scenario};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -120,6 +122,18 @@ fn a_large_idle_node_is_exchanged_for_a_small_spare() {
         let spare = headroom(&simulation).expect("it is reported");
         assert_eq!((spare.machines, spare.price.to_string().as_str()), (1, "1"), "{kind}");
     }
+}
+
+/// The large node has room for all small jobs. They start on spare nodes instead, so it goes with the last of them.
+#[test]
+fn small_jobs_do_not_keep_a_large_node_that_is_their_only_headroom() {
+    let small = (0..6).map(|n| (4 + 4 * n, [9, 2][n as usize % 2], 4));
+    let jobs: Vec<Job> = [(1, 5, 24)].into_iter().chain(small).collect();
+    let mut simulation = simulation("kubernetes", AUTO, &jobs);
+    play(&mut simulation, 25);
+    let report = &simulation.plans.values().next().expect("there is a plan").report;
+    let running = report.instances.iter().filter(|one| one.state == StateName::Running);
+    assert_eq!(running.map(|one| one.pool.as_str()).collect::<BTreeSet<_>>(), ["small"].into());
 }
 
 #[test]

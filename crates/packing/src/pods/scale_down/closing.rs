@@ -6,12 +6,11 @@ use crate::fleet::{MachineIx, Stage};
 use crate::pods::problem::{Closed, Decision, Keep, Place};
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
+use crate::pods::worth::OVERPRICED;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::kube::{CLOSED_TAINTS, ZONE};
 
-/// A node whose pods cannot be moved is closed if they are worth less than this percentage of its price.
-const WORTH: u32 = 60;
 /// New nodes get different ranks if one costs less than this percentage of the other.
 const STEP: u64 = 80;
 /// With fewer nodes, closing the emptiest ones would gather new replicas on the rest.
@@ -39,7 +38,8 @@ pub(super) fn machines(
     let may_close = |machine: &MachineIx| {
         let standing = &review.machines[*machine];
         let is_target = targets.contains(machine) && !matches!(standing.verdict, Verdict::Unneeded(_));
-        sim.machine(*machine).stage == Stage::Up && (!is_target || standing.due.is_some())
+        sim.machine(*machine).stage == Stage::Up
+            && (!is_target || standing.due.is_some() || standing.is_overpriced)
     };
     let up = sim.problem.each_machine().filter(may_close);
     closed.extend(reserved(sim, decision));
@@ -57,7 +57,8 @@ fn spares(sim: &Simulation<'_>, review: &Review<'_>) -> Vec<(MachineIx, Closed)>
     };
     let spares: Vec<MachineIx> = sim.problem.each_machine().filter(is_spare).collect();
     let prices: BTreeSet<_> = spares.iter().map(|&machine| sim.machine(machine).price).collect();
-    let rank = |machine| prices.range(..=sim.machine(machine).price).count();
+    // The last rank is for overpriced nodes.
+    let rank = |machine| prices.range(..=sim.machine(machine).price).count().min(CLOSED_TAINTS.len() - 1);
     spares.into_iter().map(|machine| (machine, Closed::Spare { rank: rank(machine) })).collect()
 }
 
@@ -73,8 +74,8 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
     let worth =
         review.worth.of_machine(sim, machine).and_then(|_| u32::try_from(standing.yields / 1_000).ok());
     let is_priced = is_pinned && problem.consolidates(machine) && !record.price.is_zero();
-    if let Some(worth) = worth.filter(|&worth| is_priced && worth < WORTH) {
-        return Some(Closed::Overpriced { worth });
+    if let Some(worth) = worth.filter(|&worth| is_priced && worth < OVERPRICED) {
+        return Some(Closed::Overpriced { worth, last: standing.is_overpriced });
     }
     // A node is closed for the last quarter of its wait, so not for every dip in the load. One that is needed again stays
     // closed until its wait has run down to that, so it does not open for every pod that comes and goes either.

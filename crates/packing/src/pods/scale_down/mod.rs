@@ -30,7 +30,7 @@ pub(super) fn shrink(sim: &mut Simulation<'_>, grown: &Grown, decision: &mut Dec
         return;
     }
     let mut probes = Probes::of(sim);
-    let mut review = Review::of(sim, &mut probes, decision);
+    let mut review = Review::of(sim, &mut probes, grown, decision);
     let mut mover = remove::machines(sim, &mut probes, grown, &mut review);
     coming::unneeded(sim, decision, &mut review);
     replace::machines(sim, &mut probes, &mut mover, &mut review, decision);

@@ -26,7 +26,7 @@ pub(super) enum Takes {
     Any,
     /// It was launched as a replacement, and its room is for the pods of the machines that it replaces.
     Replaced,
-    /// Only new Jobs keep it. A pod that moved here to save money would have to move again when they end.
+    /// Only new Jobs keep it, or it is overpriced. A pod that moved here to save money would have to move again.
     Passing,
     /// It goes.
     None,
@@ -79,7 +79,7 @@ impl Targets {
             let is_fixed = matches!(standing.verdict, Verdict::Fixed(_));
             takes[node.0 as usize] = match () {
                 () if record.replaces => Takes::Replaced,
-                () if !is_fixed && is_passing(sim, machine) => Takes::Passing,
+                () if standing.is_overpriced || !is_fixed && is_passing(sim, machine) => Takes::Passing,
                 () => Takes::Any,
             };
             // What was bought for this comes first, what is to go itself last. Those that stay whatever happens cost

@@ -5,6 +5,7 @@ use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::keep::{self, Facts, Sizes, drains::Drains, used};
 use crate::pods::problem::{Decision, Keep, Place, Turn, Waste};
+use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use crate::pods::worth::Worth;
@@ -51,6 +52,8 @@ pub(super) struct Standing {
     pub(super) wanted: Option<Keep>,
     /// The worth of its pods for its price, in thousandths of a percent.
     pub(super) yields: u64,
+    /// It wastes more than spare nodes would cost, so its room is no headroom.
+    pub(super) is_overpriced: bool,
     /// Set if a change could remove it.
     pub(super) waste: Option<Waste>,
 }
@@ -75,7 +78,12 @@ pub(super) struct Review<'a> {
 }
 
 impl<'a> Review<'a> {
-    pub(super) fn of(sim: &mut Simulation<'a>, probes: &mut Probes, decision: &Decision) -> Self {
+    pub(super) fn of(
+        sim: &mut Simulation<'a>,
+        probes: &mut Probes,
+        grown: &Grown,
+        decision: &Decision,
+    ) -> Self {
         let worth = Worth::of(sim, probes);
         let facts = Facts::of(sim, keep::awaited(sim, &decision.placed));
         let mut wanted = keep::useful(sim, &decision.placed);
@@ -89,6 +97,7 @@ impl<'a> Review<'a> {
                 due: None,
                 wanted: wanted.remove(&machine),
                 yields: yields(sim, &worth, machine),
+                is_overpriced: grown.overpriced.contains(&machine),
                 waste: None,
             }
         };

@@ -5,9 +5,11 @@ use super::probe::Probes;
 use super::seats::FreeSeats;
 use super::{attempts, existing_nodes, explain};
 use crate::decision::Unfit;
+use crate::fleet::MachineIx;
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::{Problem, Unplaced};
 use crate::pods::simulation::{Simulation, What};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::LaunchCause;
 use ostler_model::Quantity;
@@ -38,12 +40,19 @@ pub(in crate::pods) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
     problem.policy.headroom.iter().map(shape).chain(problem.auto_headroom.iter().map(as_a_pod)).collect()
 }
 
+/// The specs of the places of `headroom: auto`, and their numbers.
+pub(super) fn automatic(problem: &Problem<'_>) -> impl Iterator<Item = (u32, u64)> {
+    let specs = (problem.cluster.specs.len() + problem.policy.headroom.len()) as u32..;
+    specs.zip(problem.auto_headroom.iter().map(|&(_, count)| count))
+}
+
 /// Finds the room, opens machines for what is missing, and says what cannot be had. `hopeless` are pods without a place.
 pub(super) fn keep(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     seats: &mut FreeSeats,
     hopeless: &[PendingGroup],
+    overpriced: &BTreeSet<MachineIx>,
 ) -> (Vec<Kept>, Vec<(usize, u32)>) {
     let problem = sim.problem;
     let cluster = problem.cluster;
@@ -63,10 +72,7 @@ pub(super) fn keep(
         }
     }
     if !problem.auto_headroom.is_empty() && !hopeless.iter().any(|group| is_crowded_out(sim, probes, group)) {
-        let specs = (cluster.specs.len() + problem.policy.headroom.len()) as u32..;
-        let groups =
-            specs.zip(&problem.auto_headroom).map(|(spec, one)| PendingGroup::of_others(spec, one.1));
-        pending.extend(groups.map(|group| (None, group)));
+        pending.extend(automatic(problem).map(|(spec, count)| (None, PendingGroup::of_others(spec, count))));
     }
     let mut kept = Vec::new();
     let mut short = Vec::new();
@@ -75,7 +81,10 @@ pub(super) fn keep(
         let (spec, only) = (group.spec, group.only);
         let before = counts(sim, spec);
         let mut list = [group];
-        place_on_up(sim, &mut list);
+        let mut up = nodes_up(sim);
+        let counts_here = |&node: &NodeIx| !matches!(sim.what(node), What::Machine(machine) if overpriced.contains(&machine));
+        up.retain(|node| place.is_some() || counts_here(node));
+        existing_nodes::place(sim, &mut list, &up);
         seats.take(sim, &mut list);
         let [group] = list;
         let left = attempts::bring(sim, probes, &[alloc::vec![group]], LaunchCause::Headroom);
@@ -110,11 +119,11 @@ pub(in crate::pods) fn explain_headroom(sim: &mut Simulation<'_>, short: &[(usiz
     short.iter().filter_map(explain).collect()
 }
 
-/// Places what fits on nodes that are up. Those that replace others come last: their room is for the pods of these.
-pub(super) fn place_on_up(sim: &mut Simulation<'_>, pending: &mut [PendingGroup]) {
+/// The nodes on which room is looked for. Those that replace others come last: their room is for the pods of these.
+pub(super) fn nodes_up(sim: &Simulation<'_>) -> Vec<NodeIx> {
     let mut up = existing_nodes::up(sim);
     up.sort_by_key(|&node| matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces));
-    existing_nodes::place(sim, pending, &up);
+    up
 }
 
 /// The room that a spec has got since its [`counts`] were `before`.

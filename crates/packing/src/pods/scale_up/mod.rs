@@ -17,6 +17,7 @@ mod impossible;
 mod leaving;
 mod maximums;
 pub(super) mod new_nodes;
+mod overpriced;
 pub(super) mod pending;
 mod preempt;
 mod preferred;
@@ -54,6 +55,8 @@ pub(super) struct Grown {
     pub(super) headroom_short: Vec<(usize, u32)>,
     /// Nodes with room that is kept free, and what has its place there.
     pub(super) headroom: Vec<headroom::Kept>,
+    /// Machines whose room does not count for `headroom: auto`.
+    pub(super) overpriced: BTreeSet<MachineIx>,
     pub(super) requests: Vec<Provisioning>,
 }
 
@@ -96,7 +99,8 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         }
     }
     let (booked, requests) = requests::serve(sim, &mut probes, &mut seats);
-    let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes, &mut seats, &hopeless);
+    let overpriced = overpriced::machines(sim, &mut probes, headroom::automatic(sim.problem));
+    let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes, &mut seats, &hopeless, &overpriced);
     headroom.extend(booked);
     let unplaced = explain::all(sim, &hopeless);
     let displaced = hopeless.iter().any(|group| group.left() > group.waiting());
@@ -110,6 +114,7 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         displaced,
         headroom_short,
         headroom,
+        overpriced,
         requests,
     }
 }

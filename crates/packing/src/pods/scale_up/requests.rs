@@ -1,11 +1,11 @@
 //! ProvisioningRequests: headroom that is found for all pods of a request, or for none.
 
-use super::attempts;
-use super::headroom::{Kept, counts, place_on_up, placed_since};
+use super::headroom::{Kept, counts, nodes_up, placed_since};
 use super::impossible::is_impossible;
 use super::pending::PendingGroup;
 use super::probe::Probes;
 use super::seats::FreeSeats;
+use super::{attempts, existing_nodes};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -47,7 +47,8 @@ fn answer(
         return Provisioning::Expired;
     }
     let start = sim.mark();
-    place_on_up(sim, &mut pending);
+    let up = nodes_up(sim);
+    existing_nodes::place(sim, &mut pending, &up);
     pending.retain(|group| group.left() > 0);
     if pending.is_empty() || stage == RequestStage::Booked {
         return Provisioning::Provisioned;

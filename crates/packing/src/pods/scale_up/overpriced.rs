@@ -1,0 +1,44 @@
+//! Nodes whose free room does not count for `headroom: auto`. One Job after the other would start in that room and keep
+//! the node, which costs more than spare nodes do.
+
+use super::probe::Probes;
+use crate::fleet::MachineIx;
+use crate::pods::keep::Facts;
+use crate::pods::problem::Keep;
+use crate::pods::simulation::Simulation;
+use crate::pods::worth::{OVERPRICED, Worth};
+use alloc::collections::BTreeSet;
+
+/// The machines that only their pods keep, and that waste more than a spare node for each of these places would cost.
+/// A place is a spec and a count.
+pub(super) fn machines(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    places: impl Iterator<Item = (u32, u64)>,
+) -> BTreeSet<MachineIx> {
+    let problem = sim.problem;
+    let cost = |(spec, count): (u32, u64)| {
+        let prices = probes.holds(sim, spec).iter().map(|pool| problem.pools[pool].price.0).min();
+        prices.unwrap_or(0).saturating_mul(count)
+    };
+    let spares = places.map(cost).fold(0, u64::saturating_add);
+    if spares == 0 || !problem.policy.close || !problem.policy.scale_down {
+        return BTreeSet::new();
+    }
+    let worth = Worth::of(sim, probes);
+    let facts = Facts::of(sim, BTreeSet::new());
+    let is_overpriced = |&machine: &MachineIx| {
+        let (record, keep) = (sim.machine(machine), facts.keep(machine).or_else(|| facts.waits(machine)));
+        let is_above_minimum =
+            record.pool.is_some_and(|pool| sim.size_of(pool) > problem.pools[pool].min.into());
+        let wastes_more = |worth: u64| {
+            worth.saturating_mul(100) < record.price.0.saturating_mul(OVERPRICED.into())
+                && record.price.0 - worth > spares
+        };
+        matches!(keep, Some(Keep::Blocked { .. }))
+            && is_above_minimum
+            && problem.consolidates(machine)
+            && worth.of_machine(sim, machine).is_some_and(wastes_more)
+    };
+    problem.each_machine().filter(is_overpriced).collect()
+}
