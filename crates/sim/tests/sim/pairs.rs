@@ -25,6 +25,12 @@ fn a_steady_pod_is_not_moved_by_changes_that_only_work_by_luck() {
     pairs(&mut [60, 121, 129, 192].map(Days::new), Law::Moves);
 }
 
+/// The first drained a node whose pods fit only after a replacement. The second took a drain back in the next plan.
+#[test]
+fn drains_hold_when_the_order_of_moves_matters_to_a_topology_spread() {
+    pairs(&mut [1168, 2033].map(Days::new), Law::Consolidation);
+}
+
 #[test]
 fn a_demand_that_was_served_still_is_with_more_choice() {
     pairs(&mut (0..SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Served);

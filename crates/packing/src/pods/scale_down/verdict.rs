@@ -157,8 +157,8 @@ impl<'a> Review<'a> {
         is_ripe: bool,
     ) -> Option<Keep> {
         let (record, standing) = (sim.machine(machine), &self.machines[machine]);
-        let is_early =
-            record.replaced && sim.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
+        let is_replacing = || sim.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
+        let is_early = record.replaced && is_replacing();
         if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
             return Some(Keep::ReplacementComing);
         }
@@ -169,9 +169,11 @@ impl<'a> Review<'a> {
         let gate = self.gate.clone().filter(|keep| !(record.replaced && *keep == Keep::Quiet));
         // A node that is not ready goes without a drain, so it gets its full time even if it has a replacement.
         let has_waited = is_ripe || record.replaced && cause != EndCause::Unready;
+        // This change starts from those of the replaced machines. A topology spread may allow it only after them.
+        let comes_later = sim.specs_on(machine).any(|spec| !sim.is_plain(spec)) && is_replacing();
         gate.or_else(|| standing.wanted.clone())
             .or((!has_waited).then_some(Keep::NotLongEnough))
-            .or(self.is_about_to_change(cause).then_some(Keep::AwaitsTurn { cause }))
+            .or((comes_later || self.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause }))
     }
 
     /// Does a removal that only saves money rest on a cluster that is about to look different?

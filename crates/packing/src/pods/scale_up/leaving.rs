@@ -14,6 +14,9 @@ use core::cmp::Reverse;
 use ostler_model::EndCause;
 use ostler_model::kube::Pod;
 
+/// Chooses a node on which a pod fits.
+type Choice<'c> = dyn Fn(&Simulation<'_>, &Pod) -> Option<NodeIx> + 'c;
+
 /// Machines that are leaving, and where their pods go.
 #[derive(Debug, Default)]
 pub(super) struct Moved {
@@ -29,11 +32,20 @@ impl Moved {
         let (mark, all_seats) = (sim.ledger.mark(), seats.clone());
         let mut without = self.in_turn(sim, seats);
         if !self.stays.is_empty() && without.is_empty() {
-            // The scheduler has not done as predicted, but the rest may still fit.
-            sim.ledger.back_to(mark);
+            // The pods may fit in another order, or otherwise than the scheduler was predicted to place them.
             *seats = all_seats;
             core::mem::take(self).stays.into_iter().for_each(|machine| sim.takes[machine] = false);
-            *self = Self::at_once(sim).unwrap_or_default();
+            let targets = existing_nodes::all(sim);
+            let tightest = |sim: &Simulation<'_>, pod: &Pod| {
+                let fitting = targets.iter().copied().filter(|&node| sim.ledger.fits(pod.spec, node));
+                fitting.min_by_key(|&node| sim.ledger.free(node))
+            };
+            let ways: [&Choice<'_>; 2] = [&as_planned, &tightest];
+            let try_way = |choose| {
+                sim.ledger.back_to(mark);
+                Self::at_once(sim, choose)
+            };
+            *self = ways.into_iter().find_map(try_way).unwrap_or_default();
             if self.gone.is_empty() {
                 sim.ledger.back_to(mark);
                 without = self.in_turn(sim, seats);
@@ -42,8 +54,9 @@ impl Moved {
         without.into_iter().for_each(|spec| levels.add(sim, spec, 1));
     }
 
-    /// The largest pods of all machines first, each where it leaves the least room. `None` if one has no place.
-    fn at_once(sim: &mut Simulation<'_>) -> Option<Self> {
+    /// The pods of all machines, the largest first. One that a topology spread keeps from its place is tried again after the
+    /// others. `None` if one has no place in the end.
+    fn at_once(sim: &mut Simulation<'_>, choose: &Choice<'_>) -> Option<Self> {
         let (mut moved, mut pods) = (Self::default(), Vec::new());
         for machine in sim.order.clone() {
             let Some(from) = sim.nodes[machine].filter(|_| sim.machine(machine).stage.is_leaving()) else {
@@ -51,15 +64,24 @@ impl Moved {
             };
             sim.ledger.remove_node(from);
             moved.gone.insert(machine, Vec::new());
-            pods.extend(sim.specs_on(machine).map(|spec| (spec, machine)));
+            pods.extend(sim.movable(machine).map(|pod| (pod.whole(sim.problem), machine)));
         }
-        pods.sort_by_key(|&(spec, _)| Reverse((sim.ledger.request(spec), sim.rank[spec as usize])));
-        let targets = existing_nodes::all(sim);
-        for (spec, machine) in pods {
-            let fitting = targets.iter().copied().filter(|&node| sim.ledger.fits(spec, node));
-            let to = fitting.min_by_key(|&node| sim.ledger.free(node))?;
-            sim.ledger.place(spec, to);
-            moved.gone.entry(machine).or_default().push((spec, to));
+        pods.sort_by_key(|(pod, _)| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec as usize])));
+        while !pods.is_empty() {
+            let before = pods.len();
+            for (pod, machine) in core::mem::take(&mut pods) {
+                match choose(sim, pod) {
+                    Some(to) => {
+                        sim.ledger.place(pod.spec, to);
+                        moved.gone.entry(machine).or_default().push((pod.spec, to));
+                    }
+                    None if sim.is_plain(pod.spec) => return None,
+                    None => pods.push((pod, machine)),
+                }
+            }
+            if pods.len() == before {
+                return None;
+            }
         }
         Some(moved)
     }
