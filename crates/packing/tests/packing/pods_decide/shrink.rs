@@ -540,6 +540,22 @@ fn no_pod_is_evicted_while_the_scheduler_is_behind() {
              pods {pending} job cpu=1 mem=1 select.pool=batch"
         )
     };
-    check(&with(3), &expect![[r#""#]]);
-    check(&with(4), &expect![[r#""#]]);
+    check(
+        &with(3),
+        &expect![[r#"
+        remove n2 as underused
+        keep n1: used percent 50
+        keep n3: needed_by_pending
+        3 pods to n3
+    "#]],
+    );
+    check(
+        &with(4),
+        &expect![[r#"
+        keep n1: used percent 50
+        keep n2: awaits_turn cause underused, unneeded
+        keep n3: needed_by_pending
+        4 pods to n3
+    "#]],
+    );
 }
