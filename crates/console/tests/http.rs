@@ -4,6 +4,7 @@ mod fixture;
 
 use expect_test::{Expect, expect};
 use fixture::{Fixture, STATUS};
+use ostler_console::explain::{Wanted, explanation, find};
 use ostler_console::{Tokens, serve};
 use ostler_http::{Followed, Token};
 use std::net::SocketAddr;
@@ -216,6 +217,18 @@ async fn what_was_and_why() {
     assert!(body.starts_with("[{") && !body.contains("launch_refused"), "{body}");
     let (status, _, body) = ask(address, "GET /api/v1/history", "").await;
     assert!(status == 200 && body.starts_with('['), "{body}");
+}
+
+#[test]
+fn a_node_that_is_not_ready_yet_is_explained_with_its_machine() {
+    let mut status: serde_json::Value = serde_json::from_str(STATUS).expect("it is JSON");
+    let record = &mut status["workloads"][1]["report"]["instances"][0];
+    let node = record["node"].take();
+    record["state"] = "allocated".into();
+    let status = serde_json::from_value(status).expect("it is a status");
+    let found = find(&status, &Wanted::new(node.as_str().expect("it had a node"), None));
+    let names: Vec<_> = found.iter().map(|one| explanation(one, &status).name).collect();
+    assert_eq!(names, ["i-0000002a-1"]);
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! What a person may mean by a few words.
 
 use crate::view::{DemandView, demand_views};
+use ostler_model::NodeStatus;
 use ostler_planner::{InstanceReport, PoolReport};
 use ostler_wire::{NodeStatusLine, PodStatusLine, ProviderStatus, Status, WorkloadStatus};
 use std::collections::{HashMap, HashSet};
@@ -145,13 +146,21 @@ fn machines<'s>(
     };
     let instances = || workload.report.iter().flat_map(|report| &report.instances);
     let nodes: HashMap<_, _> = workload.nodes.iter().map(|line| (&line.node.id, line)).collect();
+    let living = workload.nodes.iter().filter(|line| line.node.status != NodeStatus::Dead);
+    let on_machine: HashMap<_, _> =
+        living.filter_map(|line| Some((line.node.cloud.as_ref()?, line))).collect();
+    let node_of = |one: &InstanceReport| match &one.node {
+        Some(id) => nodes.get(id).copied(),
+        // A record names its node only once that is ready.
+        None => on_machine.get(one.cloud.as_ref()?).copied().filter(|_| !one.state.is_final()),
+    };
     for one in instances() {
-        let node = one.node.as_ref().and_then(|id| nodes.get(id)).copied();
+        let node = node_of(one);
         if instance_named(one) || node.is_some_and(node_named) {
             found.push(Found::Machine(workload, Some(one), node));
         }
     }
-    let recorded: HashSet<_> = instances().filter_map(|one| one.node.as_ref()).collect();
+    let recorded: HashSet<_> = instances().filter_map(node_of).map(|line| &line.node.id).collect();
     let alone = |line: &&NodeStatusLine| !recorded.contains(&line.node.id);
     for line in workload.nodes.iter().filter(alone).filter(|line| node_named(line)) {
         found.push(Found::Machine(workload, None, Some(line)));
