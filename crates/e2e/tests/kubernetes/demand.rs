@@ -50,13 +50,15 @@ async fn two_pools_with_different_taints() {
         Pool::of("other", 3).with("taints", json!(["dedicated=other:NoExecute"])).with("price", json!(0.02));
     let mut world = World::new(&[special, other, Pool::of("general", 3)]).await;
     let tolerates = |value: &str| json!([{"key": "dedicated", "operator": "Equal", "value": value}]);
-    world.deploy(Deployment::of("plain", 1, "3")).await;
     world
         .deploy(
             Deployment::of("chosen", 2, "3").on("kind", "special").with("tolerations", tolerates("special")),
         )
         .await;
     world.deploy(Deployment::of("others", 1, "3").with("tolerations", tolerates("other"))).await;
+    // The scheduler would also give this pod the node of the next one, if that were ready first.
+    world.until("the pod that tolerates `other` runs", |seen| seen.running("others") == 1).await;
+    world.deploy(Deployment::of("plain", 1, "3")).await;
     world
         .until("each has its nodes", |seen| {
             seen.running("plain") == 1 && seen.running("chosen") == 2 && seen.running("others") == 1
