@@ -11,7 +11,7 @@ const RINGS: &[&[&str]] = &[
     &["ostler-model"],
     &["ostler-packing", "ostler-lifecycle"],
     &["ostler-planner", "ostler-audit", "ostler-kube-sim"],
-    &["ostler-engine"],
+    &["ostler-engine", "ostler-catalogue"],
     &[
         "ostler-config",
         "ostler-http",

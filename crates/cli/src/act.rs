@@ -218,7 +218,8 @@ impl PoolArgs {
         let status = leader_status(&api)?;
         let mut workloads = searched(&status, self.workload.as_deref())?;
         workloads.retain(|of| {
-            of.report.iter().flat_map(|report| &report.pools).any(|one| one.pool.as_str() == self.pool)
+            let is_it = |id: &str| id == self.pool || id.split('/').next() == Some(&self.pool);
+            of.report.iter().flat_map(|report| &report.pools).any(|one| is_it(one.pool.as_str()))
         });
         let of = only("pool", &self.pool, workloads, |of| format!("{} of {}", self.pool, of.workload))?;
         self.shared.act(&api, of, action, &self.pool, out).map(|()| Exit::Done)

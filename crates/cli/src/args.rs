@@ -11,6 +11,7 @@ use crate::handover::HandoverArgs;
 use crate::journal::JournalArgs;
 use crate::kuberay::KubeRayArgs;
 use crate::manual::{CompletionsArgs, ManArgs};
+use crate::offerings::OfferingsArgs;
 use crate::plan::PlanArgs;
 use crate::replay::ReplayArgs;
 use crate::savings::SavingsArgs;
@@ -45,6 +46,8 @@ pub(crate) enum Command {
     Init(InitOrStarterArgs),
     /// Check a configuration file
     Check(CheckArgs),
+    /// List the machines and prices that the `requirements` of pools expand to
+    Offerings(OfferingsArgs),
     /// Show what the nodes of a Kubernetes cluster would cost under Ostler
     Savings(SavingsArgs),
     /// Move a cluster from Karpenter's NodePools to Ostler, or back

@@ -14,9 +14,16 @@ const EXAMPLES: &[(&str, &str)] = &[
          ostler init --from-cluster-api > ostler.yaml",
     ),
     (
+        "offerings",
+        "ostler offerings ostler.yaml
+         # With today's prices and zones
+         ostler offerings ostler.yaml --live --pool general",
+    ),
+    (
         "savings",
-        "# Compare cores and memory
+        "# On AWS, with the built-in prices
          ostler savings
+         # With your own
          ostler savings --prices prices.txt
          # With your pools, limits and protections
          ostler savings -f ostler.yaml",

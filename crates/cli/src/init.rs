@@ -1,5 +1,6 @@
 //! `ostler init`: a configuration for what is already installed.
 
+use crate::configuration::read_file;
 use crate::exit::{Exit, Trouble, say};
 use crate::files;
 use crate::out::Out;
@@ -9,7 +10,7 @@ use ostler_config::{Manifest, Overrides, load_manifests};
 use ostler_kube_client::Connection;
 use ostler_kube_client::convert::{Converted, Invalid};
 use ostler_provider_cluster_api::{ClusterApiConfig, init as cluster_api};
-use ostler_provider_nodeclaims::init::{InstanceType, configuration, instance_types, node_pools};
+use ostler_provider_nodeclaims::init::{InstanceTypes, configuration, objects};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -51,6 +52,7 @@ pub(crate) struct InitArgs {
     #[command(flatten)]
     connection: ConnectionArgs,
     /// Machines and prices: Karpenter's metrics (a URL or a file), or a file with lines `NAME CPU MEMORY PRICE [ZONE [CAPACITY-TYPE]] [KEY=VALUE…]`
+    /// [default: on AWS, the built-in types]
     #[arg(long, value_name = "SOURCE", requires = "from_karpenter")]
     instance_types: Option<String>,
     /// The namespace of the machines [default: the one of the context]
@@ -81,12 +83,11 @@ pub(crate) fn init(args: InitArgs, out: &mut Out) -> Result<Exit, Trouble> {
     } else {
         from_karpenter(args, &manifests)?
     };
-    let no_file = |_: &Path| Err(String::new());
     if let Err(mistakes) =
-        ostler_config::load(&text, Path::new("ostler.yaml"), &|_| None, &no_file, &Overrides::default())
+        ostler_config::load(&text, Path::new("ostler.yaml"), &|_| None, &read_file, &Overrides::default())
     {
         return Err(Trouble::BadInput(format!(
-            "the result is not a valid configuration:\n{mistakes}\nCorrect its source, or convert fewer instance types"
+            "the result is not a valid configuration:\n{mistakes}\nCorrect its source"
         )));
     }
     out.verbatim(&text)?;
@@ -152,25 +153,36 @@ fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, 
 }
 
 fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
-    let types = args.instance_types.map(|source| read_types(&source, instance_types)).transpose()?;
+    let read = |source: String| {
+        // The converted file may name it, and may be saved in another directory.
+        let path = std::path::absolute(&source).ok().filter(|_| !source.contains("://"));
+        let origin = path.map_or_else(|| source.clone(), |path| path.display().to_string());
+        let types = read_prices(&source, |text| InstanceTypes::read(&origin, text))?;
+        warn(&source, types.warnings());
+        Ok::<_, Trouble>(types)
+    };
+    let types = args.instance_types.map(read).transpose()?;
     let objects = match manifests.objects() {
         Some(objects) => objects,
         None => {
-            let pools = runtime()?.block_on(node_pools(&args.connection.into()));
+            let pools = runtime()?.block_on(objects(&args.connection.into()));
             pools.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?
         }
     };
-    let converted =
-        configuration(&objects, &types.unwrap_or_default()).map_err(|invalid| manifests.refusal(&invalid))?;
+    let converted = configuration(&objects, types.as_ref()).map_err(|invalid| manifests.refusal(&invalid))?;
     converted
         .ok_or_else(|| Trouble::BadInput("there is no NodePool of karpenter.sh/v1 to convert".to_owned()))
 }
 
-/// Reads instance types from a URL or a file.
-pub(crate) fn read_types(
-    source: &str,
-    read: fn(&str) -> Result<Vec<InstanceType>, String>,
-) -> Result<Vec<InstanceType>, Trouble> {
+/// Says what is doubtful in a table of prices.
+pub(crate) fn warn(source: &str, warnings: &[String]) {
+    for warning in warnings {
+        say(&format!("warning: {source}: {}", warning.replace(char::is_control, " ")));
+    }
+}
+
+/// Reads types and prices from a URL or a file.
+pub(crate) fn read_prices<T>(source: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<T, Trouble> {
     let refusal =
         |why: String| Trouble::BadInput(format!("{source}: {}", why.replace(char::is_control, " ")));
     let text = if source.contains("://") {

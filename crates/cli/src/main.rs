@@ -21,6 +21,7 @@ mod journal;
 mod kuberay;
 mod leadership;
 mod manual;
+mod offerings;
 mod out;
 mod plan;
 mod processes;
@@ -62,6 +63,7 @@ fn call(command: Command, out: &mut Out) -> Result<Exit, Trouble> {
     match command {
         Command::Init(args) => during("Reading the cluster", || starter::init(args, out)),
         Command::Check(args) => during("Waiting for providers and workloads", || check::check(&args, out)),
+        Command::Offerings(args) => during("Waiting for prices", || offerings::offerings(&args, out)),
         Command::Savings(args) => during("Reading the cluster", || savings::savings(args, out)),
         Command::Handover(args) => handover::handover(args, out),
         Command::Run(args) => run::run(args),

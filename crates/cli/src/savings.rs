@@ -1,19 +1,20 @@
 //! `ostler savings`: what the nodes of a Kubernetes cluster cost now, and what Ostler's would.
 
+mod pricing;
+
 use crate::args::{Format, FormatArgs};
-use crate::exit::{Exit, Trouble};
-use crate::init::{ConnectionArgs, read_types};
+use crate::exit::{Exit, Trouble, say};
+use crate::init::{ConnectionArgs, read_prices, warn};
 use crate::out::Out;
 use crate::run::{runtime, trouble};
 use crate::table::{columns, table};
 use crate::{files, progress};
 use clap::Args;
-use ostler_config::{Overrides, WorkloadConfig, WorkloadKind};
-use ostler_model::kube::{INSTANCE_TYPE, ZONE};
-use ostler_model::{Labels, Price};
-use ostler_provider_nodeclaims::init::{InstanceType, read_prices};
+use ostler_catalogue::{Live, Prices};
+use ostler_config::{Configuration, Overrides, WorkloadConfig, WorkloadKind};
 use ostler_savings::{Savings, Size, estimate};
-use std::collections::BTreeMap;
+use pricing::Pricing;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -23,14 +24,6 @@ const DEFAULTS: &str = "
 workloads: {cluster: {kind: kubernetes, pools: {none: {provider: none, max: 0}}}}
 providers: {none: {type: kwok}}
 ";
-/// Labels and values, in lower case, that mark spot machines.
-const SPOT: [(&str, &str); 5] = [
-    ("karpenter.sh/capacity-type", "spot"),
-    ("eks.amazonaws.com/capacityType", "spot"),
-    ("cloud.google.com/gke-spot", "true"),
-    ("cloud.google.com/gke-preemptible", "true"),
-    ("kubernetes.azure.com/scalesetpriority", "spot"),
-];
 /// Entries of each list that are shown without `--verbose`.
 const LISTED_MAX: usize = 10;
 
@@ -38,7 +31,7 @@ const LISTED_MAX: usize = 10;
 #[derive(Debug, Args)]
 pub(crate) struct SavingsArgs {
     /// Prices per hour: Karpenter's metrics (a URL or a file), or a file with lines `INSTANCE-TYPE PRICE` [default: from the
-    /// configuration; without prices, cores and memory are compared]
+    /// configuration, or on AWS the built-in ones; without prices, cores and memory are compared]
     #[arg(long, value_name = "SOURCE", alias = "instance-types")]
     prices: Option<String>,
     /// Use the pools and settings of this configuration [default: pools from the nodes' labels]
@@ -72,16 +65,19 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 
 /// The answer is no if there is no node to compare.
 pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let types =
-        args.prices.as_deref().map(|source| read_types(source, read_prices)).transpose()?.unwrap_or_default();
-    let mut prices: BTreeMap<&str, Vec<&InstanceType>> = BTreeMap::new();
-    types.iter().for_each(|one| prices.entry(&one.name).or_default().push(one));
-    let workload = workload(&args)?;
+    let given = args.prices.as_deref().map(|source| read_prices(source, Prices::read)).transpose()?;
+    if let Some((source, prices)) = args.prices.as_deref().zip(given.as_ref()) {
+        warn(source, &prices.warnings);
+    }
+    let workload = workload(&args, given.as_ref())?;
+    let pricing = Pricing::of(given, &workload);
     // The runtime ends here, and with it the watches and their memory.
     let question = runtime()?.block_on(ostler_daemon::observe_cluster(&workload)).map_err(trouble)?;
     progress::set("Planning");
     let begun = Instant::now();
-    let savings = estimate(question, &|labels| price(&prices, labels), &|| begun.elapsed() > args.time_limit);
+    let (prices, is_late) = (pricing.sources(&question.cluster.nodes), || begun.elapsed() > args.time_limit);
+    let savings = estimate(question, &|labels| pricing.price(labels), Some(&pricing.catalogue), &is_late);
+    let savings = Savings { prices, ..savings };
     match args.format.format {
         Format::Json => out.json(&savings)?,
         Format::Text => show(&savings, &args, out)?,
@@ -89,7 +85,7 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble>
     Ok(if savings.now.nodes == 0 { Exit::No } else { Exit::Done })
 }
 
-fn workload(args: &SavingsArgs) -> Result<WorkloadConfig, Trouble> {
+fn workload(args: &SavingsArgs, given: Option<&Prices>) -> Result<WorkloadConfig, Trouble> {
     let path = args.file.as_deref();
     let text = path.map_or_else(|| Ok(DEFAULTS.to_owned()), files::config)?;
     let (env, read) = (|name: &str| std::env::var(name).ok(), crate::configuration::read_file);
@@ -100,13 +96,12 @@ fn workload(args: &SavingsArgs) -> Result<WorkloadConfig, Trouble> {
         &read,
         &Overrides::default(),
     );
-    let mut workloads =
-        loaded.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?.configuration.workloads;
-    workloads.retain(|one| {
+    let mut config = loaded.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?.configuration;
+    config.workloads.retain(|one| {
         one.policy.kubernetes().is_some()
             && args.workload.as_deref().is_none_or(|name| name == one.id.as_str())
     });
-    let Ok([mut workload]) = <[_; 1]>::try_from(workloads) else {
+    let Ok([mut workload]) = <[_; 1]>::try_from(priced(&config, given)?) else {
         return Err(Trouble::Usage(
             "the configuration must have one workload of kind `kubernetes`, or --workload must name one"
                 .to_owned(),
@@ -123,20 +118,18 @@ fn workload(args: &SavingsArgs) -> Result<WorkloadConfig, Trouble> {
     Ok(workload)
 }
 
-/// The price in the line that says most about such a node, and nothing that is wrong.
-fn price(prices: &BTreeMap<&str, Vec<&InstanceType>>, labels: &Labels) -> Option<Price> {
-    let label = |key: &str| labels.get(key).map_or("", |value| &**value);
-    let kind = match label(SPOT[0].0) {
-        _ if SPOT.iter().any(|(key, value)| label(key).eq_ignore_ascii_case(value)) => "spot",
-        "" => "on-demand",
-        kind => kind,
+/// The workloads at live prices. Those of `--prices` stand in for what the providers would answer.
+fn priced(config: &Configuration, given: Option<&Prices>) -> Result<Vec<WorkloadConfig>, Trouble> {
+    let Some(prices) = given else {
+        let (config, problems) = runtime()?.block_on(ostler_daemon::at_live_prices(config));
+        problems
+            .iter()
+            .for_each(|(provider, problem)| say(&format!("warning: provider {provider}: {problem}")));
+        return Ok(config.workloads);
     };
-    let applies = |one: &&&InstanceType| {
-        ["", kind].contains(&&*one.capacity_type) && ["", label(ZONE)].contains(&&*one.zone)
-    };
-    let lines = prices.get(label(INSTANCE_TYPE))?.iter().filter(applies);
-    let line = lines.max_by_key(|one| (!one.capacity_type.is_empty(), !one.zone.is_empty()))?;
-    Some(Price((line.price * 1e6).round() as u64))
+    let live = Live { prices: prices.clone().into(), ..Live::default() };
+    let live = config.providers.keys().map(|id| (id.clone(), live.clone())).collect();
+    Ok(config.workloads.iter().map(|workload| workload.expanded(&live, &BTreeSet::new())).collect())
 }
 
 fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> {
@@ -191,6 +184,7 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
             .then(|| format!("Pending pods, left out of the comparison: {}", savings.pending_pods)),
     )?;
     out.lines(left_out)?;
+    out.lines(savings.prices.iter().map(|source| format!("Prices: {source}")))?;
     let hints = [
         (
             !savings.settled,
@@ -203,33 +197,8 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
         ),
         (
             args.file.is_none(),
-            "This uses only the instance types that run now, and none of your autoscaler's settings. -f uses those of a file.",
+            "This uses the instance types that run now, on AWS also similar ones, and none of your autoscaler's settings. -f uses those of a file.",
         ),
     ];
     out.lines(hints.into_iter().filter_map(|(applies, hint)| applies.then_some(hint)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_most_specific_price_applies() {
-        let types =
-            read_prices("big 1.0\nbig 4 16Gi 0.4 spot\nbig 4 16Gi 0.3 b spot\nsmall 2 8Gi 0.5 on-demand\n")
-                .expect("a table");
-        let prices = [("big", types[..3].iter().collect()), ("small", types[3..].iter().collect())].into();
-        let of = |name: &str, zone: &str, kind: &str| {
-            let labels = [(INSTANCE_TYPE, name), (ZONE, zone), ("eks.amazonaws.com/capacityType", kind)];
-            price(&prices, &labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
-                .map(|price| price.0)
-        };
-        let found = [
-            of("big", "a", "ON_DEMAND"),
-            of("big", "a", "SPOT"),
-            of("big", "b", "SPOT"),
-            of("small", "a", "SPOT"),
-        ];
-        assert_eq!(found, [Some(1_000_000), Some(400_000), Some(300_000), None]);
-    }
 }

@@ -3,11 +3,11 @@
 use crate::cursor::Cursor;
 use crate::custom::Url;
 use crate::diagnostic::Code;
+use crate::requirements::PriceConfig;
 use crate::settings::settings;
 use crate::value::{Environment, choices};
 use crate::yaml::Value;
 use serde_json::{Value as Json, json};
-use std::path::PathBuf;
 
 settings! {
     /// Launches an EC2 instance for each machine. `docs/providers/aws.md` shows how, and which permissions Ostler needs.
@@ -22,9 +22,8 @@ settings! {
         profile: Option<String> = ("`$AWS_PROFILE`; see `docs/providers/aws.md`");
         /// Where EC2's API is, if you use an endpoint of your own.
         endpoint: Option<Url> = ("AWS's own for the region");
-        /// File with on-demand prices, for pools without a `price`. Each line names an instance type and its price per hour:
-        /// `m7i.large 0.1008`.
-        prices_file: Option<PathBuf> = ("the prices of us-east-1 in July 2026");
+        /// What its machines are and cost.
+        prices: PriceConfig = flat;
     }
 
     /// How a pool launches its instances. What you set here replaces what the provider sets.

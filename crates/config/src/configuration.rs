@@ -11,6 +11,7 @@ pub use crate::pods::PodsConfig;
 pub use crate::polars::{PolarsConfig, Probe, ProbeKind};
 pub use crate::providers::{CallLimits, ExternalGrpcConfig, ProcessConfig, ProviderConfig};
 pub use crate::ray::RayTls;
+pub use crate::requirements::{Expansion, PriceConfig};
 pub use crate::service::{ApiConfig, ClusterStore, Deadlines, StoreConfig};
 pub use crate::slurm::SlurmConfig;
 pub use crate::ssh::{Hidden, LoginConfig, RayNodesConfig, SshConfig};
@@ -52,6 +53,8 @@ pub struct WorkloadConfig {
     pub policy: Policy,
     /// Its pools, in the order of the file (Ray decides by this order).
     pub pools: Vec<PoolConfig>,
+    /// Which of them are offerings of a pool with `requirements`.
+    pub expansion: Expansion,
 }
 
 /// The kinds of workload.

@@ -64,6 +64,11 @@ impl<'a> Cursor<'a> {
         std::iter::successors(self.parent, |cursor| cursor.parent).any(|cursor| cursor.key == key)
     }
 
+    /// Whether its own section has this key too.
+    pub(crate) fn is_beside(&self, key: &str) -> bool {
+        self.parent.is_some_and(|section| section.key(key).is_set())
+    }
+
     pub(crate) fn is_set(&self) -> bool {
         self.node.is_some()
     }

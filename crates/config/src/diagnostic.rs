@@ -61,6 +61,9 @@ codes! {
     RayRefuses "C040" "`ray up` refuses this Ray cluster file. This is a warning if Ostler can use the file without `ray up`.";
     Unlikely "C041" "Warning: a value is valid, but probably does not mean what was intended, such as `memory: 16` (bytes) or `cpu` in a Ray pool.";
     HeadroomTooLarge "C042" "Warning: the `headroom` of a pool fits on none of its nodes, or needs more nodes than a limit allows. Ostler keeps the part that fits.";
+    NoMachine "C043" "No instance type meets the `requirements` of a pool, or it is not known which do. This is a warning if Karpenter or `prices_url` may know better.";
+    BadPrices "C044" "A table of prices cannot be read. This is a warning for a line that is doubtful, such as a second price for the same machine.";
+    NoConfigMap "C045" "Warning: the file is too large for the ConfigMap in which the chart installs it.";
 }
 
 impl fmt::Display for Code {

@@ -15,8 +15,7 @@ pub(crate) struct File<'a> {
     lines: Vec<&'a str>,
     env: &'a dyn Fn(&str) -> Option<String>,
     pub(crate) overrides: &'a Overrides,
-    /// Where values are from that are not in the file.
-    elsewhere: &'static str,
+    is_scenario: bool,
     /// The file is for one of Ray's own providers, so whatever `ray up` accepts is valid.
     pub(crate) is_for_ray_up: Cell<bool>,
     found: RefCell<Vec<Diagnostic>>,
@@ -32,13 +31,12 @@ impl<'a> File<'a> {
         overrides: &'a Overrides,
     ) -> Self {
         let (found, left_off, refused) = (RefCell::default(), Cell::default(), Cell::default());
-        let (lines, elsewhere) = (text.lines().collect(), "environment");
         Self {
             path,
-            lines,
+            lines: text.lines().collect(),
             env,
             overrides,
-            elsewhere,
+            is_scenario: false,
             is_for_ray_up: Cell::new(false),
             found,
             left_off,
@@ -46,14 +44,18 @@ impl<'a> File<'a> {
         }
     }
 
-    /// A file in which options of the command line replace some values.
-    pub(crate) fn with_options(
+    /// A scenario. Options of the command line may replace some of its values.
+    pub(crate) fn of_scenario(
         path: &'a Path,
         text: &'a str,
         env: &'a dyn Fn(&str) -> Option<String>,
         overrides: &'a Overrides,
     ) -> Self {
-        Self { elsewhere: "command line", ..Self::new(path, text, env, overrides) }
+        Self { is_scenario: true, ..Self::new(path, text, env, overrides) }
+    }
+
+    pub(crate) const fn is_scenario(&self) -> bool {
+        self.is_scenario
     }
 
     /// Another file with the same surroundings.
@@ -112,7 +114,8 @@ impl<'a> File<'a> {
 
     fn add(&self, severity: Severity, code: Code, place: Place, message: String, hint: String) {
         if place.line == 0 {
-            return self.outside(self.elsewhere, Code::BadVariable, message, hint);
+            let source = if self.is_scenario { "command line" } else { "environment" };
+            return self.outside(source, Code::BadVariable, message, hint);
         }
         self.refused.set(self.refused.get() || severity == Severity::Error);
         if self.is_full() {

@@ -164,7 +164,8 @@ pub(crate) fn apply_annotation(text: &str, file: &File<'_>, policy: &mut Policy,
 /// Warns of headroom that cannot be had even while no work runs. `offerings` are the kinds of machines of its pool.
 pub(crate) fn check(at: &Cursor<'_>, headroom: &PoolHeadroom, offerings: &[&Pool], policy: &Policy) {
     // The size of a pool without `resources` is learned from its nodes.
-    if headroom.count == 0 || offerings.iter().any(|pool| pool.resources.0.is_empty()) {
+    let has_no_size = |pool: &&Pool| pool.resources.0.is_empty();
+    if headroom.count == 0 || at.is_beside("requirements") || offerings.iter().any(has_no_size) {
         return;
     }
     let asked = || headroom.shape.iter().filter(|(_, amount)| *amount > Quantity::ZERO);

@@ -218,7 +218,13 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
         headroom::apply_annotation(text, file, &mut policy, &pools);
     }
     Configuration {
-        workloads: vec![WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools }],
+        workloads: vec![WorkloadConfig {
+            id,
+            kind: WorkloadKind::Ray(reached),
+            policy,
+            pools,
+            expansion: Default::default(),
+        }],
         providers: BTreeMap::from([(PROVIDER.into(), ProviderConfig::KubeRay(provider))]),
         call_limits: BTreeMap::from([(PROVIDER.into(), limits)]),
         chosen_sites: [].into(),

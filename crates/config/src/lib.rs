@@ -35,6 +35,7 @@ mod ray_cluster;
 mod ray_provider;
 mod ray_up;
 mod ray_variables;
+mod requirements;
 mod scalar;
 pub mod scenario;
 mod schedule;
@@ -58,6 +59,9 @@ use cursor::Cursor;
 use file::File;
 use std::path::Path;
 use yaml::Dialect;
+
+/// The chart writes the file anew, which can make it a tenth longer.
+const CONFIG_MAP_BYTES: usize = 900_000;
 
 /// A configuration that can be used.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,6 +101,15 @@ pub fn load(
     } else {
         root.as_deref().and_then(|root| ostler::read(&Cursor::root(&file, Some(root)), read))
     };
+    let is_kubernetes = |workload: &WorkloadConfig| workload.policy.kubernetes().is_some();
+    if text.len() > CONFIG_MAP_BYTES && configuration.iter().flat_map(|all| &all.workloads).any(is_kubernetes)
+    {
+        let message = format!(
+            "the file has {} kB, which the chart's ConfigMap of 1 MiB may not hold",
+            text.len() / 1000
+        );
+        file.general_warning(Code::NoConfigMap, message, "use `requirements` in place of `offerings`");
+    }
     finish(configuration, file)
 }
 

@@ -26,6 +26,11 @@ settings! {
 /// Limits must know what each machine takes of them, and leave room for the minimums.
 pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, pools: &[PoolConfig]) {
     let Some(limits) = &policy.limits else { return };
+    let named = workload.key("pools");
+    // Such a workload is checked once its pools have their offerings.
+    if pools.iter().any(|pool| named.key(pool.pool.id.as_str()).key("requirements").is_set()) {
+        return;
+    }
     let pools: Vec<&Pool> = pools.iter().map(|pool| &pool.pool).collect();
     let at = workload.key("limits");
     let resources = at.key("resources");
@@ -58,7 +63,9 @@ fn all_declare(key: &str, limit: &Cursor<'_>, workload: &Cursor<'_>, pools: &[&P
     let named = workload.key("pools");
     let declares = |id: &str| {
         let (pool, offering) = id.split_once('/').unwrap_or((id, ""));
-        named.key(pool).key(key).is_set() || named.key(pool).key("offerings").key(offering).key(key).is_set()
+        let pool = named.key(pool);
+        [key, "requirements"].iter().any(|key| pool.key(key).is_set())
+            || pool.key("offerings").key(offering).key(key).is_set()
     };
     let Some(pool) = pools.iter().find(|pool| pool.max > 0 && !declares(pool.id.as_str())) else {
         return true;

@@ -1,6 +1,7 @@
 //! Nodes that Karpenter launches.
 
 use crate::kubernetes::KubeConnection;
+use crate::requirements::PriceConfig;
 use crate::settings::settings;
 use ostler_model::Labels;
 use ostler_model::kube::Taint;
@@ -13,6 +14,8 @@ settings! {
         connection: KubeConnection = flat;
         /// Marks the NodeClaims of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same cluster.
         site: String = ("the provider's name");
+        /// What its machines are and cost.
+        prices: PriceConfig = flat;
     }
 
     /// What a pool's NodeClaims say, in addition to its labels, taints and `instance_type`.

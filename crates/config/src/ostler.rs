@@ -11,6 +11,7 @@ use crate::polars::{self, Polars};
 use crate::providers::{Providers, provider};
 use crate::ray::{self, Ray};
 use crate::ray_cluster;
+use crate::requirements;
 use crate::service;
 use crate::settings::{Settings, one_of, settings};
 use crate::value::{Named, check_name};
@@ -75,14 +76,16 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
         let at = workloads_at.key(&name);
         check_name(&at, &name);
         let id = WorkloadId::from(name.as_str());
-        workloads.extend(match workload {
+        let workload = match workload {
             Workload::Kubernetes(settings) => Some(kubernetes::workload(id, settings, &at, &providers)),
             Workload::Polars(settings) => Some(polars::workload(id, settings, &at, &providers)),
             Workload::Ray(settings) if settings.cluster_yaml.is_some() => {
                 from_cluster_file(id, &settings, &at, read_file, &store, &mut providers)
             }
             Workload::Ray(settings) => Some(ray::workload(id, settings, &at, &providers)),
-        });
+        };
+        let expand = |workload| requirements::expand(workload, &at, (&providers, &providers_at), read_file);
+        workloads.extend(workload.map(expand));
     }
     let api = service::api(settings.api, &root.key("api"));
     polars::check_addresses(&workloads, api.listen, &workloads_at);

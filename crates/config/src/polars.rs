@@ -6,6 +6,7 @@ use crate::diagnostic::Code;
 use crate::limits;
 use crate::pools::{Tags, check_pool, check_total, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
+use crate::requirements::Wishes;
 use crate::schedule::{self, Scheduled};
 use crate::service::DAY;
 use crate::settings::settings;
@@ -146,6 +147,8 @@ settings! {
         schedule: Named<Scheduled> = ("none");
         /// Maximum number of workers.
         max: u32 = required;
+        /// What it wants.
+        wishes: Wishes = flat;
         /// Resources of each machine, for providers that need to know them.
         resources: Resources = ("none");
         /// Price of a machine per hour, in any currency as long as it is the same for all pools.
@@ -274,6 +277,7 @@ pub(crate) fn cluster(
         kind: WorkloadKind::Polars(Box::new(settings.service), Box::new(settings.ready.probe)),
         policy,
         pools,
+        expansion: Default::default(),
     }
 }
 

@@ -11,6 +11,7 @@ use crate::kuberay::KubeRayConfig;
 use crate::kubernetes::{KwokConfig, KwokTemplate};
 use crate::nodeclaims::{NodeClaimsConfig, NodeClaimsTemplate};
 use crate::pods::{self, PodsConfig};
+use crate::requirements::PriceConfig;
 use crate::service::DAY;
 use crate::settings::{one_of, settings};
 use crate::slurm::{self, SlurmConfig};
@@ -116,6 +117,16 @@ impl ProviderConfig {
         }
     }
 
+    /// Where its types and prices come from, if its pools may have `requirements`.
+    pub const fn prices(&self) -> Option<&PriceConfig> {
+        match self {
+            Self::Aws(config) => Some(&config.prices),
+            Self::Kwok(config) => Some(&config.prices),
+            Self::NodeClaims(config) => Some(&config.prices),
+            _ => None,
+        }
+    }
+
     /// The same provider with machines that a running Ostler does not see, for a trial; `None` if it cannot be tried in this way.
     /// `again` is for a second look at the trial after a restart: a command finds what it remembered, a webhook must do without.
     pub fn apart(&self, scratch: &Path, again: bool) -> Option<Self> {
@@ -156,6 +167,9 @@ pub(crate) fn provider(
 ) -> ProviderConfig {
     if let Some(site) = provider.site().filter(|site| site.is_empty()) {
         name.clone_into(site);
+    }
+    if let Some(prices) = provider.prices() {
+        prices.check(at);
     }
     match provider {
         ProviderConfig::Process(config) => ProviderConfig::Process(process(name, config, at, store)),
@@ -229,6 +243,13 @@ pub(crate) fn check_template(
         Some(ProviderConfig::Slurm(config)) => {
             slurm::check_template(config, template, pool_at, max);
             json!({ "provider": slurm::parts(config), "template": json() })
+        }
+        // A scenario plays a pool of Karpenter as it is.
+        Some(ProviderConfig::Kwok(_))
+            if template.file.is_scenario() && template.key("node_class").is_set() =>
+        {
+            template.section::<NodeClaimsTemplate>(None);
+            json!({ "template": json() })
         }
         Some(ProviderConfig::Kwok(_)) => {
             template.section::<KwokTemplate>(None);

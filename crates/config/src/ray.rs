@@ -11,6 +11,7 @@ use crate::limits;
 use crate::pools::{Tags, check_pool, check_total, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
 use crate::quantity::check_ray_names;
+use crate::requirements::Wishes;
 use crate::schedule::{self, Scheduled};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
@@ -113,6 +114,8 @@ settings! {
     struct NodeType("workloads.NAME.pools.POOL (kind: ray)") {
         /// One of `providers`.
         provider: String = required;
+        /// What it wants.
+        wishes: Wishes = flat;
         /// Resources of each machine, such as `{CPU: 4, GPU: 1, memory: 16GiB}`.
         resources: Resources = ("those of the instance type, which `type: aws` knows; required for others");
         /// Labels of each machine.
@@ -230,14 +233,15 @@ pub(crate) fn workload(
     let of_pools = settings.pools.0.iter().map(|(name, pool)| (name, &pool.headroom));
     headroom::apply(settings.headroom, of_pools, at, &mut policy, &pools);
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
-    WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools }
+    WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools, expansion: Default::default() }
 }
 
 fn reserve(pools: &Named<NodeType>, named: &Cursor<'_>, policy: &mut Policy) {
     let WorkloadPolicy::Ray(ray) = &mut policy.workload else { return };
     for (name, pool) in pools.0.iter().filter(|(_, pool)| pool.reserved) {
         let at = named.key(name);
-        let (is_declared, at) = (at.key("resources").is_set(), at.key("reserved"));
+        let is_declared = at.key("resources").is_set() && !at.key("requirements").is_set();
+        let at = at.key("reserved");
         if ray.scoring == Scoring::RayExact {
             let message = format!("{at} is set, but `ray-exact` knows no reservations");
             at.error(Code::Conflict, message, "remove it, or use `scoring: ray`");
@@ -259,7 +263,7 @@ fn check_resources(pool: &Cursor<'_>, settings: &NodeType, provider: Option<&Pro
         }
         _ => false,
     };
-    if !at.is_set() && pool.is_set() && !is_known {
+    if !at.is_set() && pool.is_set() && !is_known && !pool.key("requirements").is_set() {
         let hint = "Resources of each machine, such as `{CPU: 4, GPU: 1, memory: 16GiB}`.";
         at.file.error(Code::MissingKey, at.key_at, format!("{at} is required"), hint);
     }

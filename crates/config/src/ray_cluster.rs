@@ -219,7 +219,7 @@ pub(crate) fn cluster(
     let mut policy = policy(&settings, head, root.file);
     headroom::apply_extras(&root.key("provider").key("ostler"), &mut policy, &pools);
     (
-        WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools },
+        WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools, expansion: Default::default() },
         config.map(|config| (maker.as_str().into(), config)),
     )
 }

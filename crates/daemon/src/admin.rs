@@ -51,7 +51,7 @@ impl Admin for StatusStore {
         let Action::Cap { pool, max: cap } = action else { return None };
         let setups = self.connections.setups();
         let setup = setups.iter().find(|setup| setup.workload == *workload)?;
-        let max = setup.pools.iter().find(|one| one.id == *pool)?.max;
+        let max = setup.pools.iter().filter(|one| one.is_called(pool)).map(|one| one.max).max()?;
         (*cap > max).then(|| format!("the cap has no effect, because the configured maximum is {max}"))
     }
 

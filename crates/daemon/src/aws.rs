@@ -5,16 +5,20 @@ use ostler_config::{AwsConfig, AwsLaunch, CapacityType};
 use ostler_provider_aws::{self as aws, AwsProvider, Template};
 use std::sync::Arc;
 
-pub(crate) fn provider(config: &AwsConfig) -> Opened {
-    let opened = AwsProvider::open(aws::AwsConfig {
-        site: config.site.clone(),
-        region: config.region.clone(),
-        endpoint: config.endpoint.as_ref().map(|url| url.0.clone()),
-        profile: config.profile.clone(),
-        prices_file: config.prices_file.clone(),
-        template: template(&config.template),
-    });
-    Ok(Arc::new(opened?))
+pub(crate) fn provider(settings: &AwsConfig) -> Opened {
+    Ok(Arc::new(AwsProvider::open(config(settings))?))
+}
+
+pub(crate) fn config(settings: &AwsConfig) -> aws::AwsConfig {
+    aws::AwsConfig {
+        site: settings.site.clone(),
+        region: settings.region.clone(),
+        endpoint: settings.endpoint.as_ref().map(|url| url.0.clone()),
+        profile: settings.profile.clone(),
+        prices_file: settings.prices.prices_file.clone(),
+        catalogue: settings.prices.catalogue(),
+        template: template(&settings.template),
+    }
 }
 
 fn template(settings: &AwsLaunch) -> Template {

@@ -5,6 +5,7 @@ use crate::clock::now;
 use crate::error::DaemonError;
 use crate::kubernetes::wants_other_leases;
 use crate::offers::{Answers, Known, complete};
+use crate::prices::{self, Market};
 use crate::sites;
 use ostler_config::{Configuration, PoolConfig};
 use ostler_console::Wording;
@@ -17,7 +18,7 @@ use ostler_planner::{Plan, Reason, Step, Vocabulary};
 use ostler_provider::{LaunchSpec, Listing, Minimums, Provider, ServedPool};
 use ostler_workload::Workload;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -65,6 +66,8 @@ pub struct Connections {
     parts: Mutex<Parts>,
     /// Notified when a new configuration replaces an earlier one.
     pub(crate) reloaded: Notify,
+    /// The same for the task that asks for prices.
+    pub(crate) prices_reloaded: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -74,6 +77,9 @@ struct Parts {
     /// With the offers of the providers.
     config: Option<Arc<Configuration>>,
     offers: Known,
+    market: Market,
+    /// Machines have come or gone since the providers were last asked for their offers.
+    machines_changed: bool,
     providers: Providers,
     calls: BTreeMap<ProviderId, Arc<Calls>>,
     workloads: BTreeMap<WorkloadId, Connected>,
@@ -126,7 +132,12 @@ impl Connections {
     /// # Errors
     /// [`DaemonError::Unusable`] if a part cannot be used as configured.
     pub fn new(connect: Arc<dyn Connect>, config: Configuration) -> Result<Self, DaemonError> {
-        let connections = Self { connect, parts: Mutex::default(), reloaded: Notify::new() };
+        let connections = Self {
+            connect,
+            parts: Mutex::default(),
+            reloaded: Notify::new(),
+            prices_reloaded: Notify::new(),
+        };
         connections.replace(config)?;
         Ok(connections)
     }
@@ -135,7 +146,7 @@ impl Connections {
     pub(crate) fn replace(&self, config: Configuration) -> Result<(), DaemonError> {
         let (mut providers, mut workloads) = (BTreeMap::new(), BTreeMap::new());
         let running = self.parts.lock().providers.clone();
-        let old = self.config();
+        let old = self.written();
         if old.as_ref().is_some_and(|old| wants_other_leases(old, &config)) {
             let what = "restart Ostler to change `lease` or `shadow`";
             return Err(DaemonError::Unusable(format!("{what} [OSTLER-D013]")));
@@ -174,16 +185,16 @@ impl Connections {
             (source, known.unwrap_or_default())
         };
         let pokes: BTreeMap<Source, Arc<Notify>> = sources.map(poke).collect();
-        let shutdown = parts.shutdown;
         let calls = calls(&config, &providers, &parts.calls);
-        let mut offers = std::mem::take(&mut parts.offers);
         if let Some(old) = &old {
-            offers.reconfigure(old, &config);
+            parts.offers.reconfigure(old, &config);
+            parts.market.reconfigure(old, &config);
             self.reloaded.notify_one();
+            self.prices_reloaded.notify_one();
         }
-        let complete = Some(Arc::new(complete(&config, &offers.offers)));
         let written = Some(Arc::new(config));
-        *parts = Parts { written, config: complete, offers, providers, calls, workloads, pokes, shutdown };
+        *parts = Parts { written, providers, calls, workloads, pokes, ..std::mem::take(&mut *parts) };
+        parts.complete();
         Ok(())
     }
 
@@ -192,11 +203,30 @@ impl Connections {
         let mut parts = self.parts.lock();
         let before = parts.offers.offers.clone();
         parts.offers.update(answers);
-        let Some(written) = parts.written.clone().filter(|_| parts.offers.offers != before) else {
-            return false;
-        };
-        parts.config = Some(Arc::new(complete(&written, &parts.offers.offers)));
-        true
+        parts.offers.offers != before && parts.complete()
+    }
+
+    /// Sources of prices have answered. True: that changes the configuration.
+    pub(crate) fn priced(&self, answers: prices::Answers) -> bool {
+        let (mut parts, has_news) = (self.parts.lock(), !answers.is_empty());
+        parts.market.update(answers);
+        has_news && parts.complete()
+    }
+
+    /// These pools of a workload have machines or launches. True: that changes the configuration.
+    pub(crate) fn in_use(&self, workload: &WorkloadId, pools: BTreeSet<PoolId>) -> bool {
+        let mut parts = self.parts.lock();
+        let config = parts.config.clone();
+        config.is_some_and(|config| parts.market.set_in_use(&config, workload, pools)) && parts.complete()
+    }
+
+    /// What a pool's machines cost may depend on which ones it has.
+    pub(crate) fn machines_changed(&self) {
+        self.parts.lock().machines_changed = true;
+    }
+
+    pub(crate) fn take_machines_changed(&self) -> bool {
+        std::mem::take(&mut self.parts.lock().machines_changed)
     }
 
     /// The configuration without anything that providers have added.
@@ -322,7 +352,11 @@ impl Connections {
         let configuration = parts.config.iter().flat_map(|config| config.warnings.clone());
         let providers = parts.calls.values().flat_map(|calls| calls.warnings());
         let workloads = parts.workloads.values().flat_map(|connected| connected.workload.warnings());
-        configuration.chain(parts.offers.warnings()).chain(providers).chain(workloads).collect()
+        let expansions = parts.config.iter().flat_map(|config| &config.workloads).map(|one| &one.expansion);
+        let sources =
+            parts.market.problems(now()).map(|(provider, problem)| format!("Provider {provider}: {problem}"));
+        let prices = sources.chain(expansions.flat_map(|expansion| expansion.problems.clone()));
+        configuration.chain(parts.offers.warnings()).chain(prices).chain(providers).chain(workloads).collect()
     }
 
     /// The workloads for the engine.
@@ -399,6 +433,16 @@ pub(crate) fn served(config: &Configuration, provider: &ProviderId) -> Vec<Serve
 }
 
 impl Parts {
+    /// Adds what the providers know to the written configuration. Returns whether its pools have changed.
+    fn complete(&mut self) -> bool {
+        let Some(written) = &self.written else { return false };
+        let config = complete(self.market.expand(written, self.config.as_deref()), &self.offers.offers);
+        let before = self.config.iter().flat_map(|config| &config.workloads).map(|one| &one.pools);
+        let has_changed = before.ne(config.workloads.iter().map(|one| &one.pools));
+        self.config = Some(Arc::new(config));
+        has_changed
+    }
+
     fn pool(&self, workload: &WorkloadId, pool: &PoolId) -> Option<&PoolConfig> {
         let workload = self.config.as_ref()?.workloads.iter().find(|w| w.id == *workload)?;
         workload.pools.iter().find(|p| p.pool.id == *pool)

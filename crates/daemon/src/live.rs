@@ -47,10 +47,12 @@ pub struct LiveReport {
 pub async fn check(connect: &dyn Connect, config: &Configuration, store: Option<&dyn Store>) -> LiveReport {
     let mut problems = Vec::from_iter(crate::kubernetes::check_store(config).await);
     let (mut warnings, mut listed) = (Vec::new(), BTreeMap::new());
+    let (config, unpriced) = &crate::prices::at_live_prices(config).await;
+    warnings.extend(unpriced.iter().map(|(id, problem)| of_provider(id, None, problem.clone())));
     for id in config.providers.keys() {
         let found = match opened(connect, config, id) {
             Ok(opened) => {
-                let found = provider(&opened, config, id, &mut warnings).await;
+                let found = provider(&opened, &sample(config), id, &mut warnings).await;
                 listed.extend(peek(&*opened, config, id).await.map(|machines| (id.clone(), machines)));
                 found
             }
@@ -61,6 +63,13 @@ pub async fn check(connect: &dyn Connect, config: &Configuration, store: Option<
         warnings.extend(skipped.into_iter().map(|message| of_provider(id, None, message)));
     }
     for workload in &config.workloads {
+        problems.extend(
+            workload
+                .expansion
+                .problems
+                .iter()
+                .map(|problem| of_workload(workload, format!("{problem} [OSTLER-C043]"))),
+        );
         match reach(connect, config, workload).await {
             Ok(state) => match wrong_cluster::find(config, workload, state, &listed, store).await {
                 Some(Sign::Held(message)) => problems.push(of_workload(workload, message)),
@@ -109,6 +118,15 @@ pub async fn try_launches(connect: &dyn Connect, config: &Configuration, scratch
         }
     }
     problems
+}
+
+/// One offering stands for all of a pool with `requirements`, because each trial takes several calls.
+fn sample(config: &Configuration) -> Configuration {
+    let mut config = config.clone();
+    for WorkloadConfig { pools, expansion, .. } in &mut config.workloads {
+        pools.retain(|pool| expansion.offerings.get(&pool.pool.id).is_none_or(|offering| offering.is_base));
+    }
+    config
 }
 
 async fn peek(

@@ -3,7 +3,7 @@
 use ostler_lifecycle::StateName;
 use ostler_model::WorkloadState;
 use ostler_model::kube::{Cluster, Pod};
-use ostler_planner::{NodeStays as Keep, Reason, Report, Vocabulary};
+use ostler_planner::{NodeStays as Keep, PoolReport, Reason, Report, Vocabulary};
 use ostler_workload::{Closing, NodeNews, NodeNotice, PodNews, PodNotice};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -11,6 +11,8 @@ use std::fmt::Write;
 /// Pods of one spec that get an event; the others would all say the same.
 const LIKE: usize = 50;
 const WORDS: Vocabulary = Vocabulary::Kubernetes;
+/// With more pools or offerings, only those in use are listed, so that the text fits into a ConfigMap.
+const POOLS_MAX: usize = 100;
 
 /// Which pods get a node, and why others do not.
 pub(crate) fn pods(state: &WorkloadState, report: &Report) -> Vec<PodNotice> {
@@ -82,7 +84,10 @@ pub(crate) fn status(report: &Report) -> String {
         "pending pods: {}\npending pods with a node: {}\nnode pools:",
         pods.waiting, pods.placed
     );
-    for pool in &report.pools {
+    let is_listed = |pool: &&PoolReport| {
+        report.pools.len() <= POOLS_MAX || !pool.states.is_empty() || pool.last_refusal.is_some()
+    };
+    for pool in report.pools.iter().filter(is_listed) {
         let states: Vec<String> = pool.states.iter().map(|(state, n)| format!("{n} {state}")).collect();
         let states = if states.is_empty() { "none".to_owned() } else { states.join(", ") };
         let _ = write!(text, "  {} ({} to {}): {states}", pool.pool, pool.min, pool.max);

@@ -2,18 +2,20 @@
 
 use crate::connections::Connections;
 use crate::sources::within;
+use ostler_catalogue::ray_resources;
 use ostler_config::{Configuration, WorkloadKind};
-use ostler_model::{Failure, Millis, PoolId, Price, Quantity, Resources, WorkloadId};
+use ostler_model::{Failure, Millis, PoolId, Price, WorkloadId};
 use ostler_provider::Offer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 /// Spot prices change slowly.
 const EVERY: Duration = Duration::from_secs(600);
-/// If a provider did not answer.
+/// If a provider did not answer, or a pool has other machines than before.
 const AGAIN: Duration = Duration::from_secs(30);
 /// For one pool. Ostler's start waits for this.
 const LIMIT: Millis = Millis::secs(10);
@@ -22,8 +24,7 @@ const LIMIT: Millis = Millis::secs(10);
 pub(crate) type Offers = BTreeMap<(WorkloadId, PoolId), Offer>;
 
 /// The configuration with what the providers know.
-pub(crate) fn complete(written: &Configuration, offers: &Offers) -> Configuration {
-    let mut config = written.clone();
+pub(crate) fn complete(mut config: Configuration, offers: &Offers) -> Configuration {
     for workload in &mut config.workloads {
         // Nodes of Kubernetes say what they have, and for Polars it does not matter.
         let is_ray = matches!(workload.kind, WorkloadKind::Ray(_));
@@ -33,21 +34,12 @@ pub(crate) fn complete(written: &Configuration, offers: &Offers) -> Configuratio
                 pool.price = offer.price;
             }
             if is_ray && pool.resources.0.is_empty() {
-                pool.resources = of_ray(offer);
+                pool.resources =
+                    ray_resources(offer.cpus, offer.gpus, offer.accelerator.as_deref(), offer.memory);
             }
         }
     }
     config
-}
-
-/// As Ray's own autoscaler counts: the other 30 % of the memory are for the object store.
-fn of_ray(offer: &Offer) -> Resources {
-    let memory = i64::try_from(offer.memory / 10 * 7).unwrap_or(i64::MAX);
-    let amounts = [("CPU", offer.cpus.into()), ("GPU", offer.gpus.into()), ("memory", memory)];
-    let model = offer.accelerator.as_ref().map(|model| format!("accelerator_type:{model}"));
-    let known =
-        amounts.into_iter().chain(model.as_deref().map(|name| (name, 1))).filter(|(_, amount)| *amount > 0);
-    known.map(|(name, amount)| (name, Quantity::units(amount))).collect()
 }
 
 /// What the providers have told, and why they could not.
@@ -102,8 +94,10 @@ pub(crate) type Answers = BTreeMap<(WorkloadId, PoolId), Result<Offer, Failure>>
 pub(crate) async fn learn(connections: &Connections) -> Answers {
     let written = connections.written();
     let mut calls = JoinSet::new();
-    for pool in written.iter().flat_map(|config| &config.workloads).flat_map(|workload| &workload.pools) {
-        let pool = &pool.pool;
+    let workloads = written.iter().flat_map(|config| &config.workloads);
+    let pools =
+        workloads.flat_map(|one| one.pools.iter().filter(|pool| !one.expansion.may_offer(&pool.pool.id)));
+    for pool in pools.map(|pool| &pool.pool) {
         let is_complete = pool.price != Price::ZERO && !pool.resources.0.is_empty();
         let context = connections.launch_context(&pool.workload, &pool.id).filter(|_| !is_complete);
         let Some(context) = context else { continue };
@@ -124,15 +118,18 @@ pub(crate) async fn learn(connections: &Connections) -> Answers {
     answers
 }
 
-/// Keeps asking, at once after a reload, and says when something has changed. Needs a Tokio runtime.
+/// Keeps asking, at once after a reload and soon after machines have come or gone, and says when something has changed. Needs a Tokio runtime.
 pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<()> {
     let (sender, changes) = mpsc::channel(1);
     tokio::spawn(async move {
-        let mut pause = AGAIN;
+        let mut due = Instant::now();
         while !sender.is_closed() {
-            let _ = tokio::time::timeout(pause, connections.reloaded.notified()).await;
+            let is_reloaded = tokio::time::timeout(AGAIN, connections.reloaded.notified()).await.is_ok();
+            if !connections.take_machines_changed() && !is_reloaded && Instant::now() < due {
+                continue;
+            }
             let answers = learn(&connections).await;
-            pause = if answers.values().all(Result::is_ok) { EVERY } else { AGAIN };
+            due = Instant::now() + if answers.values().all(Result::is_ok) { EVERY } else { Duration::ZERO };
             if connections.learned(answers) {
                 let _ = sender.send(()).await; // if nobody listens any more, the loop ends
             }
@@ -172,7 +169,7 @@ mod tests {
         let offer =
             Offer { cpus: 2, gpus: 1, accelerator: Some("L4".into()), memory: 8 << 30, price: Price(96_000) };
         let offers = ["a", "b"].map(|pool| (("w".into(), pool.into()), offer.clone())).into();
-        let pools = complete(&config, &offers).workloads.remove(0).pools;
+        let pools = complete(config, &offers).workloads.remove(0).pools;
         let told: Vec<_> =
             pools.iter().map(|one| format!("{} for {}", one.pool.resources, one.pool.price)).collect();
         assert_eq!(told, ["CPU 2, GPU 1, accelerator_type:L4 1, memory 6012954213 for 0.096", "CPU 1 for 2"]);

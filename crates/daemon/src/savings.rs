@@ -58,7 +58,10 @@ pub(crate) fn follow(status: Arc<StatusStore>) -> JoinSet<()> {
                 // The runtime would wait for a blocking task when Ostler stops, but not for a thread.
                 std::thread::spawn(move || {
                     let begun = Instant::now();
-                    drop(sender.send(estimate(question, &|_| None, &|| begun.elapsed() > ESTIMATE_WITHIN)));
+                    drop(
+                        sender
+                            .send(estimate(question, &|_| None, None, &|| begun.elapsed() > ESTIMATE_WITHIN)),
+                    );
                 });
                 if let Ok(savings) = result.await {
                     status.estimated(&workload.id, &savings);

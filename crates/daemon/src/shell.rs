@@ -26,7 +26,7 @@ use ostler_model::{CloudInstance, Millis, Observed, PoolId, ProviderId, Timestam
 use ostler_planner::{Plan, Snapshot};
 use ostler_provider::Minimums;
 use ostler_store::{Store, Term};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -34,6 +34,8 @@ use tokio::sync::mpsc;
 
 /// Inputs that wait. A source that is faster than the loop waits for it.
 const INPUTS_MAX: usize = 1024;
+/// The start waits this long for live prices, and then goes on with the built-in ones.
+const FIRST_PRICES_WITHIN: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// How the daemon is run.
 #[derive(Debug)]
@@ -70,8 +72,10 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     tokio::pin!(shutdown);
+    let mut prices = crate::prices::follow(options.connections.clone());
+    let first_prices = tokio::time::timeout(FIRST_PRICES_WITHIN, prices.recv());
     let known = tokio::select! {
-        known = offers::learn(&options.connections) => known,
+        (known, _) = async { tokio::join!(offers::learn(&options.connections), first_prices) } => known,
         () = &mut shutdown => return Ok(()),
     };
     options.connections.learned(known);
@@ -135,6 +139,9 @@ pub async fn run(
             }
             Some(reloaded) = options.reloads.recv() => shell.reconfigure(reloaded),
             Some(()) = offers.recv() => shell.configured(),
+            Some(has_changed) = prices.recv() => if has_changed {
+                shell.configured();
+            },
             () = wake => {
                 shell.wake_at = None;
                 shell.handle(Input::Tick);
@@ -267,6 +274,7 @@ impl Shell {
     }
 
     fn give(&mut self, input: Input) {
+        self.keep_offerings(&input);
         self.status.seen(&input);
         self.request_broker.tell(&self.connections, &input);
         let outputs = self.engine.handle(now(), input);
@@ -274,6 +282,30 @@ impl Shell {
         self.request_broker.show(now(), &self.engine);
         for output in outputs {
             self.act(output);
+        }
+    }
+
+    /// An offering with machines must be configured before the engine learns of them, or it would remove them.
+    fn keep_offerings(&mut self, input: &Input) {
+        let Some(config) = self.connections.config() else { return };
+        let (loaded, listed) = match input {
+            Input::Loaded { workload, instances, .. } => (Some((workload, instances)), &[][..]),
+            Input::Listed { look: Observed { result: Ok(machines), .. }, .. } => (None, &machines[..]),
+            _ => return,
+        };
+        let mut has_changed = false;
+        for workload in config.workloads.iter().map(|workload| &workload.id) {
+            let loaded =
+                loaded.filter(|(id, _)| *id == workload).into_iter().flat_map(|(_, records)| records);
+            let records =
+                self.engine.records(workload).chain(loaded).filter(|one| !one.state().name().is_final());
+            let machines = listed.iter().filter(|machine| machine.workload == *workload);
+            let pools: BTreeSet<&PoolId> =
+                records.map(Instance::pool).chain(machines.map(|one| &one.pool)).collect();
+            has_changed |= self.connections.in_use(workload, pools.into_iter().cloned().collect());
+        }
+        if has_changed {
+            self.give(Input::Configured(self.connections.setups()));
         }
     }
 
@@ -310,6 +342,9 @@ impl Shell {
     }
 
     fn publish(&mut self, workload: &WorkloadId, plan: &Arc<Plan>) {
+        if !plan.changed.is_empty() {
+            self.connections.machines_changed();
+        }
         let records: BTreeMap<_, _> = self.engine.records(workload).map(|i| (i.id(), i)).collect();
         let wording = self.connections.wording(workload, plan);
         self.status.in_force(workload, plan, &wording, |id| records.get(id).copied());

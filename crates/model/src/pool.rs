@@ -42,7 +42,7 @@ pub struct Pool {
     pub launch_hash: String,
     /// The provider's machine type, for reports to the workload.
     pub instance_type: String,
-    /// What the scheduler sees of its nodes. Kubernetes only.
+    /// What the scheduler of Kubernetes sees of its nodes, and what the offerings of any workload's pool share.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Box<NodeTemplate>>,
 }
@@ -51,6 +51,16 @@ impl Pool {
     /// Its name in the configuration, which all offerings of a pool share.
     pub fn group(&self) -> &str {
         self.node.as_ref().and_then(|node| node.group.as_deref()).unwrap_or(self.id.as_str())
+    }
+
+    /// Is this its id, or the name of the pool that it is an offering of?
+    pub fn is_called(&self, name: &PoolId) -> bool {
+        self.id == *name || self.group() == name.as_str()
+    }
+
+    /// Does its provider say that it has no such machines?
+    pub fn is_sold_out(&self) -> bool {
+        self.node.as_ref().is_some_and(|node| node.is_sold_out)
     }
 
     /// The pool's own limits on resources.

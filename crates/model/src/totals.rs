@@ -23,6 +23,9 @@ pub struct Totals {
     pub reserve: Millis,
 }
 
+/// The resource of which each machine has one. The offerings of a Ray or Polars pool share its maximum as a limit on this.
+pub const MACHINES: &str = "machines";
+
 /// One of the [`Totals`], or a limit of one pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -83,6 +86,7 @@ impl fmt::Display for Total {
             Self::Resource(name) => write!(f, "`limits.resources.{name}`"),
             Self::PerHour => f.write_str("`limits.per_hour`"),
             Self::PerMonth => f.write_str("`limits.per_month`"),
+            Self::OfPool { pool, resource } if &**resource == MACHINES => write!(f, "`pools.{pool}.max`"),
             Self::OfPool { pool, resource } => write!(f, "`pools.{pool}.limits.resources.{resource}`"),
         }
     }

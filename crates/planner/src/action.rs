@@ -9,7 +9,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudId, CloudInstance, InstanceId, NodeKind, Pool, PoolId};
+use ostler_model::totals::MACHINES;
+use ostler_model::{CloudId, CloudInstance, InstanceId, NodeKind, Pool, PoolId, Quantity};
 use serde::{Deserialize, Serialize};
 
 /// What an operator asks of one workload.
@@ -62,8 +63,18 @@ impl Overrides {
 
     /// A pool with its cap as the maximum. A minimum that was raised since then wins.
     pub fn capped(&self, pool: &Pool) -> Pool {
-        let max = self.caps.get(&pool.id).map_or(pool.max, |&cap| pool.max.min(cap.max(pool.min)));
-        Pool { max, ..pool.clone() }
+        let mut capped = pool.clone();
+        for (name, &cap) in self.caps.iter().filter(|(name, _)| pool.is_called(name)) {
+            let cap = cap.max(pool.min);
+            capped.max = capped.max.min(cap);
+            if let Some(shared) = capped.node.as_mut().filter(|_| *name != pool.id) {
+                shared.group_max = shared.group_max.map(|max| max.min(cap));
+                if let Some(max) = shared.limits.0.get_mut(MACHINES) {
+                    *max = Quantity::units(cap.into()).min(*max);
+                }
+            }
+        }
+        capped
     }
 }
 
@@ -112,7 +123,7 @@ impl TargetStatus<'_> {
                 let slice = self.slice(self.record(id)?);
                 overrides.protected.retain(|id| !slice.contains(id));
             }
-            Action::Cap { pool, max } if *max < self.configured(pool)?.min => {
+            Action::Cap { pool, max } if *max < self.minimum(pool)? => {
                 return Err("the cap is below the minimum of the pool");
             }
             Action::Cap { pool, max } => drop(overrides.caps.insert(pool.clone(), *max)),
@@ -123,13 +134,18 @@ impl TargetStatus<'_> {
                 return Err("no provider lists such a machine for this workload");
             }
             Action::Adopt(id) => drop(overrides.adopted.insert(id.clone())),
-            Action::Uncap(pool) => drop(overrides.caps.remove(&self.configured(pool)?.id)),
+            Action::Uncap(pool) => {
+                self.minimum(pool)?;
+                overrides.caps.remove(pool);
+            }
         }
         Ok(self.plan(Memory { overrides, ..self.memory.clone() }, [action.note()].into()))
     }
 
-    fn configured(&self, id: &PoolId) -> Result<&Pool, &'static str> {
-        self.pools.iter().find(|pool| pool.id == *id).ok_or("there is no such pool")
+    /// Of a pool, over all of its offerings.
+    fn minimum(&self, name: &PoolId) -> Result<u32, &'static str> {
+        let minimums = self.pools.iter().filter(|pool| pool.is_called(name)).map(|pool| pool.min);
+        minimums.reduce(u32::saturating_add).ok_or("there is no such pool")
     }
 
     fn record(&self, id: &InstanceId) -> Result<&Instance, &'static str> {

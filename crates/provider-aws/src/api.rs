@@ -105,7 +105,15 @@ impl Api {
         action: &'static str,
         filters: &[(&str, &[&str])],
     ) -> Result<Vec<T>, ProviderError> {
-        let mut parameters = filtered(filters);
+        self.pages(action, filtered(filters)).await
+    }
+
+    /// The same with any parameters.
+    pub(crate) async fn pages<T: DeserializeOwned>(
+        &self,
+        action: &'static str,
+        mut parameters: Parameters,
+    ) -> Result<Vec<T>, ProviderError> {
         parameters.insert("MaxResults".to_owned(), "1000".to_owned());
         let mut items = Vec::new();
         for _ in 0..PAGES_MAX {

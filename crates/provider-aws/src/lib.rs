@@ -2,7 +2,7 @@
 //!
 //! `launch.rs`, `network.rs` and `user_data.rs` say how instances are asked for, and `runs.rs` asks. `map.rs` reads instances back, `events.rs`
 //! follows what AWS does to them, and `refusal.rs` says what AWS's refusals mean. `api.rs` signs and sends the calls, and `batch.rs` makes one
-//! call of several. `group.rs` gets instances from Auto Scaling groups, `market.rs` knows sizes and prices, and `provider.rs` keeps the promises
+//! call of several. `group.rs` gets instances from Auto Scaling groups, `market.rs` and `quotes.rs` know sizes and prices, and `provider.rs` keeps the promises
 //! of the provider contract. `docs/providers/aws.md` is for users.
 
 mod api;
@@ -17,6 +17,7 @@ mod map;
 mod market;
 mod network;
 mod provider;
+mod quotes;
 mod refusal;
 mod runs;
 mod strays;
@@ -24,3 +25,4 @@ mod user_data;
 
 pub use launch::{CapacityType, Template};
 pub use provider::{AwsConfig, AwsProvider};
+pub use quotes::prices;

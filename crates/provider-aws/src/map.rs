@@ -1,6 +1,7 @@
 //! Instances and announced ends, as AWS describes them. Pure.
 
 use crate::launch::OWN_TAGS;
+use ostler_catalogue::{Capacity, Identity};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, Millis, NodeKind, PoolId, Timestamp,
     WorkloadId,
@@ -24,11 +25,13 @@ pub(crate) struct Page<T> {
     pub(crate) next_token: Option<String>,
     #[serde(
         alias = "instanceStatusSet",
+        alias = "instanceTypeOfferingSet",
         alias = "instanceTypeSet",
         alias = "launchTemplateVersionSet",
         alias = "reservationSet",
         alias = "spotInstanceRequestSet",
-        alias = "spotPriceHistorySet"
+        alias = "spotPriceHistorySet",
+        alias = "subnetSet"
     )]
     pub(crate) items: Set<T>,
 }
@@ -57,6 +60,8 @@ pub(crate) struct Reservation {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Instance {
     pub(crate) instance_id: String,
+    #[serde(default)]
+    instance_type: String,
     #[serde(default)]
     instance_state: State,
     #[serde(default)]
@@ -107,6 +112,15 @@ impl Instance {
 
     pub(crate) fn is_spot(&self) -> bool {
         self.instance_lifecycle.as_deref() == Some("spot")
+    }
+
+    /// What was launched.
+    pub(crate) fn identity(&self) -> Identity {
+        Identity {
+            instance_type: self.instance_type.clone(),
+            capacity: if self.is_spot() { Capacity::Spot } else { Capacity::OnDemand },
+            zone: self.placement.availability_zone.clone(),
+        }
     }
 
     /// `None` once it has ended.

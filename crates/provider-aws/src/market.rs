@@ -1,15 +1,16 @@
 //! What instance types have and cost.
 
-use crate::api::{Api, Parameters};
+use crate::api::Api;
 use crate::launch::{CapacityType, Template};
 use crate::map::{Page, Set};
+use crate::provider::AwsConfig;
+use crate::quotes;
+use ostler_catalogue::{Capacity, Catalogue, Identity, Prices};
 use ostler_model::{FailureClass, Price};
 use ostler_provider::{Offer, ProviderError};
 use serde::Deserialize;
-use std::path::Path;
-
-/// On-demand prices of Linux instances in us-east-1, July 2026. Other regions have nearly the same proportions.
-const PRICES: &str = include_str!("prices.txt");
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -47,12 +48,6 @@ struct Gpu {
     logical_gpu_count: u32,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct SpotPrice {
-    spot_price: String,
-}
-
 /// What each instance that the pool allows has at least.
 pub(crate) async fn size(ec2: &Api, template: &Template) -> Result<Offer, ProviderError> {
     if template.instance_types.is_empty() {
@@ -80,54 +75,48 @@ fn smallest(types: &[InstanceType]) -> Offer {
     }
 }
 
-/// What the pool's first choice costs.
+/// What a machine of the pool costs: the mean of those that it has, or else its first choice.
 pub(crate) async fn cost(
     ec2: &Api,
+    config: &AwsConfig,
     template: &Template,
-    prices: Option<&Path>,
+    running: &[Identity],
 ) -> Result<Price, ProviderError> {
-    let Some(first) = template.instance_types.first() else { return Ok(Price::ZERO) };
     let is_spot = template.capacity_types.first() == Some(&CapacityType::Spot);
-    if is_spot { spot(ec2, first).await } else { on_demand(prices, first) }
-}
-
-/// The lowest price of all zones: the pool may not be able to choose, but AWS prefers it, too.
-async fn spot(ec2: &Api, name: &str) -> Result<Price, ProviderError> {
-    let now = jiff::Timestamp::now().to_string();
-    let parameters =
-        [("InstanceType.1", name), ("ProductDescription.1", "Linux/UNIX"), ("StartTime", now.as_str())];
-    let parameters: Parameters = parameters.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    let history = ec2.call::<Page<SpotPrice>>("DescribeSpotPriceHistory", &parameters).await?;
-    let history = history.map_err(|refusal| refusal.error())?.items.item;
-    Ok(history.iter().filter_map(|one| price(&one.spot_price)).min().unwrap_or_default())
-}
-
-fn on_demand(file: Option<&Path>, name: &str) -> Result<Price, ProviderError> {
-    let Some(file) = file else { return Ok(find(PRICES, name).unwrap_or_default()) };
-    let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
-    text.and_then(|text| find(&text, name)).map_err(|why| {
-        let message = format!("`prices_file` {}: {why}", file.display());
-        ProviderError::new(FailureClass::Permanent, "OSTLER-P826", message)
-    })
-}
-
-/// Zero if the type is not in the list. Each line of it is `TYPE PRICE`.
-fn find(list: &str, name: &str) -> Result<Price, String> {
-    let mut found = Price::ZERO;
-    let lines = list.lines().map(str::trim).enumerate();
-    for (n, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
-        let entry = line.split_once(' ').and_then(|(name, text)| Some((name, price(text.trim())?)));
-        let (entry, price) = entry.ok_or_else(|| format!("line {}: write `m7i.large 0.1008`", n + 1))?;
-        if entry == name {
-            found = price;
-        }
+    let first = template.instance_types.first().map(|name| Identity {
+        instance_type: name.clone(),
+        capacity: if is_spot { Capacity::Spot } else { Capacity::OnDemand },
+        zone: String::new(),
+    });
+    let machines = if running.is_empty() { first.as_slice() } else { running };
+    let mut catalogue = catalogue(config)?;
+    let spot = machines.iter().filter(|one| one.capacity == Capacity::Spot).map(|one| &*one.instance_type);
+    let spot = Vec::from_iter(spot.collect::<BTreeSet<_>>());
+    if !spot.is_empty() {
+        catalogue.live = quotes::spot(ec2, &spot).await?.into();
     }
-    Ok(found)
+    Ok(mean(&catalogue, machines))
 }
 
-fn price(text: &str) -> Option<Price> {
-    let units: f64 = text.parse().ok()?;
-    (0.0..1e6).contains(&units).then(|| Price((units * 1e6).round() as u64))
+fn mean(catalogue: &Catalogue, machines: &[Identity]) -> Price {
+    let price = |one: &Identity| {
+        catalogue.price(&catalogue.machine(&one.instance_type), one.capacity, &one.zone).price
+    };
+    let sum: Price = machines.iter().map(price).sum();
+    Price(sum.0.checked_div(machines.len() as u64).unwrap_or_default())
+}
+
+/// The file is read each time, so that a change needs no restart.
+fn catalogue(config: &AwsConfig) -> Result<Catalogue, ProviderError> {
+    let mut catalogue = Catalogue { is_ec2: true, ..config.catalogue.clone() };
+    if let Some(file) = &config.prices_file {
+        let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
+        catalogue.own = text.and_then(|text| Prices::read(&text)).map(Arc::new).map_err(|why| {
+            let message = format!("`prices_file` {}: {why}", file.display());
+            ProviderError::new(FailureClass::Permanent, "OSTLER-P826", message)
+        })?;
+    }
+    Ok(catalogue)
 }
 
 #[cfg(test)]
@@ -152,12 +141,14 @@ mod tests {
     }
 
     #[test]
-    fn on_demand_prices_come_from_a_list() {
-        assert_eq!(find(PRICES, "m7i.large"), Ok(Price(100_800)));
-        assert_eq!(find(PRICES, "x99.large"), Ok(Price::ZERO));
-        assert_eq!(find("# ours\n\nm7i.large  0.07\n", "m7i.large"), Ok(Price(70_000)));
-        for wrong in ["m7i.large", "m7i.large cheap", "m7i.large -1", "m7i.large inf"] {
-            assert_eq!(find(wrong, ""), Err("line 1: write `m7i.large 0.1008`".to_owned()), "{wrong}");
-        }
+    fn a_pool_costs_the_mean_of_its_machines_and_none_is_free() {
+        let own = Prices::read("m7i.large 0.04 a spot").expect("a table").into();
+        let catalogue = Catalogue { is_ec2: true, own, ..Catalogue::default() };
+        let mean = |names: &[&str]| {
+            mean(&catalogue, &names.iter().filter_map(|name| Identity::read(name)).collect::<Vec<_>>())
+        };
+        assert_eq!(mean(&["m7i.large-on-demand"]), Price(100_800));
+        assert_eq!(mean(&["m7i.large-spot-a", "m7i.xlarge-on-demand-a"]), Price(120_800));
+        assert!(!mean(&["x99.large-on-demand"]).is_zero());
     }
 }

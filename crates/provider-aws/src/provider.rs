@@ -11,6 +11,7 @@ use crate::market;
 use crate::runs::Runs;
 use crate::strays;
 use async_trait::async_trait;
+use ostler_catalogue::{Catalogue, Identity};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, WorkloadId,
 };
@@ -43,8 +44,10 @@ pub struct AwsConfig {
     pub endpoint: Option<String>,
     /// A profile of AWS's configuration files.
     pub profile: Option<String>,
-    /// On-demand prices; `None`: those that come with Ostler.
+    /// The user's own prices.
     pub prices_file: Option<PathBuf>,
+    /// Discounts, and the user's own prices if there is no file.
+    pub catalogue: Catalogue,
     /// What all pools have in common.
     pub template: Template,
 }
@@ -64,6 +67,8 @@ pub struct AwsProvider {
     events: Events,
     /// Why the price of a pool is not known.
     unpriced: Mutex<BTreeMap<(WorkloadId, PoolId), ProviderError>>,
+    /// What the machines of each pool were at the last listing.
+    running: Mutex<BTreeMap<(WorkloadId, PoolId), Vec<Identity>>>,
     known: Mutex<Known>,
 }
 
@@ -97,6 +102,7 @@ impl AwsProvider {
             launches: Mutex::default(),
             ends: Batch::default(),
             unpriced: Mutex::default(),
+            running: Mutex::default(),
             known: Mutex::default(),
         })
     }
@@ -180,6 +186,20 @@ impl AwsProvider {
         }
     }
 
+    fn remember_types(&self, instances: &[Instance], listing: &Listing) {
+        let identities: BTreeMap<CloudId, Identity> =
+            instances.iter().map(|one| (one.id(), one.identity())).collect();
+        let mut running: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for machine in &listing.instances {
+            let identity = identities.get(&machine.id).filter(|identity| !identity.instance_type.is_empty());
+            running
+                .entry((machine.workload.clone(), machine.pool.clone()))
+                .or_default()
+                .extend(identity.cloned());
+        }
+        *self.running.lock() = running;
+    }
+
     /// Checks a pool's template, and its Auto Scaling group.
     async fn try_out(&self, pool: &ServedPool) -> Result<(), ProviderError> {
         let token = LaunchToken::from("ostler-check");
@@ -240,6 +260,7 @@ impl Provider for AwsProvider {
         };
         listing.warnings.extend(self.unpriced.lock().iter().map(unpriced));
         self.groups.correct(&groups, &instances, &mut listing).await?;
+        self.remember_types(&instances, &listing);
         Ok(listing)
     }
 
@@ -337,7 +358,7 @@ impl Provider for AwsProvider {
         let launch = Launch::new(&self.config.site, &self.config.template, spec, &token)?;
         let template = launch::template(&self.config.template, spec)?;
         market::size(&self.ec2, &template).await?;
-        market::cost(&self.ec2, &template, self.config.prices_file.as_deref()).await?;
+        market::cost(&self.ec2, &self.config, &template, &[]).await?;
         if launch.group.is_some() { Ok(()) } else { self.runs.dry_run(&launch).await }
     }
 
@@ -345,8 +366,10 @@ impl Provider for AwsProvider {
         let template = launch::template(&self.config.template, spec)?;
         let size = market::size(&self.ec2, &template).await?;
         // Work needs the size to get machines at all, so that does not depend on the price.
-        let cost = market::cost(&self.ec2, &template, self.config.prices_file.as_deref()).await;
-        let (mut unpriced, pool) = (self.unpriced.lock(), (spec.workload.clone(), spec.pool.clone()));
+        let pool = (spec.workload.clone(), spec.pool.clone());
+        let running = self.running.lock().get(&pool).cloned().unwrap_or_default();
+        let cost = market::cost(&self.ec2, &self.config, &template, &running).await;
+        let mut unpriced = self.unpriced.lock();
         unpriced.remove(&pool);
         unpriced.extend(cost.clone().err().map(|error| (pool, error)));
         Ok(ostler_provider::Offer { price: cost.unwrap_or_default(), ..size })

@@ -4,7 +4,8 @@ use expect_test::expect;
 use ostler_config::{WorkloadConfig, load_manifests};
 use ostler_kube_client::convert::Converted;
 use ostler_model::Pool;
-use ostler_provider_nodeclaims::init::{configuration, instance_types};
+use ostler_model::kube::{DrainBudget, Share};
+use ostler_provider_nodeclaims::init::{InstanceTypes, configuration};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -37,7 +38,7 @@ t4g.large 2 8Gi 0.06 a
 m4.xlarge 4 16Gi 0.1 a
 m6a.xlarge 4 16Gi 0.17 a
 m6a.48xlarge 192 768Gi 8.3 a
-g4ad.xlarge 4 16Gi 0.38 a
+g4ad.xlarge 4 16Gi 0.38 a amd.com/gpu=1
 g5.12xlarge 48 192Gi 5.7 a
 g99.xlarge 4 16Gi 1 a
 ";
@@ -94,8 +95,9 @@ fn requiring(requirements: &[(&str, &str, &[&str])]) -> Value {
 }
 
 fn convert(objects: &[Value], types: &str) -> (Converted, WorkloadConfig) {
-    let types = if types.is_empty() { Vec::new() } else { instance_types(types).expect("instance types") };
-    let converted = configuration(objects, &types).expect("valid NodePools").expect("a NodePool");
+    let types =
+        (!types.is_empty()).then(|| InstanceTypes::read("/types.txt", types).expect("instance types"));
+    let converted = configuration(objects, types.as_ref()).expect("valid NodePools").expect("a NodePool");
     let read = |_: &Path| Err("there is no other file".to_owned());
     let loaded =
         ostler_config::load(&converted.text, Path::new("ostler.yaml"), &|_| None, &read, &Default::default());
@@ -118,16 +120,20 @@ fn objects() -> Vec<Value> {
 }
 
 #[test]
-fn each_node_pool_keeps_its_settings_and_gets_only_offerings_that_are_sold() {
+fn each_node_pool_keeps_its_settings() {
     expect![[r##"
         # Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
         # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
         # Not converted, or not exactly:
         # - NodePool general: `minValues` of karpenter.k8s.aws/instance-generation is left out. Ostler asks for one offering at a time, and tries others if it is refused
-        # - NodePool general: --instance-types has no available offering with karpenter.sh/capacity-type reserved
+        # - NodePool general: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
+        # - NodePool database: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
         # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
         # - Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
+        # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
+        # - Live prices come from http://karpenter.kube-system:8080/metrics, which works only inside the cluster. Correct `prices_url` if Karpenter is elsewhere
+        # - The prices of --instance-types are not copied. To use them, set `prices_file`
         workloads:
           cluster:
             expander: priority
@@ -136,17 +142,10 @@ fn each_node_pool_keeps_its_settings_and_gets_only_offerings_that_are_sold() {
               database:
                 labels: {ostler.dev/nodepool: database}
                 max: 3
-                offerings:
-                  m7g.large-on-demand-a:
-                    instance_type: m7g.large
-                    labels:
-                      karpenter.k8s.aws/instance-family: m7g
-                      karpenter.sh/capacity-type: on-demand
-                      kubernetes.io/arch: arm64
-                      topology.kubernetes.io/zone: a
-                    price: 0.08
-                    resources: {cpu: 1.92, ephemeral-storage: "17Gi", memory: "6772Mi"}
                 provider: karpenter
+                requirements:
+                - {key: node.kubernetes.io/instance-type, operator: In, values: [m7g.large]}
+                - {key: karpenter.sh/capacity-type, operator: In, values: [on-demand, spot]}
                 scale_down: {enabled: false}
                 template: {node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}}
               general:
@@ -154,56 +153,41 @@ fn each_node_pool_keeps_its_settings_and_gets_only_offerings_that_are_sold() {
                 limits: {resources: {cpu: 1000, memory: "1000Gi"}}
                 max: 125
                 max_age: "168h"
-                offerings:
-                  m7a.large-spot-a:
-                    capacity: {cpu: 2, memory: "8192Mi"}
-                    instance_type: m7a.large
-                    labels:
-                      karpenter.k8s.aws/instance-family: m7a
-                      karpenter.k8s.aws/instance-generation: "7"
-                      karpenter.sh/capacity-type: spot
-                      kubernetes.io/arch: amd64
-                      topology.kubernetes.io/zone: a
-                    price: 0.04
-                    resources: {cpu: 1.92, ephemeral-storage: "17Gi", memory: "6772Mi"}
-                  m7i.large-on-demand-a:
-                    capacity: {cpu: 2, memory: "8192Mi"}
-                    instance_type: m7i.large
-                    labels:
-                      karpenter.k8s.aws/instance-family: m7i
-                      karpenter.k8s.aws/instance-generation: "7"
-                      karpenter.sh/capacity-type: on-demand
-                      kubernetes.io/arch: amd64
-                      topology.kubernetes.io/zone: a
-                    price: 0.1008
-                    resources: {cpu: 1.92, ephemeral-storage: "17Gi", memory: "6772Mi"}
                 priority: 10
                 provider: karpenter
+                requirements:
+                - {key: kubernetes.io/arch, operator: In, values: [amd64]}
+                - {key: karpenter.k8s.aws/instance-generation, operator: Gt, values: ["4"]}
+                - {key: karpenter.sh/capacity-type, operator: In, values: [reserved, spot, on-demand]}
                 scale_down: {unneeded: "1min"}
                 startup_taints: ["cni:NoExecute"]
                 taints: ["dedicated=x:NoSchedule"]
                 template:
                   annotations: {example.com/owner: blue}
                   node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
-                  requirements: [{key: kubernetes.io/arch, operator: In, values: [amd64]}, {key: karpenter.k8s.aws/instance-generation, operator: Gt, values: ["4"]}]
             scale_down:
               budgets:
-                general-1: {nodes: "10%", per: ostler.dev/nodepool}
+                general-1: {labels: {ostler.dev/nodepool: general}, nodes: "10%"}
                 general-2:
                   days: [mon, tue, wed, thu, fri]
                   from: "09:00"
+                  labels: {ostler.dev/nodepool: general}
                   lasts: "8h"
                   nodes: "0"
-                  per: ostler.dev/nodepool
                   reasons: [underused]
+              local_storage: true
         providers:
-          karpenter: {type: nodeclaims}
+          karpenter:
+            prices_url: "http://karpenter.kube-system:8080/metrics"
+            type: nodeclaims
     "##]].assert_eq(&convert(&objects(), METRICS).0.text);
 }
 
 #[test]
-fn without_instance_types_the_limits_stay_and_a_note_says_what_is_missing() {
-    let text = convert(&objects(), "").0.text;
+fn without_types_of_another_cloud_the_limits_stay_and_a_note_says_what_is_missing() {
+    let mut objects = objects();
+    objects[0]["spec"]["template"]["spec"]["nodeClassRef"]["group"] = "karpenter.azure.com".into();
+    let text = convert(&objects, "").0.text;
     assert!(
         text.contains("limits: {resources: {cpu: 1000") && text.contains("it has no offerings"),
         "{text}"
@@ -263,7 +247,10 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
                 pool.id
             );
         }
-        assert_eq!(policy.budgets.len(), 1, "{spec}: only the default of 10% is left");
+        let is_of_other = |budget: &&DrainBudget| &*budget.labels["ostler.dev/nodepool"] == "other";
+        let of_other: Vec<_> = policy.budgets.iter().filter(is_of_other).map(|budget| budget.nodes).collect();
+        assert_eq!(of_other, [Share::Percent(10)], "{spec}: only its own default applies");
+        assert!(policy.drain.evict_local_storage);
     }
 }
 
@@ -280,14 +267,15 @@ fn a_schedule_that_ostler_cannot_say_applies_more_often() {
 
 #[test]
 fn offerings_meet_the_requirements_and_have_their_gpus() {
-    let (found, notes) =
+    let (found, _) =
         pools(requiring(&[("eks.amazonaws.com/instance-gpu-manufacturer", "In", &["nvidia"])]), TABLE);
     assert_eq!(
         (types(&found), found[0].resources.get("nvidia.com/gpu").to_f64()),
         (vec!["g5.12xlarge"], 4.0)
     );
     assert_eq!(&*found[0].labels["karpenter.k8s.aws/instance-gpu-name"], "a10g");
-    assert!(notes.contains("not known whether g99.xlarge meet"), "{notes}");
+    let (_, notes) = pools(requiring(&[]), TABLE);
+    assert!(notes.contains("the accelerators of g99.xlarge are not known"), "{notes}");
 
     let nitro = [
         ("karpenter.k8s.aws/instance-hypervisor", "In", &["nitro"][..]),
@@ -312,20 +300,49 @@ fn offerings_meet_the_requirements_and_have_their_gpus() {
 }
 
 #[test]
-fn karpenter_chooses_the_type_if_no_type_is_known_to_meet_a_requirement() {
-    let fast = || requiring(&[("karpenter.k8s.aws/instance-network-bandwidth", "Gt", &["10000"])]);
-    let (found, notes) = pools(fast(), TABLE);
-    assert!(types(&found) == [""] && notes.contains("so Karpenter chooses"), "{notes}");
-    let told = format!("{TABLE}c7gn.large 2 4Gi 0.1 karpenter.k8s.aws/instance-network-bandwidth=12500");
-    assert_eq!(types(&pools(fast(), &told).0), ["c7gn.large"]);
+fn karpenter_judges_a_requirement_that_no_type_is_known_to_meet() {
+    let mut premium = requiring(&[("karpenter.azure.com/sku-storage-premium-capable", "In", &["true"])]);
+    premium["spec"]["template"]["spec"]["nodeClassRef"]["group"] = "karpenter.azure.com".into();
+    let table = "Standard_D4s_v5 4 16Gi 0.2\nStandard_D4_v5 4 16Gi 0.2";
+    let (converted, workload) = convert(&[premium.clone()], table);
+    assert!(converted.text.contains("Karpenter refuses those that do not"), "{}", converted.text);
+    assert_eq!(
+        workload.pools[0].template["requirements"],
+        premium["spec"]["template"]["spec"]["requirements"]
+    );
+    let told = table.replacen("0.2", "0.2 karpenter.azure.com/sku-storage-premium-capable=true", 1);
+    assert_eq!(types(&pools(premium, &told).0), ["Standard_D4s_v5"]);
+}
+
+#[test]
+fn disks_and_pod_limits_come_from_the_node_class() {
+    let volume = |device: &str, size: &str| json!({"deviceName": device, "ebs": {"volumeSize": size}});
+    let volumes = [volume("/dev/xvda", "100Gi"), volume("/dev/xvdb", "200Gi")];
+    let image = |alias: &str| json!({"amiSelectorTerms": [{"alias": alias}], "blockDeviceMappings": volumes});
+    // The gibibytes and the pods of an m6id.large, which has a local disk of 118 GB.
+    for (spec, expected) in [
+        (json!({}), (17, 29)),
+        (image("al2023@latest"), (89, 29)),
+        (image("bottlerocket@latest"), (179, 29)),
+        (json!({"instanceStorePolicy": "RAID0", "kubelet": {"maxPods": 110}}), (97, 110)),
+    ] {
+        let class = json!({"kind": "EC2NodeClass", "metadata": {"name": "default"}, "spec": spec});
+        let pool = requiring(&[("node.kubernetes.io/instance-type", "In", &["m6id.large"])]);
+        let resources = convert(&[pool, class], "").1.pools.remove(0).pool.resources;
+        let amount = |name: &str| resources.get(name).to_f64() as u64;
+        assert_eq!((amount("ephemeral-storage") >> 30, amount("pods")), expected, "{spec}");
+    }
 }
 
 #[test]
 fn limits_count_whole_machines_and_leave_out_those_that_are_too_large() {
     let (found, _) = pools(node_pool(json!({"limits": {"cpu": 20, "nvidia.com/gpu": 0}})), TABLE);
-    assert_eq!(types(&found), ["g4ad.xlarge", "m4.xlarge", "t3.large", "t4g.large"]);
+    assert_eq!(
+        types(&found),
+        ["g4ad.xlarge", "g99.xlarge", "m4.xlarge", "m6a.xlarge", "t3.large", "t4g.large"]
+    );
     let small = found.iter().find(|pool| pool.instance_type == "t3.large").expect("it is there");
-    assert_eq!((small.max, small.capacity("cpu").to_f64(), small.limits().count()), (10, 2.0, 1));
+    assert_eq!((small.max, small.capacity("cpu").to_f64(), small.limits().count()), (10, 2.0, 2));
 }
 
 #[test]
@@ -344,20 +361,4 @@ fn requirements_that_pods_select_become_labels() {
     let expected = ["windows a 2 spot", "windows a 3 spot", "windows b 2 spot", "windows b 3 spot"];
     assert_eq!(found.iter().map(labels).collect::<Vec<_>>(), expected);
     assert!(notes.contains("pods that select team get no node"), "{notes}");
-}
-
-#[test]
-fn a_bad_table_is_refused_with_its_line() {
-    for (text, why) in [
-        ("# sizes\nbig many 1Gi 1", "line 2: cpu is `many`"),
-        ("big 4 16 1", "16 bytes in Kubernetes, but may mean 16Gi"),
-        ("big 4 16Gi 1,192", "may mean 1.192 or 1192"),
-        ("big 4 16Gi NaN", "not a number"),
-        ("big 1.0", "line 1: expected"),
-        ("# HELP go_threads Threads.\n# TYPE go_threads gauge\ngo_threads 9", "these metrics have no prices"),
-    ] {
-        let error = instance_types(text).expect_err(text);
-        assert!(error.contains(why), "{error}");
-    }
-    assert_eq!(instance_types("\u{feff}big\u{a0}4 16Gi 1 # a comment").expect("a table")[0].name, "big");
 }

@@ -15,6 +15,9 @@ pub fn write(text: &mut String, object: &Value, indent: usize) {
         if value.is_object() && (is_long || key == "pools" || key == "offerings") {
             text.push_str(":\n");
             write(text, value, indent + 2);
+        } else if let Some(items) = value.as_array().filter(|_| is_long) {
+            text.push_str(":\n");
+            text.extend(items.iter().map(|item| format!("{}- {}\n", " ".repeat(indent), flow(item))));
         } else {
             text.push_str(&format!(": {line}\n"));
         }

@@ -4,14 +4,17 @@
 //! each plan at once, and leaves the evicted pods to the simulator's scheduler, until nothing changes. The result is a state that was reached, not a
 //! bound. The copy keeps every constraint of the pods, which a scenario for `ostler sim` cannot.
 
+mod other_types;
 mod pools;
 mod report;
 #[cfg(test)]
 mod tests;
 mod world;
 
+pub use other_types::capacity_of;
 pub use report::{PoolSavings, Savings, Size, Staying};
 
+use ostler_catalogue::Catalogue;
 use ostler_model::kube::Cluster;
 use ostler_model::{Labels, NodeId, Policy, Pool, PoolId, Price, Timestamp};
 use std::collections::BTreeMap;
@@ -40,13 +43,19 @@ pub struct Question {
     pub members: BTreeMap<NodeId, PoolId>,
 }
 
-/// `price` knows what a node with some labels costs. Once `is_late`, the result is what has been reached so far.
+/// `price` knows what a node with some labels costs. Without configured pools, the types of `catalogue` are tried beside those
+/// that run. Once `is_late`, the result is what has been reached so far.
 pub fn estimate(
     question: Question,
     price: &dyn Fn(&Labels) -> Option<Price>,
+    catalogue: Option<&Catalogue>,
     is_late: &dyn Fn() -> bool,
 ) -> Savings {
-    let found = pools::find(&question, price);
+    let mut found = pools::find(&question, price);
+    other_types::limit_pods(&mut found.pools[..question.pools.len()], &question.cluster.nodes);
+    if let Some(catalogue) = catalogue.filter(|_| question.pools.is_empty() && found.has_prices) {
+        other_types::add(&mut found, catalogue);
+    }
     let mut world = World::new(question, &found);
     let before = world.members.clone();
     let mut savings = Savings::of(&found, &before, &world);

@@ -139,7 +139,7 @@ impl Found {
     }
 }
 
-fn label<'a>(node: &'a KubeNode, key: &str) -> &'a str {
+pub(crate) fn label<'a>(node: &'a KubeNode, key: &str) -> &'a str {
     node.labels.get(key).map_or("", |value| value)
 }
 

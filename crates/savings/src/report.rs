@@ -31,6 +31,8 @@ pub struct Savings {
     pub left_out: BTreeMap<&'static str, usize>,
     /// Why Ostler's nodes would not be fewer, the most common reason first.
     pub staying: Vec<Staying>,
+    /// Where the prices are from. The caller knows that.
+    pub prices: Vec<String>,
     /// If not, Ostler was still changing the cluster when the estimate ended.
     pub settled: bool,
 }
@@ -98,6 +100,7 @@ impl Savings {
             pending_pods: world.ignored,
             left_out: found.left_out.clone(),
             staying: staying(world),
+            prices: Vec::new(),
             settled: false,
         }
     }

@@ -1,10 +1,11 @@
 use crate::world::World;
 use crate::{Question, Savings, estimate};
+use ostler_catalogue::{Capacity, Catalogue, Shape, ec2_type};
 use ostler_model::kube::{
     AffinityTerm, Cluster, Daemon, Eviction, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, Owner, Pod,
     PodSpec, PoolRules, Spread, Taint, TaintEffect, ZONE,
 };
-use ostler_model::{Labels, Policy, Price, Quantity, Resources, Timestamp, WorkloadPolicy};
+use ostler_model::{Labels, Policy, Pool, Price, Quantity, Resources, Timestamp, WorkloadPolicy};
 use std::sync::Arc;
 
 const NOW: Timestamp = Timestamp(1_800_000_000_000);
@@ -75,7 +76,7 @@ fn price(labels: &Labels) -> Option<Price> {
 }
 
 fn run(question: Question) -> Savings {
-    estimate(question, &price, &|| false)
+    estimate(question, &price, None, &|| false)
 }
 
 #[test]
@@ -84,7 +85,7 @@ fn underused_nodes_are_merged() {
     assert_eq!(savings.summary(), "Now 3.20 per hour for 8 nodes; with Ostler 0.80 for 2 nodes (75% less)");
     assert_eq!((savings.removed.len(), savings.moved_pods, savings.settled), (6, 6, true));
 
-    let unpriced = estimate(question(&[(4, 1); 8]), &|_| None, &|| false);
+    let unpriced = estimate(question(&[(4, 1); 8]), &|_| None, None, &|| false);
     assert_eq!(
         unpriced.summary(),
         "Now 32 cores and 128 GiB in 8 nodes; with Ostler 8 cores (75% less) and 32 GiB (75% less) in 2 nodes"
@@ -155,7 +156,7 @@ fn pending_pods_and_nodes_without_a_price_are_left_out() {
 
 #[test]
 fn an_estimate_that_is_cut_short_says_so_and_has_no_half_replacement() {
-    let savings = estimate(question(&[(32, 4), (4, 4)]), &price, &|| true);
+    let savings = estimate(question(&[(32, 4), (4, 4)]), &price, None, &|| true);
     assert!(!savings.settled && savings.ostler.price <= savings.now.price, "{savings:?}");
 }
 
@@ -205,4 +206,66 @@ fn an_expendable_pod_keeps_no_node() {
     cluster.pods[0].spec = 1;
     let savings = run(question);
     assert!(savings.settled && savings.removed == ["node-0".into()], "{savings:?}");
+}
+
+/// Six nodes of an EC2 type with its usual limits, each with so many pods of 15 millicores and 48 MiB.
+fn on_ec2(name: &str, pods: usize) -> Question {
+    let mut question = question(&[(4, pods); 6]);
+    let cluster = Arc::make_mut(&mut question.cluster);
+    let requests = [
+        ("cpu", Quantity::ten_thousandths(150)),
+        ("memory", Quantity::units(48 << 20)),
+        ("pods", Quantity::ONE),
+    ];
+    cluster.specs[0].requests = requests.into_iter().collect();
+    for node in &mut cluster.nodes {
+        let shape = Shape::Node { fixed: Resources::default(), local_disks: false };
+        node.allocatable = ec2_type(name).expect("a type").offers(&shape);
+        node.labels.insert(INSTANCE_TYPE.into(), name.into());
+    }
+    question
+}
+
+fn at_built_in_prices(question: Question) -> Savings {
+    let catalogue = Catalogue { is_ec2: true, ..Catalogue::default() };
+    let price = |labels: &Labels| {
+        Some(catalogue.price(&catalogue.machine(labels.get(INSTANCE_TYPE)?), Capacity::OnDemand, "").price)
+    };
+    estimate(question, &price, Some(&catalogue), &|| false)
+}
+
+#[test]
+fn other_types_are_tried() {
+    let savings = at_built_in_prices(on_ec2("m7i.4xlarge", 4));
+    assert_eq!(savings.launched, [("general: c7i.large".to_owned(), 1)].into(), "{}", savings.summary());
+}
+
+#[test]
+fn no_node_gets_more_pods_or_disk_than_it_could_have() {
+    let room = |savings: &Savings| {
+        let pods = |kind: &str| ec2_type(kind.rsplit(' ').next()?)?.pod_limit();
+        let new = savings.launched.iter().map(|(kind, count)| pods(kind).expect("a type") as usize * count);
+        (6 - savings.removed.len()) * 58 + new.sum::<usize>()
+    };
+    let full = at_built_in_prices(on_ec2("m7i.xlarge", 55));
+    assert!(room(&full) >= 330, "{full:?}");
+
+    let mut with_disks = on_ec2("m7i.xlarge", 1);
+    let requests = &mut Arc::make_mut(&mut with_disks.cluster).specs[0].requests;
+    requests.0.insert("ephemeral-storage".into(), Quantity::units(10 << 30));
+    assert_eq!(at_built_in_prices(with_disks).ostler.nodes, 6);
+}
+
+#[test]
+fn a_pool_that_does_not_say_its_pod_limit_has_that_of_its_type() {
+    let mut question = on_ec2("m7i.xlarge", 55);
+    let running = crate::pools::find(&question, &|_| Some(Price(200_000))).pools.remove(0);
+    let (id, instance_type) = ("general/m7i.large".into(), "m7i.large".to_owned());
+    let small =
+        Pool { id, instance_type, resources: resources(2, 110), price: Price(100_000), ..running.clone() };
+    question.pools = vec![running, small];
+    assert_eq!(
+        at_built_in_prices(question).summary(),
+        "Now 1.20 per hour for 6 nodes; with Ostler 1.20 for 6 nodes (the same)"
+    );
 }

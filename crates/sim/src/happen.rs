@@ -15,6 +15,7 @@ impl World {
     pub(crate) fn happen(&mut self, workload: Option<&WorkloadId>, event: &Event) -> bool {
         let now = self.now;
         let until = match event {
+            Event::Prices(quotes) => return self.quote(quotes),
             Event::Calls(calls) => self.order(calls),
             Event::Outage(Outage { provider, lasts, .. }) => {
                 for id in self.named_clouds(provider.as_ref()) {
@@ -65,7 +66,7 @@ impl World {
         }
     }
 
-    fn named_clouds(&self, name: Option<&String>) -> Vec<ProviderId> {
+    pub(crate) fn named_clouds(&self, name: Option<&String>) -> Vec<ProviderId> {
         let is_it = |id: &&ProviderId| name.is_none_or(|name| id.as_str() == name);
         self.clouds.keys().filter(is_it).cloned().collect()
     }

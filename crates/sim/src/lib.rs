@@ -19,6 +19,7 @@ mod mistakes;
 mod operator;
 pub mod pairs;
 pub mod polars;
+mod prices;
 pub mod ray;
 pub mod ray_pairs;
 pub mod recorded;

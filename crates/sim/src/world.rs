@@ -4,6 +4,7 @@
 use crate::cluster::AnyCluster;
 use crate::kube::{Spending, VirtualKube};
 use crate::mistakes::Mistakes;
+use crate::prices::Market;
 use crate::store::Stores;
 use ostler_config::scenario::{Habits, Scenario};
 use ostler_engine::Setup;
@@ -38,6 +39,7 @@ pub struct World {
     /// Machines of another Ostler that the clouds list too, with the same tags.
     pub(crate) neighbours: BTreeMap<ProviderId, Vec<CloudInstance>>,
     pub(crate) mistakes: Mistakes,
+    pub(crate) market: Market,
     pub(crate) stores: Stores,
     pub(crate) refusing: BTreeMap<(WorkloadId, PoolId), (Timestamp, FailureClass)>,
     pub(crate) unlisted: BTreeMap<ProviderId, Timestamp>,
@@ -151,6 +153,7 @@ impl World {
             clouds: clouds.collect(),
             neighbours: BTreeMap::new(),
             mistakes: Mistakes::of(scenario),
+            market: Market::of(scenario),
             stores: Stores::default(),
             refusing: BTreeMap::new(),
             unlisted: BTreeMap::new(),
@@ -173,6 +176,7 @@ impl World {
             clouds: self.clouds.clone(),
             neighbours: self.neighbours.clone(),
             mistakes: self.mistakes.clone(),
+            market: self.market.clone(),
             stores: self.stores.fork(),
             refusing: self.refusing.clone(),
             unlisted: self.unlisted.clone(),

@@ -26,7 +26,8 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         // Nodes, drains that count already, and new drains.
         let mut counts: BTreeMap<Option<Arc<str>>, [u64; 3]> = BTreeMap::new();
         for record in world.after.values() {
-            let Some(labels) = record.state().node().and_then(|node| labels.get(node)) else { continue };
+            let labels = record.state().node().and_then(|node| labels.get(node));
+            let Some(labels) = labels.filter(|labels| budget.selects(labels)) else { continue };
             let drains = |i: &Instance| i.state().name() == StateName::Draining;
             let goes_on =
                 drains(record) && world.before.get(record.id()).is_some_and(|before| drains(before));
@@ -40,6 +41,7 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         let covered = begun.iter().filter(|(_, reason)| budget.covers(*reason));
         covered
             .filter_map(|(node, _)| labels.get(node))
+            .filter(|labels| budget.selects(labels))
             .for_each(|one| counts.entry(domain(one)).or_default()[2] += 1);
         counts.into_values().find_map(|[nodes, earlier, new]| {
             let most = match budget.nodes {

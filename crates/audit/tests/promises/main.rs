@@ -515,6 +515,7 @@ fn a_drain_beyond_a_budget() {
         let WorkloadPolicy::Kubernetes(policy) = &mut snapshot.policy.workload else { return };
         let (nodes, reasons) = (ostler_model::kube::Share::Count(0), Default::default());
         policy.budgets = vec![ostler_model::kube::DrainBudget {
+            labels: Default::default(),
             nodes,
             per: None,
             reasons,

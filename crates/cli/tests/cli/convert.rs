@@ -38,6 +38,7 @@ fn node_pools_are_read_from_a_file() {
         # Not converted, or not exactly:
         # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
         # - Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
+        # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         workloads:
           cluster:
             expander: cost
@@ -48,26 +49,22 @@ fn node_pools_are_read_from_a_file() {
                 limits: {resources: {memory: "1000Gi"}}
                 max: 125
                 max_age: "168h"
-                offerings:
-                  m7i.large-on-demand-a:
-                    capacity: {cpu: 2, memory: "8192Mi"}
-                    instance_type: m7i.large
-                    labels:
-                      karpenter.k8s.aws/instance-family: m7i
-                      karpenter.sh/capacity-type: on-demand
-                      kubernetes.io/arch: amd64
-                      topology.kubernetes.io/zone: a
-                    price: 0.1
-                    resources: {cpu: 1.92, ephemeral-storage: "17Gi", memory: "6772Mi"}
                 provider: karpenter
+                requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [m7i.large]}]
                 scale_down: {unneeded: "0s"}
                 template: {node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}}
-            scale_down: {budgets: {general-1: {nodes: "10%", per: ostler.dev/nodepool}}}
+            scale_down:
+              budgets: {general-1: {labels: {ostler.dev/nodepool: general}, nodes: "10%"}}
+              local_storage: true
         providers:
-          karpenter: {type: nodeclaims}
+          karpenter:
+            type: nodeclaims
+            prices: |
+              m7i.large 2 8Gi 0.1 a
         --- stderr
         note: Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
         note: Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
+        note: Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         --- exit 0
     "##]]);
 }

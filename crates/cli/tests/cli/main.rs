@@ -13,6 +13,7 @@ mod journal;
 mod kuberay;
 mod kubernetes;
 mod leaks;
+mod offerings;
 mod ownership;
 mod polars;
 mod recordings;

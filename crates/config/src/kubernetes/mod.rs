@@ -10,6 +10,7 @@ use crate::headroom::Auto;
 use crate::limits;
 use crate::pools::{Tags, check_total, start_timeouts};
 use crate::providers::Providers;
+use crate::requirements::{PriceConfig, Wishes};
 use crate::schedule::{self, Day, Scheduled, TimeOfDay};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
@@ -34,6 +35,8 @@ settings! {
     struct KwokConfig("providers.NAME (type: kwok)") {
         /// How to reach the API server.
         connection: KubeConnection = flat;
+        /// What its machines are and cost.
+        prices: PriceConfig = flat;
     }
 
     /// How to reach the API server.
@@ -198,6 +201,8 @@ settings! {
         within: Option<Millis> [SECOND..=7 * DAY] = ("count the drains in progress");
         /// Apply the limit separately for each value of this node label, such as `topology.kubernetes.io/zone`.
         per: Option<String> = ("over all nodes");
+        /// Apply the limit only to nodes with these labels, such as those of one pool. A percentage is then one of these nodes.
+        labels: Labels = ("all nodes");
         /// Apply the limit only to nodes removed for these reasons: `empty`, `underused`, `outdated`, `over_max`, `unready`.
         /// Without `empty`, empty nodes do not count. `outdated` includes `max_age`.
         reasons: BTreeSet<DrainReason> = ("all");
@@ -222,6 +227,10 @@ settings! {
         schedule: Named<Scheduled> = ("none");
         /// Maximum number of nodes.
         max: u32 = required;
+        /// What it wants.
+        wishes: Wishes = flat;
+        /// With `requirements`: the node class makes the local disks of a type, if it has any, the node's `ephemeral-storage`.
+        local_disks: bool = false;
         /// What a node offers to pods: `cpu`, `memory`, `pods` (110 if not set), `ephemeral-storage`, or devices such as
         /// `nvidia.com/gpu`. A node that lacks one of these is not considered ready.
         resources: NodeResources = ("learned from the pool's nodes");
@@ -417,7 +426,13 @@ pub(crate) fn workload(
         let offerings: Vec<&Pool> = pools.iter().map(|pool| &pool.pool).filter(is_offering).collect();
         crate::headroom::check(&named.key(name).key("headroom"), &headroom, &offerings, &policy);
     }
-    WorkloadConfig { id, kind: WorkloadKind::Kubernetes(Box::new(settings.cluster)), policy, pools }
+    WorkloadConfig {
+        id,
+        kind: WorkloadKind::Kubernetes(Box::new(settings.cluster)),
+        policy,
+        pools,
+        expansion: Default::default(),
+    }
 }
 
 fn policy(settings: &Kubernetes, shadow: bool) -> Policy {
@@ -494,6 +509,7 @@ fn drain_budget(budget: &Budget) -> DrainBudget {
         nodes: budget.nodes,
         within: budget.within,
         per: budget.per.as_deref().map(Arc::from),
+        labels: budget.labels.clone(),
         reasons: budget.reasons.clone(),
         windows: if always { Vec::new() } else { vec![window] },
     }

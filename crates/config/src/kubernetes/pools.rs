@@ -30,7 +30,9 @@ pub(super) fn node_pool(
     let known = providers.get(&provider);
     let from_settings = matches!(known, Some(ProviderConfig::Kwok(_) | ProviderConfig::NodeClaims(_)));
     let source = Source { workload, provider: &provider, from_settings, tags: tags.with(&settings.tags) };
-    check_limits(settings, at);
+    if settings.wishes.requirements.is_none() {
+        check_limits(settings, at);
+    }
     if settings.offerings.0.is_empty() {
         return vec![source.pool(name.into(), settings.clone(), hash, None)];
     }
@@ -132,6 +134,7 @@ impl Source<'_> {
             limits: settings.limits.resources.0,
             capacity: settings.capacity.0,
             provider_labels: provider_labels(&id, &settings.template),
+            is_sold_out: false,
         };
         let mut template = settings.template;
         let mut pool = Pool {

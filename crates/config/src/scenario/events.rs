@@ -1,7 +1,9 @@
 //! The sections of a scenario file: one struct for each kind of event.
 
+use super::quotes::Quotes;
 use super::timeline::Timeline;
 use crate::ostler::Workload;
+use crate::requirements::DiscountRule;
 use crate::service::DAY;
 use crate::settings::{one_of, settings};
 use crate::value::{Named, NodeResources, choices};
@@ -47,6 +49,10 @@ settings! {
         knows_nodes: bool = false;
         /// Its machines join a Ray cluster only when Ostler sets them up, as over SSH.
         sets_up: bool = false;
+        /// Prices and instance types for pools with `requirements`, as in `ostler.yaml`.
+        prices: Option<String> = ("EC2's built-in ones");
+        /// Discounts for these pools, as in `ostler.yaml`.
+        discounts: Vec<DiscountRule> = ("none");
     }
 
     /// How fast things are.
@@ -70,7 +76,7 @@ settings! {
 
     /// What must be true at the end. Everything that is set is checked.
     struct Expect("expect") {
-        /// Number of machines of each pool at the end.
+        /// Number of machines of each pool or offering at the end.
         machines: BTreeMap<PoolId, u32> = ("not checked");
         /// Maximum number of requests (tasks, pods, queries) that still wait at the end.
         waiting: Option<u32> = ("not checked");
@@ -447,6 +453,7 @@ one_of! {
         Bounds(Bounds) = "bounds";
         RemovePool(RemovePool) = "remove_pool";
         Outdate(Outdate) = "outdate";
+        Prices(Quotes) = "prices";
         Store(StoreTrouble) = "store";
         Restart(Restart) = "restart";
         Pause(Pause) = "pause";

@@ -4,6 +4,7 @@ mod change;
 mod events;
 mod flow;
 mod habits;
+mod quotes;
 mod timeline;
 mod write;
 
@@ -16,6 +17,7 @@ pub use events::{
 };
 pub use flow::flow;
 pub use habits::Habits;
+pub use quotes::Quotes;
 pub use write::{write_resources, write_span, write_workload};
 
 use crate::configuration::{Overrides, ProviderConfig, WorkloadConfig, WorkloadKind};
@@ -27,6 +29,7 @@ use crate::kubernetes::{self, KubeConnection, KwokConfig};
 use crate::ostler::Workload;
 use crate::pools::check_bounds;
 use crate::providers::Providers;
+use crate::requirements::{self, PriceConfig};
 use crate::settings::{Section, Settings};
 use crate::value::Value;
 use crate::yaml::{self, Dialect};
@@ -97,7 +100,7 @@ pub fn load_scenario(text: &str, path: &Path) -> Result<Scenario, Diagnostics> {
 /// All problems, if at least one is an error.
 pub fn load_changed_scenario(text: &str, path: &Path, changes: &[Change]) -> Result<Scenario, Diagnostics> {
     let (overrides, no_variables) = (Overrides::default(), |_: &str| None);
-    let file = File::with_options(path, text, &no_variables, &overrides);
+    let file = File::of_scenario(path, text, &no_variables, &overrides);
     let root = yaml::parse(text, Dialect::Ostler, &file);
     let root = root.map(|root| changes.iter().fold(root, |root, change| change::apply(&root, change, &file)));
     let scenario = root.as_deref().and_then(|root| read(&Cursor::root(&file, Some(root))));
@@ -109,18 +112,31 @@ fn read(root: &Cursor<'_>) -> Option<Scenario> {
     let World { seed, end, workloads, providers, mut speed, scoring, timeline, expect } =
         root.section(None)?;
     set_speed(&mut speed, &root.key("speed"), end);
-    let simulated = || {
-        ProviderConfig::Kwok(KwokConfig { connection: KubeConnection { kubeconfig: None, context: None } })
+    let clouds = root.key("providers");
+    let simulated = |(name, cloud): &(String, Cloud)| {
+        let prices = PriceConfig {
+            prices_url: None,
+            prices_every: Millis(0),
+            prices_file: None,
+            prices: cloud.prices.clone(),
+            discounts: cloud.discounts.clone(),
+        };
+        prices.check(&clouds.key(name));
+        let connection = KubeConnection { kubeconfig: None, context: None };
+        (name.as_str().into(), ProviderConfig::Kwok(KwokConfig { connection, prices }))
     };
-    let known: Providers = providers.0.iter().map(|(name, _)| (name.as_str().into(), simulated())).collect();
+    let known: Providers = providers.0.iter().map(simulated).collect();
     let named = root.key("workloads");
     let workload = |(name, workload): (String, Workload)| {
         let (id, at) = (WorkloadId::from(name.as_str()), named.key(&name));
-        match workload {
+        let workload = match workload {
             Workload::Kubernetes(settings) => kubernetes::workload(id, settings, &at, &known),
             Workload::Polars(settings) => polars::cluster(id, settings, &at, &known),
             Workload::Ray(settings) => ray::workload(id, settings, &at, &known),
-        }
+        };
+        requirements::expand(workload, &at, (&known, &clouds), &|_| {
+            Err("a scenario reads no files".to_owned())
+        })
     };
     let workloads: Vec<WorkloadConfig> = workloads.0.into_iter().map(workload).collect();
     let mut habits = BTreeMap::new();
@@ -130,7 +146,8 @@ fn read(root: &Cursor<'_>) -> Option<Scenario> {
         }
     }
     let targets = Targets { workloads: &workloads, providers: &known, renamed: renamed(&timeline) };
-    timeline::check_names(&root.key("expect"), targets.pools(), &timeline);
+    let groups = workloads.iter().flat_map(|workload| &workload.pools).map(|pool| pool.pool.group());
+    timeline::check_names(&root.key("expect"), targets.pools().chain(groups), &timeline);
     let timeline_at = root.key("timeline");
     let items = timeline_at.items().into_iter().flatten();
     let mut happenings = Vec::new();
@@ -211,8 +228,14 @@ impl Targets<'_> {
         if let Event::Bounds(Bounds { min, max, .. }) = event {
             check_bounds(at, ("min", *min), ("`max`", *max));
         }
+        if let Event::Prices(Quotes { table: Some(table), .. }) = event
+            && let Err(why) = ostler_catalogue::Prices::read(table)
+        {
+            at.key("table").error(Code::BadPrices, format!("{}: {why}", at.key("table")), "");
+        }
         let fits: fn(&WorkloadKind) -> bool = match event {
             Event::Calls(_)
+            | Event::Prices(_)
             | Event::Outage(_)
             | Event::Store(_)
             | Event::Restart(_)
@@ -237,7 +260,10 @@ impl Targets<'_> {
         let (name_is, pool_is) = (text(&name), text(&pool));
         let named = |w: &&WorkloadConfig| name_is.as_ref().is_none_or(|name| w.id.as_str() == name);
         let has_pool = |w: &&WorkloadConfig| {
-            let is_it = |name: &String| w.pools.iter().any(|pool| pool.pool.id.as_str() == name);
+            let is_it = |name: &String| {
+                let is_cap = matches!(event, Event::Operate(Operate { action: Operation::Cap, .. }));
+                w.pools.iter().any(|one| one.pool.id.as_str() == name || is_cap && one.pool.group() == name)
+            };
             pool_is.as_ref().is_none_or(|name| is_it(name) || self.renamed.contains(name))
         };
         let found: Vec<_> = self.workloads.iter().filter(|w| fits(&w.kind)).filter(named).collect();

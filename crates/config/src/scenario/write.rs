@@ -195,7 +195,7 @@ fn budget(budget: &DrainBudget) -> Json {
         Share::Percent(percent) => json!(format!("{percent}%")),
     };
     let reasons: Vec<&str> = budget.reasons.iter().map(|reason| reason.name()).collect();
-    let mut text = json!({ "nodes": nodes, "per": budget.per, "reasons": reasons });
+    let mut text = json!({ "nodes": nodes, "per": budget.per, "labels": budget.labels, "reasons": reasons });
     text["within"] = json!(budget.within.map(write_span));
     if let Some(Window { days, from, lasts, zone }) = budget.windows.first() {
         let minutes = from.0 / 60_000;
@@ -231,7 +231,7 @@ fn pool(policy: &Policy, pool: &Pool, boot: Millis) -> Json {
     if let Some(limit) = pool.idle_timeout {
         text["idle_timeout"] = json!(write_span(limit));
     }
-    if let Some(node) = pool.node.as_deref() {
+    if let Some(node) = pool.node.as_deref().filter(|_| policy.kubernetes().is_some()) {
         text["taints"] = json!(words(&node.taints));
         text["startup_taints"] = json!(words(&node.startup_taints));
         text["attach_limits"] = json!(node.attach_limits);

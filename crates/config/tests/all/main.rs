@@ -14,5 +14,6 @@ mod kubernetes;
 mod polars;
 mod ray_files;
 mod ray_up;
+mod requirements;
 mod scenarios;
 mod typed;

@@ -165,8 +165,12 @@ pub(crate) fn picture(model: &dyn ReadModel, before: Option<&Picture>, takes_act
     let machines = Machines::new(&status, &counters).drawn();
     let mut waiting: Vec<Waiting> = status.workloads.iter().flat_map(waiting::groups).collect();
     waiting::date(&mut waiting, before.map_or(&[], |before| &before.head.waiting), status.at);
-    let pools: Vec<Pool> =
+    let mut pools: Vec<Pool> =
         status.workloads.iter().flat_map(|workload| pools(workload, &counters, status.at)).collect();
+    if pools.len() > LISTED_MAX {
+        // A pool with `requirements` has hundreds of offerings, and those in use must be among the ones that are drawn.
+        pools.sort_by_key(|pool| pool.machines == 0 && pool.trouble.is_none());
+    }
     let counts = counts(&machines, &pools, &waiting);
     let head = Head {
         takes_actions,

@@ -9,6 +9,7 @@
 - The launch template `eks` has a network interface, as those of eksctl do. A subnet or security group beside an interface is refused.
 - A `t3.small` ends while it starts, as with a KMS key that may not be used. Unknown instance types are refused.
 - `/deny/ACTION,…` denies these calls from now on. From `/lag` on, a search by launch token finds nothing.
+- `/spot/TYPE/PRICE` sets a spot price. From then on, all other types cost two cents for each core.
 - From `/limits` on, AWS's limits for new accounts hold, and each further request answers with the calls so far.
 
 Prints where it is, and credentials with the permissions that the page given as argument asks for.
@@ -42,7 +43,7 @@ runpy.run_path(os.path.join(os.path.dirname(__file__), "../../../../tools/moto/f
 moto = DomainDispatcherApplication(create_backend_app)
 launching = threading.Lock()
 launched, lost, interrupted, machines = {}, set(), {}, {}
-scripts, starved = {}, []
+scripts, starved, spot_prices = {}, [], {}
 denied, lagging, stillborn = set(), threading.Event(), set()
 out_of_stock = {("x1.32xlarge", None)}
 home = tempfile.TemporaryDirectory()
@@ -68,6 +69,8 @@ def app(environ, start):
     elif command == "deny":
         denied.clear()
         denied.update(rest[0].split(","))
+    elif command == "spot":
+        spot_prices[rest[0]] = float(rest[1])
     elif command == "lag":
         lagging.set()
     elif command == "latest":
@@ -151,6 +154,8 @@ def call(environ, query):
         return "200 OK", b"<Answer><reservationSet/></Answer>"
     if action == "DescribeInstances" and (ended := stillborn & set(query.values())):
         return "200 OK", STILLBORN.format(ended.pop()).encode()
+    if action == "DescribeSpotPriceHistory" and spot_prices:
+        return "200 OK", spot_history(query)
     if action == "RunInstances" and "DryRun" not in query:
         with launching:
             return run(environ, query)
@@ -175,6 +180,22 @@ def call(environ, query):
         items = "".join(ENDS[action][1] % pair for pair in interrupted.items())
         answer = f"<Answer><{ENDS[action][0]}>{items}</{ENDS[action][0]}></Answer>".encode()
     return status, answer
+
+
+def spot_history(query):
+    """One page of the present prices, in the form of EC2's API reference."""
+    asked = [value for key, value in query.items() if key.startswith("InstanceType.")] or sorted(INSTANCE_TYPES)
+    items = [
+        f"<item><instanceType>{kind}</instanceType><productDescription>Linux/UNIX</productDescription>"
+        f"<spotPrice>{spot_prices.get(kind, 0.02 * INSTANCE_TYPES[kind]['VCpuInfo']['DefaultVCpus']):.6f}</spotPrice>"
+        f"<timestamp>{now()}</timestamp><availabilityZone>us-west-2{zone}</availabilityZone></item>"
+        for kind in asked
+        for zone in "ab"
+    ]
+    start = int(query.get("NextToken", 0))
+    end = start + int(query["MaxResults"])
+    token = end if end < len(items) else ""
+    return f"<Answer><spotPriceHistorySet>{''.join(items[start:end])}</spotPriceHistorySet><nextToken>{token}</nextToken></Answer>".encode()
 
 
 STILLBORN = """<Answer><reservationSet><item><instancesSet><item><instanceId>{}</instanceId><stateReason><code>Client.InternalError</code>

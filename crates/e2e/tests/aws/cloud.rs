@@ -79,6 +79,11 @@ impl Cloud {
         ureq::post(format!("{}/group/{name}", self.url)).send(script).expect("it is made");
     }
 
+    /// From now on, this type has this spot price, and all others one by their size.
+    pub(crate) fn set_spot_price(&self, instance_type: &str, price: f64) {
+        self.get(&format!("spot/{instance_type}/{price}"));
+    }
+
     /// Makes many instances of a site `full`.
     pub(crate) fn fill(&self, count: usize) {
         self.get(&format!("fill/{count}"));

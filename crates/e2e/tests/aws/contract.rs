@@ -32,6 +32,7 @@ impl Cloud {
             endpoint: Some(self.url.clone()),
             profile: None,
             prices_file: None,
+            catalogue: Default::default(),
             template: Template { image: Some(self.image.clone()), ..Template::default() },
         });
         opened.expect("a good configuration")
@@ -215,6 +216,14 @@ async fn sizes_and_prices_are_known(cloud: &Cloud) {
     // The stand-in has one spot price for everything.
     let spot = offer(json!({"instance_types": ["m5.large"], "capacity_types": ["spot"]})).await;
     assert_eq!(spot, Offer { cpus: 2, gpus: 0, accelerator: None, memory: 8 << 30, price: Price(10) });
+
+    // The first choice is out of stock, so the pool counts at the price of the second.
+    let (provider, fallback) =
+        (cloud.provider("priced"), json!({"instance_types": ["x1.32xlarge", "c5.large"]}));
+    let id = launch(&provider, "priced", fallback.clone()).await.expect("a machine");
+    provider.list().await.expect("a listing");
+    assert_eq!(provider.offer(&spec("i", fallback)).await.expect("an offer").price, Price(85_000));
+    provider.terminate(&id).await.expect("it ends");
 }
 
 async fn another_zone_has_what_one_lacks(cloud: &Cloud) {

@@ -48,6 +48,7 @@ impl Place {
             endpoint,
             profile: None,
             prices_file: None,
+            catalogue: Default::default(),
             template,
         });
         let provider = provider.expect("a good configuration");

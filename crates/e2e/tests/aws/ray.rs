@@ -7,6 +7,8 @@ use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command};
 
+const TWO_CORES: &str = "[{key: karpenter.k8s.aws/instance-cpu, operator: In, values: [2]}]";
+
 struct Ostler(Child);
 
 impl Ostler {
@@ -41,7 +43,7 @@ fn configuration(cloud: &Cloud, cluster: &Cluster) -> String {
          workloads:\n  train:\n    kind: ray\n    address: '{}'\n    auth: {{mode: none}}\n\
          \x20   policy: {{upscaling_speed: 10, drain_grace: 5s}}\n\
          \x20   pools:\n\
-         \x20     cpu: {{provider: cloud, max: 3, instance_type: m5.large}}\n\
+         \x20     cpu: {{provider: cloud, max: 3, requirements: {TWO_CORES}}}\n\
          \x20     worker: {{provider: cloud, max: 2, resources: {{CPU: 1, own: 1}}, template: {{auto_scaling_group: workers}}}}\n\
          providers:\n  cloud:\n    type: aws\n    region: us-west-2\n    endpoint: {url}\n    image: {image}\n\
          \x20   capacity_types: [spot]\n    subnets: [{}]\n    environment: {{{mark}: '{mark_value}'}}\n\
@@ -73,6 +75,16 @@ fn ray_workers_come_work_and_go() {
     std::fs::write(dir.join("ostler.yaml"), configuration(cloud, &cluster)).expect("it is written");
     cloud.make_group("workers", &user_data(&cluster));
 
+    cloud.set_spot_price("m6a.large", 0.01);
+    let listing = Command::new(ostler_binary())
+        .args(["offerings", "--live"])
+        .arg(dir.join("ostler.yaml"))
+        .envs(&cloud.variables)
+        .output();
+    let listing = String::from_utf8(listing.expect("it runs").stdout).expect("text");
+    let cheapest: Vec<&str> = listing.lines().nth(1).unwrap_or_default().split_whitespace().collect();
+    assert!(["m6a.large", "spot", "0.01", "live"].iter().all(|word| cheapest.contains(word)), "{listing}");
+
     let ostler = Ostler::start(dir, cloud);
     let gate = Gate::new(&cluster, "end");
     let body = "@ray.remote(num_cpus=2)\ndef work(): return gate()\n\
@@ -92,6 +104,7 @@ fn ray_workers_come_work_and_go() {
     let outcome = driver.wait();
     let log = std::fs::read_to_string(dir.join("ostler.log")).unwrap_or_default();
     assert!(outcome.status.success() && outcome.output.contains("sum 3"), "{}\n{log}", outcome.output);
+    assert!(log.contains("cpu/m6a.large-spot") && !log.contains("cannot refresh"), "{log}");
     wait_for("the end of the interrupted machine", &|machines| !machines.contains(&interrupted));
     drop(ostler);
 

@@ -8,6 +8,7 @@ mod nodeclaims;
 #[path = "../kubernetes/ostler.rs"]
 mod ostler;
 mod pods;
+mod prices;
 mod rule;
 
 use ostler::Ostler;

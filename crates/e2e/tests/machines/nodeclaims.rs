@@ -1,6 +1,7 @@
 //! Nodes from a real Karpenter with its simulated cloud, with no more permissions than `deploy` grants.
 
 use crate::ostler::Ostler;
+use crate::prices::{self, Metrics};
 use crate::rule::Rule;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
@@ -265,4 +266,46 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
     app(0);
     crate::crash(&mut ostler).await;
     until("no node", 0, &BTreeSet::is_empty).await;
+
+    // The same cluster from zero, with a pool that names no type and no price.
+    let metrics = Metrics::serve([0.1, 0.11]).await;
+    ostler.configure(json!({
+        "workloads": {"prod": {
+            "kind": "kubernetes", "kubeconfig": cluster.account, "replace_outdated": true,
+            "batch": {"idle": "200ms", "max": "2s"},
+            "pools": {"general": {
+                "provider": "cloud", "max": 6, "labels": {(SITE): KUBELETS}, "template": template("default"),
+                "requirements": [{"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]}],
+            }},
+        }},
+        "providers": {"cloud": {
+            "type": "nodeclaims", "kubeconfig": cluster.account, "prices_url": metrics.url, "prices_every": "1s",
+        }},
+    }));
+    crate::crash(&mut ostler).await;
+    let types = || {
+        let column = r"jsonpath={.items[*].metadata.labels.node\.kubernetes\.io/instance-type}";
+        let listed = String::from_utf8(cluster.lab.kubectl(&["get", "nodes", "-o", column]).stdout);
+        listed.expect("text").split(' ').map(str::to_owned).collect::<BTreeSet<_>>()
+    };
+    app(1);
+    until("a node of the cheaper type", 1, &|claims| claims.len() == 1).await;
+    assert_eq!(types(), [prices::TYPES[0].to_owned()].into());
+    let first = cluster.claims().await;
+
+    // Its type is no longer sold, so only the machine reminds the next Ostler of its offering.
+    metrics.set(Some([0.0, 0.11]));
+    crate::crash(&mut ostler).await;
+    app(2);
+    until("a node of the other type", 2, &|claims| claims.len() == 2).await;
+    assert_eq!(types(), prices::TYPES.map(str::to_owned).into());
+
+    metrics.set(None);
+    wait_until("a word about the prices", PATIENCE, async || {
+        let status = ostler.says("status");
+        if status.contains("The last good prices are") { Ok(()) } else { Err(status) }
+    })
+    .await;
+    let (status, claims) = (ostler.says("status"), cluster.claims().await);
+    assert!(claims.is_superset(&first) && !status.contains("no longer configured"), "{status}");
 }

@@ -22,6 +22,9 @@ pub struct DrainBudget {
     /// Counts the drains that began within this time, instead of those in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<Millis>,
+    /// Applies to the nodes that have these labels, and counts only them.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub labels: Labels,
 }
 
 /// Why a node is removed, as far as budgets distinguish it.
@@ -64,7 +67,14 @@ pub struct Disruption {
 impl DrainBudget {
     /// Does an earlier drain still count against it?
     pub fn counts(&self, drain: &Disruption, now: Timestamp) -> bool {
-        self.covers(drain.reason) && self.within.is_some_and(|span| now.since(drain.at) < span)
+        self.covers(drain.reason)
+            && self.selects(&drain.labels)
+            && self.within.is_some_and(|span| now.since(drain.at) < span)
+    }
+
+    /// Does it apply to a node with these labels?
+    pub fn selects(&self, labels: &Labels) -> bool {
+        self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
     }
 
     /// Does it limit drains for this reason?

@@ -88,6 +88,9 @@ pub struct NodeTemplate {
     /// Labels that the provider adds to those of the pool.
     #[serde(default, skip_serializing_if = "super::cost::is_default")]
     pub provider_labels: Labels,
+    /// The provider says that it has no such machines at the moment, so they are asked for last.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub is_sold_out: bool,
 }
 
 impl KubeNode {

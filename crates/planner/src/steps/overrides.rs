@@ -40,7 +40,7 @@ pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
     let (running, existing) = (ids(is_running), ids(|i| !i.state().name().is_final()));
     overrides.to_drain.retain(|id| running.contains(id));
     overrides.protected.retain(|id| existing.contains(id));
-    overrides.caps.retain(|id, _| draft.snapshot.pools.iter().any(|pool| pool.id == *id));
+    overrides.caps.retain(|id, _| draft.snapshot.pools.iter().any(|pool| pool.is_called(id)));
     let protected = &draft.memory.overrides.protected;
     for serial in
         draft.serials(|i| protected.contains(i.id()) && is_running(i) && draft.notices.get(i).is_none())

@@ -160,6 +160,7 @@ impl<'m> PoolHealth<'m> {
     pub(crate) fn is_last_resort(self) -> bool {
         self.since_timeout().is_some_and(|since| since < self.policy.availability_recovery)
             || self.loses_machines().is_some()
+            || self.pool.is_sold_out()
     }
 
     /// What placement groups may expect of the pool, given how many of its machines stay.

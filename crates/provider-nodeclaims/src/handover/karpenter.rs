@@ -5,13 +5,13 @@
 use super::POLL;
 use super::old::Old;
 use super::pods::full_name;
-use crate::init::requirement::{Requirement, allow, listed};
-use crate::init::{is_of_cloud, node_pools};
+use crate::init::{is_of_cloud, node_pools, requirement};
 use k8s_openapi::api::core::v1::{
     NodeSelector, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim, Pod, PodSpec, Toleration,
 };
 use kube::api::Api;
 use kube::{Client, ResourceExt};
+use ostler_catalogue::{Operator, Requirement, allow, listed};
 use ostler_kube_client::convert::{name, quantity, text};
 use ostler_kube_client::{Connection, KubeError};
 use ostler_model::kube::{HOSTNAME, HandoverVerdict, NODE_POOL, ZONE, is_zone_label};
@@ -140,22 +140,25 @@ fn can_match(pool: &Value, selector: &NodeSelector) -> bool {
 
 /// Whether a new node of the NodePool could meet a requirement of a pod or a volume.
 fn can_meet(pool: &Value, rule: &Value) -> bool {
-    let Some(mut rule) = Requirement::of(rule) else { return false };
+    let Some(mut rule) = requirement::of(rule) else { return false };
     if is_zone_label(&rule.key) {
         ZONE.clone_into(&mut rule.key);
     }
     let (template, key) = (&pool["spec"]["template"], rule.key.as_str());
     let own: Vec<Requirement> =
-        items(&template["spec"]["requirements"]).filter_map(Requirement::of).collect();
+        items(&template["spec"]["requirements"]).filter_map(requirement::of).collect();
     let fixed =
         if key == NODE_POOL { Some(name(pool)) } else { template["metadata"]["labels"][key].as_str() };
     if let Some(values) = fixed.map(|value| vec![value]).or_else(|| listed(&own, key)) {
         return values.iter().any(|value| allow(std::slice::from_ref(&rule), key, value));
     }
-    let may_have = is_of_cloud(key) || own.iter().any(|one| one.key == key && one.operator != "DoesNotExist");
+    let may_have =
+        is_of_cloud(key) || own.iter().any(|one| one.key == key && one.operator != Operator::DoesNotExist);
     match rule.operator {
-        "NotIn" | "DoesNotExist" => true,
-        "In" => may_have && key != HOSTNAME && rule.values.iter().any(|value| allow(&own, key, value)),
+        Operator::NotIn | Operator::DoesNotExist => true,
+        Operator::In => {
+            may_have && key != HOSTNAME && rule.values.iter().any(|value| allow(&own, key, value))
+        }
         _ => may_have,
     }
 }

@@ -3,6 +3,7 @@
 use super::{NODE_POOL_LABEL, Source};
 use crate::node_pool;
 use ostler_kube_client::convert::{Invalid, duration, text};
+use ostler_kube_client::label_value;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -76,27 +77,13 @@ pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
     Ok(converted)
 }
 
-/// The budgets of a workload. Each counts the nodes of every pool separately, and applies to all pools.
-pub(super) fn of_workload(pools: &[(String, Vec<Value>)], notes: &mut Vec<String>) -> Map<String, Value> {
-    let (mut named, mut seen) = (Map::new(), Vec::new());
+/// The budgets of a workload. Each applies only to the nodes of its own pool.
+pub(super) fn of_workload(pools: &[(String, Vec<Value>)]) -> Map<String, Value> {
+    let mut named = Map::new();
     for (name, budgets) in pools {
-        for (n, budget) in budgets.iter().enumerate() {
-            if seen.contains(&budget) {
-                continue;
-            }
-            seen.push(budget);
-            let name_of_budget = format!("{name}-{}", n + 1);
-            let others: Vec<&str> =
-                pools.iter().filter(|(_, own)| !own.contains(budget)).map(|(name, _)| &**name).collect();
-            if !others.is_empty() {
-                notes.push(format!(
-                    "NodePool {name}: Ostler's budgets apply to every pool, so the budget {name_of_budget} also limits {}",
-                    others.join(", ")
-                ));
-            }
-            let mut budget = budget.clone();
-            budget["per"] = NODE_POOL_LABEL.into();
-            named.insert(name_of_budget, budget);
+        for (n, mut budget) in (1..).zip(budgets.iter().cloned()) {
+            budget["labels"][NODE_POOL_LABEL] = label_value(name).into();
+            named.insert(format!("{name}-{n}"), budget);
         }
     }
     named

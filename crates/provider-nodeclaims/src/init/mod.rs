@@ -1,22 +1,23 @@
-//! An `ostler.yaml` from NodePools. Pure, apart from [`node_pools`].
+//! An `ostler.yaml` from NodePools. Pure, apart from [`node_pools`] and [`objects`].
 //!
 //! Whatever has no exact counterpart is converted in the way that removes fewer nodes, and gets a note.
 
 mod budget;
-mod names;
+mod node_class;
 mod offerings;
 mod pool;
 pub(crate) mod requirement;
 mod types;
 
 pub(crate) use pool::is_of_cloud;
-pub use types::{InstanceType, read as instance_types, read_prices};
+pub use types::InstanceTypes;
 
-use kube::api::ListParams;
+use kube::api::{Api, DynamicObject, ListParams};
 use ostler_kube_client::convert::{self, Converted, Invalid, name, text};
 use ostler_kube_client::{Connection, KubeError};
 use ostler_provider::yaml;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 
 /// Names a node's pool, because `karpenter.sh/nodepool` would make the node Karpenter's.
 pub(crate) const NODE_POOL_LABEL: &str = "ostler.dev/nodepool";
@@ -51,23 +52,48 @@ pub async fn node_pools(connection: &Connection) -> Result<Vec<Value>, KubeError
     Ok(found.items.iter().map(|pool| typed(json!(pool))).collect())
 }
 
+/// All NodePools, and those of their node classes that can be read.
+///
+/// # Errors
+/// As for [`node_pools`].
+pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
+    let (mut objects, client) = (node_pools(connection).await?, connection.client()?);
+    let classes = objects.iter().map(|pool| &pool["spec"]["template"]["spec"]["nodeClassRef"]);
+    let classes: BTreeSet<_> =
+        classes.map(|class| ["group", "kind", "name"].map(|key| text(&class[key]))).collect();
+    for [group, kind, name] in &classes {
+        objects.extend(read_class(&client, group, kind, name).await);
+    }
+    Ok(objects)
+}
+
+async fn read_class(client: &kube::Client, group: &str, kind: &str, name: &str) -> Option<Value> {
+    let (resource, _) = kube::discovery::group(client, group).await.ok()?.recommended_kind(kind)?;
+    let classes: Api<DynamicObject> = Api::all_with(client.clone(), &resource);
+    Some(json!(classes.get(name).await.ok()?))
+}
+
 /// Converts the NodePools among the objects; `None` if there are none.
 ///
 /// # Errors
 /// A NodePool is invalid, ambiguous, or of an older version.
-pub fn configuration(objects: &[Value], types: &[InstanceType]) -> Result<Option<Converted>, Invalid> {
+pub fn configuration(objects: &[Value], types: Option<&InstanceTypes>) -> Result<Option<Converted>, Invalid> {
     let (mut pools, mut budgets, mut notes) = (Map::new(), Vec::new(), Vec::new());
+    let mut are_built_in = true;
     for (index, object) in objects.iter().enumerate() {
         let mut source = Source { index, object, notes: &mut notes };
         match object["kind"].as_str().filter(|_| text(&object["apiVersion"]).starts_with("karpenter.sh/")) {
             Some("NodePool" | "Provisioner") => source.check(&pools)?,
             Some("NodeOverlay") => {
-                source.note("it is left out. Change `price` and `resources` of the offerings instead");
+                source.note(
+                    "it is left out. Use `discounts` or `prices` of the provider, and `resources` of a pool",
+                );
                 continue;
             }
             _ => continue,
         }
-        let (own, pool) = (budget::of_pool(&mut source)?, pool::pool(&mut source, types)?);
+        let (own, pool) = (budget::of_pool(&mut source)?, pool::pool(&mut source, types, objects)?);
+        are_built_in &= offerings::is_on_aws(object);
         if pool["scale_down"]["enabled"] != false {
             budgets.push((name(object).to_owned(), own));
         }
@@ -78,15 +104,18 @@ pub fn configuration(objects: &[Value], types: &[InstanceType]) -> Result<Option
     }
     let has_weight = pools.values().any(|pool| !pool["priority"].is_null());
     let mut workload = json!({ "kind": "kubernetes", "expander": if has_weight { "priority" } else { "cost" }, "pools": pools });
-    let budgets = budget::of_workload(&budgets, &mut notes);
+    let budgets = budget::of_workload(&budgets);
+    // Karpenter moves pods whatever volumes they have.
+    workload["scale_down"]["local_storage"] = true.into();
     if !budgets.is_empty() {
         workload["scale_down"]["budgets"] = budgets.into();
     }
     notes.push(format!("Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select {NODE_POOL_LABEL} as well"));
     notes.push("Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes".to_owned());
+    notes.push("Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`".to_owned());
     let mut settings = String::from("workloads:\n  cluster:\n");
     yaml::write(&mut settings, &workload, 4);
-    settings.push_str("providers:\n  karpenter: {type: nodeclaims}\n");
+    settings.push_str(&types::provider(types, are_built_in, &mut notes));
     Ok(Some(Converted::new(HEADER, &notes, &settings)))
 }
 

@@ -1,15 +1,14 @@
 //! One NodePool as a pool.
 
-use super::names::{AWS, describes_type};
-use super::offerings::{CAPACITY_TYPE, Offering, offerings};
-use super::requirement::{self, Requirement, allow, listed};
-use super::types::InstanceType;
-use super::{NODE_POOL_LABEL, Source};
+use super::offerings::offerings;
+use super::types::InstanceTypes;
+use super::{NODE_POOL_LABEL, Source, node_class, requirement};
 use crate::claim::{DO_NOT_DISRUPT, is_set_by_karpenter};
 use crate::node_pool;
+use ostler_catalogue::{AWS, CAPACITY_TYPE, Offering, Operator, Requirement, allow, describes_type, listed};
 use ostler_kube_client::convert::{Invalid, duration, name, number, quantity, taint_text, text};
 use ostler_kube_client::{label_value, taint};
-use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, ZONE};
+use ostler_model::kube::{ARCH, OS, ZONE};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -17,21 +16,30 @@ use std::collections::BTreeSet;
 const NODES_DEFAULT: u64 = 1000;
 /// The most nodes that Kubernetes supports in a cluster.
 const NODES_MAX: u64 = 5000;
-/// Each combination of values of the user's own labels multiplies the offerings, so there are at most this many.
+/// A pool has offerings for at most so many combinations of values of the user's own labels.
 const VARIANTS_MAX: usize = 8;
 /// Labels that a cloud sets, outside the domains of Kubernetes and Karpenter.
 const CLOUD_LABELS: [&str; 3] = ["eks.amazonaws.com/", "kubernetes.azure.com/", "topology.k8s.aws/"];
 const DAY: u64 = 24 * 3600;
 
-pub(super) fn pool(source: &mut Source<'_>, types: &[InstanceType]) -> Result<Value, Invalid> {
-    let requirements = requirement::read(source)?;
-    let mut found = if types.is_empty() { Vec::new() } else { offerings(source, types, &requirements) };
-    let mut pool = json!({ "provider": "karpenter" });
+pub(super) fn pool(
+    source: &mut Source<'_>,
+    types: Option<&InstanceTypes>,
+    objects: &[Value],
+) -> Result<Value, Invalid> {
+    let mut requirements = requirement::read(source)?;
+    let mut pool = json!({ "provider": "karpenter", "template": template(source)? });
+    let mut found = offerings(source, types, &mut requirements);
     size(source, &mut found, &mut pool)?;
     if found.is_empty() {
         source.note("it has no offerings, so Ostler cannot launch its nodes. Pass --instance-types with types that it allows, or add `resources`");
+        if !requirements.is_empty() {
+            pool["template"]["requirements"] = requirement::to_json(&requirements);
+        }
+    } else {
+        pool["requirements"] = requirement::to_json(&requirements);
+        node_class::apply(source, objects, &mut pool);
     }
-    pool["template"] = template(source, &requirements, &found)?;
     if let Some(weight) = source.count("/spec/weight")? {
         pool["priority"] = weight.into();
     }
@@ -47,21 +55,7 @@ pub(super) fn pool(source: &mut Source<'_>, types: &[InstanceType]) -> Result<Va
         }
     }
     removal(source, &mut pool)?;
-    let (labels, variants) = labels(source, &requirements, found.is_empty());
-    pool["labels"] = labels.into();
-    let (is_limited, is_static) = (!pool["limits"].is_null(), !pool["min"].is_null());
-    for (rank, offering) in found.iter().enumerate() {
-        for labels in &variants {
-            // The first offering provides a pool's minimum, and offerings are written in the order of their names.
-            let mut name = if is_static { format!("{rank:04}-{}", offering.name()) } else { offering.name() };
-            let mut settings = offering.settings(is_limited);
-            for (key, value) in labels {
-                name = format!("{name}-{value}");
-                settings["labels"][*key] = (*value).into();
-            }
-            pool["offerings"][name] = settings;
-        }
-    }
+    pool["labels"] = labels(source, &requirements, found.is_empty()).into();
     Ok(pool)
 }
 
@@ -76,20 +70,21 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<Offering>, pool: &mut Value
         let amount = quantity(&resource, &text(&limit)).map_err(|why| source.invalid(&at, &why))?;
         limits.push((resource, text(&limit), amount));
     }
-    let fits = |one: &Offering| limits.iter().all(|(resource, _, amount)| one.capacity(resource) <= *amount);
-    if offerings.iter().any(fits) {
-        offerings.retain(fits);
-    } else if !offerings.is_empty() {
+    let capacity = |one: &Offering, resource: &str| one.machine.capacity().get(resource).to_f64();
+    let had_any = !offerings.is_empty();
+    let has = |resource: &str| offerings.iter().any(|one| capacity(one, resource) > 0.0);
+    let counted: BTreeSet<String> =
+        limits.iter().map(|(resource, ..)| resource.clone()).filter(|one| has(one)).collect();
+    offerings.retain(|one| limits.iter().all(|(resource, _, amount)| capacity(one, resource) <= *amount));
+    if had_any && offerings.is_empty() {
         source.note("its limits do not allow a single node");
     }
     let mut bounds = Vec::new();
     for (resource, written, amount) in limits {
-        let smallest = offerings.iter().map(|one| one.capacity(&resource)).reduce(f64::min);
+        let smallest = offerings.iter().map(|one| capacity(one, &resource)).reduce(f64::min);
         if resource == "nodes" {
             bounds.push(amount as u64);
-        } else if matches!(&*resource, "cpu" | "memory")
-            || offerings.iter().any(|one| one.capacity(&resource) > 0.0)
-        {
+        } else if matches!(&*resource, "cpu" | "memory") || counted.contains(&resource) {
             pool["limits"]["resources"][&resource] = number(&written);
             bounds.extend(
                 smallest.filter(|size| *size > 0.0).map(|size| ((amount / size) as u64).min(NODES_MAX)),
@@ -110,17 +105,13 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<Offering>, pool: &mut Value
     if replicas.is_some() {
         pool["min"] = max.into();
         source.note(
-            "its replicas all come from the cheapest offering. To spread them, give the offerings a `max`",
+            "its replicas all come from the cheapest offering. To spread them, make a pool for each zone",
         );
     }
     Ok(())
 }
 
-fn template(
-    source: &mut Source<'_>,
-    requirements: &[Requirement],
-    offerings: &[Offering],
-) -> Result<Value, Invalid> {
+fn template(source: &mut Source<'_>) -> Result<Value, Invalid> {
     const CLASS: &str = "/spec/template/spec/nodeClassRef";
     let mut template = json!({});
     for key in ["group", "kind", "name"] {
@@ -130,16 +121,6 @@ fn template(
     }
     if source.at(CLASS)["group"] == AWS[1] {
         source.note("it belongs to EKS Auto Mode, where NodeClaims without a NodePool are untested");
-    }
-    // Offerings decide these, so a list of many instance types is not repeated in each claim.
-    let is_decided = |one: &Requirement| match &*one.key {
-        INSTANCE_TYPE => offerings.first().is_some_and(|offering| offering.is_pinned),
-        key => key == CAPACITY_TYPE && !offerings.is_empty(),
-    };
-    let rest: Vec<Value> =
-        requirements.iter().filter(|one| !is_decided(one)).map(Requirement::to_json).collect();
-    if !rest.is_empty() {
-        template["requirements"] = rest.into();
     }
     const GRACE: &str = "/spec/template/spec/terminationGracePeriod";
     if source.seconds(GRACE, source.at(GRACE))?.is_some() {
@@ -219,19 +200,13 @@ pub(crate) fn is_of_cloud(key: &str) -> bool {
     is_set_by_karpenter(key) || CLOUD_LABELS.iter().any(|prefix| key.starts_with(prefix))
 }
 
-type Variant<'a> = Vec<(&'a str, &'a str)>;
-
-/// The labels of all nodes, and the combinations of those that the NodePool sets as pods need them.
-fn labels<'a>(
-    source: &mut Source<'_>,
-    requirements: &'a [Requirement],
-    is_plain: bool,
-) -> (Map<String, Value>, Vec<Variant<'a>>) {
+/// The labels of all nodes. `is_plain`: the pool has no offerings, which would get labels from its requirements.
+fn labels(source: &mut Source<'_>, requirements: &[Requirement], is_plain: bool) -> Map<String, Value> {
     let declared = source.at("/spec/template/metadata/labels").as_object().into_iter().flatten();
     let mut labels: Map<String, Value> =
         declared.map(|(key, value)| (key.clone(), text(value).into())).collect();
     labels.insert(NODE_POOL_LABEL.to_owned(), label_value(name(source.object)).into());
-    let mut variants = vec![Variant::new()];
+    let mut variants = 1;
     for key in requirements.iter().map(|one| &*one.key).collect::<BTreeSet<_>>() {
         let is_of_cloud = is_of_cloud(key);
         let is_offered = !is_plain && (describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key));
@@ -245,19 +220,15 @@ fn labels<'a>(
             }
             _ if [OS, ARCH].contains(&key) || describes_type(key) => {}
             Some(values @ [_, ..])
-                if !is_of_cloud && !is_plain && variants.len() * values.len() <= VARIANTS_MAX =>
+                if !is_of_cloud && !is_plain && variants * values.len() <= VARIANTS_MAX =>
             {
-                let with = |labels: &Variant<'a>, value: &'a str| [&labels[..], &[(key, value)]].concat();
-                variants = variants
-                    .iter()
-                    .flat_map(|labels| values.iter().map(|value| with(labels, value)))
-                    .collect();
+                variants *= values.len();
             }
-            _ if requirements.iter().any(|one| one.key == key && one.operator == "DoesNotExist") => {}
+            _ if requirements.iter().any(|one| one.key == key && one.operator == Operator::DoesNotExist) => {}
             _ => source.note(&format!(
-                "pods that select {key} get no node. Add the label to the pool, or an offering for each value"
+                "pods that select {key} get no node. Add the label to the pool, or a pool for each value"
             )),
         }
     }
-    (labels, variants)
+    labels
 }

@@ -1,176 +1,88 @@
-//! Which machines a cloud has, and what they cost: Karpenter's metrics, or a table.
+//! What `--instance-types` says, and how the converted file gets at it.
 
-use ostler_kube_client::convert::quantity;
-use std::collections::{BTreeMap, BTreeSet};
+use ostler_catalogue::Prices;
+use ostler_provider::yaml;
+use serde_json::json;
+use std::sync::Arc;
 
-/// The metrics of Karpenter's providers that export offerings begin so.
-const METRICS: &str = "karpenter_cloudprovider_instance_type_";
-/// In a table, `KEY=VALUE` is a resource if the key ends with one of these, and otherwise a label.
-const RESOURCES: [&str; 8] =
-    ["/gpu", "/tpu", "/neuron", "/neuroncore", "/gaudi", "/efa", "/pod-eni", "/fpga"];
-const CAPACITY_TYPES: [&str; 3] = ["on-demand", "spot", "reserved"];
-const ROW: &str = "NAME CPU MEMORY PRICE [ZONE [CAPACITY-TYPE]] [KEY=VALUE…]";
-/// AWS has about 1,400 types, in up to 6 zones and 3 capacity types.
-const ROWS_MAX: usize = 200_000;
+/// Where Karpenter's chart serves its metrics.
+const USUAL_URL: &str = "http://karpenter.kube-system:8080/metrics";
+/// A longer table is not copied into the file, because that must fit into a ConfigMap.
+const COPIED_BYTES_MAX: usize = 8_000;
 
-/// A type of machine in one zone, with one capacity type.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub struct InstanceType {
-    /// The cloud's name for it.
-    pub name: String,
-    /// For an hour.
-    pub price: f64,
-    /// Empty if the price is that of every zone.
-    pub zone: String,
-    /// Empty if the table does not say.
-    pub capacity_type: String,
-    /// Zero in a table that has only prices.
-    pub(super) cpu: f64,
-    /// In bytes.
-    pub(super) memory: f64,
-    /// The cloud does not sell it there, or not at the moment.
-    pub(super) unavailable: bool,
-    pub(super) resources: BTreeMap<String, String>,
-    pub(super) labels: BTreeMap<String, String>,
+/// Instance types and their prices.
+#[derive(Debug, Clone)]
+pub struct InstanceTypes {
+    pub(super) prices: Arc<Prices>,
+    /// A URL or a path.
+    origin: String,
+    /// The table, if it is copied.
+    copy: Option<String>,
 }
 
-/// Reads Karpenter's metrics, or a table with a line for each machine: `NAME CPU MEMORY PRICE [ZONE [CAPACITY-TYPE]] [KEY=VALUE…]`.
-///
-/// # Errors
-/// There are no prices, or a line of the table is invalid; the text says which.
-pub fn read(text: &str) -> Result<Vec<InstanceType>, String> {
-    read_with(text, row)
-}
-
-/// The same where sizes are not needed, so that a line may also be `NAME PRICE`.
-///
-/// # Errors
-/// As for [`read`].
-pub fn read_prices(text: &str) -> Result<Vec<InstanceType>, String> {
-    read_with(text, |line| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [name, text] => {
-            Ok(InstanceType { name: name.to_owned(), price: price(text)?, ..InstanceType::default() })
-        }
-        _ => row(line),
-    })
-}
-
-fn read_with(
-    text: &str,
-    row: impl Fn(&str) -> Result<InstanceType, String>,
-) -> Result<Vec<InstanceType>, String> {
-    let text = text.trim_start_matches('\u{feff}');
-    if text.lines().nth(ROWS_MAX).is_some() {
-        return Err(format!("it has more than {ROWS_MAX} lines"));
-    }
-    if text.lines().any(|line| line.starts_with("# TYPE ") || line.starts_with("karpenter_")) {
-        return Some(from_metrics(text)).filter(|types| !types.is_empty()).ok_or_else(|| {
-            format!(
-                "these metrics have no prices. Only some of Karpenter's providers export them, such as AWS's, and only from the \
-                 replica that leads. Forward the port of that pod, or pass a file with lines `{ROW}`"
-            )
-        });
-    }
-    let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default()).zip(1..);
-    let lines = lines.filter(|(line, _)| !line.trim().is_empty());
-    let types: Vec<_> = lines
-        .map(|(line, n)| row(line).map_err(|why| format!("line {n}: {why}")))
-        .collect::<Result<_, _>>()?;
-    if types.is_empty() { Err(format!("it has no line `{ROW}`")) } else { Ok(types) }
-}
-
-fn row(line: &str) -> Result<InstanceType, String> {
-    let (pairs, words): (Vec<_>, Vec<_>) = line.split_whitespace().partition(|word| word.contains('='));
-    let expected = || format!("expected `{ROW}`");
-    let [name, cpu, memory, cost, ref place @ ..] = words[..] else { return Err(expected()) };
-    let (zone, capacity_type) = match *place {
-        [] => ("", ""),
-        [kind] if CAPACITY_TYPES.contains(&kind) => ("", kind),
-        [zone] => (zone, ""),
-        [zone, kind] if CAPACITY_TYPES.contains(&kind) => (zone, kind),
-        [_, kind] => {
-            return Err(format!(
-                "the capacity type is `{kind}`, but must be `on-demand`, `spot` or `reserved`"
-            ));
-        }
-        _ => return Err(expected()),
-    };
-    let amount =
-        |resource: &str, text: &str| quantity(resource, text).map_err(|why| format!("{resource} {why}"));
-    let pairs = pairs
-        .iter()
-        .filter_map(|pair| pair.split_once('='))
-        .map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let (resources, labels): (BTreeMap<_, _>, _) = pairs.partition(|(key, _)| {
-        matches!(key.as_str(), "pods" | "ephemeral-storage") || RESOURCES.iter().any(|end| key.ends_with(end))
-    });
-    resources.iter().try_for_each(|(resource, text)| amount(resource, text).map(drop))?;
-    Ok(InstanceType {
-        name: name.to_owned(),
-        cpu: amount("cpu", cpu)?,
-        memory: amount("memory", memory)?,
-        price: price(cost)?,
-        zone: zone.to_owned(),
-        capacity_type: capacity_type.to_owned(),
-        unavailable: false,
-        resources,
-        labels,
-    })
-}
-
-fn price(text: &str) -> Result<f64, String> {
-    let read = |text: &str| text.parse::<f64>().ok().filter(|price| (0.0..1e9).contains(price));
-    let (decimal, thousands) = (text.replace(',', "."), text.replace(',', ""));
-    read(text).ok_or_else(|| match read(&decimal) {
-        Some(_) => {
-            format!("the price is `{text}`, which may mean {decimal} or {thousands}; write one of them")
-        }
-        None => format!("the price is `{text}`, which is not a number such as `0.192`"),
-    })
-}
-
-fn from_metrics(text: &str) -> Vec<InstanceType> {
-    let samples: Vec<_> = text.lines().filter_map(|line| sample(line.strip_prefix(METRICS)?)).collect();
-    let of = |metric: &'static str| samples.iter().filter(move |sample| sample.metric == metric);
-    let by_type = |metric| -> BTreeMap<&str, f64> {
-        of(metric).map(|sample| (sample.offering[0], sample.value)).collect()
-    };
-    let (cpus, memories) = (by_type("cpu_cores"), by_type("memory_bytes"));
-    let unavailable: BTreeSet<_> =
-        of("offering_available").filter(|sample| sample.value == 0.0).map(|sample| sample.offering).collect();
-    let machine = |price: &Sample<'_>| {
-        let [name, zone, capacity_type] = price.offering;
-        Some(InstanceType {
-            name: name.to_owned(),
-            cpu: *cpus.get(name)?,
-            memory: *memories.get(name)?,
-            price: price.value,
-            zone: zone.to_owned(),
-            capacity_type: capacity_type.to_owned(),
-            unavailable: unavailable.contains(&price.offering),
-            ..InstanceType::default()
+impl InstanceTypes {
+    /// Reads Karpenter's metrics or a table. `origin` is the URL or the absolute path that `text` is from.
+    ///
+    /// # Errors
+    /// There are no prices, or a line of the table is invalid. The text says which.
+    pub fn read(origin: &str, text: &str) -> Result<Self, String> {
+        let prices = Prices::read(text)?;
+        let is_copied = !origin.contains("://") && !prices.is_complete && text.len() <= COPIED_BYTES_MAX;
+        Ok(Self {
+            prices: prices.into(),
+            origin: origin.to_owned(),
+            copy: is_copied.then(|| text.to_owned()),
         })
-    };
-    // Karpenter exports a price of 0 for every offering that is not sold.
-    of("offering_price_estimate").filter(|price| price.value > 0.0).filter_map(machine).collect()
+    }
+
+    /// What is doubtful in the table.
+    pub fn warnings(&self) -> &[String] {
+        &self.prices.warnings
+    }
+
+    /// A table that people wrote is also their choice of types.
+    pub(super) const fn is_choice(&self) -> bool {
+        self.copy.is_some()
+    }
 }
 
-struct Sample<'a> {
-    metric: &'a str,
-    /// The instance type, the zone and the capacity type.
-    offering: [&'a str; 3],
-    value: f64,
-}
-
-/// `cpu_cores{instance_type="m5.large"} 2`
-fn sample(line: &str) -> Option<Sample<'_>> {
-    let (metric, rest) = line.split_once('{')?;
-    let (labels, value) = rest.rsplit_once('}')?;
-    let label = |name: &str| {
-        let found =
-            labels.split(',').filter_map(|label| label.split_once('=')).find(|(key, _)| key.trim() == name);
-        found.map_or("", |(_, value)| value.trim_matches('"'))
-    };
-    let value = value.split_whitespace().next()?.parse().ok().filter(|value: &f64| value.is_finite())?;
-    Some(Sample { metric, offering: ["instance_type", "zone", "capacity_type"].map(label), value })
+/// The provider's section. `are_built_in`: Ostler knows the types of all pools.
+pub(super) fn provider(types: Option<&InstanceTypes>, are_built_in: bool, notes: &mut Vec<String>) -> String {
+    let mut settings = json!({ "type": "nodeclaims" });
+    let usual = format!(
+        "Live prices come from {USUAL_URL}, which works only inside the cluster. Correct `prices_url` if Karpenter is elsewhere"
+    );
+    match types {
+        Some(InstanceTypes { copy: Some(_), .. }) => {}
+        Some(InstanceTypes { origin, .. }) if origin.contains("://") => {
+            settings["prices_url"] = origin.as_str().into();
+            if ["//127.", "//localhost", "//[::1]"].iter().any(|host| origin.contains(host)) {
+                notes.push(format!(
+                    "`prices_url` works only on this host. Inside the cluster, set it to {USUAL_URL}"
+                ));
+            }
+        }
+        Some(InstanceTypes { origin, .. }) if !are_built_in => {
+            settings["prices_file"] = origin.as_str().into();
+            notes.push("The instance types are too many to copy. Inside the cluster, mount `prices_file` or set `prices_url`".to_owned());
+        }
+        _ if are_built_in => {
+            settings["prices_url"] = USUAL_URL.into();
+            notes.push(usual);
+            notes.extend(types.map(|_| {
+                "The prices of --instance-types are not copied. To use them, set `prices_file`".to_owned()
+            }));
+        }
+        _ => {}
+    }
+    let mut text = String::from("providers:\n  karpenter:\n");
+    yaml::write(&mut text, &settings, 4);
+    if let Some(table) = types.and_then(|types| types.copy.as_ref()) {
+        text.push_str("    prices: |\n");
+        let is_break =
+            |c: char| c.is_control() && c != '\t' || matches!(c, '\u{2028}' | '\u{2029}' | '\u{feff}');
+        let lines = table.split(['\n', '\r']).map(|line| line.replace(is_break, " ").trim().to_owned());
+        text.extend(lines.filter(|line| !line.is_empty()).map(|line| format!("      {line}\n")));
+    }
+    text
 }

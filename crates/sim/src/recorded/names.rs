@@ -111,6 +111,7 @@ impl Names {
             }
             for budget in &mut kube.budgets {
                 budget.per = budget.per.take().map(|label| Arc::from(self.key(&label)));
+                budget.labels = self.labels(&budget.labels);
             }
             // Pods of a scenario are of the usual scheduler, and of no priority.
             kube.schedulers = KubePolicy::default().schedulers;

@@ -35,8 +35,14 @@ fn caps(snapshots: &[&Snapshot], found: &mut Found<'_>) {
             let (pool, lasts) = (flow(&json!(found.names.pool(pool))), write_span(whole(now.since(since))));
             found.add(since, format!("operator, action: cap, pool: {pool}, max: {max}, lasts: {lasts}"));
         }
-        for (pool, max) in caps {
-            set.entry(pool).or_insert((now, *max));
+        // A scenario has each offering as a pool of its own, so it cannot say a cap on all of them together.
+        let is_pool = |id: &PoolId| {
+            snapshots.iter().flat_map(|one| &one.pools).all(|pool| pool.id == *id || !pool.is_called(id))
+        };
+        for (pool, max) in
+            caps.iter().filter(|(pool, _)| !set.contains_key(pool) && is_pool(pool)).collect::<Vec<_>>()
+        {
+            set.insert(pool, (now, *max));
         }
     }
 }

@@ -13,6 +13,7 @@ mod mistakes;
 mod pairs;
 mod recorded;
 mod reports;
+mod requirements;
 mod scenario;
 mod settings;
 mod waste;

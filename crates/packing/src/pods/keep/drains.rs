@@ -63,7 +63,7 @@ impl<'a> Drains<'a> {
 
     /// Does every budget that has to do with the cause allow a drain of this machine?
     pub(in crate::pods) fn allow(&self, sim: &Simulation<'a>, machine: MachineIx, cause: EndCause) -> bool {
-        let mut budgets = self.budgets.iter().filter(|budget| budget.rule.covers(cause.into()));
+        let mut budgets = self.budgets.iter().filter(|budget| limits(sim, budget.rule, machine, cause));
         budgets.all(|budget| budget.left.get(&value(sim, budget.rule, machine)).is_none_or(|&left| left > 0))
     }
 
@@ -77,7 +77,7 @@ impl<'a> Drains<'a> {
         if !self.allow(sim, machine, cause) {
             return false;
         }
-        for budget in self.budgets.iter_mut().filter(|budget| budget.rule.covers(cause.into())) {
+        for budget in self.budgets.iter_mut().filter(|budget| limits(sim, budget.rule, machine, cause)) {
             if let Some(left) = budget.left.get_mut(&value(sim, budget.rule, machine)) {
                 *left -= 1;
             }
@@ -89,7 +89,7 @@ impl<'a> Drains<'a> {
 impl<'a> Left<'a> {
     fn of(sim: &Simulation<'a>, rule: &'a DrainBudget) -> Self {
         let mut all: BTreeMap<Option<&Arc<str>>, (i64, i64)> = BTreeMap::new();
-        for n in sim.problem.each_machine() {
+        for n in sim.problem.each_machine().filter(|&n| selects(sim, rule, n)) {
             let machine = sim.machine(n);
             if machine.pool.is_none() || !(machine.stage == Stage::Up || machine.stage.is_leaving()) {
                 continue;
@@ -114,6 +114,14 @@ impl<'a> Left<'a> {
         });
         Self { rule, left: left.collect() }
     }
+}
+
+fn limits(sim: &Simulation<'_>, rule: &DrainBudget, machine: MachineIx, cause: EndCause) -> bool {
+    rule.covers(cause.into()) && selects(sim, rule, machine)
+}
+
+fn selects(sim: &Simulation<'_>, rule: &DrainBudget, machine: MachineIx) -> bool {
+    rule.labels.is_empty() || sim.problem.node(machine).is_some_and(|node| rule.selects(&node.labels))
 }
 
 fn value<'a>(sim: &Simulation<'a>, rule: &DrainBudget, machine: MachineIx) -> Option<&'a Arc<str>> {

@@ -244,6 +244,7 @@ impl World {
                 "quiet" => self.quiet_until = Some(NOW + Millis::secs(number().into())),
                 "drains" => policy.budgets.push(DrainBudget {
                     within: None,
+                    labels: Default::default(),
                     nodes: Share::Count(number()),
                     per: words.text("per").map(label_key),
                     reasons: words.text("for").map(reasons).unwrap_or_default(),
@@ -251,6 +252,7 @@ impl World {
                 }),
                 "percent" => policy.budgets.push(DrainBudget {
                     within: None,
+                    labels: Default::default(),
                     nodes: Share::Percent(number()),
                     per: None,
                     reasons: BTreeSet::new(),

@@ -47,7 +47,8 @@ pub(super) fn count_drain(draft: &mut Draft<'_>, problem: &Problem<'_>, removal:
     let budgets = &problem.policy.budgets;
     let node = problem.machines[removal.machine].node.and_then(|node| problem.cluster.nodes.get(node));
     let label = |key: &Arc<str>| Some((key.clone(), node?.labels.get(key)?.clone()));
-    let labels = budgets.iter().filter_map(|budget| label(budget.per.as_ref()?)).collect();
+    let keys = budgets.iter().flat_map(|budget| budget.per.iter().chain(budget.labels.keys()));
+    let labels = keys.filter_map(label).collect();
     let drain = Disruption { at: problem.now, reason: removal.cause.into(), labels };
     if budgets.iter().any(|budget| budget.counts(&drain, problem.now)) {
         let drains = &mut draft.memory.kube.disruptions;

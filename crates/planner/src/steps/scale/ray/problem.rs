@@ -103,7 +103,8 @@ pub(crate) fn problem(
         Some((n, draft.health(pool).shortage(|| here.count())?))
     };
     let refused = pools().filter(|(_, pool)| draft.health(pool).refusals().next().is_some());
-    let loses = pools().filter(|(_, pool)| draft.health(pool).loses_machines().is_some());
+    let loses =
+        pools().filter(|(_, pool)| pool.is_sold_out() || draft.health(pool).loses_machines().is_some());
     // Ray's own policy knows only the node types of the configuration.
     let former = if policy.scoring == Scoring::Ray { draft.former_pools() } else { Vec::new() };
     let problem = Problem {

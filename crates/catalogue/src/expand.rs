@@ -1,0 +1,284 @@
+//! From the requirements of a pool to its offerings.
+
+use crate::catalogue::{Catalogue, Priced, Source};
+use crate::machine::{Label, MachineType, Shape, describes_type};
+use crate::prices::{CAPACITY_TYPE, Capacity};
+use crate::prune::prune;
+use crate::requirement::{Operator, Requirement, allow, listed};
+use ostler_model::Resources;
+use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, ZONE};
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+/// No region has more zones, and each multiplies the offerings.
+const ZONES_MAX: usize = 32;
+
+/// What a pool wants.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Wish {
+    /// Those on other labels than the type's, the zone and the capacity type are the caller's business.
+    pub requirements: Vec<Requirement>,
+    /// Each applies unless it would leave no type.
+    pub preferences: Vec<Requirement>,
+    pub shape: Shape,
+    /// A machine that has more than this of a resource could never be launched.
+    pub limits: Resources,
+    /// The offering that provides the minimum and the headroom should have this much.
+    pub base_holds: Resources,
+    /// Each zone gets offerings of its own, even if no requirement names one.
+    pub by_zone: bool,
+    /// The zones that the pool can reach, if that is known.
+    pub reach: Option<BTreeSet<String>>,
+}
+
+/// What makes an offering the same one, whatever it costs.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Identity {
+    pub instance_type: String,
+    pub capacity: Capacity,
+    /// Empty if the provider chooses.
+    pub zone: String,
+}
+
+/// A type of machine in one zone, with one capacity type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Offering {
+    pub identity: Identity,
+    pub machine: Arc<MachineType>,
+    /// What work can use of it. That is empty if nothing describes its type.
+    pub resources: Resources,
+    pub priced: Priced,
+    /// If not, it is here only for the machines that it still has.
+    pub is_chosen: bool,
+    /// If not, the provider has none at the moment.
+    pub is_sold: bool,
+    /// It provides the pool's minimum. Spot prices have no say in which one that is.
+    pub is_base: bool,
+}
+
+/// Why a pool has no offering.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Excluded {
+    /// The catalogue is empty.
+    NoTypes,
+    /// This requirement excludes the last type, of which this is one.
+    By(Requirement, String),
+    /// Types meet the requirements, but none of them is sold.
+    NotSold,
+    /// Each type has more than the pool's limits allow.
+    TooLarge,
+}
+
+impl Catalogue {
+    /// The offerings that are worth planning with, cheapest first. Those in `keep` are among them if they meet the
+    /// requirements, even if they are beaten or no longer sold.
+    ///
+    /// # Errors
+    /// Nothing is left.
+    pub fn offerings(&self, wish: &Wish, keep: &BTreeSet<Identity>) -> Result<Vec<Offering>, Excluded> {
+        let chosen = self.candidates(wish).map(|candidates| self.choose(wish, candidates));
+        let is_there: BTreeSet<&Identity> = chosen.iter().flatten().map(|one| &one.identity).collect();
+        let kept = keep.iter().filter(|identity| !is_there.contains(identity));
+        let kept: Vec<Offering> = kept.filter_map(|identity| self.kept(wish, identity)).collect();
+        let mut all = if kept.is_empty() { chosen? } else { chosen.unwrap_or_default() };
+        all.extend(kept);
+        all.sort_by(|a, b| a.order().cmp(&b.order()));
+        if !all.iter().any(|one| one.is_base) {
+            all[0].is_base = true;
+        }
+        Ok(all)
+    }
+
+    /// The requirements on types of which it is not known whether any type meets them.
+    pub fn undecided<'w>(&self, wish: &'w Wish) -> Vec<&'w Requirement> {
+        let machines = self.machines();
+        let is_unknown =
+            |one: &&Requirement| machines.iter().all(|machine| machine.label(&one.key) == Label::Unknown);
+        wish.on_types().filter(is_unknown).filter(|_| !machines.is_empty()).collect()
+    }
+
+    fn choose(&self, wish: &Wish, mut candidates: Vec<Offering>) -> Vec<Offering> {
+        let steady_price = |one: &Offering| {
+            let Identity { capacity, zone, .. } = &one.identity;
+            let is_too_small = wish.base_holds.iter().any(|(name, amount)| one.resources.get(name) < amount);
+            (is_too_small, self.list_price(&one.machine, Capacity::OnDemand, zone).price, *capacity)
+        };
+        if let Some(base) = candidates.iter_mut().min_by_key(|one| steady_price(one)) {
+            base.is_base = true;
+        }
+        prune(candidates, &wish.requirements)
+    }
+
+    /// Everything that meets the requirements and is sold.
+    ///
+    /// # Errors
+    /// Nothing is left.
+    pub fn candidates(&self, wish: &Wish) -> Result<Vec<Offering>, Excluded> {
+        let zones = self.zones(wish);
+        let is_named =
+            |name: &str| listed(&wish.requirements, INSTANCE_TYPE).is_some_and(|all| all.contains(&name));
+        let (mut candidates, mut example) = (Vec::new(), String::new());
+        for machine in self.types(wish)?.into_iter().map(Arc::new) {
+            let resources = machine.offers(&wish.shape);
+            for zone in zones.clone().unwrap_or_else(|| self.zones_of(wish, &machine)) {
+                let is_sold = |&capacity: &Capacity| self.sells(&machine, capacity, zone);
+                for capacity in
+                    Capacity::ALL.into_iter().filter(|&capacity| wish.allows(capacity)).filter(is_sold)
+                {
+                    let identity =
+                        Identity { instance_type: machine.name.clone(), capacity, zone: zone.to_owned() };
+                    candidates.push(self.offering(identity, machine.clone(), resources.clone()));
+                }
+            }
+            example.clone_from(&machine.name);
+        }
+        // A type without a price is probably not sold here.
+        let is_priced = |one: &Offering| one.priced.source != Source::Size || is_named(&one.machine.name);
+        if candidates.iter().any(is_priced) {
+            candidates.retain(is_priced);
+        }
+        if !candidates.is_empty() {
+            return Ok(candidates);
+        }
+        let on_place = wish.requirements.iter().rposition(|one| [ZONE, CAPACITY_TYPE].contains(&&*one.key));
+        let mut without = wish.clone();
+        let Some(last) = on_place.map(|place| without.requirements.remove(place)) else {
+            return Err(Excluded::NotSold);
+        };
+        Err(self.candidates(&without).err().unwrap_or(Excluded::By(last, example)))
+    }
+
+    fn types(&self, wish: &Wish) -> Result<Vec<MachineType>, Excluded> {
+        let mut left = self.machines();
+        left.retain(|machine| !machine.offers(&wish.shape).get("memory").is_zero());
+        let windows = (!allow(&wish.requirements, OS, "linux"))
+            .then(|| Requirement::new(ARCH, Operator::In, ["amd64"]));
+        for requirement in wish.on_types().chain(&windows) {
+            let example = left.last().ok_or(Excluded::NoTypes)?.name.clone();
+            let verdict = |machine: &MachineType| requirement.is_met_by(&machine.label(&requirement.key));
+            // Types of which it is not known are the last hope. The provider then refuses those that do not meet it.
+            let wanted = left.iter().any(|machine| verdict(machine) == Some(true)).then_some(true);
+            left.retain(|machine| verdict(machine) == wanted);
+            if left.is_empty() {
+                return Err(Excluded::By(requirement.clone(), example));
+            }
+        }
+        for preference in &wish.preferences {
+            let is_met =
+                |machine: &MachineType| preference.is_met_by(&machine.label(&preference.key)) != Some(false);
+            if left.iter().any(is_met) {
+                left.retain(is_met);
+            }
+        }
+        let any = if left.is_empty() { Excluded::NoTypes } else { Excluded::TooLarge };
+        left.retain(|machine| wish.limits.iter().all(|(name, most)| machine.capacity().get(name) <= most));
+        if left.is_empty() { Err(any) } else { Ok(left) }
+    }
+
+    /// The zones of all types; `None` if each has its own.
+    fn zones<'a>(&'a self, wish: &'a Wish) -> Option<Vec<&'a str>> {
+        let known = || self.complete().map(|prices| prices.zones()).filter(|zones| !zones.is_empty());
+        let zones = match listed(&wish.requirements, ZONE) {
+            Some(listed) => listed,
+            None if !wish.by_zone && wish.requirements.iter().all(|one| one.key != ZONE) => {
+                return Some(vec![""]);
+            }
+            None => known()?.into_iter().collect(),
+        };
+        Some(zones.into_iter().filter(|zone| wish.reaches(zone)).take(ZONES_MAX).collect())
+    }
+
+    fn zones_of<'a>(&'a self, wish: &Wish, machine: &MachineType) -> Vec<&'a str> {
+        let entries = [&self.own, &self.live].into_iter().filter_map(|prices| prices.entry(&machine.name));
+        let zones: BTreeSet<&str> = entries.flat_map(|entry| entry.zones()).collect();
+        if zones.is_empty() {
+            vec![""]
+        } else {
+            zones.into_iter().filter(|zone| wish.reaches(zone)).collect()
+        }
+    }
+
+    fn kept(&self, wish: &Wish, identity: &Identity) -> Option<Offering> {
+        let machine = self.machine(&identity.instance_type);
+        let is_allowed = wish.on_types().all(|one| one.is_met_by(&machine.label(&one.key)) != Some(false))
+            && wish.allows(identity.capacity)
+            && wish.reaches(&identity.zone);
+        let resources = machine.offers(&wish.shape);
+        is_allowed.then(|| Offering {
+            is_chosen: false,
+            ..self.offering(identity.clone(), machine.into(), resources)
+        })
+    }
+
+    fn offering(&self, identity: Identity, machine: Arc<MachineType>, resources: Resources) -> Offering {
+        let priced = self.price(&machine, identity.capacity, &identity.zone);
+        let is_sold = self.sells(&machine, identity.capacity, &identity.zone);
+        Offering { identity, machine, resources, priced, is_chosen: true, is_sold, is_base: false }
+    }
+}
+
+impl Wish {
+    fn on_types(&self) -> impl Iterator<Item = &Requirement> {
+        self.requirements.iter().filter(|one| describes_type(&one.key))
+    }
+
+    /// Nobody gets machines that can be taken away without asking for them.
+    fn allows(&self, capacity: Capacity) -> bool {
+        let is_said = self.requirements.iter().any(|one| one.key == CAPACITY_TYPE);
+        if is_said {
+            allow(&self.requirements, CAPACITY_TYPE, capacity.name())
+        } else {
+            capacity == Capacity::OnDemand
+        }
+    }
+
+    fn reaches(&self, zone: &str) -> bool {
+        let is_in_reach = self.reach.as_ref().is_none_or(|reach| reach.contains(zone));
+        zone.is_empty() || is_in_reach && allow(&self.requirements, ZONE, zone)
+    }
+}
+
+impl Offering {
+    /// While a spot price is not known, spot still comes before on-demand.
+    pub(crate) fn order(&self) -> impl Ord + '_ {
+        (self.priced.price, std::cmp::Reverse(self.identity.capacity), &self.identity)
+    }
+}
+
+impl Identity {
+    /// Reads what [`fmt::Display`] writes.
+    pub fn read(name: &str) -> Option<Self> {
+        Capacity::ALL.into_iter().find_map(|capacity| {
+            let (instance_type, zone) = name.split_once(&format!("-{capacity}"))?;
+            let zone = if zone.is_empty() { zone } else { zone.strip_prefix('-')? };
+            Some(Self { instance_type: instance_type.to_owned(), capacity, zone: zone.to_owned() })
+        })
+    }
+}
+
+impl fmt::Display for Identity {
+    /// `m7i.large-spot-us-east-1a`. Machines carry this in their tags, so it must not change between releases.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.instance_type, self.capacity)?;
+        if self.zone.is_empty() { Ok(()) } else { write!(f, "-{}", self.zone) }
+    }
+}
+
+impl fmt::Display for Excluded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoTypes => f.write_str("no instance types of this cloud are known"),
+            Self::By(requirement, example) => {
+                write!(
+                    f,
+                    "no instance type is left after {requirement}, which excludes the last ones, such as {example}"
+                )
+            }
+            Self::NotSold => {
+                f.write_str("none of the instance types that meet the requirements is available")
+            }
+            Self::TooLarge => f.write_str("the limits do not allow a single machine"),
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! Which machines a cloud has, what they offer and what they cost. Nothing here does IO.
+//!
+//! A [`Catalogue`] has three layers, and each corrects the one before: the built-in facts of EC2, the provider's live answer, and
+//! the user's own table. [`Catalogue::offerings`] turns the requirements of a pool into the machines that it may launch.
+
+mod catalogue;
+mod ec2;
+mod expand;
+mod live;
+mod machine;
+mod metrics;
+mod prices;
+mod prune;
+mod requirement;
+mod table;
+
+pub use catalogue::{Catalogue, Discount, Priced, Source};
+pub use ec2::{PRICES_OF as BUILT_IN_PRICES, machine as ec2_type};
+pub use expand::{Excluded, Identity, Offering, Wish};
+pub use live::Live;
+pub use machine::{AWS, Label, MachineType, Shape, describes_type, ray_resources};
+pub use prices::{CAPACITY_TYPE, Capacity, Prices};
+pub use requirement::{Operator, Requirement, allow, listed};

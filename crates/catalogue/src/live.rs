@@ -1,0 +1,75 @@
+//! The prices of a source that is asked again and again. They move slowly, and a bad answer leaves the last good ones in place.
+
+use crate::ec2;
+use crate::prices::{Capacity, Entry, Prices};
+use ostler_model::{Price, Timestamp};
+use std::sync::Arc;
+
+/// A spot price stays as it is until the source differs from it by more than so many percent.
+const STEADY_PERCENT: u64 = 5;
+/// No cloud asks so many times more or less than its list price.
+const ABSURD_FACTOR: u64 = 100;
+/// The same for a price that is only estimated from the size, perhaps in another currency.
+const ABSURD_FACTOR_BY_SIZE: u64 = 10_000;
+
+/// What a source has said so far.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Live {
+    /// The last good prices.
+    pub prices: Arc<Prices>,
+    /// When it last gave a usable price.
+    pub at: Option<Timestamp>,
+    /// What was wrong with its last answer.
+    pub problem: Option<String>,
+}
+
+impl Live {
+    /// Takes in an answer, or why there was none.
+    pub fn update(&mut self, answer: Result<Prices, String>, now: Timestamp) {
+        let is_usable = |prices: &Prices| prices.entries.values().any(|entry| entry.zones().next().is_some());
+        let mut new = match answer {
+            Ok(prices) if is_usable(&prices) => prices,
+            Ok(_) => return self.problem = Some("it offers no machine".to_owned()),
+            Err(why) => return self.problem = Some(why),
+        };
+        let (mut absurd, mut example, mut plausible) = (0, None, 0);
+        for (key, entry) in &mut new.entries {
+            let (name, range) = (entry.machine.name.clone(), plausible_prices(entry));
+            let known = self.prices.entries.get(key);
+            for (place, quote) in &mut entry.quotes {
+                let before = known.and_then(|known| known.quotes.get(place));
+                let Some(price) = quote.price else { continue };
+                // Karpenter makes reservations nearly free, so that they are used first.
+                if range.contains(&price) || place.0 == Some(Capacity::Reserved) && price <= *range.end() {
+                    let is_near = |old: &Price| old.0.abs_diff(price.0) * 100 <= old.0 * STEADY_PERCENT;
+                    let steady = before.and_then(|before| before.price).filter(is_near);
+                    quote.price = steady.filter(|_| place.0 == Some(Capacity::Spot)).or(quote.price);
+                    quote.at = Some(now);
+                    plausible += 1;
+                } else {
+                    (quote.price, quote.at) = before.map_or((None, None), |before| (before.price, before.at));
+                    example.get_or_insert_with(|| format!("{price} for {name}"));
+                    absurd += 1;
+                }
+            }
+        }
+        let absurd_text =
+            example.map(|example| format!("{absurd} of its prices are absurd, such as {example}"));
+        self.problem = absurd_text.or_else(|| new.warnings.first().cloned());
+        if absurd <= plausible {
+            self.at = Some(now);
+        } else if self.at.is_some() {
+            // What else such an answer says is not to be trusted either.
+            return;
+        }
+        self.prices = Arc::new(new);
+    }
+}
+
+fn plausible_prices(entry: &Entry) -> std::ops::RangeInclusive<Price> {
+    let (usual, factor) = match ec2::price(&entry.machine.name) {
+        Some(price) => (price, ABSURD_FACTOR),
+        None => (entry.machine.estimated_price(), ABSURD_FACTOR_BY_SIZE),
+    };
+    Price((usual.0 / factor).max(1))..=usual.times(factor)
+}

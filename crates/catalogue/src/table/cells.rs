@@ -1,0 +1,85 @@
+//! Prices and amounts in the cells of a table.
+
+use crate::machine::MIB;
+use crate::prices::{PRICE_MAX, price_of};
+use ostler_model::Price;
+
+const CURRENCIES: [&str; 8] = ["usd", "eur", "gbp", "jpy", "cny", "chf", "inr", "cad"];
+const SIGNS: [char; 6] = ['$', '€', '£', '¥', '￥', '円'];
+const PERIODS: [&str; 5] = ["/hour", "/hr", "/h", "per hour", "hourly"];
+/// Larger amounts are errors, and would overflow.
+const AMOUNT_MAX: f64 = 1e15;
+
+/// What is left of a cell without its currency and its `per hour`.
+fn without_unit(text: &str) -> String {
+    let mut text = text.to_lowercase().replace(SIGNS, "");
+    for word in PERIODS.iter().chain(&CURRENCIES) {
+        text = text.replace(word, "");
+    }
+    text.trim().to_owned()
+}
+
+/// Whether the cell only says in what the price is given, as `USD` does.
+pub(super) fn is_unit(text: &str) -> bool {
+    without_unit(text).is_empty()
+}
+
+/// Whether the cell says that there is no such price.
+pub(super) fn is_blank(text: &str) -> bool {
+    ["", "-", "n/a", "na", "unavailable"].contains(&&*text.to_ascii_lowercase())
+}
+
+/// A number with a decimal point or a decimal comma. Between semicolons, a comma never separates thousands.
+fn number(text: &str, separator: u8) -> Result<Option<f64>, String> {
+    let plain = match (text.rfind(','), text.rfind('.')) {
+        (Some(comma), Some(point)) if comma < point => text.replace(',', ""),
+        (Some(_), Some(_)) => text.replace('.', "").replace(',', "."),
+        (Some(comma), None) => {
+            let (decimal, whole) = (text.replace(',', "."), text.replace(',', ""));
+            let may_be_thousands = text.len() - comma == 4 && comma <= 3 && !text.starts_with('0');
+            if may_be_thousands && separator != b';' && whole.parse::<u64>().is_ok() {
+                return Err(format!("is `{text}`, which may mean {decimal} or {whole}; write one of them"));
+            }
+            decimal
+        }
+        (None, _) => text.to_owned(),
+    };
+    Ok(plain.parse().ok().filter(|number: &f64| number.is_finite() && *number >= 0.0))
+}
+
+pub(super) fn price(text: &str, separator: u8) -> Result<Price, String> {
+    let amount = number(&without_unit(text), separator).map_err(|why| format!("the price {why}"))?;
+    let price = amount.filter(|amount| *amount < PRICE_MAX).map(price_of);
+    price.ok_or_else(|| format!("the price is `{text}`, which is not a number such as `0.192`"))
+}
+
+/// `4`, `500m`, `16Gi` or `16 GiB`. `unit` is that of the column, for a number that has none.
+pub(super) fn amount(resource: &str, text: &str, unit: &str, separator: u8) -> Result<f64, String> {
+    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let unit = Some(&text[digits.len()..]).filter(|own| !own.is_empty()).unwrap_or(unit);
+    let digits = digits.trim();
+    let is_bytes = matches!(resource, "memory" | "ephemeral-storage");
+    let power = |units: [&str; 4], base: f64| {
+        let unit = unit.strip_suffix(['B', 'b']).filter(|binary| binary.len() == 2).unwrap_or(unit);
+        Some(base.powi(units.iter().position(|one| one.eq_ignore_ascii_case(unit))? as i32 + 1))
+    };
+    let factor = match &*unit.to_ascii_lowercase() {
+        "" | "vcpu" | "vcpus" => Some(1.0),
+        _ if unit == "m" => Some(0.001),
+        // Clouds mean powers of 1024 when they give memory in these.
+        "gb" if resource == "memory" => Some((1024 * MIB) as f64),
+        "mb" if resource == "memory" => Some(MIB as f64),
+        _ => power(["k", "M", "G", "T"], 1000.0).or_else(|| power(["Ki", "Mi", "Gi", "Ti"], 1024.0)),
+    };
+    let amount = number(digits, separator).map_err(|why| format!("{resource} {why}"))?;
+    match amount.zip(factor).map(|(amount, factor)| amount * factor).filter(|amount| *amount < AMOUNT_MAX) {
+        Some(bytes) if is_bytes && bytes > 0.0 && bytes < MIB as f64 => {
+            let meant = if unit == "m" { "Mi" } else { "Gi" };
+            Err(format!(
+                "{resource} is `{text}`, which is {bytes} bytes in Kubernetes, but may mean {digits}{meant}; write the unit"
+            ))
+        }
+        Some(amount) => Ok(amount),
+        None => Err(format!("{resource} is `{text}`, which is not a quantity such as `4`, `500m` or `16Gi`")),
+    }
+}

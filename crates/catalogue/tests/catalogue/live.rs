@@ -1,0 +1,58 @@
+//! Sources that move, fail or talk nonsense.
+
+use crate::{metrics, price};
+use ostler_catalogue::Capacity::Spot;
+use ostler_catalogue::{Catalogue, Live, Prices};
+use ostler_model::Timestamp;
+
+fn answer(prices: [f64; 2]) -> Result<Prices, String> {
+    Prices::read(&metrics(&[
+        ("m7i.large", "spot", "a", prices[0], true),
+        ("m6i.large", "spot", "a", prices[1], true),
+    ]))
+}
+
+fn spot(live: &Live) -> [String; 2] {
+    let catalogue = Catalogue { is_ec2: true, live: live.prices.clone(), ..Catalogue::default() };
+    ["m7i.large", "m6i.large"].map(|name| price(&catalogue, name, Spot, "a"))
+}
+
+#[test]
+fn a_spot_price_moves_only_in_steps() {
+    let mut live = Live::default();
+    for prices in [[0.04, 0.04], [0.041, 0.03]] {
+        live.update(answer(prices), Timestamp(1));
+    }
+    assert_eq!(spot(&live), ["0.04 live", "0.03 live"]);
+}
+
+#[test]
+fn a_bad_answer_leaves_the_last_good_prices() {
+    let sold_out = Prices::read(&metrics(&[("m7i.large", "spot", "a", 0.01, false)]));
+    for (bad, problem) in [
+        (Err("it is down".to_owned()), "it is down"),
+        (Ok(Prices::default()), "it offers no machine"),
+        (sold_out, "it offers no machine"),
+        (answer([0.00001, 1e12]), "2 of its prices are absurd"),
+        (answer([-1.0, f64::NAN]), "2 of its prices are absurd"),
+    ] {
+        let mut live = Live::default();
+        live.update(answer([0.04, 0.05]), Timestamp(1));
+        live.update(bad, Timestamp(2));
+        assert_eq!(
+            (spot(&live), live.at),
+            (["0.04 live", "0.05 live"].map(String::from), Some(Timestamp(1)))
+        );
+        assert!(live.problem.as_ref().is_some_and(|said| said.starts_with(problem)), "{:?}", live.problem);
+        live.update(answer([0.04, 0.05]), Timestamp(3));
+        assert_eq!((live.problem, live.at), (None, Some(Timestamp(3))));
+    }
+}
+
+#[test]
+fn one_absurd_price_does_not_hold_up_the_others() {
+    let mut live = Live::default();
+    live.update(answer([500.0, 0.05]), Timestamp(1));
+    assert_eq!(spot(&live), ["0.1008 as-on-demand", "0.05 live"]);
+    assert_eq!(live.problem.as_deref(), Some("1 of its prices are absurd, such as 500 for m7i.large"));
+}

@@ -1,0 +1,144 @@
+//! `ostler offerings`: the machines that pools with `requirements` may launch, and where their prices are from.
+
+use crate::args::{FileArg, Format, FormatArgs};
+use crate::configuration::read_file;
+use crate::exit::{Exit, Trouble, say};
+use crate::files;
+use crate::out::Out;
+use crate::run::runtime;
+use crate::table::table;
+use clap::Args;
+use ostler_catalogue::{BUILT_IN_PRICES, Offering, Source};
+use ostler_config::{Overrides, WorkloadConfig};
+use ostler_model::{Millis, Pool, Resources, Timestamp};
+use serde::Serialize;
+use std::collections::BTreeSet;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+const GIB: f64 = (1 << 30) as f64;
+
+/// Arguments of `ostler offerings`.
+#[derive(Debug, Args)]
+#[command(mut_arg("path", |arg| arg.help("The configuration; `-` reads stdin")))]
+pub(crate) struct OfferingsArgs {
+    #[command(flatten)]
+    file: FileArg,
+    /// Ask the providers for their prices and zones, as `ostler run` does
+    #[arg(long)]
+    live: bool,
+    /// Only this pool
+    #[arg(long, value_name = "NAME")]
+    pool: Option<String>,
+    #[command(flatten)]
+    format: FormatArgs,
+}
+
+/// One offering, for programs.
+#[derive(Debug, Serialize)]
+struct Listed<'c> {
+    workload: &'c str,
+    pool: &'c str,
+    /// As `ostler status` calls it.
+    offering: &'c str,
+    instance_type: &'c str,
+    capacity_type: &'static str,
+    zone: Option<&'c str>,
+    resources: &'c Resources,
+    price: f64,
+    /// In percent.
+    discount: u32,
+    source: &'static str,
+    /// When a live source last confirmed the price.
+    priced_at: Option<Timestamp>,
+}
+
+/// The answer is no if there is nothing to list.
+pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    let (text, env) = (files::config(&args.file)?, |name: &str| std::env::var(name).ok());
+    let overrides = Overrides { check_only: true, ..Overrides::default() };
+    let loaded = ostler_config::load(&text, &args.file, &env, &read_file, &overrides);
+    let loaded = loaded.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?;
+    loaded.warnings.iter().for_each(|warning| say(&warning.to_string()));
+    let mut config = loaded.configuration;
+    if args.live {
+        let (priced, problems) = runtime()?.block_on(ostler_daemon::at_live_prices(&config));
+        problems
+            .iter()
+            .for_each(|(provider, problem)| say(&format!("warning: provider {provider}: {problem}")));
+        config = priced;
+    }
+    let problems = config.workloads.iter().flat_map(|workload| &workload.expansion.problems);
+    problems.for_each(|problem| say(&format!("warning: {problem}")));
+    let is_meant =
+        |(pool, _): &(&Pool, &Offering)| args.pool.as_deref().is_none_or(|name| pool.group() == name);
+    let all: Vec<_> = config.workloads.iter().flat_map(of_workload).filter(is_meant).collect();
+    match args.format.format {
+        Format::Json => out.json(&all.iter().copied().map(listed).collect::<Vec<_>>())?,
+        Format::Text if all.is_empty() => out.line("There is no offering of a pool with `requirements`.")?,
+        Format::Text => {
+            let heads = [
+                "POOL", "TYPE", "CAPACITY", "ZONE", "CPU", "GiB", "GPU", "PODS", "PER HOUR", "SOURCE", "AGE",
+            ];
+            out.lines(table(0, &heads, &all.iter().copied().map(row).collect::<Vec<_>>()))?;
+            let sources: BTreeSet<Source> = all.iter().map(|(_, offering)| offering.priced.source).collect();
+            out.line("")?;
+            out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), meaning(source))))?;
+        }
+    }
+    Ok(if all.is_empty() { Exit::No } else { Exit::Done })
+}
+
+/// What a source of prices is, for people.
+pub(crate) fn meaning(source: Source) -> String {
+    match source {
+        Source::Own => "your own prices".to_owned(),
+        Source::Live => "the provider's live prices".to_owned(),
+        Source::BuiltIn => format!("the {BUILT_IN_PRICES}, in US dollars"),
+        Source::OnDemand => "the on-demand price, because no spot price is known".to_owned(),
+        Source::Size => "an estimate from the size, because no price is known".to_owned(),
+    }
+}
+
+fn of_workload(workload: &WorkloadConfig) -> impl Iterator<Item = (&Pool, &Offering)> {
+    workload.pools.iter().filter_map(|one| Some((&one.pool, workload.expansion.offerings.get(&one.pool.id)?)))
+}
+
+fn listed<'c>((pool, offering): (&'c Pool, &'c Offering)) -> Listed<'c> {
+    Listed {
+        workload: pool.workload.as_str(),
+        pool: pool.group(),
+        offering: pool.id.as_str(),
+        instance_type: &pool.instance_type,
+        capacity_type: offering.identity.capacity.name(),
+        zone: Some(offering.identity.zone.as_str()).filter(|zone| !zone.is_empty()),
+        resources: &pool.resources,
+        price: pool.price.0 as f64 / 1e6,
+        discount: offering.priced.discount,
+        source: offering.priced.source.name(),
+        priced_at: offering.priced.at,
+    }
+}
+
+fn row((pool, offering): (&Pool, &Offering)) -> Vec<String> {
+    let sum = |is_it: fn(&str) -> bool| -> f64 {
+        pool.resources.iter().filter(|(name, _)| is_it(name)).map(|(_, amount)| amount.to_f64()).sum()
+    };
+    let or_dash = |amount: f64| if amount > 0.0 { amount.to_string() } else { "-".to_owned() };
+    let (priced, zone) = (offering.priced, &offering.identity.zone);
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let age = priced.at.map(|at| Millis::secs(now.saturating_sub(at.0 / 1000)).to_string());
+    let discount = if priced.discount > 0 { format!(", {}% off", priced.discount) } else { String::new() };
+    vec![
+        pool.group().to_owned(),
+        pool.instance_type.clone(),
+        offering.identity.capacity.to_string(),
+        if zone.is_empty() { "any".to_owned() } else { zone.clone() },
+        or_dash(sum(|name| name.eq_ignore_ascii_case("cpu"))),
+        format!("{:.1}", sum(|name| name == "memory") / GIB),
+        or_dash(sum(|name| name == "GPU" || name.ends_with("/gpu"))),
+        or_dash(sum(|name| name == "pods")),
+        pool.price.to_string(),
+        format!("{}{discount}", priced.source.name()),
+        age.unwrap_or_else(|| "-".to_owned()),
+    ]
+}

@@ -1,0 +1,93 @@
+//! Which prices `ostler savings` uses.
+
+use crate::offerings::meaning;
+use ostler_catalogue::{Catalogue, Priced, Prices, Source};
+use ostler_config::WorkloadConfig;
+use ostler_model::kube::{INSTANCE_TYPE, KubeNode, ZONE};
+use ostler_model::{Labels, Price};
+use ostler_savings::capacity_of;
+use std::collections::BTreeSet;
+
+/// Prices of different origins may be in different currencies, so the built-in ones never fill the gaps of the user's.
+pub(super) struct Pricing {
+    pub(super) catalogue: Catalogue,
+    /// Those of the configured pools.
+    configured: BTreeSet<String>,
+}
+
+impl Pricing {
+    /// `given` is what `--prices` names.
+    pub(super) fn of(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
+        let offerings = &workload.expansion.offerings;
+        let has_own = workload
+            .pools
+            .iter()
+            .any(|one| !one.pool.price.is_zero() && !offerings.contains_key(&one.pool.id));
+        let sources = offerings.values().map(|offering| meaning(offering.priced.source));
+        let configured =
+            sources.chain(has_own.then(|| "the prices of the configuration".to_owned())).collect();
+        let catalogue = match (workload.expansion.catalogue(), given) {
+            (Some(catalogue), _) => catalogue.clone(),
+            (None, Some(prices)) => Catalogue { own: prices.into(), ..Catalogue::default() },
+            (None, None) => Catalogue { is_ec2: !has_own, ..Catalogue::default() },
+        };
+        Self { catalogue, configured }
+    }
+
+    /// What a node with these labels costs, if that is known.
+    pub(super) fn price(&self, labels: &Labels) -> Option<Price> {
+        self.priced(labels).map(|priced| priced.price)
+    }
+
+    fn priced(&self, labels: &Labels) -> Option<Priced> {
+        let machine = self.catalogue.machine(labels.get(INSTANCE_TYPE)?);
+        let priced =
+            self.catalogue.price(&machine, capacity_of(labels), labels.get(ZONE).map_or("", |zone| zone));
+        let is_known =
+            priced.source < Source::OnDemand || priced.source == Source::OnDemand && self.catalogue.is_ec2;
+        is_known.then_some(priced)
+    }
+
+    /// Where the prices of the pools and of these nodes are from.
+    pub(super) fn sources(&self, nodes: &[KubeNode]) -> Vec<String> {
+        let of_nodes: BTreeSet<Source> =
+            nodes.iter().filter_map(|node| Some(self.priced(&node.labels)?.source)).collect();
+        let of_nodes = of_nodes.into_iter().map(meaning).filter(|source| !self.configured.contains(source));
+        self.configured.iter().cloned().chain(of_nodes).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pricing(table: Option<&str>) -> Pricing {
+        let own = table.map(|table| Prices::read(table).expect("a table")).unwrap_or_default();
+        let catalogue = Catalogue { is_ec2: table.is_none(), own: own.into(), ..Catalogue::default() };
+        Pricing { catalogue, configured: BTreeSet::new() }
+    }
+
+    fn price(pricing: &Pricing, name: &str, zone: &str, kind: &str) -> Option<u64> {
+        let labels = [(INSTANCE_TYPE, name), (ZONE, zone), ("eks.amazonaws.com/capacityType", kind)];
+        let labels = labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        pricing.price(&labels).map(|price| price.0)
+    }
+
+    #[test]
+    fn the_most_specific_price_applies() {
+        let own =
+            pricing(Some("big 1.0\nbig 4 16Gi 0.4 spot\nbig 4 16Gi 0.3 b spot\nsmall 2 8Gi 0.5 on-demand\n"));
+        let found =
+            [("big", "a", "ON_DEMAND"), ("big", "a", "SPOT"), ("big", "b", "SPOT"), ("small", "a", "SPOT")];
+        let found = found.map(|(name, zone, kind)| price(&own, name, zone, kind));
+        assert_eq!(found, [Some(1_000_000), Some(400_000), Some(300_000), None]);
+        assert_eq!(price(&own, "m7i.large", "a", "ON_DEMAND"), None);
+    }
+
+    #[test]
+    fn without_a_table_the_built_in_prices_apply() {
+        let found = [("m7i.large", "ON_DEMAND"), ("m7i.large", "SPOT"), ("big", "ON_DEMAND")];
+        let found = found.map(|(name, kind)| price(&pricing(None), name, "a", kind));
+        assert_eq!(found, [Some(100_800), Some(100_800), None]);
+    }
+}

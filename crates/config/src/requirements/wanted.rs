@@ -1,0 +1,290 @@
+//! What one pool wants, and one of its offerings as a pool.
+
+use crate::aws::{AwsTemplate, CapacityType};
+use crate::configuration::{PoolConfig, WorkloadConfig};
+use crate::cursor::Cursor;
+use crate::hash::launch_hash;
+use crate::providers::ProviderConfig;
+use crate::settings::Settings;
+use crate::value::{NodeResources, Value};
+use ostler_catalogue::{
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, Identity, Label, Offering, Operator, Prices, Requirement, Shape,
+    Wish, describes_type, listed,
+};
+use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, OWN_POOL, ZONE, label_value};
+use ostler_model::totals::MACHINES;
+use ostler_model::{Labels, PoolId, Quantity, Resources};
+use serde_json::{Value as Json, json};
+use std::collections::BTreeSet;
+
+/// Each combination of values of the user's own labels multiplies the offerings, so there are at most this many.
+const VARIANTS_MAX: usize = 8;
+/// The node classes of these API groups launch EC2's types, or simulate whatever they are given.
+const EC2_CLASSES: [&str; 3] = [AWS[0], AWS[1], "karpenter.kwok.sh"];
+/// Labels that a cloud sets, and whose values Ostler does not know.
+const CLOUD_LABELS: [&str; 5] = [
+    "eks.amazonaws.com/",
+    "kubernetes.azure.com/",
+    "topology.k8s.aws/",
+    "topology.kubernetes.io/",
+    "karpenter.",
+];
+/// Labels of AWS that every offering gets if it has them, because pods often select them.
+const AWS_LABELS: [&str; 11] = [
+    "category",
+    "family",
+    "generation",
+    "size",
+    "cpu",
+    "local-nvme",
+    "gpu-name",
+    "gpu-manufacturer",
+    "gpu-count",
+    "accelerator-name",
+    "accelerator-manufacturer",
+];
+
+/// A pool with `requirements`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Wanted {
+    pub(super) wish: Wish,
+    /// Without live prices.
+    pub(super) catalogue: Catalogue,
+    /// Requirements on types that the catalogue cannot judge.
+    pub(super) undecided: Vec<Requirement>,
+    /// Requirements on other labels that only Karpenter can judge.
+    pub(super) passed_on: Vec<Requirement>,
+    /// The combinations of the user's own labels. Each has its offerings, and adds this to their names.
+    pub(super) variants: Vec<(String, Labels)>,
+    /// The labels of a type that its nodes have.
+    shown: BTreeSet<String>,
+    launcher: Launcher,
+}
+
+/// How the provider is told which machine to launch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Launcher {
+    Karpenter,
+    Ec2 { subnets: Vec<String> },
+    Simulated,
+}
+
+impl Wanted {
+    pub(super) fn of(
+        mut requirements: Vec<Requirement>,
+        pool: &PoolConfig,
+        at: &Cursor<'_>,
+        (workload, provider): (&WorkloadConfig, &ProviderConfig),
+        catalogue: Catalogue,
+    ) -> Self {
+        let chosen = pool.pool.labels.iter().filter(|(key, _)| is_chosen(key));
+        requirements.extend(chosen.map(|(key, value)| Requirement::new(key, Operator::In, [&**value])));
+        let is_kubernetes = workload.policy.kubernetes().is_some();
+        let headroom = workload.policy.pool_headroom().iter().find(|headroom| headroom.pool == pool.pool.id);
+        let launcher = Launcher::of(provider, &at.key("template"), &mut requirements);
+        let class = pool.template["node_class"]["group"].as_str();
+        let catalogue =
+            Catalogue { is_ec2: class.is_none_or(|group| EC2_CLASSES.contains(&group)), ..catalogue };
+        let (variants, passed_on) = variants(&requirements, &pool.pool.labels);
+        let mut shown = BTreeSet::from_iter(is_kubernetes.then(|| ARCH.to_owned()));
+        if is_kubernetes && !matches!(launcher, Launcher::Ec2 { .. }) {
+            let domain = class.filter(|group| AWS.contains(group)).unwrap_or(AWS[0]);
+            shown.extend(
+                AWS_LABELS
+                    .iter()
+                    .filter(|_| catalogue.is_ec2)
+                    .map(|name| format!("{domain}/instance-{name}")),
+            );
+            let named = requirements.iter().map(|one| one.key.clone());
+            // A label becomes a requirement of the claim, and Karpenter has other figures for the speeds of some types.
+            let is_speed = |key: &str| key.ends_with("-bandwidth") || key.ends_with("-mhz");
+            shown.extend(named.filter(|key| describes_type(key) && key != INSTANCE_TYPE && !is_speed(key)));
+        }
+        let wish = Wish {
+            preferences: preferences(&requirements, &launcher, is_kubernetes),
+            requirements,
+            shape: if is_kubernetes { node_shape(at) } else { Shape::Worker },
+            limits: pool.pool.node.as_ref().map(|node| node.limits.clone()).unwrap_or_default(),
+            // Without subnets, the launch template decides the zone.
+            by_zone: is_kubernetes && launcher != Launcher::Ec2 { subnets: Vec::new() },
+            base_holds: headroom.map(|headroom| headroom.shape.clone()).unwrap_or_default(),
+            reach: None,
+        };
+        let undecided = catalogue.undecided(&wish).into_iter().cloned().collect();
+        Self { wish, catalogue, undecided, passed_on, variants, shown, launcher }
+    }
+
+    pub(super) fn subnets(&self) -> &[String] {
+        if let Launcher::Ec2 { subnets } = &self.launcher { subnets } else { &[] }
+    }
+
+    /// The zones of its subnets, once the provider has told them.
+    pub(super) fn reach(&self, live: &Prices) -> Option<BTreeSet<String>> {
+        let zones: BTreeSet<String> =
+            self.subnets().iter().filter_map(|subnet| live.subnets.get(subnet).cloned()).collect();
+        Some(zones).filter(|zones| !zones.is_empty())
+    }
+
+    /// `written` is the pool as it was read, and `own` are the labels of a variant.
+    pub(super) fn pool(
+        &self,
+        written: &PoolConfig,
+        id: PoolId,
+        offering: &Offering,
+        own: &Labels,
+        live: &Prices,
+    ) -> PoolConfig {
+        let mut config = written.clone();
+        self.instruct(&mut config.template, &offering.identity, live);
+        let pool = &mut config.pool;
+        // What the catalogue says may change, and must make no machine outdated.
+        pool.launch_hash = launch_hash(&json!([pool.launch_hash, own]));
+        pool.labels.extend(own.clone().into_iter().chain(self.labels(offering)));
+        pool.instance_type.clone_from(&offering.identity.instance_type);
+        (pool.price, pool.min) = (offering.priced.price, 0);
+        let node = pool.node.get_or_insert_default();
+        (node.group, node.is_sold_out) = (Some(written.pool.id.as_str().into()), !offering.is_sold);
+        pool.resources = offering.resources.clone();
+        if self.wish.shape == Shape::Worker {
+            node.limits = [(MACHINES, Quantity::units(pool.max.into()))].into_iter().collect();
+            node.capacity = [(MACHINES, Quantity::ONE)].into_iter().collect();
+            pool.resources.overwrite(&written.pool.resources);
+        } else {
+            (node.group_max, node.capacity) = (Some(pool.max), offering.machine.capacity());
+        }
+        if offering.identity.capacity != Capacity::Spot {
+            node.terms.interruption_rate = 0;
+        }
+        if node.provider_labels.contains_key(OWN_POOL) {
+            node.provider_labels.insert(OWN_POOL.into(), label_value(id.as_str()).into());
+        }
+        pool.id = id;
+        config
+    }
+
+    fn labels(&self, offering: &Offering) -> Labels {
+        let Identity { capacity, zone, .. } = &offering.identity;
+        let known = |key: &String| match offering.machine.label(key) {
+            Label::Is(value) => Some((key.as_str().into(), value.into())),
+            _ => None,
+        };
+        let mut labels: Labels = self.shown.iter().filter_map(known).collect();
+        labels.extend(offering.machine.labels.clone());
+        labels.insert(ZONE.into(), zone.as_str().into());
+        // Nobody gives this label to the nodes of plain instances.
+        if !matches!(self.launcher, Launcher::Ec2 { .. }) {
+            labels.insert(CAPACITY_TYPE.into(), capacity.name().into());
+        }
+        labels.retain(|_, value| !value.is_empty());
+        labels
+    }
+
+    /// Adds to the template what the provider does not learn from the pool's labels and its instance type.
+    fn instruct(&self, template: &mut Json, identity: &Identity, live: &Prices) {
+        if !template.is_object() {
+            *template = json!({});
+        }
+        let zone = &identity.zone;
+        match &self.launcher {
+            Launcher::Karpenter => {
+                let on_zone = self.wish.requirements.iter().filter(|one| one.key == ZONE && zone.is_empty());
+                let open = self.undecided.iter().chain(&self.passed_on).chain(on_zone);
+                let written = template["requirements"].as_array().into_iter().flatten().cloned();
+                let as_json = |one: &Requirement| json!({"key": one.key, "operator": one.operator.name(), "values": one.values});
+                template["requirements"] = written.chain(open.map(as_json)).collect();
+            }
+            Launcher::Ec2 { subnets } => {
+                template["capacity_types"] = json!([identity.capacity.name()]);
+                if !zone.is_empty() {
+                    let may_be_there =
+                        |subnet: &&String| live.subnets.get(*subnet).is_none_or(|own| own == zone);
+                    template["subnets"] = subnets.iter().filter(may_be_there).cloned().collect();
+                    if !template["parameters"].is_object() {
+                        template["parameters"] = json!({});
+                    }
+                    template["parameters"]["Placement.AvailabilityZone"] = zone.as_str().into();
+                }
+            }
+            Launcher::Simulated => {}
+        }
+    }
+}
+
+impl Launcher {
+    /// Adds what the provider's own settings require.
+    fn of(provider: &ProviderConfig, template: &Cursor<'_>, requirements: &mut Vec<Requirement>) -> Self {
+        let ProviderConfig::Aws(config) = provider else {
+            return if matches!(provider, ProviderConfig::NodeClaims(_)) {
+                Self::Karpenter
+            } else {
+                Self::Simulated
+            };
+        };
+        let (own, general) = (<AwsTemplate as Settings>::read(template).launch, &config.template);
+        let capacity_types =
+            if own.capacity_types.is_empty() { &general.capacity_types } else { &own.capacity_types };
+        if !capacity_types.is_empty() && requirements.iter().all(|one| one.key != CAPACITY_TYPE) {
+            let name = |of: &CapacityType| if *of == CapacityType::Spot { "spot" } else { "on-demand" };
+            requirements.push(Requirement::new(CAPACITY_TYPE, Operator::In, capacity_types.iter().map(name)));
+        }
+        if ostler_catalogue::allow(requirements, CAPACITY_TYPE, "reserved")
+            && requirements.iter().any(|one| one.key == CAPACITY_TYPE)
+        {
+            requirements.push(Requirement::new(CAPACITY_TYPE, Operator::NotIn, ["reserved"]));
+        }
+        Self::Ec2 { subnets: if own.subnets.is_empty() { general.subnets.clone() } else { own.subnets } }
+    }
+}
+
+/// Whether each offering has its own value of this label.
+fn is_chosen(key: &str) -> bool {
+    describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key)
+}
+
+fn node_shape(pool: &Cursor<'_>) -> Shape {
+    let (resources, local_disks) = (pool.key("resources"), pool.key("local_disks"));
+    let fixed = resources.node.and_then(|_| NodeResources::read(&resources));
+    Shape::Node {
+        fixed: fixed.map_or_else(Resources::default, |fixed| fixed.0),
+        local_disks: local_disks.node.and_then(|_| bool::read(&local_disks)).unwrap_or_default(),
+    }
+}
+
+/// An image boots on one architecture only. Workers that compute all the time would be throttled on burstable types.
+fn preferences(requirements: &[Requirement], launcher: &Launcher, is_kubernetes: bool) -> Vec<Requirement> {
+    let is_listed =
+        |end: &str| requirements.iter().any(|one| one.key.ends_with(end) && one.operator == Operator::In);
+    let has_one_image = !is_kubernetes || matches!(launcher, Launcher::Ec2 { .. });
+    let architecture =
+        (has_one_image && !is_listed(ARCH)).then(|| Requirement::new(ARCH, Operator::In, ["amd64"]));
+    let is_open = !is_kubernetes
+        && !["/instance-category", "/instance-family", INSTANCE_TYPE].into_iter().any(is_listed);
+    let steady =
+        is_open.then(|| Requirement::new(&format!("{}/instance-category", AWS[0]), Operator::NotIn, ["t"]));
+    architecture.into_iter().chain(steady).collect()
+}
+
+/// The combinations of the labels that the requirements list, and the requirements that give no label.
+fn variants(requirements: &[Requirement], declared: &Labels) -> (Vec<(String, Labels)>, Vec<Requirement>) {
+    let (mut variants, mut rest) = (vec![(String::new(), Labels::new())], Vec::new());
+    let keys: BTreeSet<&str> = requirements.iter().map(|one| &*one.key).collect();
+    for key in keys.into_iter().filter(|key| !is_chosen(key) && !declared.contains_key(*key)) {
+        let is_of_cloud = CLOUD_LABELS.iter().any(|prefix| key.starts_with(prefix));
+        let mut values = listed(requirements, key).filter(|_| !is_of_cloud).unwrap_or_default();
+        if key == OS && values.contains(&"linux") {
+            values = vec!["linux"];
+        }
+        if values.is_empty() || variants.len() * values.len() > VARIANTS_MAX {
+            rest.extend(requirements.iter().filter(|one| one.key == key).cloned());
+            continue;
+        }
+        let with = |(name, labels): &(String, Labels), value: &str| {
+            let mut labels = labels.clone();
+            labels.insert(key.into(), value.into());
+            (if values.len() > 1 { format!("{name}+{value}") } else { name.clone() }, labels)
+        };
+        variants =
+            variants.iter().flat_map(|variant| values.iter().map(|value| with(variant, value))).collect();
+    }
+    (variants, rest)
+}

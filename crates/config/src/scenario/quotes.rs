@@ -1,0 +1,18 @@
+//! The event in which prices change.
+
+use super::events::When;
+use crate::settings::settings;
+
+settings! {
+    /// A provider is asked for its prices. They apply to pools with `requirements`.
+    struct Quotes("event: prices") {
+        /// When.
+        when: When = flat;
+        /// The provider.
+        provider: Option<String> = ("all");
+        /// Its answer, written like a `prices_file`.
+        table: Option<String> = ("the last one");
+        /// Each spot price of the answer is up to so many percent higher or lower, at random.
+        wander: u32 [0..=90] = 0;
+    }
+}

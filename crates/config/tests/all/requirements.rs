@@ -1,0 +1,163 @@
+//! Pools with `requirements`.
+
+use crate::common::{check, general};
+use expect_test::expect;
+use ostler_catalogue::{Capacity, Live, Prices};
+use ostler_config::WorkloadConfig;
+use ostler_model::{Pool, Timestamp};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+
+const M7I: &str = "{key: karpenter.k8s.aws/instance-family, operator: In, values: [m7i]}";
+const CLASS: &str = "template: {node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}}";
+const AWS: &str = "type: aws, region: us-west-2, image: ami-1, subnets: [s-a, s-b]";
+
+fn text(kind: &str, pool: &str, provider: &str) -> String {
+    format!(
+        "workloads:\n  w:\n    kind: {kind}\n    pools:\n      p: {{provider: c, max: 9, {pool}}}\nproviders:\n  c: {{{provider}}}\n"
+    )
+}
+
+fn workload(kind: &str, pool: &str, provider: &str) -> WorkloadConfig {
+    general(&text(kind, pool, provider))
+        .unwrap_or_else(|errors| panic!("{errors}"))
+        .configuration
+        .workloads
+        .remove(0)
+}
+
+fn pools(workload: &WorkloadConfig) -> impl Iterator<Item = &Pool> {
+    workload.pools.iter().map(|pool| &pool.pool)
+}
+
+fn at_prices(workload: &WorkloadConfig, prices: Prices, keep: &[&str]) -> WorkloadConfig {
+    let mut live = Live::default();
+    live.update(Ok(prices), Timestamp(1));
+    workload.expanded(&[("c".into(), live)].into(), &keep.iter().map(|&id| id.into()).collect())
+}
+
+#[test]
+fn offerings_share_the_settings_of_their_pool() {
+    let own = "min: 2, max_age: 1h, start_timeout: 1min, headroom: {count: 1, shape: {cpu: 3}}, resources: {pods: 110}";
+    let requirements = format!("requirements: [{M7I}, {{key: team, operator: In, values: [red, 7]}}]");
+    let workload = workload("kubernetes", &format!("{own}, {requirements}, {CLASS}"), "type: nodeclaims");
+    let first = pools(&workload).next().expect("an offering");
+    assert_eq!(first.id.as_str(), "p/m7i.large-on-demand+red");
+    assert_eq!((&*first.labels["team"], &*first.labels["karpenter.k8s.aws/instance-cpu"]), ("red", "2"));
+    assert!(pools(&workload).all(|pool| pool.group() == "p" && pool.resources.get("pods").to_f64() == 110.0));
+    let kube = workload.policy.kubernetes().expect("Kubernetes");
+    assert_eq!([kube.pools.len(), workload.policy.start_timeouts.len()], [workload.pools.len(); 2]);
+    let minimums: Vec<_> =
+        pools(&workload).filter(|pool| pool.min > 0).map(|pool| (&pool.id, pool.min)).collect();
+    assert_eq!(minimums, [(&kube.headroom[0].pool, 2)]);
+    assert_eq!(minimums[0].0.as_str(), "p/m7i.xlarge-on-demand+red");
+}
+
+#[test]
+fn a_new_price_changes_neither_the_hash_nor_who_has_the_minimum() {
+    let both = "{key: karpenter.sh/capacity-type, operator: In, values: [spot, on-demand]}";
+    let before = workload("kubernetes", &format!("min: 1, requirements: [{M7I}, {both}]"), "type: kwok");
+    let after = at_prices(&before, Prices::read("m7i.xlarge 4 15Gi 0.02 spot").expect("a table"), &[]);
+    assert_eq!(after.pools[0].pool.id.as_str(), "p/m7i.xlarge-spot");
+    let identities = |workload: &WorkloadConfig| -> BTreeMap<_, _> {
+        pools(workload).map(|pool| (pool.id.clone(), (pool.launch_hash.clone(), pool.min))).collect()
+    };
+    assert_eq!(identities(&before), identities(&after));
+}
+
+#[test]
+fn on_ec2_each_zone_gets_its_own_subnets() {
+    let mut prices = Prices::default();
+    for zone in ["a", "b", "c"] {
+        prices.sell("m7i.large", Capacity::OnDemand, zone, None);
+    }
+    prices.is_complete = true;
+    prices.subnets = [("s-a", "a"), ("s-b", "b")].map(|(subnet, zone)| (subnet.into(), zone.into())).into();
+    let before = workload("kubernetes", &format!("requirements: [{M7I}]"), AWS);
+    let after = at_prices(&before, prices, &["p/m7i.xlarge-on-demand-a"]);
+    let found: Vec<_> = pools(&after).map(|pool| (pool.id.as_str(), pool.is_sold_out())).collect();
+    assert_eq!(
+        found,
+        [
+            ("p/m7i.large-on-demand-a", false),
+            ("p/m7i.large-on-demand-b", false),
+            ("p/m7i.xlarge-on-demand-a", true)
+        ]
+    );
+    let template = json!({"capacity_types": ["on-demand"], "subnets": ["s-b"], "parameters": {"Placement.AvailabilityZone": "b"}});
+    assert_eq!(after.pools[1].template, template);
+}
+
+#[test]
+fn workers_suit_their_image_and_are_not_burstable() {
+    for kind in ["ray", "polars\n    rest: {listen: '127.0.0.1:1'}"] {
+        let workload = workload(kind, "requirements: [], resources: {own: 1}", AWS);
+        let types: BTreeSet<&str> = pools(&workload).map(|pool| &*pool.instance_type).collect();
+        assert!(types.contains("c6a.large") || types.contains("c5a.large"), "{types:?}");
+        assert!(types.iter().all(|name| !name.starts_with("t3") && !name.starts_with("c6g")), "{types:?}");
+        assert!(pools(&workload).all(|pool| !pool.resources.get("own").is_zero() && !pool.price.is_zero()));
+    }
+}
+
+#[test]
+fn limits_count_what_the_catalogue_knows() {
+    let limited = "kubernetes\n    limits: {per_hour: 5, resources: {cpu: 100}}";
+    check(
+        general(&text(limited, "requirements: [], limits: {resources: {cpu: 8}}", "type: kwok")),
+        expect!["fine"],
+    );
+}
+
+#[test]
+fn mistakes_name_their_cause() {
+    let azure = "requirements: [], template: {node_class: {group: karpenter.azure.com, kind: K, name: n}}";
+    let said = [
+        (
+            format!("requirements: [{M7I}, {{key: kubernetes.io/arch, operator: In, values: [arm64]}}]"),
+            "type: kwok",
+        ),
+        (
+            "requirements: [{key: karpenter.k8s.aws/instance-famly, operator: Exists}]".to_owned(),
+            "type: kwok",
+        ),
+        ("requirements: [{key: a, operator: Gt, values: [x]}]".to_owned(), "type: kwok"),
+        ("requirements: [], price: 1".to_owned(), "type: kwok"),
+        ("requirements: []".to_owned(), "type: cluster-api"),
+        (azure.to_owned(), "type: nodeclaims"),
+        (azure.to_owned(), "type: nodeclaims, prices_url: 'http://k/metrics'"),
+        ("requirements: []".to_owned(), "type: kwok, prices_file: gone.csv"),
+        ("requirements: []".to_owned(), "type: kwok, prices: m7i.large cheap"),
+        ("requirements: []".to_owned(), r#"type: kwok, prices: "m7i.large 1\nm7i.large 2""#),
+        (
+            "requirements: []".to_owned(),
+            "type: kwok, discounts: [{percent: 9, requirements: [{key: family, operator: Exists}]}]",
+        ),
+    ]
+    .map(|(pool, provider)| {
+        let all = general(&text("kubernetes", &pool, provider))
+            .map_or_else(|errors| errors.all, |loaded| loaded.warnings);
+        let lines =
+            all.iter().map(|one| format!("{:?} {}: {}; {}\n", one.severity, one.code, one.message, one.hint));
+        format!("- {}", if all.is_empty() { "fine\n".to_owned() } else { lines.collect() })
+    });
+    expect![[r#"
+        - Error OSTLER-C043: `workloads.w.pools.p.requirements`: no instance type is left after `kubernetes.io/arch In arm64`, which excludes the last ones, such as m7i.xlarge; loosen the requirements, or add types to the provider's `prices`
+        - Error OSTLER-C043: `workloads.w.pools.p.requirements`: it is not known which instance types meet `karpenter.k8s.aws/instance-famly Exists`; did you mean `karpenter.k8s.aws/instance-family`?
+        - Error OSTLER-C015: `workloads.w.pools.p.requirements`: `Gt` needs one whole number in `values`; write a list, such as `values: ["4"]`
+        - Error OSTLER-C024: `workloads.w.pools.p.price` and `requirements` exclude each other; remove one of them
+        - Error OSTLER-C024: `workloads.w.pools.p.requirements` needs a provider of type `aws`, `nodeclaims` or `kwok`; describe the machines with `resources`
+        - Error OSTLER-C043: `workloads.w.pools.p.requirements`: no instance types of this cloud are known; set `prices_url`, `prices_file` or `prices` of the provider
+        - fine
+        - Error OSTLER-C004: cannot read gone.csv: no such file; 
+        - Error OSTLER-C044: `providers.c.prices`: line 1: the price is `cheap`, which is not a number such as `0.192`; `docs/guides/machines.md` describes the format
+        - Warning OSTLER-C044: `providers.c.prices`: m7i.large costs 1 in line 1 and 2 in line 2; the last one counts; 
+        - Error OSTLER-C016: `providers.c.discounts`: machines have no label `family`; use `karpenter.k8s.aws/instance-category`, `karpenter.k8s.aws/instance-family`, `karpenter.k8s.aws/instance-generation`, `karpenter.k8s.aws/instance-size`, `karpenter.k8s.aws/instance-cpu`, `karpenter.k8s.aws/instance-memory`, `karpenter.k8s.aws/instance-hypervisor`, `karpenter.k8s.aws/instance-local-nvme`, `karpenter.k8s.aws/instance-gpu-name`, `karpenter.k8s.aws/instance-gpu-count`, `kubernetes.io/arch`, `node.kubernetes.io/instance-type`, `topology.kubernetes.io/zone` or `karpenter.sh/capacity-type`
+    "#]].assert_eq(&said.concat());
+}
+
+#[test]
+fn a_file_that_no_config_map_holds_gets_a_warning() {
+    let long = text("kubernetes", "requirements: []", "type: kwok") + &"# A comment.\n".repeat(90_000);
+    let warnings = general(&long).expect("it is valid").warnings;
+    assert_eq!(warnings.iter().map(|one| one.code.text()).collect::<Vec<_>>(), ["OSTLER-C045"]);
+}

@@ -1,0 +1,189 @@
+//! Live prices for pools with `requirements`, and which of their offerings must stay.
+
+use crate::clock::now;
+use crate::connections::Connections;
+use ostler_catalogue::{Live, Prices};
+use ostler_config::{Configuration, ProviderConfig};
+use ostler_http::Client;
+use ostler_model::{Millis, PoolId, ProviderId, Timestamp, WorkloadId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+/// For all calls to one source. EC2 needs a dozen.
+const LIMIT: Duration = Duration::from_secs(60);
+/// If a source did not answer.
+const AGAIN: Millis = Millis::secs(30);
+/// Karpenter's metrics for all machines of a cloud have some megabytes.
+const BYTES_MAX: u64 = 64 << 20;
+/// Karpenter's Service also leads to replicas that stand by, and these have no prices.
+const ATTEMPTS: u32 = 6;
+
+/// What each source has answered, or why it has not.
+pub(crate) type Answers = BTreeMap<ProviderId, Result<Prices, String>>;
+
+/// What decides the offerings, apart from the configuration.
+#[derive(Debug, Default)]
+pub(crate) struct Market {
+    live: BTreeMap<ProviderId, Live>,
+    /// The offerings that have machines or launches.
+    in_use: BTreeMap<WorkloadId, BTreeSet<PoolId>>,
+}
+
+impl Market {
+    /// The configuration at the present prices. What `before` has chosen stays for now, because a plan under way may launch it.
+    pub(crate) fn expand(&self, written: &Configuration, before: Option<&Configuration>) -> Configuration {
+        // No plan is made before the records have been read.
+        let before = before.filter(|_| !self.in_use.is_empty());
+        let mut config = written.clone();
+        for workload in config.workloads.iter_mut().filter(|one| one.expansion.pools().next().is_some()) {
+            let earlier = before.iter().flat_map(|all| &all.workloads).filter(|one| one.id == workload.id);
+            let chosen = earlier.flat_map(|one| one.expansion.chosen());
+            let keep = self.in_use.get(&workload.id).into_iter().flatten().chain(chosen).cloned().collect();
+            *workload = workload.expanded(&self.live, &keep);
+        }
+        config
+    }
+
+    pub(crate) fn update(&mut self, answers: Answers) {
+        for (provider, answer) in answers {
+            self.live.entry(provider).or_default().update(answer, now());
+        }
+    }
+
+    /// Takes in which pools have machines. Returns whether that calls for an offering that the configuration lacks.
+    pub(crate) fn set_in_use(
+        &mut self,
+        config: &Configuration,
+        id: &WorkloadId,
+        pools: BTreeSet<PoolId>,
+    ) -> bool {
+        let known = self.in_use.entry(id.clone()).or_default();
+        let mut expansions = config.workloads.iter().filter(|one| one.id == *id).map(|one| &one.expansion);
+        let is_lacking = expansions.next().is_some_and(|expansion| {
+            pools
+                .difference(known)
+                .any(|pool| expansion.may_offer(pool) && !expansion.offerings.contains_key(pool))
+        });
+        *known = pools;
+        is_lacking
+    }
+
+    /// Forgets the prices of sources that the new configuration does not have.
+    pub(crate) fn reconfigure(&mut self, old: &Configuration, new: &Configuration) {
+        let origin = |config: &Configuration, id: &ProviderId| match sources(config).get(id)? {
+            // Another address usually leads to the same prices, and these are better than none until it answers.
+            ProviderConfig::Aws(aws) => Some(aws.region.clone()),
+            _ => Some(String::new()),
+        };
+        self.live.retain(|id, _| origin(old, id) == origin(new, id));
+    }
+
+    /// What is wrong with the sources, and how old their prices are.
+    pub(crate) fn problems(&self, now: Timestamp) -> impl Iterator<Item = (&ProviderId, String)> {
+        self.live.iter().filter_map(move |(provider, live)| {
+            let problem = live.problem.as_ref()?.replace(char::is_control, " ");
+            let meanwhile = match live.at {
+                Some(at) => format!("The last good prices are {} old", Millis::secs(now.since(at).0 / 1000)),
+                None => {
+                    "There have been no live prices yet, so the built-in ones and your own apply".to_owned()
+                }
+            };
+            Some((provider, format!("cannot refresh its prices: {problem}. {meanwhile} [OSTLER-D025]")))
+        })
+    }
+}
+
+/// The providers that have pools with `requirements`, and can be asked for prices.
+fn sources(config: &Configuration) -> BTreeMap<&ProviderId, &ProviderConfig> {
+    let pools = config.workloads.iter().flat_map(|workload| workload.expansion.pools());
+    let used = pools.filter_map(|pool| config.providers.get_key_value(&pool.provider));
+    let can_be_asked = |provider: &ProviderConfig| {
+        matches!(provider, ProviderConfig::Aws(_))
+            || provider.prices().is_some_and(|prices| prices.prices_url.is_some())
+    };
+    used.filter(|(_, provider)| can_be_asked(provider)).collect()
+}
+
+async fn ask(config: &Configuration, is_due: impl Fn(&ProviderId) -> bool) -> Answers {
+    let mut calls = JoinSet::new();
+    for (id, provider) in sources(config).into_iter().filter(|(id, _)| is_due(id)) {
+        let pools = config.workloads.iter().flat_map(|workload| workload.expansion.subnets(id));
+        let (id, provider, subnets) = (id.clone(), provider.clone(), pools.cloned().collect());
+        calls.spawn(async move {
+            let answer = tokio::time::timeout(LIMIT, ask_one(&provider, &subnets)).await;
+            (id, answer.unwrap_or_else(|_| Err(format!("there was no answer within {} s", LIMIT.as_secs()))))
+        });
+    }
+    calls.join_all().await.into_iter().collect()
+}
+
+async fn ask_one(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> Result<Prices, String> {
+    match (provider.prices().and_then(|prices| prices.prices_url.as_ref()), provider) {
+        (Some(url), _) => fetch(&url.0).await.map_err(|why| format!("{}: {why}", url.0)),
+        (None, ProviderConfig::Aws(config)) => {
+            ostler_provider_aws::prices(&crate::aws::config(config), subnets)
+                .await
+                .map_err(|error| error.message)
+        }
+        (None, _) => Ok(Prices::default()),
+    }
+}
+
+async fn fetch(url: &str) -> Result<Prices, String> {
+    let mut last = Err(String::new());
+    for _ in 0..ATTEMPTS {
+        // A new client has a new connection, which may lead to another replica.
+        let client = Client::new(LIMIT / 3, None).map_err(|error| error.to_string())?;
+        let request = http::Request::get(url).body(Vec::new()).map_err(|error| error.to_string())?;
+        let answer = client.send(request, BYTES_MAX).await?;
+        if !answer.status().is_success() {
+            return Err(format!("it answers with {}", answer.status()));
+        }
+        let read = move || Prices::read(&String::from_utf8_lossy(answer.body()));
+        last = tokio::task::spawn_blocking(read).await.map_err(|error| error.to_string())?;
+        if last.is_ok() {
+            break;
+        }
+    }
+    last
+}
+
+/// The configuration at the prices that its sources give now, and what is wrong with each source.
+pub async fn at_live_prices(config: &Configuration) -> (Configuration, BTreeMap<ProviderId, String>) {
+    let mut market = Market::default();
+    market.update(ask(config, |_| true).await);
+    let problems = market.problems(now()).map(|(provider, problem)| (provider.clone(), problem));
+    (market.expand(config, None), problems.collect())
+}
+
+/// Asks at once, after each reload, and whenever a source is due. Sends a message after each round. Needs a Tokio runtime.
+pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<bool> {
+    let (sender, rounds) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let mut due: BTreeMap<ProviderId, Instant> = BTreeMap::new();
+        while let Some(config) = connections.written() {
+            let answers = ask(&config, |id| due.get(id).is_none_or(|at| *at <= Instant::now())).await;
+            for (id, answer) in &answers {
+                let every = config.providers[id].prices().map_or(AGAIN, |prices| prices.prices_every);
+                let pause = if answer.is_ok() { every } else { every.min(AGAIN) };
+                due.insert(id.clone(), Instant::now() + Duration::from_millis(pause.0));
+                if let Err(why) = answer {
+                    tracing::warn!(provider = %id, why, "cannot refresh prices");
+                }
+            }
+            if sender.send(connections.priced(answers)).await.is_err() {
+                return;
+            }
+            let next = due.values().min().copied().unwrap_or_else(|| Instant::now() + LIMIT);
+            tokio::select! {
+                () = tokio::time::sleep_until(next.into()) => {}
+                () = connections.prices_reloaded.notified() => due.clear(),
+                () = sender.closed() => return,
+            }
+        }
+    });
+    rounds
+}

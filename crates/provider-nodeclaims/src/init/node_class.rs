@@ -1,0 +1,79 @@
+//! What a node class says about the disk and the pods of its nodes.
+
+use super::Source;
+use ostler_catalogue::MachineType;
+use ostler_kube_client::convert::{name, quantity, text};
+use serde_json::{Map, Value, json};
+
+const DISK: &str = "ephemeral-storage";
+const GIB: f64 = (1 << 30) as f64;
+/// Settings of the kubelet that change what a node offers in ways that a pool cannot say.
+const UNSAID: [&str; 4] = ["podsPerCore", "kubeReserved", "systemReserved", "evictionHard"];
+
+/// Sets `resources` and `local_disks` of a pool from its node class, if that is among the objects.
+pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value) {
+    let wanted = source.at("/spec/template/spec/nodeClassRef");
+    let is_it = |object: &&Value| object["kind"] == wanted["kind"] && wanted["name"] == name(object);
+    let (kind, class) = (text(&wanted["kind"]), text(&wanted["name"]));
+    let Some(spec) = objects.iter().find(is_it).map(|object| &object["spec"]) else {
+        return source.note(&format!(
+            "{kind} {class} was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool"
+        ));
+    };
+    let is_windows = family(spec).starts_with("windows");
+    let (bytes, pods) = match &*kind {
+        "EC2NodeClass" => (ec2_disk(spec), spec["kubelet"]["maxPods"].as_u64().or(is_windows.then_some(110))),
+        "AKSNodeClass" => {
+            (Some(spec["osDiskSizeGB"].as_f64().unwrap_or(128.0) * 1e9), spec["maxPods"].as_u64())
+        }
+        _ => (size(&spec["ephemeralStorage"]["size"]), None),
+    };
+    let mut resources = Map::new();
+    let usable = bytes.map(|bytes| MachineType::usable_disk(bytes as u64) >> 20);
+    resources.extend(usable.map(|mebibytes| match mebibytes % 1024 {
+        0 => (DISK.to_owned(), json!(format!("{}Gi", mebibytes / 1024))),
+        _ => (DISK.to_owned(), json!(format!("{mebibytes}Mi"))),
+    }));
+    resources.extend(pods.map(|pods| ("pods".to_owned(), pods.into())));
+    if !resources.is_empty() {
+        pool["resources"] = resources.into();
+    }
+    if spec["instanceStorePolicy"] == "RAID0" {
+        pool["local_disks"] = true.into();
+    }
+    let mut unsaid: Vec<&str> = UNSAID.into_iter().filter(|key| !spec["kubelet"][key].is_null()).collect();
+    unsaid.extend(spec["kubelet"]["maxPods"].is_string().then_some("maxPods"));
+    if !unsaid.is_empty() {
+        source.note(&format!(
+            "{kind} {class} sets {} of the kubelet. Ostler learns their effect from the first node of each offering",
+            unsaid.join(", ")
+        ));
+    }
+}
+
+fn size(value: &Value) -> Option<f64> {
+    quantity(DISK, value.as_str()?).ok()
+}
+
+/// The family of its images in lower case, such as `al2023`.
+fn family(spec: &Value) -> String {
+    let aliases =
+        spec["amiSelectorTerms"].as_array().into_iter().flatten().filter_map(|term| term["alias"].as_str());
+    let named = spec["amiFamily"].as_str().into_iter().chain(aliases).next().unwrap_or("custom");
+    named.split('@').next().unwrap_or_default().to_lowercase()
+}
+
+/// The size of the volume on which the kubelet keeps its data; `None` if that is the usual one.
+fn ec2_disk(spec: &Value) -> Option<f64> {
+    let (family, volumes) =
+        (family(spec), spec["blockDeviceMappings"].as_array().map_or(&[][..], Vec::as_slice));
+    let named = |device: &str| volumes.iter().find(|volume| volume["deviceName"] == device);
+    let (volume, usual) = match &*family {
+        "custom" => (volumes.last(), None),
+        "bottlerocket" => (named("/dev/xvdb"), None),
+        windows if windows.starts_with("windows") => (named("/dev/sda1"), Some(50.0 * GIB)),
+        _ => (named("/dev/xvda"), None),
+    };
+    let root = volumes.iter().find(|volume| volume["rootVolume"] == true);
+    root.into_iter().chain(volume).find_map(|volume| size(&volume["ebs"]["volumeSize"])).or(usual)
+}

@@ -1,0 +1,162 @@
+//! What EC2's types can hold, and which of them a cluster could use in place of those that run.
+
+use crate::pools::{Found, label};
+use ostler_catalogue::{
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, Label, MachineType, Offering, Operator, Requirement, Shape,
+    Source, Wish, describes_type, ec2_type,
+};
+use ostler_model::kube::{ARCH, INSTANCE_TYPE, KubeNode, OS, PODS, ZONE};
+use ostler_model::{Labels, Pool, PoolId, Quantity, Resources};
+use std::collections::{BTreeMap, BTreeSet};
+
+const DISK: &str = "ephemeral-storage";
+/// What a pool is taken to hold if it does not say.
+const ASSUMED_PODS: Quantity = Quantity::units(110);
+/// Labels and values that mark spot machines, in any letter case.
+const SPOT: [(&str, &str); 5] = [
+    (CAPACITY_TYPE, "spot"),
+    ("eks.amazonaws.com/capacityType", "spot"),
+    ("cloud.google.com/gke-spot", "true"),
+    ("cloud.google.com/gke-preemptible", "true"),
+    ("kubernetes.azure.com/scalesetpriority", "spot"),
+];
+
+/// How a node with these labels is paid for.
+pub fn capacity_of(labels: &Labels) -> Capacity {
+    let label = |key: &str| labels.get(key).map_or("", |value| &**value);
+    let is_spot = SPOT.iter().any(|(key, value)| label(key).eq_ignore_ascii_case(value));
+    if is_spot { Capacity::Spot } else { Capacity::read(label(CAPACITY_TYPE)).unwrap_or(Capacity::OnDemand) }
+}
+
+fn addresses(machine: &MachineType) -> Quantity {
+    Quantity::units(machine.pod_limit().unwrap_or_default().into())
+}
+
+/// If the network interfaces of running nodes limit their pods, they will limit those of new nodes too.
+pub(crate) fn limit_pods(pools: &mut [Pool], nodes: &[KubeNode]) {
+    let is_limited = |node: &KubeNode| {
+        let pods = node.allocatable.get(PODS);
+        ec2_type(label(node, INSTANCE_TYPE))
+            .is_some_and(|machine| pods != ASSUMED_PODS && pods <= addresses(&machine))
+    };
+    if !nodes.iter().any(is_limited) {
+        return;
+    }
+    for pool in pools.iter_mut().filter(|pool| pool.resources.get(PODS) == ASSUMED_PODS) {
+        if let Some(machine) = ec2_type(&pool.instance_type) {
+            pool.resources.0.insert(PODS.into(), addresses(&machine).min(ASSUMED_PODS));
+        }
+    }
+}
+
+/// Adds offerings beside the pools that were found from labels. They differ from a running one only in their type.
+pub(crate) fn add(found: &mut Found, catalogue: &Catalogue) {
+    let mut alike: BTreeMap<_, Vec<(&Pool, MachineType)>> = BTreeMap::new();
+    for pool in &found.pools {
+        let is_linux = pool.labels.get(OS).is_none_or(|os| &**os == "linux");
+        let Some(machine) = ec2_type(&pool.instance_type).filter(|_| is_linux) else { continue };
+        let place = (pool.labels.get(ZONE), capacity_of(&pool.labels), machine.label(ARCH), gpu(&machine));
+        let taints = pool.node.as_ref().map(|node| &node.taints);
+        alike.entry((pool.group(), place, taints)).or_default().push((pool, machine));
+    }
+    let mut others = Vec::new();
+    for running in alike.values() {
+        let (like, machine) = &running[0];
+        let offerings = catalogue.offerings(&wish(running), &BTreeSet::new()).unwrap_or_default();
+        let is_new = |one: &&Offering| running.iter().all(|(pool, _)| pool.instance_type != one.machine.name);
+        // A price that only stands in for an unknown one promises nothing.
+        for offering in offerings.iter().filter(is_new).filter(|one| one.priced.source < Source::OnDemand) {
+            let id =
+                format!("{}/{}~{}", like.group(), offering.machine.name, found.pools.len() + others.len());
+            others.push(Pool { id: PoolId::new(id), ..in_place_of((like, machine), offering, running) });
+        }
+    }
+    found.pools.extend(others);
+}
+
+fn key(name: &str) -> String {
+    format!("{}/instance-{name}", AWS[0])
+}
+
+fn text(machine: &MachineType, key: &str) -> Option<String> {
+    if let Label::Is(value) = machine.label(key) { Some(value) } else { None }
+}
+
+fn gpu(machine: &MachineType) -> Option<String> {
+    text(machine, &key("gpu-name")).or_else(|| text(machine, &key("accelerator-name")))
+}
+
+/// Ordinary types that are not older than the running ones. Special ones were chosen for a reason, so only their size may change.
+fn wish(running: &[(&Pool, MachineType)]) -> Wish {
+    let values = |key: &str| -> BTreeSet<String> {
+        running.iter().filter_map(|(_, machine)| text(machine, key)).collect()
+    };
+    let same = |key: &str| Requirement::new(key, Operator::In, values(key));
+    let (labels, categories) = (&running[0].0.labels, values(&key("category")));
+    let is_ordinary = categories.iter().all(|category| ["c", "m", "r", "t"].contains(&&**category));
+    let mut requirements = vec![
+        same(ARCH),
+        Requirement::new(CAPACITY_TYPE, Operator::In, [capacity_of(labels).name()]),
+        Requirement::new(&key("hypervisor"), Operator::NotIn, [""]),
+    ];
+    requirements.extend(labels.get(ZONE).map(|zone| Requirement::new(ZONE, Operator::In, [&**zone])));
+    if is_ordinary && values(&key("local-nvme")).is_empty() {
+        let oldest =
+            values(&key("generation")).into_iter().min_by_key(|generation| generation.parse::<u32>().ok());
+        let allowed = categories.into_iter().chain(["c", "m", "r"].map(str::to_owned));
+        requirements.push(Requirement::new(&key("category"), Operator::In, allowed));
+        requirements.push(Requirement::new(&key("generation"), Operator::Gte, oldest));
+        // Flex types cannot use all of their cores all the time.
+        let flex = values(&key("capability-flex")).into_iter().chain(["false".to_owned()]);
+        requirements.push(Requirement::new(&key("capability-flex"), Operator::In, flex));
+    } else {
+        requirements.push(same(&key("family")));
+    }
+    let shape = Shape::Node { fixed: Resources::default(), local_disks: false };
+    Wish { requirements, shape, ..Wish::default() }
+}
+
+/// A node of another type gets no more pods and no more disk than the running ones show to be possible.
+fn in_place_of(
+    (like, own): (&Pool, &MachineType),
+    offering: &Offering,
+    running: &[(&Pool, MachineType)],
+) -> Pool {
+    let machine = &offering.machine;
+    let pods = |(pool, own): &(&Pool, MachineType)| {
+        let (has, could) = (pool.resources.get(PODS), addresses(own));
+        let share = (addresses(machine).to_f64() * has.to_f64() / could.to_f64()) as i64;
+        if has < could {
+            has.min(Quantity::units(share))
+        } else if has > could {
+            has.min(addresses(machine))
+        } else {
+            addresses(machine)
+        }
+    };
+    // The disk of a node that has local ones may be these, and smaller types have less of them.
+    let disk = |(pool, own): &(&Pool, MachineType)| {
+        let local = |machine: &MachineType| {
+            text(machine, &key("local-nvme")).and_then(|size| size.parse::<f64>().ok())
+        };
+        let share = local(own).map_or(1.0, |own| (local(machine).unwrap_or_default() / own).min(1.0));
+        Quantity::units((pool.resources.get(DISK).to_f64() * share) as i64)
+    };
+    let mut resources = offering.resources.clone();
+    resources.0.extend(running.iter().map(pods).min().map(|pods| (PODS.into(), pods)));
+    resources.0.extend(running.iter().map(disk).min().map(|disk| (DISK.into(), disk)));
+    let mut labels = like.labels.clone();
+    labels.retain(|key, value| {
+        running.iter().all(|(pool, _)| pool.labels.get(key) == Some(&*value)) && **value != *own.name
+    });
+    labels.retain(|key, _| !describes_type(key));
+    let of_type = like.labels.keys().filter(|key| describes_type(key));
+    labels.extend(of_type.filter_map(|key| Some((key.clone(), text(machine, key)?.into()))));
+    Pool {
+        resources,
+        labels,
+        price: offering.priced.price,
+        instance_type: machine.name.clone(),
+        ..like.clone()
+    }
+}

@@ -1,0 +1,89 @@
+//! Prices that change while a scenario plays. They reach the engine in the same way as in the daemon.
+
+use crate::world::{Site, World};
+use ostler_catalogue::{Live, Prices};
+use ostler_config::WorkloadConfig;
+use ostler_config::scenario::{Quotes, Scenario};
+use ostler_kube_sim::random::Random;
+use ostler_model::{Pool, PoolId, ProviderId, WorkloadPolicy};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What providers answer, and what has come of it.
+#[derive(Debug, Clone)]
+pub(crate) struct Market {
+    /// The workloads that have pools with `requirements`, at the last prices.
+    workloads: Vec<WorkloadConfig>,
+    tables: BTreeMap<ProviderId, Prices>,
+    live: BTreeMap<ProviderId, Live>,
+    random: Random,
+}
+
+impl Market {
+    pub(crate) fn of(scenario: &Scenario) -> Self {
+        let workloads =
+            scenario.workloads.iter().filter(|workload| workload.expansion.pools().next().is_some());
+        Self {
+            workloads: workloads.cloned().collect(),
+            tables: BTreeMap::new(),
+            live: BTreeMap::new(),
+            random: Random::stream(scenario.seed, "prices"),
+        }
+    }
+}
+
+impl World {
+    /// Returns whether the configuration may have changed.
+    pub(crate) fn quote(&mut self, quotes: &Quotes) -> bool {
+        for provider in self.named_clouds(quotes.provider.as_ref()) {
+            let market = &mut self.market;
+            let table = market.tables.entry(provider.clone()).or_default();
+            if let Some(Ok(new)) = quotes.table.as_deref().map(Prices::read) {
+                *table = new;
+            }
+            let most = u64::from(quotes.wander) * 10;
+            let answer = table.with_spot_scaled(|| market.random.between(1000 - most, 1000 + most));
+            market.live.entry(provider).or_default().update(Ok(answer), self.now);
+        }
+        for workload in &mut self.market.workloads {
+            let Some(site) = self.sites.get_mut(&workload.id) else { continue };
+            let recorded =
+                site.records.values().filter(|one| !one.state().name().is_final()).map(|one| one.pool());
+            let in_use = recorded.chain(site.machines.iter().map(|machine| &machine.pool));
+            let keep: BTreeSet<PoolId> = in_use.chain(workload.expansion.chosen()).cloned().collect();
+            *workload = workload.expanded(&self.market.live, &keep);
+            site.take_offerings(workload);
+            self.mistakes.configure(&workload.id, site);
+            site.configured();
+            site.reconfigured_at = self.now;
+        }
+        !self.market.workloads.is_empty()
+    }
+}
+
+impl Site {
+    /// Other pools stay as earlier events have left them.
+    fn take_offerings(&mut self, workload: &WorkloadConfig) {
+        let is_offering = |pool: &Pool| workload.expansion.may_offer(&pool.id);
+        let name = |pool: &Pool| pool.id.as_str().split('/').next().unwrap_or_default().to_owned();
+        let mut done = BTreeSet::new();
+        for old in std::mem::take(&mut self.setup.pools) {
+            if !is_offering(&old) {
+                self.setup.pools.push(old);
+            } else if done.insert(name(&old)) {
+                let habits = self.habits.get(&old.id).cloned().unwrap_or_default();
+                for new in workload.pools.iter().map(|pool| &pool.pool).filter(|new| name(new) == name(&old))
+                {
+                    self.habits.insert(new.id.clone(), habits.clone());
+                    self.setup.pools.push(new.clone());
+                }
+            }
+        }
+        let (policy, head) = (&workload.policy, self.setup.policy.head_pool().cloned());
+        self.setup.policy.workload = policy.workload.clone();
+        self.setup.policy.schedule.clone_from(&policy.schedule);
+        self.setup.policy.start_timeouts.clone_from(&policy.start_timeouts);
+        if let WorkloadPolicy::Ray(ray) = &mut self.setup.policy.workload {
+            ray.head_pool = head;
+        }
+    }
+}
