@@ -24,6 +24,7 @@ mod plan;
 mod reason;
 mod report;
 mod scale_request;
+mod shortlist;
 mod sizes;
 mod snapshot;
 mod steps;

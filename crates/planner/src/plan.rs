@@ -8,6 +8,7 @@ use crate::memory::{KubeMemory, Memory};
 use crate::ownership;
 use crate::reason::Reason;
 use crate::report::Report;
+use crate::shortlist;
 use crate::sizes::Sizes;
 use crate::snapshot::Snapshot;
 use crate::steps;
@@ -111,6 +112,15 @@ pub enum Severity {
 /// A workload that cannot be observed gets an empty plan, and one that may be another cluster only has its records
 /// follow the providers. If a provider cannot be listed, its pools stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
+    let shortlisted = shortlist::of(snapshot);
+    let mut plan = plan_with(&shortlisted);
+    if shortlisted.pools.len() < snapshot.pools.len() {
+        shortlist::complete(&mut plan.report, &snapshot.pools);
+    }
+    plan
+}
+
+fn plan_with(snapshot: &Snapshot) -> Plan {
     let view = cluster::view(snapshot);
     let (snapshot, unowned) = ownership::separate(snapshot, &view);
     let snapshot = addresses::match_nodes(snapshot);

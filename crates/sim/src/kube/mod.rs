@@ -27,6 +27,7 @@ use ostler_model::{
 use ostler_packing::pods::{self, ledger::Ledger};
 use ostler_planner::Report;
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use terminating::Terminating;
@@ -214,11 +215,14 @@ impl Cluster for VirtualKube {
     fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Pool, u64) -> bool) -> Vec<String> {
         let pools = self.pools.values().map(|(pool, _)| pool);
         let waits = self.pods.values().any(|pod| pod.node.is_none());
-        let new: Vec<KubeNode> = pools.filter(|pool| waits && has_room(pool, 1)).map(template).collect();
-        let Some(cluster) = new.first().and_then(|_| self.look(now).cluster) else { return Vec::new() };
+        // A pool may have hundreds of offerings, and one of the first usually does.
+        let node_of = |pool| LazyCell::new(move || has_room(pool, 1).then(|| template(pool)));
+        let new: Vec<_> = pools.filter(|_| waits).map(node_of).collect();
+        let new = || new.iter().filter_map(|node| node.as_ref());
+        let Some(cluster) = new().next().and_then(|_| self.look(now).cluster) else { return Vec::new() };
         let mut ledger = Ledger::new(&cluster, &self.policy);
         let mut could_run = |spec: u32| {
-            new.iter().any(|node| {
+            new().any(|node| {
                 let mark = ledger.mark();
                 let node = ledger.add_node(node);
                 let fits = ledger.fits(spec, node);

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
 use ostler_model::{Millis, Price, Quantity, fingerprint};
 use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::pods::problem::{Machine, Problem};
+use ostler_packing::pods::problem::{Machine, PoolOption, Problem};
 
 /// The load counts as the same until its CPU or its memory has changed by one part in so many.
 const PARTS: u64 = 50;
@@ -108,9 +108,16 @@ fn kind(spec: &PodSpec) -> u64 {
     fingerprint(&(&spec.namespace, &spec.requests))
 }
 
+/// The offerings of a pool count as one, because their prices move, and other ones are of use from plan to plan. One that has
+/// failed counts by itself, since a replacement that it has refused has moved no pod.
 fn pools(problem: &Problem<'_>) -> u64 {
-    let pools = problem.pools.iter();
-    let pools =
-        pools.map(|one| (&one.id, one.price.0, one.min, one.max, one.unavailable || one.recently_failed));
+    let has_failed = |one: &PoolOption| one.unavailable || one.recently_failed;
+    let plain = problem.pools.iter().filter(|one| one.group.is_none());
+    let plain = plain.map(|one| (one.id.as_str(), one.price.0, one.min, one.max, has_failed(one)));
+    let offerings = problem.pools.iter().filter_map(|one| {
+        let group = one.group.as_deref()?;
+        Some((if has_failed(one) { one.id.as_str() } else { group }, 0, one.min, one.max, has_failed(one)))
+    });
+    let pools = plain.chain(offerings.collect::<BTreeSet<_>>());
     fingerprint(&pools.collect::<Vec<_>>())
 }
