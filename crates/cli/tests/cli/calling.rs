@@ -123,6 +123,7 @@ fn help_and_version_are_results() {
         Commands:
           init                Write a first configuration, or convert that of your autoscaler
           check               Check a configuration file
+          offerings           List the machines and prices that the `requirements` of pools expand to
           savings             Show what the nodes of a Kubernetes cluster would cost under Ostler
           handover            Move a cluster from Karpenter's NodePools to Ostler, or back
           run                 Run the autoscaler

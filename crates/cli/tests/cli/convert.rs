@@ -76,7 +76,8 @@ fn a_list_and_no_break_spaces_give_the_same() {
         world.shown(&world.command(CONVERT).output().expect("it runs"))
     };
     let pool = NODE_POOL.rsplit("---\n").next().expect("a document");
-    let list = format!("kind: List\nitems:\n- {}", pool.replace('\n', "\n  "));
+    let class = NODE_POOL.lines().nth(2).expect("the node class");
+    let list = format!("kind: List\nitems:\n- {class}\n- {}", pool.replace('\n', "\n  "));
     for other in [list, NODE_POOL.replace("  ", "\u{a0}\u{a0}"), NODE_POOL.replace('\n', "\r\n")] {
         assert_eq!(converted(&other), converted(NODE_POOL), "{other}");
     }
