@@ -38,7 +38,7 @@ rules:
 - apiGroups: [autoscaling.x-k8s.io]
   resources: [capacitybuffers, provisioningrequests]
   verbs: [list, watch]
-# Read the workloads that a CapacityBuffer refers to.
+# Read the workloads that a CapacityBuffer refers to, and Deployments that ask for a surge.
 - apiGroups: [apps]
   resources: [deployments, replicasets, statefulsets]
   verbs: [get]
@@ -55,6 +55,10 @@ rules:
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
+# Tell Ray workers of drains and refusals (docs/guides/moves.md). Without such workers you can remove this rule.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [patch]
 # Report what Ostler does.
 - apiGroups: [autoscaling.x-k8s.io]
   resources: [provisioningrequests/status]

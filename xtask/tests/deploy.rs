@@ -153,6 +153,17 @@ fn the_chart_makes_the_objects_of_the_manifests() {
     assert_eq!(plain, Objects::new(), "the chart leaves nothing out");
 }
 
+#[test]
+fn permissions_to_change_workloads_follow_their_values() {
+    let Some(helm) = Helm::built() else { return };
+    let chart = helm.renders("ostler", Some("permissions: {surge: true, rayWorkers: false}"));
+    for (at, object) in objects(&text("deploy/surge.yaml")) {
+        assert_eq!(chart.get(&at), Some(&object), "{at}");
+    }
+    let rules = chart["ClusterRole /ostler"]["rules"].as_array().expect("rules");
+    assert!(!rules.iter().any(|rule| rule["resources"] == json!(["pods"])), "{rules:?}");
+}
+
 /// The chart can be installed twice, so its objects carry the name of their release.
 fn leaves_out_the_release(object: &mut Value, labels: &str) {
     let labels = object.pointer_mut(labels).and_then(Value::as_object_mut).expect("labels");

@@ -51,6 +51,7 @@ pub(crate) fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config
         batch_max: duration(kind.batch.max),
         rules: kube.drain,
         expendable_below: kube.expendable_below,
+        conditions: kube.repair.conditions,
         shadow: kube.shadow,
         ..Config::default()
     }

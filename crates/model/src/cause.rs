@@ -31,6 +31,8 @@ pub enum EndCause {
     Outdated,
     /// It has reached the maximum age of its pool.
     Expired,
+    /// Its node is ready, but has lost a device or reports a fault.
+    Broken,
     /// Its pool is no longer in the configuration.
     PoolGone,
     /// Its pool exceeds its maximum.
@@ -94,6 +96,7 @@ impl EndCause {
         match self {
             Self::Outdated => "outdated",
             Self::Expired => "expired",
+            Self::Broken => "broken",
             Self::PoolGone => "pool_gone",
             Self::MaxPerPool => "max_per_pool",
             Self::MaxTotal => "max_total",

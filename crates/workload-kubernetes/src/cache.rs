@@ -5,6 +5,8 @@ use crate::drain::plain;
 use crate::map::{Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, Shared};
 use crate::object::GROUPS;
 use crate::replicas::Apps;
+use ostler_model::kube::Eviction;
+use ostler_model::kube::moves::Surge;
 use ostler_model::{FailureClass, NodeId};
 use ostler_workload::{ChangeSignal, WorkloadError};
 use parking_lot::{Mutex, MutexGuard};
@@ -34,6 +36,10 @@ pub(crate) struct Cache {
     pub(crate) for_evictor: Notify,
     /// The same, for the taints of closed nodes.
     pub(crate) for_closer: Notify,
+    /// The same, for the annotations of Ray workers.
+    pub(crate) for_workers: Notify,
+    /// The same, for surges.
+    pub(crate) for_surges: Notify,
     /// CapacityBuffers have changed.
     pub(crate) for_scalables: Notify,
     synced: Notify,
@@ -84,6 +90,8 @@ impl Cache {
             changed: Notify::new(),
             for_evictor: Notify::new(),
             for_closer: Notify::new(),
+            for_workers: Notify::new(),
+            for_surges: Notify::new(),
             for_scalables: Notify::new(),
             synced: Notify::new(),
             changes: Arc::default(),
@@ -111,6 +119,12 @@ impl Cache {
         self.lock().facts.nodes.good.values().cloned().collect()
     }
 
+    /// Reads the facts, once every kind has been listed. All watches wait meanwhile.
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Facts) -> T) -> Option<T> {
+        let state = self.lock();
+        state.waiting.is_empty().then(|| read(&state.facts))
+    }
+
     /// Changes the facts; says whether anything that matters is other than before.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Facts) -> bool) {
         let mut state = self.lock();
@@ -121,6 +135,8 @@ impl Cache {
             self.changed.notify_one();
             self.for_evictor.notify_one();
             self.for_closer.notify_one();
+            self.for_workers.notify_one();
+            self.for_surges.notify_one();
         }
     }
 
@@ -265,7 +281,14 @@ impl Cache {
         }
         for pod in state.facts.pods.good.values() {
             if let Some(drain) = pod.node.as_ref().and_then(|node| drains.get_mut(node)) {
-                drain.pods.push(pod.clone());
+                // After a restart, a drain waits until it is known whether a surge has begun.
+                drain.pods.push(match state.facts.surge_of(pod, Surge::Possible) {
+                    None => pod.clone(),
+                    surge => Arc::new(PodFacts {
+                        eviction: Eviction { surge, ..pod.eviction.clone() },
+                        ..PodFacts::clone(pod)
+                    }),
+                });
             }
         }
         for (key, (_, node)) in &state.facts.pods.bad {

@@ -4,6 +4,8 @@ use crate::map::Farewell;
 use ostler_kube_client::Connection;
 use ostler_model::Millis;
 use ostler_model::kube::DrainRules;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A Kubernetes cluster.
@@ -30,6 +32,8 @@ pub struct Config {
     pub rules: DrainRules,
     /// Pods of a lower priority keep no node.
     pub expendable_below: i32,
+    /// The conditions of nodes that count as broken, as `TYPE=STATUS`.
+    pub conditions: BTreeSet<Arc<str>>,
     /// Nothing is done by itself: nodes that are to be emptied are left to whoever marked them.
     pub shadow: bool,
 }
@@ -50,6 +54,7 @@ impl Default for Config {
             outage: Duration::from_secs(15),
             rules: DrainRules { let_jobs_finish: true, ..DrainRules::default() },
             expendable_below: i32::MIN,
+            conditions: BTreeSet::new(),
             shadow: false,
         }
     }

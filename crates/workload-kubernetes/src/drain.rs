@@ -24,6 +24,7 @@ use k8s_openapi::jiff;
 use kube::Client;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use ostler_kube_client::status;
+use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{
     CLOSED_TAINTS, DrainRules, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion,
     Hindrance, Pod,
@@ -266,7 +267,7 @@ impl Drains {
         let at = now();
         for object in list.items {
             let (namespace, name) = object.key();
-            let pod = match map::pod(object.value, self.cache.release()) {
+            let mut pod = match map::pod(object.value, self.cache.release()) {
                 Ok(None) => continue,
                 Ok(Some(pod)) => pod,
                 Err(why) => return Ok(Some(format!("pod {namespace}/{name} cannot be read: {why}"))),
@@ -275,7 +276,10 @@ impl Drains {
             if idle && plain(&pod).is_movable() {
                 return Ok(Some(format!("pod {namespace}/{name} was placed on it")));
             }
-            if let Some(hindrance) = self.rules.blocker(&pod, at) {
+            pod.eviction.surge = self.cache.read(|facts| facts.surge_of(&pod, Surge::Impossible)).flatten();
+            if let Some(hindrance) =
+                self.rules.asking_workers(cause == DrainCause::Preemption).blocker(&pod, at)
+            {
                 return Ok(Some(format!("pod {namespace}/{name} cannot be evicted: {hindrance}")));
             }
         }
@@ -293,6 +297,10 @@ pub(crate) struct Rules {
 impl Rules {
     pub(crate) const fn of(config: &Config) -> Self {
         Self { drain: config.rules, expendable_below: config.expendable_below }
+    }
+
+    pub(crate) const fn asking_workers(self, asks: bool) -> Self {
+        Self { drain: self.drain.asking_workers(asks), ..self }
     }
 
     pub(crate) fn is_expendable(&self, pod: &PodFacts) -> bool {

@@ -8,13 +8,15 @@
 //!
 //! A drain that only saves money leaves each app a ready replica, and its time begins anew with each eviction.
 //!
+//! Ray workers (`workers`) and lone replicas (`surge`) leave in ways of their own, and are only waited for.
+//!
 //! A machine that will be taken away does not go back to work: pods that may not be moved run there to the end. The others are
 //! evicted together, because there may be time for only one grace period.
 
 use crate::cache::{Cache, DrainFacts};
 use crate::config::Config;
 use crate::drain::{Marks, Rules, plain};
-use crate::map::PodFacts;
+use crate::map::{NodeFacts, PodFacts};
 use crate::now;
 use crate::publish::{Events, Line, On};
 use crate::replicas::Replicas;
@@ -22,6 +24,8 @@ use k8s_openapi::api::core::v1 as core;
 use kube::Client;
 use kube::api::Api;
 use ostler_kube_client::{evict, reason, status};
+use ostler_model::kube::Hindrance;
+use ostler_model::kube::moves::Surge;
 use ostler_model::{Millis, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,7 +51,10 @@ const ACCEPTED: Duration = Duration::from_secs(10);
 /// A node that was given back is let alone until the cache has seen it.
 const GIVEN_BACK: Duration = Duration::from_secs(5);
 
-/// On a machine that will be taken away, a DaemonSet pod is evicted at the latest this long before its grace period must begin.
+/// An idle Ray worker that has not left after this time has no autoscaler that listens, and is evicted.
+const WORKER_LEAVES_WITHIN: Duration = Duration::from_secs(30);
+
+/// On a machine that will be taken away, a pod that waits for others is evicted at the latest this long before its grace period must begin.
 const SPARE: Millis = Millis::secs(5);
 
 /// What is known of a pod's eviction.
@@ -159,10 +166,10 @@ impl Evictor {
 
     /// Keeps only the pods that must leave before anything else happens to the node.
     fn keep_leaving(&self, drain: &mut DrainFacts) {
-        let (at, rules, node) = (now(), rules(self.rules, drain), &drain.node);
+        let (at, node) = (now(), &drain.node);
         // On a node whose kubelet may be gone, nobody ends what was to be gone by now.
         let gone = |pod: &PodFacts| node.silent && pod.gone_by.is_some_and(|until| until < at);
-        let stays = |pod: &PodFacts| node.reclaimed && rules.blocker(pod, at).is_some();
+        let stays = |pod: &PodFacts| node.reclaimed && self.blocker(node, pod, at).is_some();
         let last =
             |pod: &&Arc<PodFacts>| node.drain_began.is_some_and(|began| pod.stops_first(began)) && !gone(pod);
         let mut daemons: Vec<_> = drain.pods.iter().filter(last).cloned().collect();
@@ -176,6 +183,27 @@ impl Evictor {
         drain.odd.take_if(|_| node.reclaimed);
     }
 
+    /// Why the pod keeps the node, or runs to the end of its machine.
+    fn blocker(&self, node: &NodeFacts, pod: &PodFacts, at: Timestamp) -> Option<Hindrance> {
+        let mut rules =
+            self.rules.asking_workers(!node.reclaimed && (!node.saving || plain(pod).has_successor()));
+        // Local storage is lost with the machine in any case, and a gap is unavoidable.
+        rules.drain.evict_local_storage |= node.reclaimed;
+        rules.blocker(pod, at).filter(|&blocker| !(node.reclaimed && blocker == Hindrance::NoSurge))
+    }
+
+    /// Is the pod waited for instead of being evicted?
+    fn leaves_by_itself(&self, node: &NodeFacts, pod: &PodFacts, at: Timestamp) -> bool {
+        if pod.eviction.worker.is_some() {
+            let patience = WORKER_LEAVES_WITHIN.min(self.timeout / 2);
+            let is_early = |began| Duration::from_millis(at.since(began).0) < patience;
+            return self.rules.blocker(pod, at).is_some() || node.drain_began.is_some_and(is_early);
+        }
+        let end = node.evict_until.filter(|_| node.reclaimed);
+        let is_out_of_time = end.is_some_and(|end| end <= at + pod.eviction.grace + SPARE);
+        matches!(pod.eviction.surge, Some(Surge::Possible | Surge::Begun)) && !is_out_of_time
+    }
+
     /// Why the node goes back to work.
     fn verdict(&self, drain: &DrainFacts, at: Timestamp) -> Option<String> {
         if let Some(odd) = &drain.odd {
@@ -187,7 +215,7 @@ impl Evictor {
         }
         let name = |pod: &PodFacts| format!("{}/{}", pod.spec.namespace, pod.name);
         for pod in &drain.pods {
-            if let Some(hindrance) = rules(self.rules, drain).blocker(pod, at) {
+            if let Some(hindrance) = self.blocker(&drain.node, pod, at) {
                 return Some(format!("pod {} cannot be evicted: {hindrance}", name(pod)));
             }
         }
@@ -206,6 +234,15 @@ impl Evictor {
                 "pod {} is the last ready replica, and no other became ready in time",
                 name(pod)
             ));
+        }
+        if let Some(pod) = drain.pods.iter().find(|pod| pod.gone_by.is_none() && pod.eviction.surge.is_some())
+        {
+            return Some(format!("the successor of pod {} did not become ready in time", name(pod)));
+        }
+        if let Some(pod) =
+            drain.pods.iter().find(|pod| pod.eviction.worker.is_some_and(|worker| worker.is_busy))
+        {
+            return Some(format!("pod {} is a Ray worker that is still at work", name(pod)));
         }
         let refused = |pod: &&Arc<PodFacts>| self.tries.get(&pod.uid).and_then(|t| t.why.clone());
         let worst = drain.pods.iter().find_map(|pod| Some((pod, refused(&pod)?)));
@@ -235,6 +272,7 @@ impl Evictor {
         let (wave, at) = (drain.pods.iter().map(|pod| pod.spec.priority).min(), Instant::now());
         let has_turn = |pod: &PodFacts| drain.node.reclaimed || Some(pod.spec.priority) == wave;
         let pods = drain.pods.iter().filter(|pod| has_turn(pod) && pod.gone_by.is_none());
+        let pods = pods.filter(|pod| !self.leaves_by_itself(&drain.node, pod, now()));
         pods.filter(|pod| self.tries.get(&pod.uid).is_none_or(|state| state.next <= at))
             .map(|pod| &**pod)
             .collect()
@@ -283,12 +321,6 @@ impl Evictor {
             Done::GaveBack { .. } => {}
         }
     }
-}
-
-/// Local storage is lost with the machine in any case.
-fn rules(mut rules: Rules, drain: &DrainFacts) -> Rules {
-    rules.drain.evict_local_storage |= drain.node.reclaimed;
-    rules
 }
 
 impl Try {

@@ -7,6 +7,8 @@ use crate::drain::{Drains, Marks};
 use crate::error::{explain, translate};
 use crate::look::Looks;
 use crate::publish::Publisher;
+use crate::surge::{self, Surges};
+use crate::workers::Workers;
 use crate::{evict, requests, watch};
 use async_trait::async_trait;
 use kube::Client;
@@ -26,6 +28,8 @@ pub struct KubernetesWorkload {
     drains: Drains,
     /// `None` in shadow mode.
     closer: Option<Arc<Closer>>,
+    workers: Arc<Workers>,
+    surge_warnings: surge::Warnings,
     publisher: Publisher,
     _tasks: watch::Tasks,
 }
@@ -53,13 +57,18 @@ impl KubernetesWorkload {
         let mut tasks = watch::start(&client, &cache, &config);
         let closer =
             (!config.shadow).then(|| Arc::new(Closer::new(Marks::new(client.clone()), cache.clone())));
+        let workers = Arc::new(Workers::new(client.clone(), cache.clone()));
+        let (events, surge_warnings) =
+            ((!config.shadow).then(|| publisher.events()), surge::Warnings::default());
+        tasks.spawn(Surges::new(client.clone(), cache.clone(), events, surge_warnings.clone()).run());
         if let Some(closer) = &closer {
+            tasks.spawn(workers.clone().run());
             tasks.spawn(closer.clone().run());
             tasks.spawn(evict::run(client.clone(), cache.clone(), publisher.events(), config.clone()));
         }
         let drains = Drains::new(client.clone(), cache.clone(), &config);
         let looks = Looks::new(config.farewell);
-        Self { client, cache, looks, drains, closer, publisher, _tasks: tasks }
+        Self { client, cache, looks, drains, closer, workers, surge_warnings, publisher, _tasks: tasks }
     }
 }
 
@@ -83,6 +92,7 @@ impl Workload for KubernetesWorkload {
 
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
         self.closer.iter().for_each(|closer| closer.want(&status.closing));
+        self.workers.plan(&status.pods);
         let answered = requests::answer(&self.client, &self.cache, &status.requests).await;
         self.publisher.publish(status).await.and(answered)
     }
@@ -103,7 +113,8 @@ impl Workload for KubernetesWorkload {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.cache.release().warning().into_iter().chain(self.cache.warnings()).collect()
+        let general = [self.cache.release().warning(), self.cache.warnings(), self.workers.warning()];
+        general.into_iter().flatten().chain(self.surge_warnings.lock().clone()).collect()
     }
 
     fn changes(&self) -> Option<Arc<ChangeSignal>> {

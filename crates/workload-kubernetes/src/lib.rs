@@ -2,7 +2,7 @@
 //!
 //! [`KubernetesWorkload`] keeps the contract of [`ostler_workload::Workload`]. `watch` keeps a `cache` of
 //! what is known, [`map`] translates, and foreign types stop there; `look` answers; `drain` and `evict` let nodes go,
-//! `publish` tells what is planned, [`lease`] makes one of several Ostlers the leader. What it may do in
+//! `surge` and `workers` move pods without an eviction, `publish` tells what is planned, [`lease`] makes one of several Ostlers the leader. What it may do in
 //! the cluster is in `deploy/rbac.yaml`.
 
 mod cache;
@@ -21,8 +21,10 @@ mod permissions;
 mod publish;
 mod replicas;
 mod requests;
+mod surge;
 mod trimmed;
 mod watch;
+mod workers;
 
 pub use config::Config;
 pub use kubernetes::KubernetesWorkload;

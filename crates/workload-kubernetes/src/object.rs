@@ -36,6 +36,7 @@ pub(crate) const CLASSES: Kind = of("storage.k8s.io", "StorageClass", "storagecl
 pub(crate) const CSI_NODES: Kind = of("storage.k8s.io", "CSINode", "csinodes");
 pub(crate) const ATTACHMENTS: Kind = of("storage.k8s.io", "VolumeAttachment", "volumeattachments");
 pub(crate) const DAEMONS: Kind = of("apps", "DaemonSet", "daemonsets");
+pub(crate) const DEPLOYMENTS: Kind = of("apps", "Deployment", "deployments");
 pub(crate) const BUDGETS: Kind = of("policy", "PodDisruptionBudget", "poddisruptionbudgets");
 pub(crate) const DRIVERS: Kind = of("storage.k8s.io", "CSIDriver", "csidrivers");
 pub(crate) const CAPACITIES: Kind = of("storage.k8s.io", "CSIStorageCapacity", "csistoragecapacities");
@@ -58,7 +59,7 @@ pub(crate) const GROUPS: [Kind; 3] = [
 ];
 /// Things that a CapacityBuffer may be like.
 pub(crate) const SCALABLES: [Kind; 5] = [
-    of("apps", "Deployment", "deployments"),
+    DEPLOYMENTS,
     of("apps", "ReplicaSet", "replicasets"),
     of("apps", "StatefulSet", "statefulsets"),
     of("batch", "Job", "jobs"),

@@ -54,7 +54,7 @@ impl Line {
     pub(crate) fn warning(reason: &'static str, text: String) -> Self {
         Self { warning: true, reason, text }
     }
-    fn normal(reason: &'static str, text: String) -> Self {
+    pub(crate) fn normal(reason: &'static str, text: String) -> Self {
         Self { warning: false, reason, text }
     }
 }

@@ -86,7 +86,13 @@ pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tas
     let pod = move |object, release| Ok(map::pod(object, release)?.map(|pod| shared.shared(pod)));
     let mut follow = Starter { client, cache, tasks: &mut tasks };
     follow.start(object::PODS, pod, |facts| &mut facts.pods);
-    follow.start(object::NODES, |object, _| map::node(object).map(Some), |facts| &mut facts.nodes);
+    let broken = config.conditions.clone();
+    let node = move |object, _| {
+        let mut node = map::node(object)?;
+        node.conditions.retain(|condition| broken.contains(condition));
+        Ok(Some(node))
+    };
+    follow.start(object::NODES, node, |facts| &mut facts.nodes);
     let session = cache.clone();
     let namespace = move |object: Value, _| {
         let text = |pointer| object.pointer(pointer).and_then(Value::as_str);

@@ -40,6 +40,11 @@ api:
   listen: "0.0.0.0:8270"           # "[::]:8270" in an IPv6 cluster
   tokenSecret: ""                  # a Secret with the key `token`; the chart creates one if this is empty
 
+# Permissions for moves without an eviction (docs/guides/moves.md).
+permissions:
+  rayWorkers: true                 # patch pods, to tell Ray workers of drains and refusals
+  surge: false                     # patch Deployments, to start the successor of a lone replica
+
 # For the Prometheus Operator. Set the `labels` that your Prometheus selects.
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}
 alerts: {enabled: false, labels: {}}

@@ -21,6 +21,7 @@ fn broken(world: &World<'_>, id: &InstanceId, event: &Event, from: &State) -> Op
                     | EndCause::MaxTotal
                     | EndCause::Outdated
                     | EndCause::Expired
+                    | EndCause::Broken
                     | EndCause::PoolGone
                     | EndCause::Asked
                     | EndCause::Shutdown

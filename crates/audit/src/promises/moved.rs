@@ -1,12 +1,12 @@
 //! `pods_may_move`
 
 use crate::world::World;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State};
-use ostler_model::kube::{Cluster, KubePolicy, Pod};
+use ostler_model::kube::{Cluster, DrainRules, KubePolicy, Pod};
 use ostler_model::{EndCause, NodeId};
 
 /// Drains for thrift of nodes with a pod that may not be moved, or, as empty ones, with a pod that would have to.
@@ -16,11 +16,12 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         (Event::DrainRequested { cause, .. }, State::Running { node, .. }) => Some((node, *cause)),
         _ => None,
     });
-    let (mut empty, mut moved): (BTreeSet<&NodeId>, BTreeSet<&NodeId>) = Default::default();
+    let (mut empty, mut moved): (BTreeSet<&NodeId>, BTreeMap<&NodeId, DrainRules>) = Default::default();
     for (node, cause) in drained {
         match cause {
             EndCause::Idle => drop(empty.insert(node)),
-            EndCause::Underused | EndCause::Consolidated | EndCause::Expired => drop(moved.insert(node)),
+            EndCause::Underused | EndCause::Consolidated => _ = moved.insert(node, policy.drain),
+            EndCause::Expired | EndCause::Broken => _ = moved.insert(node, policy.drain.asking_workers(true)),
             _ => {}
         }
     }
@@ -37,7 +38,7 @@ fn broken(
     policy: &KubePolicy,
     pod: &Pod,
     empty: &BTreeSet<&NodeId>,
-    moved: &BTreeSet<&NodeId>,
+    moved: &BTreeMap<&NodeId, DrainRules>,
 ) -> Option<String> {
     let node = pod.node.as_ref()?;
     let expendable = cluster.specs.get(pod.spec as usize).is_some_and(|spec| policy.is_expendable(spec));
@@ -47,7 +48,6 @@ fn broken(
     if empty.contains(node) {
         return Some(format!("pod {} is on {node}, which would go as an empty node", pod.name));
     }
-    let hindrance =
-        moved.contains(node).then(|| pod.hindrance(&policy.drain, world.snapshot.now)).flatten()?;
+    let hindrance = pod.hindrance(moved.get(node)?, world.snapshot.now)?;
     Some(format!("pod {} on {node} may not be moved ({hindrance})", pod.name))
 }

@@ -2,6 +2,7 @@
 
 mod cost;
 mod pools;
+mod repair;
 mod rules;
 
 use crate::configuration::{PoolConfig, WorkloadConfig, WorkloadKind};
@@ -109,6 +110,8 @@ settings! {
         headroom: Option<Auto> = ("none");
         /// Which nodes to remove, and when.
         scale_down: ScaleDown = ("defaults");
+        /// Which nodes count as broken, and when to replace them.
+        repair: repair::Repair = ("defaults");
         /// Add nodes only for pods of these schedulers.
         schedulers: Option<BTreeSet<Arc<str>>> = ("`default-scheduler`");
         /// Scheduler plug-ins that your scheduler's profile turns off, such as `PodTopologySpread`.
@@ -204,7 +207,7 @@ settings! {
         /// Apply the limit only to nodes with these labels, such as those of one pool. A percentage is then one of these nodes.
         labels: Labels = ("all nodes");
         /// Apply the limit only to nodes removed for these reasons: `empty`, `underused`, `outdated`, `over_max`, `unready`.
-        /// Without `empty`, empty nodes do not count. `outdated` includes `max_age`.
+        /// Without `empty`, empty nodes do not count. `outdated` includes `max_age`, and `unready` includes broken nodes.
         reasons: BTreeSet<DrainReason> = ("all");
         /// Apply the limit only on these days: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
         days: BTreeSet<Day> = ("every day");
@@ -484,7 +487,9 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
             evict_local_storage: down.local_storage,
             evict_uncontrolled: down.uncontrolled,
             let_jobs_finish: down.let_jobs_finish,
+            ask_workers: false,
         },
+        repair: settings.repair.policy(),
         schedulers: settings.schedulers.clone().unwrap_or(usual.schedulers),
         expendable_below: settings.expendable_below,
         filters_off: settings.filters_off.clone(),

@@ -19,7 +19,7 @@ settings! {
         scale_down: PoolScaleDown = ("the workload's");
         /// Replace nodes of this age, within the budgets. Use it to pick up patched images regularly.
         max_age: Option<Millis> [60 * SECOND..=3650 * DAY] = ("no limit");
-        /// If a node is outdated, too old or too expensive and there is no room for its replacement, drain it first; its pods wait
+        /// If a node is outdated, too old, broken or too expensive and there is no room for its replacement, drain it first; its pods wait
         /// for the new node. Use it for reserved machines, of which you cannot have one more.
         drain_first: bool = false;
         /// Remove no node of this pool while one of them has a taint with one of these keys. Use it if another tool rolls the
@@ -87,7 +87,11 @@ fn check(workload: &Kubernetes, pool: &NodePool, at: &Cursor<'_>) {
             "`scale_down.enabled` is `false`",
             "nodes that are never removed cannot be replaced",
         );
-    } else if rules.drain_first && !at.key("max_age").is_set() && !workload.replace_outdated {
+    } else if rules.drain_first
+        && !at.key("max_age").is_set()
+        && !workload.replace_outdated
+        && !may_break(workload, pool)
+    {
         conflict(
             at.key("drain_first"),
             "neither `max_age` nor `replace_outdated` is",
@@ -101,4 +105,12 @@ fn check(workload: &Kubernetes, pool: &NodePool, at: &Cursor<'_>) {
             "name a taint that nodes have only during a rollout",
         );
     }
+}
+
+/// Can a node of the pool count as broken?
+fn may_break(workload: &Kubernetes, pool: &NodePool) -> bool {
+    let offered = pool.offerings.0.iter().filter_map(|(_, offering)| offering.resources.as_ref());
+    let mut resources = offered.chain([&pool.resources]).flat_map(|resources| resources.0.iter());
+    !workload.repair.conditions.is_empty()
+        || workload.repair.devices && resources.any(|(name, _)| name.contains('/'))
 }

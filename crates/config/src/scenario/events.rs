@@ -185,6 +185,8 @@ settings! {
         startup: Option<Millis> [0..=DAY] = ("as before");
         /// Time that a pod takes to stop once it is deleted or evicted. It keeps its room until then, unless it is preempted.
         grace_period: Option<Millis> [0..=DAY] = ("as before");
+        /// If the app has one replica, its successor starts before it is moved, as with the annotation `ostler.dev/surge`.
+        surge: Option<bool> = ("as before");
         /// Replace the pods by a rolling update, with `maxSurge` and `maxUnavailable` of 25 %. Without it, the other
         /// settings change the pods in place.
         rollout: bool = false;

@@ -324,3 +324,20 @@ fn nodes_from_the_node_classes_of_aws_and_azure_have_an_empty_node_pool_label() 
     let found = ["karpenter.k8s.aws", "karpenter.azure.com", "karpenter.kwok.sh"].map(label);
     assert_eq!(found, [Some("".into()), Some("".into()), None]);
 }
+
+#[test]
+fn broken_nodes_are_named_by_a_condition_and_its_status() {
+    let with = |repair: &str| {
+        let pools = "pools: {p: {provider: sim, max: 1, drain_first: true}}";
+        general(&format!(
+            "workloads: {{w: {{kind: kubernetes, repair: {repair}, {pools}}}}}\nproviders: {{sim: {{type: kwok}}}}"
+        ))
+    };
+    let loaded = with("{conditions: [KernelDeadlock=True], after: 1min}").expect("nothing is wrong");
+    let repair = &loaded.configuration.workloads[0].policy.kubernetes().expect("a Kubernetes cluster").repair;
+    assert!(repair.conditions.contains("KernelDeadlock=True") && repair.after == Millis::secs(60));
+    for invalid in ["KernelDeadlock", "KernelDeadlock=true", "Ready=False", "=True"] {
+        let error = with(&format!("{{conditions: ['{invalid}']}}")).expect_err(invalid).to_string();
+        assert!(error.contains("write it like `KernelDeadlock=True`"), "{error}");
+    }
+}

@@ -16,6 +16,7 @@ mod growth;
 mod headroom;
 mod leaders;
 mod make;
+mod moves;
 mod ostler;
 mod provisioning;
 mod removal;

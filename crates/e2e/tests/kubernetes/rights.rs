@@ -71,6 +71,7 @@ async fn the_rights_of_the_manifest_are_enough_and_all_needed() {
     }
     world.ostler.configure(config);
     world.start();
+    world.deploy(Deployment::of("worker", 1, "64").annotated("ostler.dev/worker", "busy")).await;
     world.deploy(Deployment::of("ballast", 2, "2200m")).await;
     world.until("two nodes", |seen| seen.running("ballast") == 2 && seen.nodes.len() == 2).await;
     world.deploy(Deployment::of("web", 2, "1500m")).await;
@@ -94,7 +95,7 @@ async fn the_rights_of_the_manifest_are_enough_and_all_needed() {
     let idle = idle.chain(own.iter().filter(|right| !is_used(right, "ostler", &requests)));
     let idle: Vec<_> = idle.map(|(verb, _, what, _)| (verb.as_str(), what.as_str())).collect();
     assert_eq!(idle, [("", ""); 0], "rights that a whole life of Ostler does not use");
-    world.finish(&[]).await;
+    world.finish(&["worker"]).await;
 }
 
 /// The account is a copy of the manifest's, from which rules are taken away.

@@ -39,7 +39,7 @@ pub enum DrainReason {
     Outdated,
     /// There are more nodes than the maximum.
     OverMax,
-    /// Not ready for too long.
+    /// Not ready for too long, or broken.
     Unready,
 }
 
@@ -87,7 +87,7 @@ impl From<EndCause> for DrainReason {
     fn from(cause: EndCause) -> Self {
         match cause {
             EndCause::Underused | EndCause::Consolidated => Self::Underused,
-            EndCause::Unready => Self::Unready,
+            EndCause::Unready | EndCause::Broken => Self::Unready,
             EndCause::MaxPerPool | EndCause::MaxTotal => Self::OverMax,
             EndCause::Outdated | EndCause::Expired | EndCause::PoolGone => Self::Outdated,
             _ => Self::Empty,

@@ -9,10 +9,12 @@ mod cost;
 mod counts;
 mod handover;
 mod labels;
+pub mod moves;
 mod node;
 mod pod;
 mod policy;
 mod provisioning;
+mod repair;
 mod selector;
 mod zones;
 
@@ -30,6 +32,7 @@ pub use pod::{
 };
 pub use policy::{DrainRules, Expander, Filter, Hindrance, KubePolicy, PoolRules, WhilePending};
 pub use provisioning::{Provisioning, ProvisioningRequest, RequestStage};
+pub use repair::RepairPolicy;
 pub use selector::{
     Field, LabelOperator, LabelRequirement, LabelSelector, NodeOperator, NodeRequirement, NodeSelector,
     NodeSelectorTerm,
@@ -79,6 +82,9 @@ pub struct Cluster {
     /// The PodGroups that could be read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<PodGroup>,
+    /// The nodes that have one of [`RepairPolicy::conditions`], and the first of those.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub conditions: BTreeMap<NodeId, Arc<str>>,
     /// The open questions of `ostler handover`, by the node that each is written on. No plan depends on them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub questions: BTreeMap<NodeId, HandoverQuestion>,

@@ -1,5 +1,6 @@
 //! Pods: what they request, where they run, and whether they may be moved.
 
+use super::moves::{Surge, Worker};
 use super::policy::{DrainRules, Hindrance};
 use super::selector::{LabelSelector, NodeSelector, NodeSelectorTerm};
 use crate::calendar::Window;
@@ -241,6 +242,12 @@ pub struct Eviction {
     pub on_completion: bool,
     /// How long it may take to stop.
     pub grace: Millis,
+    /// Set for a Ray worker. Its autoscaler's own marks do not count toward `safe`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker: Option<Worker>,
+    /// Set for the only pod of a Deployment that asks for its successor to start first. Such a pod is never evicted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub surge: Option<Surge>,
 }
 
 impl PodSpec {
@@ -273,6 +280,12 @@ impl Pod {
         !self.is_of_node() && !self.terminating
     }
 
+    /// Has another pod been asked for in its place?
+    pub fn has_successor(&self) -> bool {
+        self.eviction.surge == Some(Surge::Begun)
+            || self.eviction.worker.is_some_and(|worker| worker.is_leaving)
+    }
+
     /// Why this pod may not be evicted; `None` if it may.
     pub fn hindrance(&self, rules: &DrainRules, now: Timestamp) -> Option<Hindrance> {
         if !self.is_movable() {
@@ -285,7 +298,12 @@ impl Pod {
             Eviction { window: Some(window), .. } if window.lasts == Millis(0) => Some(Hindrance::BadWindow),
             Eviction { window: Some(window), .. } if !window.contains(now) => Some(Hindrance::OutsideWindow),
             Eviction { on_completion: true, .. } => Some(Hindrance::MustComplete),
+            Eviction { surge: Some(Surge::Impossible), .. } => Some(Hindrance::NoSurge),
             Eviction { safe: Some(true), .. } => None,
+            Eviction { worker: Some(_), .. } if rules.ask_workers => None,
+            Eviction { worker: Some(Worker { is_busy: true, is_leaving }), .. } => {
+                Some(if *is_leaving { Hindrance::Finishing } else { Hindrance::Busy })
+            }
             _ if kind.is_none() && !rules.evict_uncontrolled => Some(Hindrance::Uncontrolled),
             _ if kind == Some("Job") && rules.let_jobs_finish => Some(Hindrance::MustComplete),
             Eviction { local_storage: true, .. } if !rules.evict_local_storage => {

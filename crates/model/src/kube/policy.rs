@@ -1,6 +1,6 @@
 //! How the nodes of a Kubernetes cluster are scaled: every setting with its unit and default.
 
-use super::{Cluster, CostPolicy, DrainBudget, PodSpec};
+use super::{Cluster, CostPolicy, DrainBudget, PodSpec, RepairPolicy};
 use crate::headroom::PoolHeadroom;
 use crate::id::PoolId;
 use crate::time::Millis;
@@ -63,6 +63,9 @@ pub struct KubePolicy {
     pub budgets: Vec<DrainBudget>,
     /// Which pods may be moved.
     pub drain: DrainRules,
+    /// Which nodes count as broken.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub repair: RepairPolicy,
     /// Nodes are launched for pods of these schedulers.
     pub schedulers: BTreeSet<Arc<str>>,
     /// No nodes are launched or kept for pods with a lower priority.
@@ -133,16 +136,24 @@ pub struct DrainRules {
     pub evict_uncontrolled: bool,
     /// Pods of jobs may finish first.
     pub let_jobs_finish: bool,
+    /// Ray workers are asked to leave, so they do not keep the node. This depends on the drain, and is no setting.
+    #[serde(skip)]
+    pub ask_workers: bool,
 }
 
 impl DrainRules {
     /// The rules for a pod of this priority. An expendable one keeps its node only if an annotation says so.
     pub const fn for_priority(self, priority: i32, expendable_below: i32) -> Self {
         if priority < expendable_below {
-            Self { evict_local_storage: true, evict_uncontrolled: true, let_jobs_finish: false }
+            Self { evict_local_storage: true, evict_uncontrolled: true, let_jobs_finish: false, ..self }
         } else {
             self
         }
+    }
+
+    /// The rules for a node that must go, or for one that need not.
+    pub const fn asking_workers(self, ask_workers: bool) -> Self {
+        Self { ask_workers, ..self }
     }
 }
 
@@ -166,6 +177,12 @@ pub enum Hindrance {
     Budget,
     /// More than one PodDisruptionBudget covers it, and the API server never evicts such pods.
     Budgets,
+    /// It is a Ray worker that may have work.
+    Busy,
+    /// It is a Ray worker that was asked to leave, and still has work.
+    Finishing,
+    /// Its successor must start first, and cannot.
+    NoSurge,
 }
 
 /// A filter of the scheduler, by the name of its plug-in.
@@ -235,6 +252,7 @@ impl Default for KubePolicy {
             node_settle: default_node_settle(),
             budgets: Vec::new(),
             drain: DrainRules { let_jobs_finish: true, ..DrainRules::default() },
+            repair: RepairPolicy::default(),
             schedulers: ["default-scheduler".into()].into(),
             expendable_below: -10,
             filters_off: BTreeSet::new(),
@@ -325,6 +343,9 @@ impl Hindrance {
             Self::LocalStorage => "local_storage",
             Self::Budget => "budget",
             Self::Budgets => "more_than_one_budget",
+            Self::Busy => "busy_worker",
+            Self::Finishing => "finishing_worker",
+            Self::NoSurge => "no_surge",
         }
     }
 }
@@ -344,6 +365,11 @@ impl fmt::Display for Hindrance {
             Self::Budgets => {
                 "it is covered by more than one PodDisruptionBudget, which the API server does not support"
             }
+            Self::Busy => "it is a Ray worker that may be at work (annotation `ostler.dev/worker`)",
+            Self::Finishing => {
+                "it is a Ray worker that was asked to leave and is still at work; delete the pod to end that work"
+            }
+            Self::NoSurge => "its successor must start first (annotation `ostler.dev/surge`), and cannot",
         })
     }
 }

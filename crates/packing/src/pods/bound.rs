@@ -15,6 +15,8 @@ pub(super) struct BoundPod {
     pub(super) role: Role,
     /// Why it may not be evicted, budgets aside.
     pub(super) blocker: Option<Hindrance>,
+    /// Its successor starts first. That takes no eviction, so no PodDisruptionBudget applies.
+    pub(super) surges: bool,
 }
 
 /// What becomes of a pod if its machine goes.
@@ -22,6 +24,7 @@ pub(super) struct BoundPod {
 pub(super) enum Role {
     /// It belongs to its node, as mirror pods and those of DaemonSets do.
     OfNode,
+    /// It needs no other place: it is being deleted, or its machine is leaving and it has a successor.
     Terminating,
     /// Its priority is so low that it may be lost.
     Expendable,
@@ -52,10 +55,12 @@ impl Simulation<'_> {
             let role = match () {
                 () if pod.is_of_node() => Role::OfNode,
                 () if pod.terminating => Role::Terminating,
+                () if pod.has_successor() && self.machine(machine).stage.is_leaving() => Role::Terminating,
                 () if self.is_expendable(pod.spec) => Role::Expendable,
                 () => Role::Movable,
             };
-            self.pods[machine].push(BoundPod { at, spec: pod.spec, role, blocker: problem.blocker(pod) });
+            let (blocker, surges) = (problem.blocker_on(machine, pod), pod.eviction.surge.is_some());
+            self.pods[machine].push(BoundPod { at, spec: pod.spec, role, blocker, surges });
         }
         for pods in &mut self.pods {
             pods.sort_by_key(|pod| (&pod.whole(problem).name, &pod.whole(problem).uid));

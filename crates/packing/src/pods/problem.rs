@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    CLOSED_TAINTS, Cluster, Disruption, Hindrance, KubeNode, KubePolicy, Pod, PodSpec, PoolRules,
+    CLOSED_TAINTS, Cluster, Disruption, DrainRules, Hindrance, KubeNode, KubePolicy, Pod, PodSpec, PoolRules,
     Provisioning,
 };
 use ostler_model::{EndCause, Millis, PoolId, Price, Timestamp};
@@ -95,8 +95,18 @@ impl<'a> Problem<'a> {
 
     /// Why the pod may not be evicted, budgets aside.
     pub(super) fn blocker(&self, pod: &Pod) -> Option<Hindrance> {
+        self.blocker_by(self.policy.drain, pod)
+    }
+
+    /// The same on this machine. If that must go, its Ray workers are asked to leave. One that has not left in time is waited for.
+    pub(super) fn blocker_on(&self, machine: MachineIx, pod: &Pod) -> Option<Hindrance> {
+        let asks = self.machines[machine].outdated && !pod.has_successor();
+        self.blocker_by(self.policy.drain.asking_workers(asks), pod)
+    }
+
+    fn blocker_by(&self, rules: DrainRules, pod: &Pod) -> Option<Hindrance> {
         let priority = self.cluster.specs.get(pod.spec as usize).map_or(0, |spec| spec.priority);
-        pod.hindrance(&self.policy.drain.for_priority(priority, self.policy.expendable_below), self.now)
+        pod.hindrance(&rules.for_priority(priority, self.policy.expendable_below), self.now)
     }
 
     /// Does the pod end by itself, and is it let finish?
@@ -191,8 +201,10 @@ pub struct Machine {
     pub node: Option<usize>,
     /// What it costs.
     pub price: Price,
-    /// Made in a way that the configuration no longer asks for, or too old.
+    /// Made in a way that the configuration no longer asks for, too old, or broken.
     pub outdated: bool,
+    /// It is outdated because it is broken.
+    pub broken: bool,
     /// Why it must not be removed in any case.
     pub keep: Option<Keep>,
     /// It has been unneeded for as long as from then until now, after taking off the time in which it was needed.
@@ -229,6 +241,7 @@ impl Machine {
             node,
             price,
             outdated: false,
+            broken: false,
             keep: None,
             unneeded_since: None,
             unready_since: None,

@@ -129,6 +129,12 @@ pub struct KubeMemory {
     /// Since when nodes have been observed not to be ready.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub unready_since: Timers<NodeId>,
+    /// Since when nodes have been observed to be broken.
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    pub broken_since: Timers<NodeId>,
+    /// The most devices that each node has offered.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub devices: BTreeMap<NodeId, Resources>,
     /// When a node could not be drained.
     pub drain_failed: Timers<NodeId>,
     /// Recent drains that budgets still count, oldest first.

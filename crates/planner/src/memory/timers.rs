@@ -72,9 +72,9 @@ impl Memory {
         } = self;
         let KubeMemory {
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,
-            waste_fades_at, growth: pod_growth, used: _, learned: _, moves: _, seats: _,
+            waste_fades_at, broken_since, growth: pod_growth, devices: _, used: _, learned: _, moves: _, seats: _,
         } = kube;
-        [unneeded_since, unready_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
+        [unneeded_since, unready_since, broken_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
             .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))
             .chain(passed_over.values_mut().map(|one| &mut one.since))
             .chain(replacing.iter_mut().map(|one| &mut one.since))

@@ -88,6 +88,7 @@ reasons! {
     Self::Removed { cause: E::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
     Self::Removed { cause: E::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";
     Self::Removed { cause: E::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
+    Self::Removed { cause: E::Broken } => "removed_broken", "The node had lost a device, or had one of `repair.conditions`, for `repair.after`.", "";
     Self::Removed { cause: E::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
     Self::Removed { cause: E::PendingIdle } => "removed_pending_idle", "The node was still starting, and nothing needs it any longer.", "";
     Self::Removed { cause: E::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
@@ -124,6 +125,9 @@ reasons! {
     Self::OtherAutoscaler { .. } => "other_autoscaler", "Ray's own autoscaler runs on the head node. It cannot launch nodes, but disagrees with Ostler about what to report.", "Start the head node with `--no-monitor`.";
     Self::NodesDiffer { .. } => "nodes_differ", "Nodes have taints that their pool does not declare, or lack labels that it does. Ostler plans with what they have.", "Correct the pool's `taints` and `labels`.";
     Self::TooManyUnready { .. } => "too_many_unready", "Many nodes stopped being ready at once. None of them is removed or replaced until most are ready again.", "Check the API server and the network before the nodes. `scale_down.max_unready` sets the limit.";
+    Self::DeviceLost { .. } => "device_lost", "The node is Ready, but offers fewer of a device than it once did. It is closed, and replaced after `repair.after`.", "Read the log of its device plugin. If you change devices on purpose, set `repair.devices: false`.";
+    Self::NodeCondition { .. } => "node_condition", "The node is Ready, but has one of `repair.conditions`. It is closed, and replaced after `repair.after`.", "`kubectl describe node` shows the condition's message.";
+    Self::TooManyBroken { .. } => "too_many_broken", "Many nodes of a pool or of the cluster are broken at once. New ones would probably break too, so none of them is closed or replaced.", "Look for a common cause, such as a driver or an image. `ostler drain NODE` removes one node, and `repair.max_broken` sets the limit.";
     Self::Scheduled { .. } => "scheduled_min", "The pool's `schedule` raises its minimum at this time.", "";
     Self::LimitReached { .. } => "limit_reached",
         "The pool cannot grow: another machine would exceed one of the `limits`. Machines count from their launch until they are gone.",

@@ -262,6 +262,16 @@ pub enum Reason {
         /// Of so many.
         nodes: u32,
     },
+    /// A node offers fewer of a device than it once did.
+    DeviceLost { device: String, has: String, had: String },
+    /// A node has one of the conditions that count as broken.
+    NodeCondition { condition: String },
+    /// So many nodes are broken at once that none of them is replaced.
+    TooManyBroken {
+        broken: u32,
+        /// Of so many.
+        nodes: u32,
+    },
     /// A schedule raises the minimum of a pool.
     Scheduled {
         /// Which of its entries.

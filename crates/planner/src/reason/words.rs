@@ -173,6 +173,11 @@ impl Reason {
                     "{unready} of {nodes} nodes are not ready; not removing or replacing any of them for now"
                 )
             }
+            Self::DeviceLost { device, has, had } => format!("broken: it offers {has} of its {had} {device}"),
+            Self::NodeCondition { condition } => format!("broken: it has the condition {condition}"),
+            Self::TooManyBroken { broken, nodes } => {
+                format!("{broken} of {nodes} nodes are broken; not replacing any of them for now")
+            }
             Self::Acted { action } => action.text(),
             Self::Protected => "protected by an operator".to_string(),
             Self::PoolGone => {
@@ -298,6 +303,7 @@ impl Vocabulary {
         match (cause, self) {
             (EndCause::Outdated, _) => "launched with an older configuration",
             (EndCause::Expired, _) => "older than `max_age`",
+            (EndCause::Broken, _) => "broken",
             (EndCause::PoolGone, Self::Ray) => "its node type is no longer configured",
             (EndCause::PoolGone, _) => "its pool is no longer configured",
             (EndCause::MaxPerPool, Self::Ray) => "its node type is over its maximum",

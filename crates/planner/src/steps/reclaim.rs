@@ -38,7 +38,12 @@ pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
             continue;
         }
         let may_go = draft.report.hold.is_none() && !may_come_up(draft, serial);
-        if may_go && (is_urgent(draft, serial, notice.at, since) || is_replaced(draft, serial, since)) {
+        let is_due = || {
+            is_urgent(draft, serial, notice.at, since)
+                || has_only_workers(draft, serial)
+                || is_replaced(draft, serial, since)
+        };
+        if may_go && is_due() {
             carry_out::remove(draft, serial, EndCause::Reclaimed, seen_at);
         } else {
             draft.explain(serial, None, Some(reason));
@@ -58,6 +63,17 @@ fn is_urgent(draft: &Draft<'_>, serial: Serial, at: Option<Timestamp>, since: Ti
         Some(_) => at.max(since + NOTICE_MIN) <= now,
         None => at <= now + time_to_drain(draft, serial, at.since(since)),
     })
+}
+
+/// A drain only asks Ray workers to leave, and the sooner they stop taking work, the less of it is lost.
+fn has_only_workers(draft: &Draft<'_>, serial: Serial) -> bool {
+    let node = draft.instances[&serial].state().node();
+    let Some(((_, cluster), node)) = draft.snapshot.kubernetes().zip(node) else { return false };
+    let mut pods =
+        cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == Some(node)).peekable();
+    pods.peek().is_some()
+        && pods.all(|pod| pod.eviction.worker.is_some())
+        && !draft.memory.kube.drain_failed.contains_key(node)
 }
 
 /// Evicted pods have nowhere to run until the replacement is up, so a short notice is spent on waiting for it.

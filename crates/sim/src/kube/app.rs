@@ -18,6 +18,8 @@ pub struct App {
     pub owner: Option<&'static str>,
     /// What speaks for and against moving them.
     pub eviction: Eviction,
+    /// If it has one replica, that moves by starting its successor first.
+    pub surges: bool,
     /// Why they wait for something else than room.
     pub ignored: Option<&'static str>,
     /// A PodDisruptionBudget: so many must be there.
@@ -45,7 +47,17 @@ impl App {
         };
         let (owner, eviction) = (Some("ReplicaSet"), Eviction::default());
         let (startup, grace_period) = (Millis(0), Millis(0));
-        Self { spec, replicas, owner, eviction, ignored: None, min_available: None, startup, grace_period }
+        Self {
+            spec,
+            replicas,
+            owner,
+            eviction,
+            surges: false,
+            ignored: None,
+            min_available: None,
+            startup,
+            grace_period,
+        }
     }
 }
 
@@ -130,6 +142,7 @@ impl VirtualKube {
         app.owner = Some(if event.job { "Job" } else { "ReplicaSet" });
         app.spec.requests.0.extend(event.requests.0.0.clone());
         app.spec.priority = event.priority.unwrap_or(app.spec.priority);
+        app.surges = event.surge.unwrap_or(app.surges) && !event.job;
         app.startup = event.startup.unwrap_or(app.startup);
         app.grace_period = event.grace_period.unwrap_or(app.grace_period);
         app.ignored = event.gated.then_some("it has a scheduling gate");

@@ -4,7 +4,7 @@ use super::nodes::Member;
 use super::{App, PodState, VirtualKube};
 use ostler_kube_sim::nodes::daemon_pod;
 use ostler_model::kube::{
-    Budget, Cluster, Daemon, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
+    Budget, Cluster, Daemon, Eviction, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
 };
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +35,11 @@ impl VirtualKube {
             cluster.nodes.push(kube);
         }
         cluster.nodes.extend(self.foreign.iter().cloned());
+        let named = self
+            .conditions
+            .iter()
+            .filter(|(_, condition)| self.policy.repair.conditions.contains(*condition));
+        cluster.conditions = named.map(|(node, condition)| (node.clone(), condition.clone())).collect();
         cluster.budgets = self.budgets(now);
         WorkloadState { nodes: nodes.into(), cluster: Some(Arc::new(cluster)), ..WorkloadState::default() }
     }
@@ -80,6 +85,8 @@ impl VirtualKube {
         let owner = app.and_then(|app| app.owner).map(|kind| {
             Arc::new(Owner { kind: kind.into(), name: state.app.clone(), uid: state.app.clone() })
         });
+        let eviction =
+            |app: &App| Eviction { surge: self.surge_of(name, state, app), ..app.eviction.clone() };
         Pod {
             name: name.clone(),
             uid: name.clone(),
@@ -90,7 +97,7 @@ impl VirtualKube {
             terminating: self.terminating.contains_key(name),
             ignored: app.and_then(|app| app.ignored).filter(|_| state.node.is_none()).map(Arc::from),
             owner,
-            eviction: app.map(|app| app.eviction.clone()).unwrap_or_default(),
+            eviction: app.map(eviction).unwrap_or_default(),
         }
     }
 

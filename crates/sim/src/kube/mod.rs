@@ -7,6 +7,7 @@ mod look;
 mod nodes;
 mod scheduler;
 mod spending;
+mod surge;
 mod terminating;
 
 pub use app::{App, PodState};
@@ -51,7 +52,9 @@ pub struct VirtualKube {
     pub refuses: BTreeMap<Arc<str>, Arc<str>>,
     /// The scheduler places nothing until then.
     pub scheduler_rests_until: Option<Timestamp>,
-    /// Evictions so far.
+    /// The conditions of nodes, as `TYPE=STATUS`.
+    pub conditions: BTreeMap<NodeId, Arc<str>>,
+    /// Evictions and surges so far.
     pub evictions: usize,
     /// The taints of the nodes that Ostler has closed, also of those that have yet to join.
     pub closed: ClosedNodes,
@@ -63,6 +66,8 @@ pub struct VirtualKube {
     pub waits: Vec<(Arc<str>, Millis)>,
     /// By name. They are not among `pods`.
     terminating: BTreeMap<Arc<str>, Terminating>,
+    /// The pods whose successor has been started.
+    surging: BTreeSet<Arc<str>>,
     /// Nodes with our taint.
     draining: BTreeMap<NodeId, Drain>,
     members: BTreeMap<CloudId, Member>,
@@ -113,6 +118,7 @@ impl Cluster for VirtualKube {
         self.idle_until = Timestamp(u64::MAX);
         self.stop_pods(now);
         self.evict(now);
+        self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
         self.count(now);

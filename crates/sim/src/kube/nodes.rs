@@ -5,7 +5,8 @@ use crate::cluster::{Killed, running};
 use ostler_config::scenario::Habits;
 use ostler_model::kube::{HOSTNAME, Hindrance};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, Pool, Resources, Timestamp,
+    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, Pool, Quantity, Resources,
+    Timestamp,
 };
 use ostler_workload::DrainCause;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,6 +63,13 @@ impl VirtualKube {
     /// The name of a machine's node, once that has been ready.
     pub(crate) fn node_of(&self, now: Timestamp, machine: &CloudId) -> Option<String> {
         self.members.get(machine).filter(|member| member.is_ready(now)).map(|member| member.node.to_string())
+    }
+
+    /// From now on, the node offers this much of a resource.
+    pub fn offer(&mut self, node: &NodeId, resource: &str, amount: Quantity) {
+        for member in self.members.values_mut().filter(|member| member.node == *node) {
+            member.allocatable.0.insert(resource.into(), amount);
+        }
     }
 
     /// Is any node marked for a drain?
@@ -181,6 +189,9 @@ impl VirtualKube {
         }
         leaving.sort_by_key(|(name, _)| self.spec_of(&self.pods[name]).eviction_order());
         for (name, node) in leaving {
+            if self.surge(now, &name) {
+                continue;
+            }
             let (pod, is_saving) =
                 (self.pods[&name].clone(), self.draining[&node].cause == DrainCause::Saving);
             let app = self.apps.get(&pod.app);

@@ -41,6 +41,13 @@ pub struct DeviceClaim {
     created: Option<String>,
 }
 
+impl DeviceClaim {
+    /// Do all pods of its template use the same devices?
+    pub(super) const fn is_shared(&self) -> bool {
+        self.template.is_none()
+    }
+}
+
 /// What is kept of a ResourceClaim.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeviceClaimFacts {

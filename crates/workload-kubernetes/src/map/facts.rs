@@ -8,6 +8,7 @@ use super::pod::PodFacts;
 use super::policy::{BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts};
 use super::provisioning::RequestFacts;
 use super::volume::{ClaimFacts, ClassFacts, CsiFacts, VolumeFacts};
+use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{Budget, PodGroup};
 use ostler_model::{Labels, NodeId};
 use std::collections::BTreeMap;
@@ -113,6 +114,8 @@ pub struct Facts {
     pub capacities: Named<CapacityFacts>,
     pub devices: DeviceFacts,
     pub scalables: BTreeMap<ScalableRef, Arc<ScalableFacts>>,
+    /// What their Deployments allow, by the unique id of each pod that asks for a surge. `None`: it has other replicas.
+    pub surges: Arc<BTreeMap<Arc<str>, Option<Surge>>>,
 }
 
 impl Facts {

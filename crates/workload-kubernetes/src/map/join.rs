@@ -9,7 +9,8 @@ use super::pod::PodFacts;
 use super::policy::{BufferFacts, DaemonFacts, TemplateFacts};
 use super::provisioning;
 use super::specs::{Kind, Specs};
-use ostler_model::kube::{Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec, ProvisioningRequest};
+use ostler_model::kube::moves::Surge;
+use ostler_model::kube::{Cluster, Daemon, Eviction, Headroom, KubeNode, Pod, PodSpec, ProvisioningRequest};
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -102,6 +103,9 @@ impl Joiner {
         self.specs.begin(facts);
         let (mut origins, mut pods) = self.pods(facts, now);
         self.await_requests(facts, &mut pods, &origins, now);
+        for (pod, origin) in pods.iter_mut().zip(&origins).filter(|_| !facts.surges.is_empty()) {
+            pod.eviction.surge = facts.surge_of(&origin.facts, Surge::Impossible);
+        }
         let mut templates = self.kinds(facts, &mut origins, now);
         skipped.extend(templates.odd);
         let (specs, places) = self.specs.list();
@@ -118,6 +122,10 @@ impl Joiner {
             .nodes
             .iter()
             .filter_map(|(_, one)| one.question.as_ref().map(|question| (&one.node.id, question)));
+        let broken = facts
+            .nodes
+            .iter()
+            .filter_map(|(_, one)| Some((one.node.id.clone(), one.conditions.first()?.clone())));
         let cluster = Arc::new(Cluster {
             nodes,
             specs,
@@ -128,6 +136,7 @@ impl Joiner {
             headroom: templates.headroom.into_iter().map(headroom).collect(),
             requests: templates.requests,
             groups: facts.groups.iter().map(|(_, group)| group.clone()).collect(),
+            conditions: broken.collect(),
             questions: asked.map(|(node, question)| (node.clone(), question.clone())).collect(),
         });
         self.kept.push_back(Kept { cluster: cluster.clone(), pods: origins, epoch: self.specs.epoch() });
@@ -305,8 +314,9 @@ fn name(pod: &PodFacts) -> (&str, &str) {
     (&pod.spec.namespace, &pod.name)
 }
 
-/// A pod, but for the place of its spec.
+/// A pod, but for the place of its spec and for what its Deployment allows.
 fn described(pod: &PodFacts, now: Timestamp) -> Pod {
+    let surge = (pod.surge.is_some() && pod.is_ready).then_some(Surge::Impossible);
     let delayed = pod.not_before.filter(|&until| now < until);
     let delayed = delayed.map(|until| format!("its scale-up delay ends in {}", until.since(now)).into());
     Pod {
@@ -319,7 +329,7 @@ fn described(pod: &PodFacts, now: Timestamp) -> Pod {
         terminating: pod.gone_by.is_some(),
         ignored: pod.waits.clone().or(delayed).filter(|_| pod.node.is_none()),
         owner: pod.owner.clone(),
-        eviction: pod.eviction.clone(),
+        eviction: Eviction { surge, ..pod.eviction.clone() },
     }
 }
 

@@ -20,6 +20,11 @@ pub const DRAIN_REASON: &str = "ostler.dev/drain-reason";
 /// The pool that a node belongs to.
 pub const POOL_LABEL: &str = "ostler.dev/pool";
 
+/// In a Deployment's pod template: the unique id of the pod whose successor Ostler has started last.
+pub const MOVED_FROM: &str = "ostler.dev/moved-from";
+
+/// `true` in a Deployment's pod template: its only pod moves by starting its successor first.
+pub(crate) const SURGE: &[&str] = &["ostler.dev/surge"];
 /// Whether a pod may be evicted: `true`, `false`, `on-completion`.
 pub(crate) const SAFE_TO_EVICT: &[&str] =
     &["ostler.dev/safe-to-evict", "cluster-autoscaler.kubernetes.io/safe-to-evict"];

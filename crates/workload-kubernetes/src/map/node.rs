@@ -2,8 +2,8 @@
 
 use super::affinity::effect;
 use super::names::{
-    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_RECLAIMED, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL, REMOVED_BY_OTHERS,
-    SCALE_DOWN_DISABLED, STARTUP_PREFIXES, STARTUP_TAINTS,
+    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_REASON, DRAIN_RECLAIMED, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL,
+    REMOVED_BY_OTHERS, SCALE_DOWN_DISABLED, STARTUP_PREFIXES, STARTUP_TAINTS,
 };
 use super::quantity::{amounts, counted};
 use super::{annotation, created, labels, name_of, time, typed};
@@ -43,6 +43,10 @@ pub struct NodeFacts {
     pub evict_until: Option<Timestamp>,
     /// Since then.
     pub drain_began: Option<Timestamp>,
+    /// Why it is drained, for people.
+    pub drain_reason: Option<Arc<str>>,
+    /// Its conditions, as `TYPE=STATUS`. The watch keeps only those that count as broken.
+    pub conditions: Vec<Arc<str>>,
     /// It is drained because its machine will be taken away.
     pub reclaimed: bool,
     /// It is drained only to save money.
@@ -97,6 +101,13 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
         head: CONTROL_PLANE.iter().any(|label| node.labels.contains_key(*label)),
         address: address.map(|address| address.address.into()).unwrap_or_default(),
         question: open_question(&metadata),
+        drain_reason: annotation(&metadata, &[DRAIN_REASON]).filter(|_| draining).map(Arc::from),
+        conditions: status
+            .conditions
+            .iter()
+            .flatten()
+            .map(|one| format!("{}={}", one.type_, one.status).into())
+            .collect(),
         evict_until,
         drain_began,
         reclaimed,

@@ -2,6 +2,7 @@
 
 use super::affinity::{affinity, ports, spread, tolerations};
 use super::devices::{DeviceClaim, device_claims};
+use super::moves::{self, SurgeFacts, set_by_user};
 use super::names::{
     CONSUMES, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES,
     SCALE_UP_DELAY,
@@ -13,6 +14,7 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::{Eviction, Owner, PodSpec, Window};
 use ostler_model::{Millis, NodeId, Timestamp};
+use ostler_workload::PodNews;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -56,6 +58,10 @@ pub struct PodFacts {
     pub eviction: Eviction,
     /// It is of a DaemonSet, and is evicted before its machine ends.
     pub evict_daemon: bool,
+    /// It asks for its successor to start first. Whether that is possible is not in `eviction` yet.
+    pub surge: Option<Arc<SurgeFacts>>,
+    /// What Ostler has written on it while it was pending.
+    pub told: Option<PodNews>,
 }
 
 /// A claim of a volume.
@@ -93,6 +99,8 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
         waits: waits(&metadata, &spec),
         evict_daemon: annotation(&metadata, EVICT_DAEMON) == Some("true")
             && owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet"),
+        surge: moves::surge(&metadata, owner.as_ref()),
+        told: moves::told(&metadata),
         owner: owner.map(Arc::new),
         eviction: eviction(&metadata, &spec, started.unwrap_or(created_at)),
         is_ready,
@@ -219,8 +227,8 @@ fn owner(meta: &ObjectMeta, node: Option<&NodeId>) -> Option<Owner> {
 }
 
 fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Eviction {
-    let told = annotation(meta, SAFE_TO_EVICT);
-    let keep = annotation(meta, DO_NOT_DISRUPT);
+    let told = set_by_user(meta, SAFE_TO_EVICT);
+    let keep = set_by_user(meta, DO_NOT_DISRUPT);
     let safe = match (keep, told) {
         (Some("true"), _) | (_, Some("false")) => Some(false),
         (_, Some("true")) => Some(true),
@@ -236,6 +244,8 @@ fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Evic
         // Evicting one pod of a group would usually restart all of them.
         on_completion: told == Some("on-completion") || spec.scheduling_group.is_some() && safe.is_none(),
         grace: grace.map_or(GRACE, Millis::secs),
+        worker: moves::worker(meta),
+        surge: None,
     }
 }
 

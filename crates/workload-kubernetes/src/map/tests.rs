@@ -3,6 +3,7 @@
 mod capacities;
 mod devices;
 mod joins;
+mod moves;
 mod nodes;
 mod pods;
 mod provisioning;

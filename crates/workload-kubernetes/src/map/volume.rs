@@ -45,6 +45,12 @@ pub struct ClaimFacts {
     selector: Option<LabelSelector>,
 }
 
+impl ClaimFacts {
+    pub(super) fn is_for_many_nodes(&self) -> bool {
+        self.modes.contains("ReadWriteMany") || self.modes.contains("ReadOnlyMany")
+    }
+}
+
 /// What is kept of a PersistentVolume.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeFacts {

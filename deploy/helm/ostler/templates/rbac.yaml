@@ -32,7 +32,7 @@ rules:
 - apiGroups: [autoscaling.x-k8s.io]
   resources: [capacitybuffers, provisioningrequests]
   verbs: [list, watch]
-# Read the workloads that a CapacityBuffer refers to.
+# Read the workloads that a CapacityBuffer refers to, and Deployments that ask for a surge.
 - apiGroups: [apps]
   resources: [deployments, replicasets, statefulsets]
   verbs: [get]
@@ -49,6 +49,12 @@ rules:
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
+{{- if .Values.permissions.rayWorkers }}
+# Tell Ray workers of drains and refusals.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [patch]
+{{- end }}
 # Report what Ostler does.
 - apiGroups: [autoscaling.x-k8s.io]
   resources: [provisioningrequests/status]

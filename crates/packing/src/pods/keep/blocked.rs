@@ -71,6 +71,7 @@ fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<I
             return Some((pod, Keep::CannotJudge { what }));
         }
         let by = bound.blocker.or_else(|| match *facts.budgets.covering(bound.spec) {
+            _ if bound.surges => None,
             [] => None,
             [budget] => (cluster.budgets[budget].allowed == 0).then_some(Hindrance::Budget),
             _ => Some(Hindrance::Budgets),

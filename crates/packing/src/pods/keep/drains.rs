@@ -46,7 +46,7 @@ impl<'a> Drains<'a> {
         machine: MachineIx,
         cause: EndCause,
     ) -> Result<(), Keep> {
-        let mut pods = sim.movable(machine).map(|pod| pod.whole(sim.problem));
+        let mut pods = sim.movable(machine).filter(|pod| !pod.surges).map(|pod| pod.whole(sim.problem));
         let waiting = pods
             .find(|pod| self.covering.covering(pod.spec).iter().any(|&budget| self.disruptions[budget] == 0));
         if let Some(pod) = waiting.filter(|_| cause != EndCause::Unready) {

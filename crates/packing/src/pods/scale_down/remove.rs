@@ -101,6 +101,7 @@ impl Search<'_, '_> {
             let Some(pool) = record.pool.filter(|_| record.outdated) else { continue };
             let cause = match () {
                 () if problem.pools[pool].gone => EndCause::PoolGone,
+                () if record.broken => EndCause::Broken,
                 () if problem.is_expired(machine) => EndCause::Expired,
                 () => EndCause::Outdated,
             };

@@ -44,8 +44,11 @@ pub(super) fn may_vanish(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     (must_go(sim, machine) || !holds_a_zone(sim, machine)) && leaves_at_once(sim, machine)
 }
 
-/// May everything on the machine be evicted without waiting for one another?
+/// May everything on the machine be evicted without waiting for one another, or for a successor?
 pub(super) fn leaves_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    if sim.movable(machine).any(|pod| pod.surges) {
+        return false;
+    }
     sim.problem.cluster.budgets.iter().all(|budget| {
         let specs = sim.specs_on(machine).filter_map(|spec| sim.ledger.spec(spec));
         let covered = specs.filter(|spec| budget.covers(spec));

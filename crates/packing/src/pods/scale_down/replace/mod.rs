@@ -104,7 +104,7 @@ impl Search<'_, '_> {
             }
         }
         ready.into_iter().take(SINGLES).find_map(|(machine, cause)| {
-            let is_renewal = matches!(cause, EndCause::Outdated | EndCause::Expired);
+            let is_renewal = matches!(cause, EndCause::Outdated | EndCause::Expired | EndCause::Broken);
             let terms = if is_renewal { preferred(self.sim, &[machine]) } else { Terms::default() };
             let terms = Terms { search: Some(Millis(0)), ..terms };
             let old_first = is_renewal && self.may_drain_first(machine);

@@ -12,6 +12,7 @@ mod overhead;
 mod pools;
 mod problem;
 mod promise;
+mod repair;
 mod replacements;
 mod rules;
 mod together;
@@ -36,6 +37,7 @@ use ostler_packing::pods::{self, problem::Decision};
 
 /// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
+    let broken = repair::watch(draft, policy, cluster);
     pools::learn(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);
     if let Some(unready) = policy.too_many_unready(cluster) {
@@ -49,6 +51,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     loop {
         let seen = not_taken::avoided(draft, cluster);
         let mut question = problem::question(draft, policy, &seen);
+        broken.renew(draft, &mut question.problem);
         question.problem.auto_headroom.clone_from(&auto_headroom);
         if withdraw_surplus(draft, &question) {
             continue;
@@ -59,7 +62,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         }
         if !not_taken::notice(draft, cluster, &question, &decision) {
             not_taken::warn(draft, cluster);
-            decided(draft, policy, &question, &decision, seen_at);
+            decided(draft, &question, &decision, &broken, seen_at);
             return super::carry_out::quote(draft, decision.quote);
         }
     }
@@ -67,9 +70,9 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
 
 fn decided(
     draft: &mut Draft<'_>,
-    policy: &KubePolicy,
     question: &problem::Question<'_>,
     decision: &Decision,
+    broken: &repair::Broken,
     seen_at: Timestamp,
 ) {
     draft.displaced = decision.displaced;
@@ -78,7 +81,7 @@ fn decided(
     rules::say_drained_first(draft, question, decision);
     problem::remember(draft, question, decision);
     outcome::forget(draft, &question.problem);
-    if policy.shadow {
+    if question.problem.policy.shadow {
         words::shadow(draft, question, decision);
         draft.report.hold = Some(HoldReason::Shadow);
         draft.note(Subject::Workload, Severity::Info, Reason::WorkloadHeld { why: HoldReason::Shadow });
@@ -88,6 +91,7 @@ fn decided(
         return;
     }
     words::closed(draft, question, decision);
+    broken.close(draft, question);
     answer::carry_out(draft, question, decision, seen_at);
 }
 

@@ -176,7 +176,9 @@ pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     let mut ready: BTreeMap<&PoolId, (&Pool, Vec<&KubeNode>)> = BTreeMap::new();
     for instance in draft.instances.values().filter(|i| i.state().name() == StateName::Running) {
         let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
-        let Some(node) = node.filter(|node| node.ready) else { continue };
+        let is_sound =
+            |node: &&KubeNode| node.ready && !draft.memory.kube.broken_since.contains_key(&node.id);
+        let Some(node) = node.filter(is_sound) else { continue };
         let pool = draft.pool(instance.pool()).filter(|pool| !is_outdated(instance, pool));
         if let Some(pool) = pool {
             ready.entry(&pool.id).or_insert((pool, Vec::new())).1.push(node);

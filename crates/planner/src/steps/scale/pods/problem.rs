@@ -90,6 +90,7 @@ fn machines(
             node,
             price,
             outdated: is_outdated(draft, instance),
+            broken: false,
             keep: keep(draft, policy, instance, node.map(|node| &cluster.nodes[node])),
             unneeded_since: node
                 .and_then(|node| draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now)),

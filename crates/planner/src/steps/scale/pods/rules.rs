@@ -66,7 +66,9 @@ pub(super) fn say_drained_first(draft: &mut Draft<'_>, question: &Question<'_>, 
         let drains_first = question.problem.rules(MachineIx(n)).is_some_and(|rules| rules.drain_first);
         let Some(serial) = serial.filter(|_| drains_first) else { continue };
         let instance = &draft.instances[&serial];
-        if let Some(cause @ (EndCause::Outdated | EndCause::Expired)) = instance.state().end_cause() {
+        if let Some(cause @ (EndCause::Outdated | EndCause::Expired | EndCause::Broken)) =
+            instance.state().end_cause()
+        {
             draft.note(
                 Subject::Instance(instance.id().clone()),
                 Severity::Info,

@@ -1,0 +1,75 @@
+//! Ray workers, and pods that ask for a surge.
+
+use super::*;
+use ostler_model::kube::{DrainRules, Hindrance};
+use serde_json::json;
+
+fn object(annotations: Value, mut spec: Value) -> Value {
+    spec["containers"] = json!([{"name": "c"}]);
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-5d8f", "uid": "r", "controller": true});
+    json!({"kind": "Pod", "spec": spec, "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+        "metadata": {"namespace": "a", "name": "p", "annotations": annotations, "ownerReferences": [owner],
+            "labels": {"app": "web", "pod-template-hash": "5d8f"}}})
+}
+
+/// For a node that need not go, and for one that must.
+fn blockers(annotations: Value) -> [Option<Hindrance>; 2] {
+    let state = workload_state(&facts(vec![object(annotations, json!({}))]), &BTreeMap::new(), NOW);
+    let pod = &state.cluster.as_ref().expect("a cluster").pods[0];
+    [false, true].map(|must_go| pod.hindrance(&DrainRules::default().asking_workers(must_go), NOW))
+}
+
+#[test]
+fn only_the_marks_of_users_keep_a_node_that_must_go() {
+    let (karpenter, autoscaler) =
+        ("karpenter.sh/do-not-disrupt", "cluster-autoscaler.kubernetes.io/safe-to-evict");
+    let marked = |own: &str, more: Value| {
+        let mut all = json!({"ostler.dev/worker": "busy", "ostler.dev/marks": own, karpenter: "true", autoscaler: "false"});
+        more.as_object().into_iter().flatten().for_each(|(key, value)| all[key] = value.clone());
+        all
+    };
+    let (both, forbidden) = (format!("{karpenter},{autoscaler}"), [Some(Hindrance::NotSafe); 2]);
+    assert_eq!(blockers(marked(&both, json!({}))), [Some(Hindrance::Busy), None]);
+    assert_eq!(
+        blockers(marked(&both, json!({"ostler.dev/leave": "old"}))),
+        [Some(Hindrance::Finishing), None]
+    );
+    assert_eq!(blockers(marked(autoscaler, json!({}))), forbidden);
+    assert_eq!(blockers(marked(&both, json!({"ostler.dev/do-not-disrupt": "true"}))), forbidden);
+    assert_eq!(blockers(json!({"ostler.dev/marks": karpenter, karpenter: "true"})), forbidden, "the head");
+    assert_eq!(blockers(json!({"ostler.dev/worker": "idle"})), [None; 2]);
+    assert_eq!(blockers(json!({"ostler.dev/worker": "busy", autoscaler: "true"})), [None; 2]);
+}
+
+#[test]
+fn a_pod_stays_until_its_deployment_is_known_to_allow_a_surge() {
+    assert_eq!(blockers(json!({"ostler.dev/surge": "true"})), [Some(Hindrance::NoSurge); 2]);
+    assert_eq!(blockers(json!({"ostler.dev/surge": "false"})), [None; 2]);
+}
+
+#[test]
+fn volumes_and_affinity_can_block_a_second_pod() {
+    let claim = |mode: &str| json!({"kind": "PersistentVolumeClaim", "metadata": {"namespace": "a", "name": mode}, "spec": {"accessModes": [mode]}});
+    let facts = facts(vec![claim("ReadWriteOnce"), claim("ReadWriteMany")]);
+    let volume =
+        |name: &str| json!({"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": name}}]});
+    let term = |kind: &str, app: &str, topology: &str| {
+        let term = json!({"topologyKey": topology, "labelSelector": {"matchLabels": {"app": app}}});
+        json!({"affinity": {kind: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}})
+    };
+    let (host, zone) = ("kubernetes.io/hostname", "topology.kubernetes.io/zone");
+    for (spec, blocks) in [
+        (volume("ReadWriteOnce"), true),
+        (volume("ReadWriteMany"), false),
+        (term("podAntiAffinity", "web", zone), true),
+        (term("podAntiAffinity", "web", host), false),
+        (term("podAntiAffinity", "other", zone), false),
+        (term("podAffinity", "web", host), true),
+        (json!({"resourceClaims": [{"name": "gpu", "resourceClaimName": "one"}]}), true),
+        (json!({"tolerations": [{"operator": "Exists"}]}), true),
+        (json!({"tolerations": [{"operator": "Exists", "effect": "NoExecute"}]}), false),
+    ] {
+        let pod = pod(object(json!({}), spec.clone()), Release::NEWEST).expect("a pod").expect("it runs");
+        assert_eq!(facts.blocks_a_second(&pod).is_some(), blocks, "{spec}");
+    }
+}
