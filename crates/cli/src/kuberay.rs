@@ -34,6 +34,12 @@ pub(crate) struct KubeRayArgs {
     /// several worker groups, otherwise never]
     #[arg(long, value_name = "DURATION", env = "OSTLER_GIVE_UP_AFTER")]
     give_up_after: Option<OrNever>,
+    /// Whether to annotate the head and busy workers, so that node autoscalers leave their nodes alone [default: true]
+    #[arg(long, value_name = "BOOL", env = "OSTLER_MARK_BUSY")]
+    mark_busy: Option<bool>,
+    /// How long a worker must have been idle before its node may go, or `never` [default: 1min]
+    #[arg(long, value_name = "DURATION", env = "OSTLER_UNMARK_AFTER")]
+    unmark_after: Option<OrNever>,
     /// Address of Ray's GCS [default: the head in the same pod]
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
@@ -107,7 +113,8 @@ async fn supervise() -> Result<Exit, Trouble> {
 async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
     let kubeconfig = certificates(&args.store).map_err(trouble)?;
     let connection = KubeConnection { kubeconfig, context: None };
-    let options = KubeRayOptions { give_up_after: args.give_up_after, connection };
+    let KubeRayArgs { give_up_after, mark_busy, unmark_after, .. } = args;
+    let options = KubeRayOptions { give_up_after, mark_busy, unmark_after, connection };
     let overrides = Overrides {
         address: args.address,
         store_path: Some(args.store),

@@ -28,6 +28,11 @@ settings! {
         /// How long a pod may wait for a node. After that, Ostler deletes it and tries other pools first. Allow enough time for
         /// nodes to be added.
         give_up_after: OrNever = "5min";
+        /// Annotate the head, and workers that may be at work, so that node autoscalers leave their nodes alone. `false` removes
+        /// these annotations.
+        mark_busy: bool = true;
+        /// How long a worker must have been idle before its node may go.
+        unmark_after: OrNever = "1min";
         /// How to reach the API server.
         connection: KubeConnection = flat;
     }
@@ -38,6 +43,10 @@ settings! {
 pub struct KubeRayOptions {
     /// See [`KubeRayConfig`]. By default, it depends on the number of worker groups.
     pub give_up_after: Option<OrNever>,
+    /// See [`KubeRayConfig`].
+    pub mark_busy: Option<bool>,
+    /// See [`KubeRayConfig`].
+    pub unmark_after: Option<OrNever>,
     /// How to reach the API server.
     pub connection: KubeConnection,
 }
@@ -53,6 +62,7 @@ const UNLIMITED_SPEED: u32 = 100_000;
 /// together, so that the nodes for them are added together.
 const LAUNCHES_AT_ONCE: u32 = 10_000;
 const GIVE_UP_AFTER: Millis = Millis::secs(300);
+const UNMARK_AFTER: Millis = Millis::secs(60);
 const GPU: &str = "gpu";
 const TPU: &str = "google.com/tpu";
 const TPU_TOPOLOGY: &str = "cloud.google.com/gke-tpu-topology";
@@ -205,6 +215,8 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
         namespace: cluster.metadata.namespace.clone(),
         // Giving up helps only if another group can take over.
         give_up_after: options.give_up_after.unwrap_or(OrNever((groups.len() > 1).then_some(GIVE_UP_AFTER))),
+        mark_busy: options.mark_busy.unwrap_or(true),
+        unmark_after: options.unmark_after.unwrap_or(OrNever(Some(UNMARK_AFTER))),
         connection: options.connection.clone(),
     };
     // A launch takes until its pod has a node, and costs nothing meanwhile.

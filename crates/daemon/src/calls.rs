@@ -4,7 +4,7 @@
 use crate::clock::duration;
 use crate::sources::within;
 use ostler_config::{CallLimits, Deadlines};
-use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, LaunchToken, Millis};
+use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, InstanceId, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Minimums, Provider, ProviderError};
 use parking_lot::Mutex;
 use std::future::Future;
@@ -73,6 +73,10 @@ impl Calls {
 
     pub(crate) fn details(&self, id: &CloudId) -> Option<String> {
         self.provider.details(id)
+    }
+
+    pub(crate) fn launch_details(&self, instance: &InstanceId) -> Option<String> {
+        self.provider.launch_details(instance)
     }
 
     /// There is one listing at a time, and everything depends on it: it does not wait behind hundreds of launches.

@@ -12,7 +12,7 @@ use ostler_console::Wording;
 use ostler_engine::{Setup, Source};
 use ostler_lifecycle::State;
 use ostler_model::{
-    InstanceId, Millis, NodeKind, Pool, PoolId, ProviderId, Timestamp, WorkloadId, WorkloadPolicy,
+    InstanceId, Millis, Node, NodeKind, Pool, PoolId, ProviderId, Timestamp, WorkloadId, WorkloadPolicy,
 };
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
 use ostler_provider::{LaunchSpec, Listing, Minimums, Provider, ServedPool};
@@ -339,6 +339,12 @@ impl Connections {
         let (mut environment, name_variable) = (connected.environment.clone(), connected.name_variable);
         environment.extend(connected.workload.variables());
         Some(LaunchContext { provider, pool, environment, name_variable })
+    }
+
+    /// See [`Provider::nodes`].
+    pub(crate) fn tell_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
+        let providers: Vec<_> = self.parts.lock().providers.values().cloned().collect();
+        providers.iter().for_each(|provider| provider.nodes(workload, nodes));
     }
 
     /// The minimums that providers have of their own.

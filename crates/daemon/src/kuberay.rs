@@ -5,7 +5,7 @@ use crate::error::DaemonError;
 use crate::kubernetes::connection;
 use crate::reload::Reloads;
 use ostler_config::{Configuration, KubeRayConfig, KubeRayOptions, Loaded, Overrides};
-use ostler_provider_kuberay::{self as kuberay, ClusterReader, KubeRayProvider};
+use ostler_provider_kuberay::{self as kuberay, ClusterReader, KubeRayProvider, Marking};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -19,6 +19,7 @@ pub(crate) fn provider(config: &KubeRayConfig) -> Opened {
         namespace: config.namespace.clone(),
         cluster: config.cluster.clone(),
         give_up_after: config.give_up_after.0,
+        marking: if config.mark_busy { Marking::Until(config.unmark_after.0) } else { Marking::Off },
     };
     Ok(Arc::new(KubeRayProvider::open(config)?))
 }

@@ -190,6 +190,7 @@ async fn look_at_workload(id: &WorkloadId, connections: &Connections) -> Option<
     let (at, begun) = (now(), Instant::now());
     let result = within(deadlines.observe, workload.observe()).await;
     tracing::debug!(workload = %id, micros = micros(begun), failed = result.is_err(), "looked");
+    connections.tell_nodes(id, result.as_ref().ok().map(|state| &state.nodes));
     let failure = result.as_ref().err().cloned();
     Some((Input::Observed { workload: id.clone(), look: Observed { at, result } }, failure))
 }

@@ -228,16 +228,18 @@ impl StatusStore {
         NodeStatusLine { node: node.clone(), details: details(), cordoned: false }
     }
 
-    /// What the providers know of machines whose nodes have not joined.
+    /// What the providers know of launches and machines whose nodes have not joined.
     fn details(&self, workload: &WorkloadId, report: Option<&Report>) -> BTreeMap<InstanceId, String> {
         let records = report.into_iter().flat_map(|report| &report.instances);
         let details = |record: &InstanceReport| {
-            let cloud = record.cloud.as_ref().filter(|_| record.node.is_none())?;
             let providers = self.connections.providers_of(workload, &record.pool);
-            let details = providers.iter().find_map(|provider| provider.details(cloud))?;
+            let details = providers.iter().find_map(|provider| match &record.cloud {
+                Some(cloud) => provider.details(cloud),
+                None => provider.launch_details(&record.instance),
+            })?;
             Some((record.instance.clone(), details))
         };
-        records.filter_map(details).collect()
+        records.filter(|record| record.node.is_none()).filter_map(details).collect()
     }
 
     /// Polars schedulers that no longer read how many workers they may have.

@@ -1,27 +1,45 @@
-//! The requests to the API server: as few as possible, and only such as KubeRay's own Role for autoscalers allows.
+//! The requests to the API server: as few as possible, and apart from nodes and events only such as KubeRay's own Role for
+//! autoscalers allows.
 
 use crate::error::{self, CONNECTION};
 use crate::map::{CLUSTER, KIND};
-use crate::object::{Pod, Pods, RayCluster};
+use crate::marks::Changes;
+use crate::object::{Event, List, Metadata, Pod, RayCluster};
 use async_trait::async_trait;
 use json_patch::Patch;
 use kube::Client;
 use kube::api::{GetParams, ListParams, PatchParams};
 use kube::core::{Request, Status};
-use ostler_kube_client::Connection;
+use ostler_kube_client::{Connection, status};
 use ostler_provider::ProviderError;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The name under which the API server keeps what we write.
 pub(crate) const MANAGER: &str = "ostler";
+/// Karpenter gives a node this label once it has decided to remove it. Unlike its taint, a label can be selected.
+const ENDING_NODES: &str = "node.kubernetes.io/exclude-from-external-load-balancers=karpenter";
 
 /// One RayCluster. A trait, so that tests can play the API server and the operator.
 #[async_trait]
 pub(crate) trait Api: fmt::Debug + Send + Sync {
-    /// The RayCluster and its worker pods.
+    /// The RayCluster and its pods, including the head.
     async fn read(&self) -> Result<(RayCluster, Vec<Pod>), ProviderError>;
     /// Changes the RayCluster. `false`: a `test` in the patch has failed, so nothing was changed.
     async fn patch(&self, patch: Patch, dry_run: bool) -> Result<bool, ProviderError>;
+    /// Annotates a pod, unless it has changed since this version. Returns the pod as it is now, or `None` if it is gone.
+    async fn annotate(
+        &self,
+        pod: &str,
+        version: &str,
+        changes: &Changes,
+    ) -> Result<Option<Pod>, ProviderError>;
+    /// The names of the nodes that Karpenter is removing.
+    async fn ending_nodes(&self) -> Result<BTreeSet<String>, ProviderError>;
+    /// The events that this component has reported about pods of the namespace.
+    async fn pod_events(&self, source: &str) -> Result<Vec<Event>, ProviderError>;
 }
 
 pub(crate) struct ApiServer {
@@ -56,28 +74,80 @@ impl ApiServer {
     }
 
     /// The RayCluster as the API server has it.
-    async fn get<T: serde::de::DeserializeOwned>(&self) -> Result<T, ProviderError> {
+    async fn get<T: DeserializeOwned>(&self) -> Result<T, ProviderError> {
         let request =
             self.clusters().get(&self.cluster, &GetParams::default()).map_err(kube::Error::BuildRequest);
         let answer = async { self.client.request(request?).await }.await;
         answer.map_err(|why| error::request("read the RayCluster", &self.name(), &why))
     }
 
-    async fn pods(&self) -> Result<Pods, ProviderError> {
-        let labels = format!("{CLUSTER}={},{KIND}=worker", self.cluster);
-        let url = format!("/api/v1/namespaces/{}/pods", self.namespace);
-        let request =
-            Request::new(url).list(&ListParams::default().labels(&labels)).map_err(kube::Error::BuildRequest);
-        let answer = async { self.client.request(request?).await }.await;
-        answer.map_err(|why| error::request("list the pods of the RayCluster", &self.name(), &why))
+    fn in_namespace(&self, plural: &str) -> Request {
+        Request::new(format!("/api/v1/namespaces/{}/{plural}", self.namespace))
+    }
+
+    async fn list<T: DeserializeOwned>(
+        &self,
+        what: &str,
+        of: Request,
+        params: ListParams,
+    ) -> Result<Vec<T>, ProviderError> {
+        let request = of.list(&params).map_err(kube::Error::BuildRequest);
+        let answer = async { self.client.request::<List<T>>(request?).await }.await;
+        answer.map(|list| list.items).map_err(|why| error::request(what, &self.name(), &why))
+    }
+
+    async fn annotated(&self, pod: &str, version: &str, changes: &Changes) -> Result<Pod, kube::Error> {
+        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        let patch = kube::api::Patch::Merge(
+            json!({"metadata": {"resourceVersion": version, "annotations": changes}}),
+        );
+        let pods = self.in_namespace("pods");
+        match self.client.request(pods.patch(pod, &params, &patch).map_err(kube::Error::BuildRequest)?).await
+        {
+            Err(why) if status(&why) == Some(409) => {
+                self.client
+                    .request(pods.get(pod, &GetParams::default()).map_err(kube::Error::BuildRequest)?)
+                    .await
+            }
+            answer => answer,
+        }
     }
 }
 
 #[async_trait]
 impl Api for ApiServer {
     async fn read(&self) -> Result<(RayCluster, Vec<Pod>), ProviderError> {
-        let (cluster, pods) = tokio::try_join!(self.get(), self.pods())?;
-        Ok((cluster, pods.items))
+        let ours =
+            ListParams::default().labels(&format!("{CLUSTER}={},{KIND} in (head,worker)", self.cluster));
+        tokio::try_join!(
+            self.get(),
+            self.list("list the pods of the RayCluster", self.in_namespace("pods"), ours)
+        )
+    }
+
+    async fn annotate(
+        &self,
+        pod: &str,
+        version: &str,
+        changes: &Changes,
+    ) -> Result<Option<Pod>, ProviderError> {
+        match self.annotated(pod, version, changes).await {
+            Ok(pod) => Ok(Some(pod)),
+            Err(why) if status(&why) == Some(404) => Ok(None),
+            Err(why) => Err(error::request(&format!("annotate pod {pod}"), &self.name(), &why)),
+        }
+    }
+
+    async fn ending_nodes(&self) -> Result<BTreeSet<String>, ProviderError> {
+        // Any version will do, so the API server answers from its cache.
+        let ending = ListParams::default().labels(ENDING_NODES).match_any();
+        let nodes: Vec<Metadata> = self.list("list nodes", Request::new("/api/v1/nodes"), ending).await?;
+        Ok(nodes.into_iter().map(|node| node.metadata.name).collect())
+    }
+
+    async fn pod_events(&self, source: &str) -> Result<Vec<Event>, ProviderError> {
+        let about_pods = ListParams::default().fields(&format!("involvedObject.kind=Pod,source={source}"));
+        self.list("list events", self.in_namespace("events"), about_pods).await
     }
 
     async fn patch(&self, patch: Patch, dry_run: bool) -> Result<bool, ProviderError> {

@@ -5,7 +5,8 @@ use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
 
 /// What the service account of the head pod needs, and gets from KubeRay.
-const NEEDS: &str = "get and patch for rayclusters, and list for pods, in the namespace of the RayCluster";
+const NEEDS: &str =
+    "get and patch for rayclusters, and get, list and patch for pods, in the namespace of the RayCluster";
 
 pub(crate) const CONNECTION: &str = "OSTLER-P501";
 pub(crate) const NO_CLUSTER: &str = "OSTLER-P502";

@@ -9,12 +9,17 @@
 //! | `annotation.rs` | which pod is for which launch, in an annotation of the RayCluster |
 //! | `state.rs` | the RayCluster and its pods at one moment, and the patch for the next |
 //! | `object.rs`, `map.rs` | KubeRay's objects, and what is read of them |
+//! | `marks.rs`, `marker.rs` | how workers tell node autoscalers that they may be at work |
+//! | `node_layer.rs` | what node autoscalers tell workers |
 //! | `provider.rs`, `api.rs` | calls, and the requests that they share |
 
 mod annotation;
 mod api;
 mod error;
 mod map;
+mod marker;
+mod marks;
+mod node_layer;
 mod object;
 mod provider;
 mod scale;
@@ -23,4 +28,5 @@ mod state;
 mod tests;
 
 pub use api::ClusterReader;
+pub use marker::Marking;
 pub use provider::{KubeRayConfig, KubeRayProvider};

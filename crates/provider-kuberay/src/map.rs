@@ -1,5 +1,6 @@
 //! From KubeRay's objects to what the rules need to know. Pure.
 
+use crate::node_layer::Told;
 use crate::object::{Condition, Pod, RayCluster, WorkerGroup};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::{FailureClass, Timestamp};
@@ -91,7 +92,9 @@ pub(crate) struct Worker {
     pub(crate) replica: String,
     pub(crate) created_at: Timestamp,
     pub(crate) address: String,
+    pub(crate) node: Option<String>,
     pub(crate) stage: Stage,
+    pub(crate) told: Told,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,14 +109,16 @@ pub(crate) enum Stage {
 
 impl Worker {
     pub(crate) fn new(pod: &Pod) -> Option<Self> {
-        let name = pod.metadata.name.clone()?;
+        let name = pod.metadata.name.clone().filter(|_| !pod.is_head())?;
         let replica = pod.label(REPLICA).unwrap_or(&name).to_owned();
         Some(Self {
             group: pod.label(GROUP)?.to_owned(),
             replica,
             created_at: created_at(&pod.metadata),
             address: pod.status.pod_ip.clone().unwrap_or_default(),
+            node: pod.spec.node_name.clone(),
             stage: stage(pod),
+            told: Told::new(pod),
             name,
         })
     }
@@ -177,6 +182,6 @@ pub(crate) fn other_writer(cluster: &RayCluster, ours: &str) -> Option<String> {
 }
 
 /// A sentence of somebody else, as a part of ours.
-fn quoted(sentence: &str) -> String {
+pub(crate) fn quoted(sentence: &str) -> String {
     one_line(sentence.trim().trim_end_matches('.'))
 }

@@ -1,6 +1,7 @@
 //! The fields of a RayCluster and of its pods that Ostler reads. All others are skipped.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use crate::map::KIND;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -56,8 +57,25 @@ pub(crate) struct Condition {
 }
 
 #[derive(Debug, Clone, Deserialize)]
-pub(crate) struct Pods {
-    pub(crate) items: Vec<Pod>,
+pub(crate) struct List<T> {
+    pub(crate) items: Vec<T>,
+}
+
+/// An object of which only the name is read.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Metadata {
+    pub(crate) metadata: Named,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Event {
+    pub(crate) involved_object: Named,
+    #[serde(default)]
+    pub(crate) reason: String,
+    #[serde(default)]
+    pub(crate) message: String,
+    pub(crate) last_timestamp: Option<Time>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -103,6 +121,14 @@ pub(crate) struct ContainerState {
 }
 
 impl Pod {
+    pub(crate) fn is_head(&self) -> bool {
+        self.label(KIND) == Some("head")
+    }
+
+    pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
+        self.metadata.annotations.as_ref()?.get(name).map(String::as_str)
+    }
+
     pub(crate) fn label(&self, name: &str) -> Option<&str> {
         self.metadata.labels.as_ref()?.get(name).map(String::as_str)
     }

@@ -3,19 +3,22 @@
 use crate::api::{Api, ApiServer, MANAGER};
 use crate::error::{CONNECTION, REPLACED, REQUEST, STILL_WAITING, error};
 use crate::map::other_writer;
+use crate::marker::{Marker, Marking};
+use crate::node_layer::Others;
 use crate::object::RayCluster;
 use crate::state::State;
 use async_trait::async_trait;
 use ostler_kube_client::{Connection, now};
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Timestamp, WorkloadId};
+use ostler_model::{CloudId, FailureClass, InstanceId, LaunchToken, Millis, Node, Timestamp, WorkloadId};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
 };
 use ostler_replicas::{Answers, Requests, Scaler, Service};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
 
 /// The longest wait between two passes while a pod is expected.
 const POLL: Duration = Duration::from_secs(3);
@@ -37,12 +40,14 @@ pub struct KubeRayConfig {
     pub cluster: String,
     /// How long a pod may go without a node before its launch is refused. `None`: for ever.
     pub give_up_after: Option<Millis>,
+    /// Whether pods tell node autoscalers that they may be at work.
+    pub marking: Marking,
 }
 
 /// The workers of one RayCluster. A pool is the worker group of the same name.
 #[derive(Debug)]
 pub struct KubeRayProvider {
-    api: Box<dyn Api>,
+    api: Arc<dyn Api>,
     namespace: String,
     patience: Option<Millis>,
     /// Names this process in the ledger.
@@ -50,6 +55,10 @@ pub struct KubeRayProvider {
     workload: Mutex<WorkloadId>,
     scaler: Scaler<State>,
     last: Mutex<Last>,
+    marker: Arc<Marker>,
+    /// The marker's task. It starts with the first observation of the workload, so a command that only lists marks nothing.
+    marking: OnceLock<JoinSet<()>>,
+    others: tokio::sync::Mutex<Others>,
 }
 
 /// What is remembered from one pass to the next.
@@ -60,6 +69,8 @@ struct Last {
     replicas: BTreeMap<String, i64>,
     /// Who else has changed them, by group.
     others: BTreeMap<String, (Instant, String)>,
+    /// What the pod of each launch waits for.
+    waits: BTreeMap<InstanceId, String>,
 }
 
 impl KubeRayProvider {
@@ -68,19 +79,32 @@ impl KubeRayProvider {
     /// # Errors
     /// `OSTLER-P501` if the kubeconfig or the service account cannot be used.
     pub fn open(config: KubeRayConfig) -> Result<Self, ProviderError> {
-        let KubeRayConfig { connection, namespace, cluster, give_up_after } = config;
+        let KubeRayConfig { connection, namespace, cluster, give_up_after, marking } = config;
         let api = ApiServer::open(&connection, &namespace, &cluster)?;
-        Ok(Self::new(Box::new(api), namespace, give_up_after, process()))
+        Ok(Self::new(Arc::new(api), namespace, give_up_after, marking, process()))
     }
 
     pub(crate) fn new(
-        api: Box<dyn Api>,
+        api: Arc<dyn Api>,
         namespace: String,
         patience: Option<Millis>,
+        marking: Marking,
         writer: String,
     ) -> Self {
-        let (scaler, last) = Default::default();
-        Self { api, namespace, patience, writer, workload: Mutex::new("".into()), scaler, last }
+        let marker = Arc::new(Marker::new(api.clone(), marking));
+        let (scaler, last, marking, others) = Default::default();
+        Self {
+            api,
+            namespace,
+            patience,
+            writer,
+            workload: Mutex::new("".into()),
+            scaler,
+            last,
+            marker,
+            marking,
+            others,
+        }
     }
 
     /// The Ostler that was started last is the one that writes.
@@ -134,9 +158,13 @@ impl Service for Groups<'_> {
     async fn reconcile(&self, requests: &Requests) -> Result<(State, Answers), ProviderError> {
         let Self(provider) = self;
         for _ in 0..TRIES {
+            let began = Instant::now();
             let (cluster, pods) = provider.api.read().await?;
             let mut state = State::read(&cluster, &pods, now())?;
-            provider.check_writer(&state, provider.last().owns_ledger)?;
+            let may_write = provider.check_writer(&state, provider.last().owns_ledger);
+            provider.marker.listed(if may_write.is_ok() { &pods } else { &[] }, began);
+            may_write?;
+            provider.others.lock().await.tell(&*provider.api, &mut state.workers).await;
             state.annotation.writer.clone_from(&provider.writer);
             provider.last().notice_other_writer(&state, &cluster);
             let answers = state.apply(requests, provider.patience);
@@ -146,7 +174,7 @@ impl Service for Groups<'_> {
                 continue;
             }
             let mut last = provider.last();
-            last.owns_ledger = true;
+            (last.owns_ledger, last.waits) = (true, state.waits());
             last.replicas = state.groups.iter().map(|group| (group.name.clone(), group.target())).collect();
             return Ok((state, answers));
         }
@@ -169,6 +197,7 @@ impl Provider for KubeRayProvider {
             appears_within: Millis(0),
             // Pods may have long grace periods.
             gone_within: Millis::secs(600),
+            announces_ends: true,
             ..Capabilities::default()
         }
     }
@@ -191,6 +220,9 @@ impl Provider for KubeRayProvider {
         let workload = self.workload.lock().clone();
         let mut listing = state.listing(&workload);
         listing.warnings.extend(self.last().others.values().map(|(_, warning)| warning.clone()));
+        listing
+            .warnings
+            .extend(self.marking.get().into_iter().flat_map(|_| self.marker.warnings(Instant::now())));
         Ok(listing)
     }
 
@@ -240,6 +272,18 @@ impl Provider for KubeRayProvider {
             Some(Problem { pool: Some(pool.pool.clone()), error })
         });
         missing.collect()
+    }
+
+    fn launch_details(&self, instance: &InstanceId) -> Option<String> {
+        self.last().waits.get(instance).cloned()
+    }
+
+    fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
+        if *workload != *self.workload.lock() {
+            return;
+        }
+        nodes.into_iter().for_each(|nodes| self.marker.observed(nodes.clone(), Instant::now()));
+        self.marking.get_or_init(|| JoinSet::from_iter([self.marker.clone().run()]));
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {

@@ -3,6 +3,7 @@
 use crate::annotation::UNKNOWN_GROUP;
 use crate::error::{FULL, NO_GROUP, NOT_CREATED, NOT_SCHEDULED, OVERTAKEN, error};
 use crate::map::{Group, Stage, Worker};
+use crate::node_layer::Answer;
 use crate::state::State;
 use ostler_model::{FailureClass, LaunchToken, Millis};
 use ostler_provider::ProviderError;
@@ -50,7 +51,10 @@ impl State {
         let refused =
             if naming.is_none() { std::mem::take(&mut requests.terminations) } else { BTreeSet::new() };
 
-        let group = self.observed(name, own.map(|index| &self.groups[index]), is_stuck);
+        let mut group = self.observed(name, own.map(|index| &self.groups[index]), is_stuck);
+        if rules.patience.is_some() {
+            self.fail_refused(name, &mut group.members);
+        }
         let ledger = self.annotation.groups.entry(name.to_owned()).or_default();
         let decision = ledger.reconcile(&group, rules, &requests, self.now);
         let explain = |launch: &LaunchToken, refusal: &Refusal| explain(name, group.max, launch, refusal);
@@ -126,6 +130,22 @@ impl State {
             closed: group.suspended.then(suspended),
             failure,
             ..replicas::Group::new(group.target(), members)
+        }
+    }
+
+    /// A pod for which no node will come fails its launch at once. One that no launch waits for stays, or the operator would only
+    /// create it again.
+    fn fail_refused(&self, group: &str, members: &mut [Member]) {
+        let launches = self.annotation.groups.get(group).map_or(0, |ledger| ledger.waiting.len());
+        let refused = self.pods_of(group).zip(members).filter_map(|(worker, member)| {
+            match (&worker.stage, &worker.told.answer) {
+                (Stage::Unscheduled(_), Some(Answer::Refused(why))) => Some((member, why)),
+                _ => None,
+            }
+        });
+        for (member, why) in refused.take(launches) {
+            let text = format!("no node can be added for pod {}: {why}", member.id);
+            member.stage = replicas::Stage::Failed(error(FailureClass::OutOfCapacity, NOT_SCHEDULED, text));
         }
     }
 

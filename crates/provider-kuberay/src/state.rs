@@ -3,14 +3,18 @@
 use crate::annotation::{ANNOTATION, Annotation};
 use crate::error::{LEDGER, error};
 use crate::map::{Group, Stage, Trouble, Worker, creation_failure, groups};
+use crate::node_layer::{self, Answer};
 use crate::object::{Pod, RayCluster};
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, TestOperation};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, NodeKind, Timestamp, WorkloadId};
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, FailureClass, InstanceId, NodeKind, Timestamp, WorkloadId,
+};
 use ostler_provider::{Listing, ProviderError};
 use ostler_replicas::launched_for;
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct State {
@@ -64,6 +68,7 @@ impl State {
 
     /// The pods that count as machines: those that have had a node. Pods that still wait for one are launches in progress.
     pub(crate) fn listing(&self, workload: &WorkloadId) -> Listing {
+        let notices = node_layer::notices(&self.workers);
         let machine = |worker: &Worker| {
             let (id, ledger) =
                 (CloudId::from(worker.name.as_str()), self.annotation.groups.get(&worker.group)?);
@@ -83,7 +88,7 @@ impl State {
                     Stage::Running => CloudPhase::Running,
                     Stage::Starting | Stage::Unscheduled(_) => CloudPhase::Pending,
                 },
-                notice: None,
+                notice: notices.get(worker.replica.as_str()).filter(|_| !is_ending).cloned(),
                 slice: (worker.replica != worker.name).then(|| worker.replica.clone()),
                 in_named_group: true,
                 joined_as: None,
@@ -101,6 +106,30 @@ impl State {
         instances.sort_by(|a, b| a.id.cmp(&b.id));
         let warnings = self.groups.iter().filter_map(|group| self.unlinked_hosts(group)).collect();
         Listing { instances, warnings, ..Listing::default() }
+    }
+
+    /// What the pod of each launch waits for, by its record. The oldest launch gets the oldest pod.
+    pub(crate) fn waits(&self) -> BTreeMap<InstanceId, String> {
+        let mut waits = BTreeMap::new();
+        for (group, ledger) in &self.annotation.groups {
+            let pods = self.workers.iter().filter(|worker| worker.group == *group);
+            let pending = pods.filter_map(|worker| match &worker.stage {
+                Stage::Unscheduled(trouble) => Some((worker, trouble)),
+                _ => None,
+            });
+            for (waiting, (Worker { name, told, .. }, trouble)) in ledger.waiting.iter().zip(pending) {
+                let why = match &told.answer {
+                    Some(Answer::Coming(text) | Answer::Refused(text)) => text,
+                    None => &trouble.text,
+                };
+                let text = format!(
+                    "pod {name} waits for a node: {why}; kubectl -n {} describe pod {name}",
+                    self.namespace
+                );
+                waits.extend(launched_for(&waiting.launch).map(|(instance, _)| (instance, text)));
+            }
+        }
+        waits
     }
 
     /// Only a label of the operator says which hosts form a replica.

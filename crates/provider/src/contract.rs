@@ -3,13 +3,14 @@
 use crate::error::ProviderError;
 use async_trait::async_trait;
 use ostler_model::{
-    CloudId, CloudInstance, InstanceId, Labels, LaunchToken, Millis, NodeKind, PoolId, Price, Resources,
-    WorkloadId,
+    CloudId, CloudInstance, InstanceId, Labels, LaunchToken, Millis, Node, NodeKind, PoolId, Price,
+    Resources, WorkloadId,
 };
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Where machines come from.
 ///
@@ -108,6 +109,18 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
     fn details(&self, id: &CloudId) -> Option<String> {
         let _ = id;
         None
+    }
+
+    /// What the launch of this record waits for while it has no machine. Answers at once, from what is known.
+    fn launch_details(&self, instance: &InstanceId) -> Option<String> {
+        let _ = instance;
+        None
+    }
+
+    /// Tells the nodes of a workload after each observation; `None`: it has failed. For providers whose machines somebody else may
+    /// remove, and that must say which of them are at work. Answers at once.
+    fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
+        let _ = (workload, nodes);
     }
 
     /// The log of a machine, if the provider keeps one on this host.

@@ -47,7 +47,7 @@ fn ray_cluster(annotation: &str) -> Loaded {
         },
     });
     let connection = KubeConnection { kubeconfig: None, context: None };
-    let options = KubeRayOptions { give_up_after: None, connection };
+    let options = KubeRayOptions { give_up_after: None, mark_busy: None, unmark_after: None, connection };
     load_kuberay(&cluster, &options, &|_| None, &Overrides::default()).expect("a good RayCluster")
 }
 

@@ -17,7 +17,7 @@ fn load(groups: &Value, options: &Value) -> Loaded {
         },
     });
     let connection = KubeConnection { kubeconfig: None, context: None };
-    let options = KubeRayOptions { give_up_after: None, connection };
+    let options = KubeRayOptions { give_up_after: None, mark_busy: None, unmark_after: None, connection };
     load_kuberay(&cluster, &options, &|_| None, &Overrides::default()).expect("a good RayCluster")
 }
 
@@ -125,7 +125,7 @@ fn settings_that_only_rays_own_autoscaler_acts_on_get_a_warning() {
         "spec": {"headGroupSpec": {}, "idleTerminationOptions": {"timeoutSeconds": 600, "policy": "Delete"}},
     });
     let connection = KubeConnection { kubeconfig: None, context: None };
-    let options = KubeRayOptions { give_up_after: None, connection };
+    let options = KubeRayOptions { give_up_after: None, mark_busy: None, unmark_after: None, connection };
     let loaded = load_kuberay(&cluster, &options, &|_| None, &Overrides::default()).expect("it is accepted");
     let warnings = loaded.configuration.warnings;
     assert_eq!(warnings.len(), 2, "{warnings:?}");

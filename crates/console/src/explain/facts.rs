@@ -328,7 +328,7 @@ fn about_demand(
         );
         facts.list(workload.pools.iter().filter_map(|pool| Some((pool.name.clone(), pool.trouble.clone()?))));
     } else {
-        capacity(workload, &mut facts);
+        capacity(status, workload, &mut facts);
     }
     Explanation {
         kind: demand.kind,
@@ -345,15 +345,17 @@ fn about_demand(
 }
 
 /// Where pending demand will run: nodes that are kept for it, and nodes that are starting.
-fn capacity(workload: &WorkloadView, facts: &mut Facts) {
+fn capacity(status: &WorkloadStatus, workload: &WorkloadView, facts: &mut Facts) {
     use ostler_lifecycle::StateName as S;
     let language = facts.language;
     let starting =
         |one: &&MachineView| matches!(one.state, S::Queued | S::Requested | S::Allocated | S::Installing);
     facts.list(workload.machines.iter().filter(starting).map(|one| {
+        let details = status.details.get(one.instance.as_str());
+        let details = details.map_or_else(String::new, |details| format!("; {details}"));
         (
             tr!(language, "starting", "起動中"),
-            format!("{} ({}), {}", one.instance, one.pool, state(one, language)),
+            format!("{} ({}), {}{details}", one.instance, one.pool, state(one, language)),
         )
     }));
 }

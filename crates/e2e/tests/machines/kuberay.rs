@@ -7,7 +7,7 @@ use kube::core::GroupVersionKind;
 use ostler_kube_client::Connection;
 use ostler_model::LaunchToken;
 use ostler_provider::{LaunchSpec, Provider, ServedPool};
-use ostler_provider_kuberay::{KubeRayConfig, KubeRayProvider};
+use ostler_provider_kuberay::{KubeRayConfig, KubeRayProvider, Marking};
 use ostler_provider_kwok::{KwokProvider, NodeSpec};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use serde_json::{Value, json};
@@ -56,6 +56,7 @@ async fn the_operator_deletes_only_the_workers_that_are_named() {
         namespace: "default".into(),
         cluster: "demo".into(),
         give_up_after: None,
+        marking: Marking::Off,
     };
     let provider = KubeRayProvider::open(config).expect("a good configuration");
     let pool = ServedPool { workload: "demo".into(), pool: "small".into(), template: Value::Null };

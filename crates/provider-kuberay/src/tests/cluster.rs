@@ -2,7 +2,8 @@
 
 use crate::api::Api;
 use crate::map::CLUSTER;
-use crate::object::{Pod, RayCluster};
+use crate::marks::Changes;
+use crate::object::{Event, Pod, RayCluster};
 use async_trait::async_trait;
 use json_patch::Patch;
 use ostler_model::{FailureClass, Timestamp};
@@ -10,7 +11,7 @@ use ostler_provider::ProviderError;
 use ostler_provider::conformance::Disturbance;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 #[derive(Debug, Clone, Default)]
@@ -35,6 +36,13 @@ pub(super) struct Objects {
     pub(super) disturbance: Option<Disturbance>,
     pub(super) created: usize,
     pub(super) patches: usize,
+    /// Requests to annotate a pod.
+    pub(super) pod_patches: usize,
+    pub(super) pods_are_read_only: bool,
+    /// The nodes that Karpenter is removing. `None`: nodes may not be listed.
+    pub(super) ending_nodes: Option<BTreeSet<String>>,
+    /// `None`: events may not be listed.
+    pub(super) events: Option<Vec<Value>>,
 }
 
 impl World {
@@ -71,6 +79,16 @@ impl World {
 }
 
 impl Objects {
+    /// `kubectl annotate`
+    pub(super) fn annotate(&mut self, n: usize, annotations: Value) {
+        let version =
+            format!("{}1", self.pods[n]["metadata"]["resourceVersion"].as_str().unwrap_or_default());
+        json_patch::merge(
+            &mut self.pods[n]["metadata"],
+            &json!({"annotations": annotations, "resourceVersion": version}),
+        );
+    }
+
     /// `kubectl delete pod` of a pod that needs some rounds to stop.
     pub(super) fn delete_slowly(&mut self, n: usize, rounds: u32) {
         self.pods[n]["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z");
@@ -190,6 +208,10 @@ impl Objects {
     }
 }
 
+fn forbidden() -> ProviderError {
+    ProviderError::new(FailureClass::Denied, crate::error::REQUEST, "it is forbidden")
+}
+
 fn name_of(pod: &Value) -> String {
     pod["metadata"]["name"].as_str().expect("a name").to_owned()
 }
@@ -219,5 +241,35 @@ impl Api for World {
             ));
         }
         Ok(dry_run || self.objects().patch(&patch))
+    }
+
+    async fn annotate(
+        &self,
+        pod: &str,
+        version: &str,
+        changes: &Changes,
+    ) -> Result<Option<Pod>, ProviderError> {
+        let mut objects = self.objects();
+        objects.pod_patches += 1;
+        if objects.pods_are_read_only {
+            return Err(forbidden());
+        }
+        let Some(n) = objects.pods.iter().position(|one| one["metadata"]["name"] == pod) else {
+            return Ok(None);
+        };
+        if objects.pods[n]["metadata"]["resourceVersion"].as_str().unwrap_or_default() == version {
+            objects.annotate(n, json!(changes));
+        }
+        Ok(Some(Pod::deserialize(&objects.pods[n]).expect("a pod")))
+    }
+
+    async fn ending_nodes(&self) -> Result<BTreeSet<String>, ProviderError> {
+        self.objects().ending_nodes.clone().ok_or_else(forbidden)
+    }
+
+    async fn pod_events(&self, source: &str) -> Result<Vec<Event>, ProviderError> {
+        let events = self.objects().events.clone().ok_or_else(forbidden)?;
+        let of_source = events.iter().filter(|event| event["source"]["component"] == source);
+        Ok(of_source.map(|event| Event::deserialize(event).expect("an event")).collect())
     }
 }

@@ -1,6 +1,7 @@
 //! The promises of every provider.
 
 use super::cluster::World;
+use crate::marker::Marking;
 use crate::provider::KubeRayProvider;
 use async_trait::async_trait;
 use ostler_model::{CloudId, Millis, NodeKind};
@@ -11,7 +12,13 @@ use std::sync::Arc;
 struct Subject(World);
 
 pub(super) fn open(world: &World, patience: Option<Millis>, writer: &str) -> KubeRayProvider {
-    let provider = KubeRayProvider::new(Box::new(world.clone()), "default".into(), patience, writer.into());
+    let provider = KubeRayProvider::new(
+        Arc::new(world.clone()),
+        "default".into(),
+        patience,
+        Marking::Off,
+        writer.into(),
+    );
     let pool =
         ostler_provider::ServedPool { workload: "demo".into(), pool: "small".into(), template: json!(null) };
     provider.configure(&[pool]).expect("a good configuration");
@@ -48,6 +55,11 @@ impl conformance::Subject for Subject {
     /// A pod that the operator has created on its own, and that nobody has listed yet, is not a machine.
     async fn foreign(&self) -> Vec<CloudId> {
         vec!["demo-head".into()]
+    }
+    async fn announce_end(&self, id: &CloudId) {
+        let mut objects = self.0.objects();
+        let n = objects.pods.iter().position(|pod| pod["metadata"]["name"] == id.as_str()).expect("the pod");
+        objects.annotate(n, json!({"ostler.dev/leave": "its node is drained"}));
     }
     async fn disturb(&self, disturbance: Option<conformance::Disturbance>) -> bool {
         self.0.objects().disturbance = disturbance;

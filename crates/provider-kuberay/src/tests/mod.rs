@@ -3,4 +3,6 @@
 mod cluster;
 mod contract;
 mod faults;
+mod marks;
+mod node_layer;
 mod rules;
