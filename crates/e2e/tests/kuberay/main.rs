@@ -1,5 +1,9 @@
 //! Ostler as the autoscaler of a RayCluster: a real control plane, the real KubeRay operator, and real Ray workers. Requires root.
 
+mod layers;
+#[allow(dead_code, reason = "the Kubernetes tests use the rest")]
+#[path = "../kubernetes/ostler.rs"]
+mod ostler;
 mod page;
 mod rig;
 

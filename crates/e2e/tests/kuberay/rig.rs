@@ -19,6 +19,9 @@ pub(crate) const IMAGE: &str = concat!("registry.example/ostler:", env!("CARGO_P
 /// Pods of the group `first` need one of these.
 const SPECIAL: &str = "example.com/special";
 
+/// The label of the nodes that an autoscaler adds.
+pub(crate) const AUTOSCALED: &str = "example.com/autoscaled";
+
 /// One cluster at a time: Ray gives up on nodes that start slowly.
 static TURN: Mutex<()> = Mutex::const_new(());
 
@@ -39,7 +42,7 @@ impl Rig {
         let lab = Lab::start().await;
         let ray = environment("2.60.0").join("bin");
         let machine = Machine::new("host-a").path(&ray).image(IMAGE, image.path()).capacity(SPECIAL, "100");
-        let podlet = Podlet::start(&lab, vec![machine]).await;
+        let podlet = Podlet::start(&lab, vec![machine, Machine::pool(AUTOSCALED).path(&ray)]).await;
         let operator = Controller::kuberay(&lab).await;
         let client = lab.client().await;
         Self { operator, podlet, lab, client, python: ray.join("python"), _image: image, _turn: turn }

@@ -20,6 +20,7 @@
 mod container;
 mod network;
 mod pod;
+mod pools;
 
 use super::Lab;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
@@ -46,6 +47,8 @@ const HEARTBEAT: Duration = Duration::from_secs(8);
 #[derive(Debug, Clone)]
 pub struct Machine {
     name: String,
+    /// It stands for all nodes that have the label `name`.
+    is_pool: bool,
     labels: BTreeMap<String, String>,
     capacity: BTreeMap<String, String>,
     path: String,
@@ -58,11 +61,17 @@ impl Machine {
         let capacity = [("cpu", "64"), ("memory", "128Gi"), ("pods", "200"), ("ephemeral-storage", "50Gi")];
         Self {
             name: name.to_owned(),
+            is_pool: false,
             labels: BTreeMap::from([("kubernetes.io/hostname".to_owned(), name.to_owned())]),
             capacity: capacity.map(|(name, amount)| (name.to_owned(), amount.to_owned())).into(),
             path: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".to_owned(),
             images: BTreeMap::new(),
         }
+    }
+
+    /// All nodes with this label, which an autoscaler creates and deletes. They must have no other kubelet.
+    pub fn pool(label: &str) -> Self {
+        Self { is_pool: true, ..Self::new(label) }
     }
 
     /// Sets a label.
@@ -111,7 +120,8 @@ impl Podlet {
     pub async fn start(lab: &Lab, machines: Vec<Machine>) -> Self {
         let dir = lab.directory().join("pods");
         std::fs::create_dir_all(&dir).expect("a directory for pods");
-        let names: Vec<String> = machines.iter().map(|machine| machine.name.clone()).collect();
+        let names: Vec<String> =
+            machines.iter().filter(|machine| !machine.is_pool).map(|machine| machine.name.clone()).collect();
         let (kubeconfig, pods, place) = (lab.kubeconfig().to_owned(), Pods::default(), dir.clone());
         let (authority, api_port) = (lab.authority(), lab.api_port());
         let (stop, stopped) = oneshot::channel();
@@ -123,9 +133,17 @@ impl Podlet {
             runtime.block_on(async {
                 let client = super::client_of(&kubeconfig).await;
                 let network = Network::create(api_port).await;
-                let world = Arc::new(World { client, network, dir: place, authority, machines });
+                let world = Arc::new(World {
+                    client,
+                    network,
+                    dir: place,
+                    authority,
+                    machines,
+                    pooled: Mutex::default(),
+                });
                 tokio::select! {
                     () = world.clone().keep_nodes_ready() => {}
+                    () = world.serve_pools() => {}
                     () = world.clone().follow_pods(&running) => {}
                     _ = stopped => {}
                 }
@@ -185,13 +203,15 @@ struct World {
     dir: PathBuf,
     authority: String,
     machines: Vec<Machine>,
+    /// The nodes of pools, by name.
+    pooled: Mutex<BTreeMap<String, Machine>>,
 }
 
 impl World {
     async fn keep_nodes_ready(self: Arc<Self>) {
         let nodes: Api<Node> = Api::all(self.client.clone());
         loop {
-            for machine in &self.machines {
+            for machine in self.machines.iter().filter(|machine| !machine.is_pool) {
                 let now = k8s_openapi::jiff::Timestamp::now().to_string();
                 let node = json!({"metadata": {"name": machine.name, "labels": machine.labels}});
                 let node: Node = serde_json::from_value(node).expect("a node");
@@ -229,13 +249,12 @@ impl World {
         known.retain(|_, running| pods.iter().any(|pod| pod.uid().as_deref() == Some(running.uid())));
         for pod in pods {
             let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-            let Some(machine) = self.machines.iter().find(|machine| Some(&machine.name) == node) else {
-                continue;
-            };
+            let own = self.machines.iter().find(|machine| Some(&machine.name) == node).cloned();
+            let Some(machine) = own.or_else(|| self.pooled.lock().get(node?).cloned()) else { continue };
             let name = pod.name_any();
             match (known.get(&name), &pod.metadata.deletion_timestamp) {
                 (None, None) => {
-                    let pod = RunningPod::start(self.clone(), machine.clone(), pod);
+                    let pod = RunningPod::start(self.clone(), machine, pod);
                     known.insert(name, pod);
                 }
                 (Some(running), Some(_)) => {
