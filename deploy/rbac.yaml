@@ -55,7 +55,7 @@ rules:
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# Tell Ray workers of drains and refusals (docs/guides/moves.md). Without such workers you can remove this rule.
+# Tell Ray workers of drains and refusals, and set deletion costs (docs/guides/moves.md). If you use neither, remove this rule.
 - apiGroups: [""]
   resources: [pods]
   verbs: [patch]

@@ -156,7 +156,7 @@ fn the_chart_makes_the_objects_of_the_manifests() {
 #[test]
 fn permissions_to_change_workloads_follow_their_values() {
     let Some(helm) = Helm::built() else { return };
-    let chart = helm.renders("ostler", Some("permissions: {surge: true, rayWorkers: false}"));
+    let chart = helm.renders("ostler", Some("permissions: {surge: true, annotatePods: false}"));
     for (at, object) in objects(&text("deploy/surge.yaml")) {
         assert_eq!(chart.get(&at), Some(&object), "{at}");
     }

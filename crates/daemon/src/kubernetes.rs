@@ -52,6 +52,7 @@ pub(crate) fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config
         rules: kube.drain,
         expendable_below: kube.expendable_below,
         conditions: kube.repair.conditions,
+        deletion_costs: kube.deletion_costs,
         shadow: kube.shadow,
         ..Config::default()
     }

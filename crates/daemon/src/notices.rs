@@ -64,7 +64,8 @@ pub(crate) fn nodes(report: &Report) -> Vec<NodeNotice> {
 pub(crate) fn closing(report: &Report) -> Vec<Closing> {
     let ours = report.instances.iter().filter(|_| report.pods.is_some());
     ours.filter_map(|one| {
-        Some(Closing { cloud: one.cloud.clone()?, node: one.node.clone(), taints: one.taints() })
+        let (taints, deletion_cost) = (one.taints(), one.deletion_cost());
+        Some(Closing { cloud: one.cloud.clone()?, node: one.node.clone(), taints, deletion_cost })
     })
     .collect()
 }

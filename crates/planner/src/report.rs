@@ -294,6 +294,11 @@ impl InstanceReport {
     pub fn taints(&self) -> &'static [&'static str] {
         if let Some(Reason::NodeClosed { why }) = self.closed { why.taints() } else { &[] }
     }
+
+    /// The `pod-deletion-cost` that its pods should have because it is closed.
+    pub const fn deletion_cost(&self) -> i32 {
+        if let Some(Reason::NodeClosed { why }) = self.closed { why.deletion_cost() } else { 0 }
+    }
 }
 
 impl PoolReport {

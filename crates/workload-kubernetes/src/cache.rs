@@ -40,6 +40,8 @@ pub(crate) struct Cache {
     pub(crate) for_workers: Notify,
     /// The same, for surges.
     pub(crate) for_surges: Notify,
+    /// The same, for deletion costs.
+    pub(crate) for_deletion_costs: Notify,
     /// CapacityBuffers have changed.
     pub(crate) for_scalables: Notify,
     synced: Notify,
@@ -92,6 +94,7 @@ impl Cache {
             for_closer: Notify::new(),
             for_workers: Notify::new(),
             for_surges: Notify::new(),
+            for_deletion_costs: Notify::new(),
             for_scalables: Notify::new(),
             synced: Notify::new(),
             changes: Arc::default(),
@@ -137,6 +140,7 @@ impl Cache {
             self.for_closer.notify_one();
             self.for_workers.notify_one();
             self.for_surges.notify_one();
+            self.for_deletion_costs.notify_one();
         }
     }
 

@@ -3,6 +3,7 @@
 use crate::cache::Cache;
 use crate::close::Closer;
 use crate::config::Config;
+use crate::deletion_costs::DeletionCosts;
 use crate::drain::{Drains, Marks};
 use crate::error::{explain, translate};
 use crate::look::Looks;
@@ -29,6 +30,7 @@ pub struct KubernetesWorkload {
     /// `None` in shadow mode.
     closer: Option<Arc<Closer>>,
     workers: Arc<Workers>,
+    deletion_costs: Arc<DeletionCosts>,
     surge_warnings: surge::Warnings,
     publisher: Publisher,
     _tasks: watch::Tasks,
@@ -58,17 +60,31 @@ impl KubernetesWorkload {
         let closer =
             (!config.shadow).then(|| Arc::new(Closer::new(Marks::new(client.clone()), cache.clone())));
         let workers = Arc::new(Workers::new(client.clone(), cache.clone()));
+        let deletion_costs =
+            Arc::new(DeletionCosts::new(client.clone(), cache.clone(), config.deletion_costs));
         let (events, surge_warnings) =
             ((!config.shadow).then(|| publisher.events()), surge::Warnings::default());
         tasks.spawn(Surges::new(client.clone(), cache.clone(), events, surge_warnings.clone()).run());
         if let Some(closer) = &closer {
             tasks.spawn(workers.clone().run());
+            tasks.spawn(deletion_costs.clone().run());
             tasks.spawn(closer.clone().run());
             tasks.spawn(evict::run(client.clone(), cache.clone(), publisher.events(), config.clone()));
         }
         let drains = Drains::new(client.clone(), cache.clone(), &config);
         let looks = Looks::new(config.farewell);
-        Self { client, cache, looks, drains, closer, workers, surge_warnings, publisher, _tasks: tasks }
+        Self {
+            client,
+            cache,
+            looks,
+            drains,
+            closer,
+            workers,
+            deletion_costs,
+            surge_warnings,
+            publisher,
+            _tasks: tasks,
+        }
     }
 }
 
@@ -92,6 +108,7 @@ impl Workload for KubernetesWorkload {
 
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
         self.closer.iter().for_each(|closer| closer.want(&status.closing));
+        self.deletion_costs.want(&status.closing);
         self.workers.plan(&status.pods);
         let answered = requests::answer(&self.client, &self.cache, &status.requests).await;
         self.publisher.publish(status).await.and(answered)
@@ -113,7 +130,12 @@ impl Workload for KubernetesWorkload {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let general = [self.cache.release().warning(), self.cache.warnings(), self.workers.warning()];
+        let general = [
+            self.cache.release().warning(),
+            self.cache.warnings(),
+            self.workers.warning(),
+            self.deletion_costs.warning(),
+        ];
         general.into_iter().flatten().chain(self.surge_warnings.lock().clone()).collect()
     }
 

@@ -2,13 +2,14 @@
 //!
 //! [`KubernetesWorkload`] keeps the contract of [`ostler_workload::Workload`]. `watch` keeps a `cache` of
 //! what is known, [`map`] translates, and foreign types stop there; `look` answers; `drain` and `evict` let nodes go,
-//! `surge` and `workers` move pods without an eviction, `publish` tells what is planned, [`lease`] makes one of several Ostlers the leader. What it may do in
-//! the cluster is in `deploy/rbac.yaml`.
+//! `surge`, `workers` and `deletion_costs` empty them without evictions, `publish` tells what is planned, [`lease`] makes one of
+//! several Ostlers the leader. What it may do in the cluster is in `deploy/rbac.yaml`.
 
 mod cache;
 pub mod close;
 mod config;
 mod counts;
+mod deletion_costs;
 mod drain;
 mod error;
 mod evict;

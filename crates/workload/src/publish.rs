@@ -45,6 +45,8 @@ pub struct Closing {
     pub node: Option<NodeId>,
     /// The keys of its taints; none if it is open.
     pub taints: &'static [&'static str],
+    /// The `pod-deletion-cost` of its pods, if those are set; 0 if it is open.
+    pub deletion_cost: i32,
 }
 
 /// What is planned for a pod that waits.

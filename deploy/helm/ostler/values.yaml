@@ -42,7 +42,7 @@ api:
 
 # Permissions for moves without an eviction (docs/guides/moves.md).
 permissions:
-  rayWorkers: true                 # patch pods, to tell Ray workers of drains and refusals
+  annotatePods: true               # patch pods, for Ray workers and for `deletion_costs`
   surge: false                     # patch Deployments, to start the successor of a lone replica
 
 # For the Prometheus Operator. Set the `labels` that your Prometheus selects.

@@ -178,6 +178,9 @@ settings! {
         consolidate: bool = true;
         /// Give nodes that should go the taint `ostler.dev/closed:PreferNoSchedule`, so that new pods go elsewhere.
         close: bool = true;
+        /// Set `pod-deletion-cost` on the pods of closed nodes, so that shrinking Deployments empty those nodes first. See
+        /// `docs/guides/moves.md`.
+        deletion_costs: bool = false;
         /// The least that a replacement must save, as a percentage of the price of what it replaces.
         min_saving: u32 [0..=100] = 15;
         /// Pending pods keep the nodes that they could run on (`reachable`), or all nodes (`strict`). Nodes above a
@@ -477,6 +480,7 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
         scale_down: down.enabled,
         consolidate: down.consolidate,
         close: down.close,
+        deletion_costs: down.deletion_costs,
         min_saving_percent: down.min_saving,
         while_pending: down.while_pending,
         pending_hold: down.pending_hold,

@@ -1,4 +1,4 @@
-//! Lone replicas move without a gap, Ray workers are asked to leave, and broken nodes are replaced.
+//! Lone replicas move without a gap, Ray workers are asked to leave, broken nodes are replaced, and Deployments shrink on closed nodes.
 
 use crate::deploy::manifest;
 use crate::make::{Deployment, Pool, budget};
@@ -161,5 +161,55 @@ async fn a_node_that_loses_its_gpu_or_reports_a_fault_is_replaced() {
         world.until_ostler_says("status", said).await;
         world.until("it is gone", |seen| !seen.nodes.contains_key(&node)).await;
     }
+    world.finish(&[]).await;
+}
+
+/// A fault closes a node for as long as the test wants.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shrinking_deployment_empties_the_closed_node() {
+    const COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+    let pools = [Pool::of("general", 2)];
+    let mut world = World::without_ostler(&pools).await;
+    let (_, _, mut config) = as_the_account(&world, &pools).await;
+    config["workloads"]["prod"]["repair"] = json!({"after": "1h", "conditions": ["KernelDeadlock=True"]});
+    config["workloads"]["prod"]["scale_down"] = json!({"unneeded": "1h", "deletion_costs": true});
+    start(&mut world, config.clone());
+    let spread = json!([{"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "ScheduleAnyway",
+        "labelSelector": {"matchLabels": {"app": "spread"}}}]);
+    world.deploy(Deployment::of("web", 2, "1500m")).await;
+    world.deploy(Deployment::of("own", 1, "10m").annotated(COST, "5")).await;
+    world.deploy(Deployment::of("spread", 1, "10m").with("topologySpreadConstraints", spread)).await;
+    for app in ["plain", "changed"] {
+        world.deploy(Deployment::of(app, 1, "10m")).await;
+    }
+    let (changed, old) = placed(&mut world, "changed").await;
+    world.scale("web", 4).await;
+    world.until("web runs on two nodes", |seen| seen.running("web") == 4).await;
+    let costs = |seen: &Seen, app: &str| -> Vec<String> {
+        seen.app(app).iter().filter_map(|pod| pod.annotations().get(COST).cloned()).collect()
+    };
+    let fault = |status: &str| json!({"conditions": [{"type": "KernelDeadlock", "status": status}]});
+
+    report(&world, &old, fault("True")).await;
+    let have_costs = |seen: &Seen| {
+        costs(seen, "web") == ["-2"; 2] && costs(seen, "plain") == ["-2"] && costs(seen, "changed") == ["-2"]
+    };
+    world.until("the pods of the closed node have a cost", have_costs).await;
+    world.scale("web", 2).await;
+    let has_left = |seen: &Seen| seen.app("web").iter().all(|pod| node_of(pod) != Some(&old));
+    world.until("web has left it", has_left).await;
+    let theirs = Patch::Merge(json!({"metadata": {"annotations": {COST: "7"}}}));
+    world.api_of("v1", "Pod").patch(&changed, &PatchParams::default(), &theirs).await.expect("it is written");
+
+    report(&world, &old, fault("False")).await;
+    world.until("an open node's pods have no cost", |seen| costs(seen, "plain").is_empty()).await;
+    report(&world, &old, fault("True")).await;
+    world.until("it is closed again", |seen| costs(seen, "plain") == ["-2"]).await;
+    world.kill();
+    config["workloads"]["prod"]["scale_down"]["deletion_costs"] = false.into();
+    start(&mut world, config);
+    world.until("turning them off removes them", |seen| costs(seen, "plain").is_empty()).await;
+    let others = world.see(|seen| ["own", "changed", "spread"].map(|app| costs(seen, app).concat()));
+    assert_eq!(others, ["5", "7", ""]);
     world.finish(&[]).await;
 }

@@ -46,6 +46,9 @@ pub struct KubePolicy {
     /// Keep new pods off nodes that should go.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub close: bool,
+    /// Have shrinking Deployments delete their pods on closed nodes first.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub deletion_costs: bool,
     /// A replacement must save at least this percentage of what it replaces.
     pub min_saving_percent: u32,
     /// Which pending pods stop all removals.
@@ -245,6 +248,7 @@ impl Default for KubePolicy {
             scale_down: true,
             consolidate: true,
             close: true,
+            deletion_costs: false,
             min_saving_percent: 15,
             while_pending: WhilePending::Reachable,
             pending_hold: default_pending_hold(),

@@ -391,6 +391,15 @@ impl Closed {
         };
         &CLOSED_TAINTS[..count.min(CLOSED_TAINTS.len())]
     }
+
+    /// The `pod-deletion-cost` of the node's pods. A ReplicaSet deletes the lowest first, and other pods have 0.
+    pub const fn deletion_cost(self) -> i32 {
+        match self {
+            Self::Unneeded | Self::Due { .. } | Self::Overpriced { .. } => -2,
+            Self::Emptiest => -1,
+            Self::Reserved { .. } | Self::Spare { .. } => 0,
+        }
+    }
 }
 
 /// Why a machine stays.

@@ -169,7 +169,7 @@ impl VirtualKube {
             let room = (replicas + replicas.div_ceil(4)).saturating_sub(old.len() - may_go);
             missing.push((app.clone(), replicas.min(room).saturating_sub(new.len())));
             let surplus = new.len().saturating_sub(replicas);
-            deleted.extend(first_to_go(new, surplus, now).chain(first_to_go(old, may_go, now)));
+            deleted.extend(self.first_to_go(new, surplus, now).chain(self.first_to_go(old, may_go, now)));
         }
         deleted.iter().for_each(|name| self.terminate(now, name));
         for (app, count) in missing {
@@ -220,21 +220,29 @@ impl VirtualKube {
     pub fn waiting(&self) -> usize {
         self.pods.values().filter(|pod| pod.node.is_none()).count()
     }
-}
 
-/// A ReplicaSet deletes pending pods first, then those that are starting, then those that share their node with the most
-/// replicas, then the youngest.
-fn first_to_go(
-    mut pods: Vec<(&Arc<str>, &PodState)>,
-    count: usize,
-    now: Timestamp,
-) -> impl Iterator<Item = Arc<str>> {
-    if count > 0 {
-        let mut replicas: BTreeMap<&Option<NodeId>, usize> = BTreeMap::new();
-        pods.iter().for_each(|(_, pod)| *replicas.entry(&pod.node).or_default() += 1);
-        pods.sort_by_key(|(_, pod)| {
-            (pod.node.is_some(), pod.is_available(now), Reverse((replicas[&pod.node], pod.number)))
-        });
+    /// A ReplicaSet deletes pending pods first, then those that are starting, then those with the lowest deletion cost, then those
+    /// that share their node with the most replicas, then the youngest.
+    fn first_to_go(
+        &self,
+        mut pods: Vec<(&Arc<str>, &PodState)>,
+        count: usize,
+        now: Timestamp,
+    ) -> impl Iterator<Item = Arc<str>> {
+        if count > 0 {
+            let mut replicas: BTreeMap<&Option<NodeId>, usize> = BTreeMap::new();
+            pods.iter().for_each(|(_, pod)| *replicas.entry(&pod.node).or_default() += 1);
+            pods.sort_by_key(|(_, pod)| {
+                let crowding = Reverse((replicas[&pod.node], pod.number));
+                (pod.node.is_some(), pod.is_available(now), self.deletion_cost(pod), crowding)
+            });
+        }
+        pods.into_iter().take(count).map(|(name, _)| name.clone())
     }
-    pods.into_iter().take(count).map(|(name, _)| name.clone())
+
+    fn deletion_cost(&self, pod: &PodState) -> i32 {
+        let is_replica = self.apps.get(&pod.app).is_some_and(|app| app.owner == Some("ReplicaSet"));
+        let node = pod.node.as_ref().filter(|_| is_replica && !self.spec_of(pod).is_spread());
+        node.and_then(|node| self.deletion_costs.get(node)).copied().unwrap_or(0)
+    }
 }

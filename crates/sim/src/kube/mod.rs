@@ -68,6 +68,8 @@ pub struct VirtualKube {
     terminating: BTreeMap<Arc<str>, Terminating>,
     /// The pods whose successor has been started.
     surging: BTreeSet<Arc<str>>,
+    /// The `pod-deletion-cost` of the pods on closed nodes.
+    deletion_costs: BTreeMap<NodeId, i32>,
     /// Nodes with our taint.
     draining: BTreeMap<NodeId, Drain>,
     members: BTreeMap<CloudId, Member>,
@@ -303,7 +305,7 @@ impl VirtualKube {
         times.filter(|at| *at > now).min().unwrap_or(Timestamp(u64::MAX))
     }
 
-    /// Taints exactly the nodes that the report calls closed.
+    /// Taints exactly the nodes that the report calls closed, and sets the deletion costs of their pods.
     pub(crate) fn close(&mut self, now: Timestamp, report: &Report) {
         if self.answers(now).is_ok() {
             let closed = report
@@ -315,6 +317,10 @@ impl VirtualKube {
             let nodes = self.members.values().map(|member| &member.node);
             self.taint_changes += nodes.filter(|node| closed.get(*node) != self.closed.get(*node)).count();
             self.closed = closed;
+            let costly = report.instances.iter().filter(|_| self.policy.deletion_costs);
+            let costs = costly.filter_map(|one| Some((one.node.clone()?, one.deletion_cost())));
+            let kept = self.deletion_costs.extract_if(.., |node, _| self.draining.contains_key(node));
+            self.deletion_costs = costs.chain(kept).collect();
         }
     }
 

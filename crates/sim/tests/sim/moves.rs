@@ -1,4 +1,4 @@
-//! Lone replicas whose successor starts first, and busy Ray workers.
+//! Lone replicas whose successor starts first, busy Ray workers, and Deployments that shrink on closed nodes.
 
 use ostler_lifecycle::StateName;
 use ostler_model::kube::PoolRules;
@@ -72,4 +72,25 @@ fn an_old_node_waits_for_a_worker_that_has_not_left_in_time() {
     world.run(HOUR);
     assert_eq!((world.made(), world.in_state(StateName::Running)), (1, 1));
     assert!(world.picture().contains("delete the pod to end that work"), "{}", world.picture());
+}
+
+#[test]
+fn with_deletion_costs_a_shrinking_app_empties_the_closed_node() {
+    for (deletion_costs, left) in [(true, 0), (false, 2)] {
+        let mut world = KubeWorld::new();
+        world.pool("small", 4, 16, 200, 2);
+        world.kube().deletion_costs = deletion_costs;
+        world.kube().repair.after = HOUR;
+        world.kube().repair.conditions.insert("KernelDeadlock=True".into());
+        for replicas in [2, 4] {
+            world.app("web", App::new("web", replicas, 1500, 512));
+            world.until("they run", HOUR, |world| world.cluster().placed("web") == replicas);
+        }
+        let old = pods(&world)[0].1.clone();
+        world.cluster_mut().conditions.extend(old.clone().map(|node| (node, "KernelDeadlock=True".into())));
+        world.until("it is closed", HOUR, |world| !world.cluster().closed.is_empty());
+        world.scale("web", 2);
+        world.until("it has shrunk", HOUR, |world| pods(world).len() == 2);
+        assert_eq!(pods(&world).iter().filter(|(_, node)| *node == old).count(), left);
+    }
 }

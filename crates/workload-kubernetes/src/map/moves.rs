@@ -1,8 +1,8 @@
-//! What pods say about moving without an eviction: Ray workers, and the pods of Deployments that ask for a surge.
+//! What pods say about leaving a node without an eviction: as Ray workers, by a surge, or when their Deployment shrinks.
 
 use super::annotation;
 use super::facts::Facts;
-use super::names::{DRAIN_TAINT, MOVED_FROM, SURGE};
+use super::names::{DELETION_COST, DRAIN_TAINT, MOVED_FROM, OWN_DELETION_COST, SURGE};
 use super::pod::PodFacts;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::moves::{
@@ -35,6 +35,12 @@ pub(super) fn set_by_user<'a>(meta: &'a ObjectMeta, names: &[&str]) -> Option<&'
 pub(super) fn told(meta: &ObjectMeta) -> Option<PodNews> {
     let refused = annotation(meta, &[NO_NODE]).map(|_| PodNews::NotTriggerScaleUp);
     refused.or_else(|| annotation(meta, &[NODE_COMING]).map(|_| PodNews::TriggeredScaleUp))
+}
+
+/// The cost that Ostler has set, or 0. `None` if somebody else has set, changed or removed one.
+pub(super) fn deletion_cost(meta: &ObjectMeta) -> Option<i32> {
+    let (cost, own) = (annotation(meta, &[DELETION_COST]), annotation(meta, &[OWN_DELETION_COST]));
+    cost.map_or(Some(0), |cost| cost.parse().ok()).filter(|_| cost == own)
 }
 
 /// A Deployment names its ReplicaSets after itself and the hash of their template.

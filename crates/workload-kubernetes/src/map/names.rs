@@ -22,6 +22,10 @@ pub const POOL_LABEL: &str = "ostler.dev/pool";
 
 /// In a Deployment's pod template: the unique id of the pod whose successor Ostler has started last.
 pub const MOVED_FROM: &str = "ostler.dev/moved-from";
+/// A ReplicaSet that shrinks deletes the pods with the lowest number here first.
+pub const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+/// The value that Ostler has given to [`DELETION_COST`]. Any other value there is somebody else's.
+pub const OWN_DELETION_COST: &str = "ostler.dev/deletion-cost";
 
 /// `true` in a Deployment's pod template: its only pod moves by starting its successor first.
 pub(crate) const SURGE: &[&str] = &["ostler.dev/surge"];

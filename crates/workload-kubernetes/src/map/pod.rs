@@ -62,6 +62,8 @@ pub struct PodFacts {
     pub surge: Option<Arc<SurgeFacts>>,
     /// What Ostler has written on it while it was pending.
     pub told: Option<PodNews>,
+    /// The `pod-deletion-cost` that Ostler has given it, or 0. `None` if that is somebody else's business.
+    pub deletion_cost: Option<i32>,
 }
 
 /// A claim of a volume.
@@ -101,6 +103,7 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
             && owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet"),
         surge: moves::surge(&metadata, owner.as_ref()),
         told: moves::told(&metadata),
+        deletion_cost: moves::deletion_cost(&metadata),
         owner: owner.map(Arc::new),
         eviction: eviction(&metadata, &spec, started.unwrap_or(created_at)),
         is_ready,

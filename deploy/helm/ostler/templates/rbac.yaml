@@ -49,8 +49,8 @@ rules:
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-{{- if .Values.permissions.rayWorkers }}
-# Tell Ray workers of drains and refusals.
+{{- if .Values.permissions.annotatePods }}
+# Tell Ray workers of drains and refusals, and set deletion costs.
 - apiGroups: [""]
   resources: [pods]
   verbs: [patch]
