@@ -9,7 +9,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// A node whose pods cannot be moved is overpriced if they are worth less than this percentage of its price.
-pub(super) const OVERPRICED: u32 = 60;
+const OVERPRICED: u64 = 60;
 
 /// The hourly worth of one pod of each spec that runs on a machine of ours. Constraints between pods are left out.
 pub(super) struct Worth(BTreeMap<u32, u64>);
@@ -42,6 +42,13 @@ impl Worth {
     /// `None` if no new machine with a price takes such a pod.
     pub(super) fn of_pod(&self, spec: u32) -> Option<u64> {
         self.0.get(&spec).copied().filter(|&worth| worth > 0)
+    }
+
+    /// The pods of a machine together, if they are worth so little that a machine which they keep is overpriced.
+    pub(super) fn of_overpriced(&self, sim: &Simulation<'_>, machine: MachineIx) -> Option<u64> {
+        let limit = sim.machine(machine).price.0.saturating_mul(OVERPRICED);
+        let worth = self.of_machine(sim, machine).filter(|_| sim.problem.consolidates(machine));
+        worth.filter(|worth| worth.saturating_mul(100) < limit)
     }
 
     /// The pods of a machine together, if each has a worth.

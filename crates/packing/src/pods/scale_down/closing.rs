@@ -6,7 +6,6 @@ use crate::fleet::{MachineIx, Stage};
 use crate::pods::problem::{Closed, Decision, Keep, Place};
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
-use crate::pods::worth::OVERPRICED;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::kube::{CLOSED_TAINTS, ZONE};
@@ -39,7 +38,7 @@ pub(super) fn machines(
         let standing = &review.machines[*machine];
         let is_target = targets.contains(machine) && !matches!(standing.verdict, Verdict::Unneeded(_));
         sim.machine(*machine).stage == Stage::Up
-            && (!is_target || standing.due.is_some() || standing.is_overpriced)
+            && (!is_target || standing.due.is_some() || standing.costs_more_than_spares)
     };
     let up = sim.problem.each_machine().filter(may_close);
     closed.extend(reserved(sim, decision));
@@ -71,11 +70,9 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
     if let Some(cause) = standing.due {
         return Some(Closed::Due { cause });
     }
-    let worth =
-        review.worth.of_machine(sim, machine).and_then(|_| u32::try_from(standing.yields / 1_000).ok());
-    let is_priced = is_pinned && problem.consolidates(machine) && !record.price.is_zero();
-    if let Some(worth) = worth.filter(|&worth| is_priced && worth < OVERPRICED) {
-        return Some(Closed::Overpriced { worth, last: standing.is_overpriced });
+    if is_pinned && review.worth.of_overpriced(sim, machine).is_some() {
+        let worth = u32::try_from(standing.yields / 1_000).unwrap_or(u32::MAX);
+        return Some(Closed::Overpriced { worth, last: standing.costs_more_than_spares });
     }
     // A node is closed for the last quarter of its wait, so not for every dip in the load. One that is needed again stays
     // closed until its wait has run down to that, so it does not open for every pod that comes and goes either.

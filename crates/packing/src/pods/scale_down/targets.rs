@@ -79,7 +79,9 @@ impl Targets {
             let is_fixed = matches!(standing.verdict, Verdict::Fixed(_));
             takes[node.0 as usize] = match () {
                 () if record.replaces => Takes::Replaced,
-                () if standing.is_overpriced || !is_fixed && is_passing(sim, machine) => Takes::Passing,
+                () if standing.costs_more_than_spares || !is_fixed && is_passing(sim, machine) => {
+                    Takes::Passing
+                }
                 () => Takes::Any,
             };
             // What was bought for this comes first, what is to go itself last. Those that stay whatever happens cost

@@ -53,7 +53,7 @@ pub(super) struct Standing {
     /// The worth of its pods for its price, in thousandths of a percent.
     pub(super) yields: u64,
     /// It wastes more than spare nodes would cost, so its room is no headroom.
-    pub(super) is_overpriced: bool,
+    pub(super) costs_more_than_spares: bool,
     /// Set if a change could remove it.
     pub(super) waste: Option<Waste>,
 }
@@ -65,6 +65,8 @@ pub(super) struct Review<'a> {
     /// Holds all machines that could go.
     pub(super) gate: Option<Keep>,
     is_settling: bool,
+    /// A machine that replaces others has yet to come up.
+    is_replacing: bool,
     /// It is too early to tell where evicted pods would go.
     awaits_the_scheduler: bool,
     /// Replacements begin one at a time, however often Ostler plans, so the next waits until the last one's machines exist.
@@ -97,7 +99,7 @@ impl<'a> Review<'a> {
                 due: None,
                 wanted: wanted.remove(&machine),
                 yields: yields(sim, &worth, machine),
-                is_overpriced: grown.overpriced.contains(&machine),
+                costs_more_than_spares: grown.overpriced.contains(&machine),
                 waste: None,
             }
         };
@@ -105,6 +107,7 @@ impl<'a> Review<'a> {
             machines: sim.problem.each_machine().map(standing).collect(),
             gate: keep::gate(sim.problem),
             is_settling: is_settling(sim, decision),
+            is_replacing: sim.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming()),
             awaits_the_scheduler: awaits_a_domain(sim, decision) || keep::has_backlog(sim, &decision.placed),
             awaits_a_launch: awaits_a_launch(sim),
             sizes: Sizes::of(sim),
@@ -157,8 +160,7 @@ impl<'a> Review<'a> {
         is_ripe: bool,
     ) -> Option<Keep> {
         let (record, standing) = (sim.machine(machine), &self.machines[machine]);
-        let is_replacing = || sim.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
-        let is_early = record.replaced && is_replacing();
+        let is_early = record.replaced && self.is_replacing;
         if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
             return Some(Keep::ReplacementComing);
         }
@@ -170,7 +172,7 @@ impl<'a> Review<'a> {
         // A node that is not ready goes without a drain, so it gets its full time even if it has a replacement.
         let has_waited = is_ripe || record.replaced && cause != EndCause::Unready;
         // This change starts from those of the replaced machines. A topology spread may allow it only after them.
-        let comes_later = sim.specs_on(machine).any(|spec| !sim.is_plain(spec)) && is_replacing();
+        let comes_later = self.is_replacing && sim.specs_on(machine).any(|spec| !sim.is_plain(spec));
         gate.or_else(|| standing.wanted.clone())
             .or((!has_waited).then_some(Keep::NotLongEnough))
             .or((comes_later || self.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause }))

@@ -3,10 +3,10 @@
 
 use super::probe::Probes;
 use crate::fleet::MachineIx;
-use crate::pods::keep::Facts;
+use crate::pods::keep::{Facts, Sizes};
 use crate::pods::problem::Keep;
 use crate::pods::simulation::Simulation;
-use crate::pods::worth::{OVERPRICED, Worth};
+use crate::pods::worth::Worth;
 use alloc::collections::BTreeSet;
 
 /// The machines that only their pods keep, and that waste more than a spare node for each of these places would cost.
@@ -26,19 +26,13 @@ pub(super) fn machines(
         return BTreeSet::new();
     }
     let worth = Worth::of(sim, probes);
-    let facts = Facts::of(sim, BTreeSet::new());
+    let (facts, sizes) = (Facts::of(sim, BTreeSet::new()), Sizes::of(sim));
     let is_overpriced = |&machine: &MachineIx| {
         let (record, keep) = (sim.machine(machine), facts.keep(machine).or_else(|| facts.waits(machine)));
-        let is_above_minimum =
-            record.pool.is_some_and(|pool| sim.size_of(pool) > problem.pools[pool].min.into());
-        let wastes_more = |worth: u64| {
-            worth.saturating_mul(100) < record.price.0.saturating_mul(OVERPRICED.into())
-                && record.price.0 - worth > spares
-        };
+        let is_above_minimum = record.pool.is_some_and(|pool| sizes.keep_coming(pool).is_none());
         matches!(keep, Some(Keep::Blocked { .. }))
             && is_above_minimum
-            && problem.consolidates(machine)
-            && worth.of_machine(sim, machine).is_some_and(wastes_more)
+            && worth.of_overpriced(sim, machine).is_some_and(|worth| record.price.0 - worth > spares)
     };
     problem.each_machine().filter(is_overpriced).collect()
 }
