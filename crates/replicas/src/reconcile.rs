@@ -14,7 +14,7 @@ const UNATTENDED: Millis = Millis::secs(10);
 /// A replacement that has been up for this long beyond its grace may have work, so it is adopted and not removed.
 const MAY_BE_BUSY: Millis = Millis::secs(25);
 
-/// What callers wait for.
+/// The launches and terminations that have no answer yet.
 #[derive(Debug, Clone, Default)]
 pub struct Requests {
     /// Launches that somebody waits for now.

@@ -46,7 +46,7 @@ pub(crate) struct Found {
     pub(crate) rules: BTreeMap<PoolId, PoolRules>,
     /// The number of nodes without a pool, by reason.
     pub(crate) left_out: BTreeMap<&'static str, usize>,
-    /// If not, the pools' prices only stand for their sizes.
+    /// False if no prices are known. The sizes of the pools are then used as their prices.
     pub(crate) has_prices: bool,
 }
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{EndCause, InstanceId};
 
-/// Workers that the one who asked last wants to keep, and that the plan would end. That a machine is gone is a
+/// Workers that the scheduler's last request wants to keep, and that the plan would end. That a machine is gone is a
 /// fact and no decision, and a queued launch has no machine.
 pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let Some(target) = &world.snapshot.memory.target else { return Vec::new() };

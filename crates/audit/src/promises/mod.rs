@@ -52,7 +52,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "kept_workers_stay",
-        says: "A worker that must stay, as the one who asked last said, is not ended before its provider ends it.",
+        says: "Ostler terminates no worker that the scheduler's last request wants to keep.",
         judge: kept::judge,
     },
     Promise {
@@ -72,7 +72,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "pods_may_move",
-        says: "No node is drained for thrift while a pod on it may not be moved; one that goes as empty is empty.",
+        says: "No node is drained to save money while a pod on it may not be moved, and a node that is removed as empty has no pods.",
         judge: moved::judge,
     },
     Promise {

@@ -9,7 +9,7 @@ use ostler_lifecycle::{Event, State};
 use ostler_model::kube::{Cluster, DrainRules, KubePolicy, Pod};
 use ostler_model::{EndCause, NodeId};
 
-/// Drains for thrift of nodes with a pod that may not be moved, or, as empty ones, with a pod that would have to.
+/// Nodes that are drained to save money although a pod may not be moved, or as empty ones although they have a pod.
 pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let Some((policy, cluster)) = world.snapshot.kubernetes() else { return Vec::new() };
     let drained = world.moves().filter_map(|(_, event, from)| match (event, from) {

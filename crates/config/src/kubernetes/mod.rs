@@ -156,8 +156,8 @@ settings! {
     struct ScaleDown("workloads.NAME.scale_down (kind: kubernetes)") {
         /// Whether to remove nodes at all.
         enabled: bool = true;
-        /// Remove only nodes whose utilization is below this percentage. Utilization is what the pods request of CPU or
-        /// memory, whichever is higher, or of GPUs if the node has any.
+        /// With `consolidate: false`, remove only nodes whose utilization is below this percentage. Utilization is what the
+        /// pods request of CPU or memory, whichever is higher, or of GPUs if the node has any.
         utilization_threshold: u32 [0..=100] = 50;
         /// How long a node must have been unneeded. Time in which it is needed in between is taken off.
         unneeded: Option<Millis> [0..=DAY] = ("`15min`");

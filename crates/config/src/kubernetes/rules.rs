@@ -31,7 +31,7 @@ settings! {
     struct PoolScaleDown("workloads.NAME.pools.POOL.scale_down") {
         /// `false` keeps all nodes of this pool.
         enabled: Option<bool> = ("the workload's");
-        /// Remove only nodes whose utilization is below this percentage.
+        /// With `consolidate: false`, remove only nodes whose utilization is below this percentage.
         utilization_threshold: Option<u32> [0..=100] = ("the workload's");
         /// How long a node must have been unneeded.
         unneeded: Option<Millis> [0..=DAY] = ("the workload's");

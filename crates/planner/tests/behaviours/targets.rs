@@ -83,7 +83,7 @@ fn kept_workers_stay_and_listed_ones_are_replaced_after_they_went() {
     );
 }
 
-/// The one who asked last says that a query runs there: our own doubts count for nothing.
+/// The scheduler's last request says that a query runs there, which outweighs Ostler's own doubts.
 #[test]
 fn a_kept_worker_that_does_not_answer_stays() {
     check(

@@ -113,7 +113,7 @@ pub struct PodState {
     /// Pods are numbered in the order in which they were created.
     pub(super) number: usize,
     pub(super) created_at: Timestamp,
-    /// Its spec, if a rolling update has given its app a newer one.
+    /// The pod's old spec, during a rolling update.
     pub(super) old_spec: Option<Arc<PodSpec>>,
     /// When it has started, once it has a node.
     pub(super) available_at: Option<Timestamp>,
