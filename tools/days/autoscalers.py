@@ -8,6 +8,7 @@ from api import Json
 from generate import Day
 from lab import Lab
 from machines import BOOT_S, ZONE, Shape
+from settings import Settings
 
 # Both batch pods for this long, in real time.
 BATCH_IDLE, BATCH_MAX = "500ms", "2s"
@@ -21,11 +22,11 @@ class Autoscaler(NamedTuple):
     has_kubelet: bool
 
 
-def ostler(program: Path, lab: Lab, day: Day, speed: float) -> Autoscaler:
+def ostler(program: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
     """The timers are the defaults, compressed."""
 
     def compressed(seconds: float) -> str:
-        return f"{round(seconds / speed * 1000)}ms"
+        return f"{round(seconds / settings.speed * 1000)}ms"
 
     pools = {
         f"{name}-{zone}": {
@@ -55,6 +56,7 @@ def ostler(program: Path, lab: Lab, day: Day, speed: float) -> Autoscaler:
             "delay_after_add": "0s",
             "delay_after_failure": compressed(180),
             "pending_hold": compressed(900),
+            **settings.scale_down(),
         },
     }
     config = {
@@ -67,7 +69,7 @@ def ostler(program: Path, lab: Lab, day: Day, speed: float) -> Autoscaler:
     return Autoscaler([program, "run", "-f", file], {}, has_kubelet=True)
 
 
-def karpenter(controllers: Path, lab: Lab, day: Day) -> Autoscaler:
+def karpenter(controllers: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
     """Creates one NodePool with all machine types."""
     for file in sorted((controllers / "karpenter-crds").glob("*.yaml")):
         definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -83,7 +85,7 @@ def karpenter(controllers: Path, lab: Lab, day: Day) -> Autoscaler:
     pool = {
         "template": {"spec": {"requirements": [on_demand], "expireAfter": "Never", "nodeClassRef": node_class}},
         "disruption": {
-            "consolidationPolicy": "WhenEmptyOrUnderutilized",
+            "consolidationPolicy": settings.policy,
             "consolidateAfter": "0s",
             "budgets": [{"nodes": "100%"}],
         },

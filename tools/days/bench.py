@@ -12,7 +12,8 @@ from pathlib import Path
 
 from generate import KINDS, Day
 from live import side_by_side
-from outcome import Failure, print_head, print_row
+from outcome import Failure, Outcome, comparison, print_head, print_row
+from settings import POLICIES, Settings
 from simulate import simulate
 
 
@@ -24,6 +25,8 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--seeds", type=int, nargs="+", help="default: 1 2 3, or 1 if live")
     parser.add_argument("--hours", type=float, help="default: 24, or 12 if live")
     parser.add_argument("--speed", type=float, default=48, help="seconds of a live day per real second; default: 48")
+    parser.add_argument("--policy", choices=POLICIES, default=POLICIES[0], help="Karpenter's consolidationPolicy")
+    parser.add_argument("--deletion-costs", action="store_true", help="set Ostler's scale_down.deletion_costs")
     parser.add_argument("--smallest", action="store_true", help="one seed, half an hour, and a tenth of the pods")
     parser.add_argument("--keep", action="store_true", help="keep the scenarios and logs")
     args = parser.parse_args()
@@ -40,14 +43,18 @@ def arguments() -> argparse.Namespace:
     return args
 
 
-def play(day: Day, args: argparse.Namespace, directory: Path) -> None:
+def play(day: Day, args: argparse.Namespace, directory: Path) -> dict[str, Outcome]:
+    settings = Settings(args.speed, args.policy, args.deletion_costs)
     if args.live:
         # The floor counts running pods. With machines that boot at once, those are the pods that the day asks for.
-        _, floor = simulate(day, args.ostler, directory, boot_s=0)
-        for autoscaler, outcome in side_by_side(day, args.speed, args.ostler, directory).items():
-            print_row(day, autoscaler, outcome, floor)
+        _, floor = simulate(day, settings, args.ostler, directory, boot_s=0)
+        outcomes = side_by_side(day, settings, args.ostler, directory)
     else:
-        print_row(day, "Ostler", *simulate(day, args.ostler, directory))
+        outcome, floor = simulate(day, settings, args.ostler, directory)
+        outcomes = {"Ostler": outcome}
+    for autoscaler, outcome in outcomes.items():
+        print_row(day, autoscaler, outcome, floor)
+    return outcomes
 
 
 def main() -> None:
@@ -57,14 +64,19 @@ def main() -> None:
     how = f"on real control planes at {args.speed:g}x, {minutes:.1f} min each" if args.live else "simulated"
     print(f"Days of {args.hours:g} h, {how}. Amounts are dollars.\n")
     print_head()
+    pairs: dict[str, list[tuple[Outcome, Outcome]]] = {}
     try:
         for kind in [args.kind] if args.kind else KINDS:
             for seed in args.seeds:
                 directory = root / f"{kind}-{seed}"
                 directory.mkdir()
-                play(Day(kind, seed, args.hours, 0.1 if args.smallest else 1), args, directory)
+                outcomes = play(Day(kind, seed, args.hours, 0.1 if args.smallest else 1), args, directory)
+                if args.live:
+                    pairs.setdefault(kind, []).append((outcomes["Ostler"], outcomes["Karpenter"]))
     except (Failure, OSError, KeyboardInterrupt) as error:
         sys.exit(f"error: {str(error) or 'interrupted'}\nThe scenarios and logs are in {root}.")
+    for kind, of_kind in pairs.items():
+        print(f"\n{kind}, Ostler over Karpenter: {comparison(of_kind)}")
     if args.keep:
         print(f"\nThe scenarios and logs are in {root}.")
     else:

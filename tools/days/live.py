@@ -17,6 +17,7 @@ from generate import Day
 from lab import Lab
 from outcome import Failure, Outcome
 from replay import Replay
+from settings import Settings
 
 TOOLS = Path(__file__).resolve().parents[1]
 
@@ -37,14 +38,14 @@ def isolated(*command: str) -> list[str]:
     ]
 
 
-def side_by_side(day: Day, speed: float, ostler: Path, directory: Path) -> dict[str, Outcome]:
+def side_by_side(day: Day, settings: Settings, ostler: Path, directory: Path) -> dict[str, Outcome]:
     kube_lab = Path(os.environ.get("KUBE_LAB") or built("kube-lab")).resolve()
     runs: dict[str, subprocess.Popen[bytes]] = {}
     try:
         for name, program in {"Ostler": ostler, "Karpenter": built("controllers")}.items():
             own = directory / name.lower()
             own.mkdir()
-            arguments = [name, program, kube_lab, own, json.dumps(asdict(day)), speed]
+            arguments = [name, program, kube_lab, own, json.dumps(asdict(day)), json.dumps(settings)]
             command = isolated(sys.executable, __file__, *map(str, arguments))
             runs[name] = subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True)
         while not all(run.poll() == 0 for run in runs.values()):
@@ -58,19 +59,19 @@ def side_by_side(day: Day, speed: float, ostler: Path, directory: Path) -> dict[
             run.wait()
 
 
-def play(name: str, program: Path, kube_lab: Path, directory: Path, day: Day, speed: float) -> Outcome:
+def play(name: str, program: Path, kube_lab: Path, directory: Path, day: Day, settings: Settings) -> Outcome:
     lab = Lab(kube_lab, directory)
-    if name == "Ostler":
-        return Replay(lab, autoscalers.ostler(program, lab, day, speed), day, speed).run()
-    return Replay(lab, autoscalers.karpenter(program, lab, day), day, speed).run()
+    set_up = autoscalers.ostler if name == "Ostler" else autoscalers.karpenter
+    return Replay(lab, set_up(program, lab, day, settings), day, settings.speed).run()
 
 
 def main() -> None:
     if os.getpid() != 1:
         sys.exit("This is a part of `make bench-day LIVE=1`, and needs namespaces of its own.")
-    name, program, kube_lab, directory, day, speed = sys.argv[1:]
+    name, program, kube_lab, directory, *texts = sys.argv[1:]
+    day, settings = Day(**json.loads(texts[0])), Settings(*json.loads(texts[1]))
     try:
-        outcome = play(name, Path(program), Path(kube_lab), Path(directory), Day(**json.loads(day)), float(speed))
+        outcome = play(name, Path(program), Path(kube_lab), Path(directory), day, settings)
     except (Failure, OSError) as error:
         sys.exit(f"{name}: {error}")
     print(json.dumps(outcome))

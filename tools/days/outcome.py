@@ -1,6 +1,7 @@
 """What a run measures, and the table that shows it."""
 
 from collections.abc import Sequence
+from statistics import median
 from typing import NamedTuple
 
 from generate import Day
@@ -43,3 +44,21 @@ def print_row(day: Day, autoscaler: str, outcome: Outcome, floor: float) -> None
     waits = [f"{wait:.0f} s" for wait in (outcome.median_wait, outcome.p95_wait, outcome.longest_wait)]
     counts = [outcome.launches, "-" if outcome.evictions is None else outcome.evictions]
     print_cells([f"{day.kind} {day.seed}", autoscaler, len(day.pods), *costs, *counts, *waits])
+
+
+def ratios(pairs: Sequence[tuple[float | None, float | None]]) -> str:
+    """The median and the range. A difference that is no larger than the range is called level."""
+    each = [ours / theirs for ours, theirs in pairs if ours is not None and theirs]
+    if len(each) < 2:
+        return f"{each[0]:.3f} in one pair" if each else "-"
+    middle, low, high = median(each), min(each), max(each)
+    return f"{middle:.3f} ({low:.3f} to {high:.3f}{', level' if abs(middle - 1) <= high - low else ''})"
+
+
+def comparison(pairs: Sequence[tuple[Outcome, Outcome]]) -> str:
+    figures: dict[str, Sequence[tuple[float | None, float | None]]] = {
+        "bill": [(ours.bill, theirs.bill) for ours, theirs in pairs],
+        "evictions": [(ours.evictions, theirs.evictions) for ours, theirs in pairs],
+        "p95 wait": [(ours.p95_wait, theirs.p95_wait) for ours, theirs in pairs],
+    }
+    return ", ".join(f"{name} {ratios(each)}" for name, each in figures.items())

@@ -10,6 +10,7 @@ from api import Json
 from generate import Day, is_job
 from machines import BOOT_S, HOST, ZONE
 from outcome import Failure, Outcome
+from settings import Settings
 
 
 def events(day: Day) -> Iterator[Json]:
@@ -30,7 +31,7 @@ def events(day: Day) -> Iterator[Json]:
             yield {"at": f"{at}s", "event": "pods", "app": app, "replicas": replicas, "rollout": True}
 
 
-def scenario(day: Day, boot_s: int) -> str:
+def scenario(day: Day, settings: Settings, boot_s: int) -> str:
     pools = {
         f"{name}-{zone}": {
             "provider": "cloud",
@@ -45,16 +46,18 @@ def scenario(day: Day, boot_s: int) -> str:
     whole = {
         "end": f"{day.seconds}s",
         "providers": {"cloud": {"boots": f"{boot_s}s", "stops": "10s"}},
-        "workloads": {"main": {"kind": "kubernetes", "pools": pools}},
+        "workloads": {"main": {"kind": "kubernetes", "pools": pools, "scale_down": settings.scale_down()}},
         "timeline": list(events(day)),
     }
     return json.dumps(whole, indent=1)
 
 
-def simulate(day: Day, ostler: Path, directory: Path, boot_s: int = BOOT_S) -> tuple[Outcome, float]:
+def simulate(
+    day: Day, settings: Settings, ostler: Path, directory: Path, boot_s: int = BOOT_S
+) -> tuple[Outcome, float]:
     """Returns the outcome and the floor."""
     file = directory / "scenario.yaml"
-    file.write_text(scenario(day, boot_s))
+    file.write_text(scenario(day, settings, boot_s))
     done = subprocess.run([ostler, "sim", file, "--format", "json"], capture_output=True, text=True)
     if done.returncode:
         raise Failure(f"`ostler sim {file}` exited with {done.returncode}:\n{(done.stdout + done.stderr)[-2000:]}")

@@ -1,0 +1,19 @@
+"""How a day is played, as far as that differs from run to run."""
+
+from typing import NamedTuple
+
+from api import Json
+
+POLICIES = ["WhenEmptyOrUnderutilized", "Balanced"]
+
+
+class Settings(NamedTuple):
+    # Seconds of a live day per real second.
+    speed: float
+    # This is Karpenter's `consolidationPolicy`.
+    policy: str
+    deletion_costs: bool
+
+    def scale_down(self) -> Json:
+        """Defaults are left out, because older releases would refuse a setting that they do not know."""
+        return {"deletion_costs": True} if self.deletion_costs else {}
