@@ -3,6 +3,7 @@
 //! A [`Catalogue`] has three layers, and each corrects the one before: the built-in facts of EC2, the provider's live answer, and
 //! the user's own table. [`Catalogue::offerings`] turns the requirements of a pool into the machines that it may launch.
 
+mod average;
 mod catalogue;
 mod ec2;
 mod expand;

@@ -1,12 +1,11 @@
-//! The prices of a source that is asked again and again. They move slowly, and a bad answer leaves the last good ones in place.
+//! The prices of a source that is asked again and again. A bad answer leaves the last good ones in place.
 
+use crate::average::Average;
 use crate::ec2;
-use crate::prices::{Capacity, Entry, Prices};
+use crate::prices::{Capacity, Entry, Prices, Quote};
 use ostler_model::{Price, Timestamp};
 use std::sync::Arc;
 
-/// A spot price stays as it is until the source differs from it by more than so many percent.
-const STEADY_PERCENT: u64 = 5;
 /// No cloud asks so many times more or less than its list price.
 const ABSURD_FACTOR: u64 = 100;
 /// The same for a price that is only estimated from the size, perhaps in another currency.
@@ -37,17 +36,16 @@ impl Live {
             let (name, range) = (entry.machine.name.clone(), plausible_prices(entry));
             let known = self.prices.entries.get(key);
             for (place, quote) in &mut entry.quotes {
-                let before = known.and_then(|known| known.quotes.get(place));
+                let before =
+                    known.and_then(|known| known.quotes.get(place)).copied().unwrap_or(Quote::of(None));
                 let Some(price) = quote.price else { continue };
                 // Karpenter makes reservations nearly free, so that they are used first.
                 if range.contains(&price) || place.0 == Some(Capacity::Reserved) && price <= *range.end() {
-                    let is_near = |old: &Price| old.0.abs_diff(price.0) * 100 <= old.0 * STEADY_PERCENT;
-                    let steady = before.and_then(|before| before.price).filter(is_near);
-                    quote.price = steady.filter(|_| place.0 == Some(Capacity::Spot)).or(quote.price);
-                    quote.at = Some(now);
+                    let average = before.average.map_or(Average::of(price), |average| average.with(price));
+                    (quote.price, quote.at, quote.average) = (Some(average.price), Some(now), Some(average));
                     plausible += 1;
                 } else {
-                    (quote.price, quote.at) = before.map_or((None, None), |before| (before.price, before.at));
+                    *quote = Quote { is_sold: quote.is_sold, ..before };
                     example.get_or_insert_with(|| format!("{price} for {name}"));
                     absurd += 1;
                 }

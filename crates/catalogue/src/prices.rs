@@ -1,5 +1,6 @@
 //! What one source says about types and their prices.
 
+use crate::average::Average;
 use crate::machine::MachineType;
 use crate::{ec2, metrics, table};
 use ostler_model::{Price, Timestamp};
@@ -79,6 +80,14 @@ pub(crate) struct Quote {
     pub(crate) is_sold: bool,
     /// When a live source last confirmed the price.
     pub(crate) at: Option<Timestamp>,
+    /// Of a live source's answers so far.
+    pub(crate) average: Option<Average>,
+}
+
+impl Quote {
+    pub(crate) const fn of(price: Option<Price>) -> Self {
+        Self { price, is_sold: true, at: None, average: None }
+    }
 }
 
 /// A price that is not zero stays above zero.
@@ -103,8 +112,7 @@ impl Prices {
     /// [`Live`](crate::Live) refuses.
     pub fn sell(&mut self, name: &str, capacity: Capacity, zone: &str, amount: Option<f64>) {
         let price = amount.map(|amount| if amount < PRICE_MAX { price_of(amount) } else { Price::ZERO });
-        let quote = Quote { price, is_sold: true, at: None };
-        self.entry_mut(name).quotes.insert((Some(capacity), zone.to_owned()), quote);
+        self.entry_mut(name).quotes.insert((Some(capacity), zone.to_owned()), Quote::of(price));
     }
 
     pub fn is_empty(&self) -> bool {

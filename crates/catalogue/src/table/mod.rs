@@ -147,8 +147,7 @@ impl Table {
         let Row { machine, place, price } = row;
         let entry = self.prices.entry_mut(&machine.name);
         entry.machine.correct(&machine);
-        let before =
-            entry.quotes.insert(place.clone(), Quote { price: Some(price), is_sold: true, at: None });
+        let before = entry.quotes.insert(place.clone(), Quote::of(Some(price)));
         let earlier = self.lines.insert((machine.name.to_ascii_lowercase(), place), number);
         if let Some((line, other)) =
             earlier.zip(before.and_then(|quote| quote.price).filter(|other| *other != price))

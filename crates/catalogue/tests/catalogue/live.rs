@@ -18,12 +18,24 @@ fn spot(live: &Live) -> [String; 2] {
 }
 
 #[test]
-fn a_spot_price_moves_only_in_steps() {
+fn a_new_price_counts_at_once() {
     let mut live = Live::default();
-    for prices in [[0.04, 0.04], [0.041, 0.03]] {
+    for prices in [[0.04, 0.04], [0.04, 0.04], [0.041, 0.03]] {
         live.update(answer(prices), Timestamp(1));
     }
-    assert_eq!(spot(&live), ["0.04 live", "0.03 live"]);
+    assert_eq!(spot(&live), ["0.041 live", "0.03 live"]);
+}
+
+#[test]
+fn a_wandering_price_counts_at_its_average_until_it_jumps() {
+    let mut live = Live::default();
+    for (n, price) in [0.044, 0.036, 0.041, 0.037, 0.043, 0.039].into_iter().cycle().take(60).enumerate() {
+        live.update(answer([price, price]), Timestamp(1));
+        let counted: f64 = spot(&live)[0].trim_end_matches(" live").parse().expect("a price");
+        assert!(n < 20 || (0.0395..0.0405).contains(&counted), "{counted} after {n} answers");
+    }
+    live.update(answer([0.06, 0.025]), Timestamp(1));
+    assert_eq!(spot(&live), ["0.06 live", "0.025 live"]);
 }
 
 #[test]
