@@ -28,8 +28,10 @@ pub fn label_value(text: &str) -> String {
 /// The labels of a pool's next node: those that the pool declares, and those that the kubelet and the cloud set on every node.
 /// Unless the pool says otherwise, that is Linux, on the architecture of its instance type or else on amd64.
 pub fn node_labels(pool: &Pool) -> Labels {
-    let mut labels = pool.node.as_ref().map(|node| node.provider_labels.clone()).unwrap_or_default();
-    labels.extend(pool.labels.clone());
+    let mut labels = pool.labels.clone();
+    for (key, value) in pool.node.iter().flat_map(|node| &node.provider_labels) {
+        labels.entry(key.clone()).or_insert_with(|| value.clone());
+    }
     let mut assume = |key: &str, value: &str| -> Arc<str> {
         labels.entry(key.into()).or_insert_with(|| value.into()).clone()
     };

@@ -74,6 +74,7 @@ const STEPS: [u64; 10] = [0, 16, 32, 48, 60, 68, 80, 128, 256, 1024];
 /// Prices of columns (in `2^-FINE` of the price of the whole norm). `machines`: scaled columns and price, not
 /// zero; `demand`: scaled.
 pub(super) fn columns(machines: &[(&[i64], u64)], demand: &[i128]) -> Vec<i64> {
+    let machines = &unbeaten(machines);
     let mut best: Vec<u64> = demand.iter().map(|&d| if d > 0 { WHOLE } else { 0 }).collect();
     let mut value = worth(machines, demand, &best);
     for column in 0..best.len() {
@@ -101,6 +102,22 @@ pub(super) fn columns(machines: &[(&[i64], u64)], demand: &[i128]) -> Vec<i64> {
         }
     }
     scaled(machines, &best)
+}
+
+/// Leaves out each machine of which another gives as much of every column for its price. It is never the tightest.
+fn unbeaten<'m>(machines: &[(&'m [i64], u64)]) -> Vec<(&'m [i64], u64)> {
+    let beats = |(has, price): (&[i64], u64), (other, its_price): (&[i64], u64)| {
+        let times = |amount: i64, price: u64| i128::from(amount) * i128::from(price);
+        has.iter().zip(other).all(|(&has, &other)| times(has, its_price) >= times(other, price))
+    };
+    let mut kept = Vec::new();
+    for &machine in machines {
+        if !kept.iter().any(|&rival| beats(rival, machine)) {
+            kept.retain(|&rival| !beats(machine, rival));
+            kept.push(machine);
+        }
+    }
+    kept
 }
 
 /// What the demand is worth at these shares, brought down to where no machine is worth more than it costs.
