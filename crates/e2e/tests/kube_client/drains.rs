@@ -3,6 +3,7 @@
 use crate::world::{World, drain, drain_until};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_model::{Millis, NodeId, NodeStatus};
 use ostler_workload::{DrainAnswer, DrainCause, Workload};
@@ -257,6 +258,30 @@ async fn pods_that_may_not_be_moved_stay_on_a_machine_that_will_be_taken_away() 
     assert_eq!(stays.metadata.deletion_timestamp, None);
     world.delete(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "taken-pod", "namespace": "default"}})).await;
     world.clean(&["taken-1"], &["taken"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_worker_is_told_when_its_machine_is_taken_away() {
+    let world = World::shared().await;
+    world.node("notice-1").await;
+    world.replicas("notice", "notice-1", 1, json!({"annotations": {"ostler.dev/worker": "busy"}})).await;
+    let workload = world.workload();
+    world.status_is(&workload, "notice-1", NodeStatus::Running).await;
+    let answer =
+        drain_until(&workload, "notice-1", DrainCause::Reclaimed, Some(Duration::from_secs(120))).await;
+    assert_eq!(answer, DrainAnswer::Accepted);
+    world
+        .seen("it is asked to leave, and is not evicted", async || {
+            let pods = world.pods("notice").await;
+            let is_told = |pod: &Pod| {
+                let mut keys = ["ostler.dev/leave", "ostler.dev/leave-by"].into_iter();
+                keys.all(|key| pod.annotations().contains_key(key))
+                    && pod.metadata.deletion_timestamp.is_none()
+            };
+            if pods.iter().any(is_told) { Ok(()) } else { Err(format!("{pods:?}")) }
+        })
+        .await;
+    world.clean(&["notice-1"], &["notice"]).await;
 }
 
 /// With time between the taint and the check, even on a loaded machine.

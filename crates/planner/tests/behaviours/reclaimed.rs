@@ -288,6 +288,26 @@ fn pods_of_a_kubernetes_node_get_a_place_before_it_is_drained() {
     );
 }
 
+/// The drain evicts nobody there, and each task that starts before it would be lost.
+#[test]
+fn a_node_with_only_ray_workers_is_drained_at_the_notice() {
+    let world = "
+        policy kubernetes
+        pool a cpu=4 pods=110
+        inst i1 a running ends=120
+        pod worker-1 cpu=3 on=n-i1 busy_worker
+        ";
+    check(
+        world,
+        expect![[r#"
+        new2: new queued in a [launch_demand]
+        new2: queued -> requested [launch_turn]
+        i1: running -> drain_requested for reclaimed [removed_reclaimed]
+        warning: record i1: its provider will take the machine away in 2 min: spot interruption [end_announced]
+    "#]],
+    );
+}
+
 #[test]
 fn a_grace_period_above_the_timeout_of_drains_is_kept() {
     use crate::scenario::{changed, cluster};

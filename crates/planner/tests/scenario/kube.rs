@@ -1,15 +1,17 @@
 //! Pods of a Kubernetes cluster, for scenarios with `policy kubernetes`.
 
 use super::read::NOW;
+use ostler_model::kube::moves::Worker;
 use ostler_model::kube::{Cluster, Eviction, KubeNode, Owner, PODS, Pod, PodSpec};
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Quantity, Resources};
 use std::sync::Arc;
 
-/// `pod NAME cpu=1 [on=NODE]`
+/// `pod NAME cpu=1 [on=NODE] [busy_worker]`
 pub(super) struct PodLine {
     pub(super) name: String,
     pub(super) requests: Resources,
     pub(super) on: Option<NodeId>,
+    pub(super) is_busy_worker: bool,
 }
 
 pub(super) fn cluster(nodes: &[Node], pods: Vec<PodLine>) -> Cluster {
@@ -28,7 +30,9 @@ pub(super) fn cluster(nodes: &[Node], pods: Vec<PodLine>) -> Cluster {
             cluster.specs.push(spec);
             cluster.specs.len() - 1
         });
-        cluster.pods.push(pod(line.name, place, line.on));
+        let worker = line.is_busy_worker.then_some(Worker { is_busy: true, is_leaving: false });
+        let eviction = Eviction { worker, ..Eviction::default() };
+        cluster.pods.push(Pod { eviction, ..pod(line.name, place, line.on) });
     }
     cluster
 }

@@ -224,6 +224,7 @@ impl Builder {
                 name: words.at(0).into(),
                 requests: words.resources(""),
                 on: words.get("on").map(Into::into),
+                is_busy_worker: words.has("busy_worker"),
             }),
             "report" => self.report(words),
             "memory" => self.memory(words),
