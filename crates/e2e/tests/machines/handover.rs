@@ -146,6 +146,8 @@ async fn there_and_back(shell: &Shell<'_>) {
     else {
         panic!("the page has other commands");
     };
+    // This cloud is not AWS, so the page asks for its types.
+    let convert = &convert.replace(" > ", " --instance-types types.txt > ");
 
     let consolidate = |policy: &str| {
         let patch = json!({"spec": {"disruption": {"consolidationPolicy": policy}}});
