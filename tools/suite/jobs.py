@@ -48,7 +48,12 @@ class Job:
     lock: str = ""
     directory: Path = ROOT
     environment: Mapping[str, str] = field(default_factory=dict)
-    timeout_s: float = 1800
+    timeout_s: float | None = None
+
+    @property
+    def limit_s(self) -> float:
+        """A job without a share of a core may get no time until most others have ended."""
+        return self.timeout_s or (1800 if self.cores else 4800)
 
 
 @dataclass(frozen=True)
@@ -145,9 +150,9 @@ async def _execute(job: Job, log: Path) -> str:
         except OSError as error:
             return f"cannot be started: {error}"
         try:
-            code = await asyncio.wait_for(process.wait(), job.timeout_s)
+            code = await asyncio.wait_for(process.wait(), job.limit_s)
         except TimeoutError:
-            return f"did not end within {job.timeout_s:.0f} s"
+            return f"did not end within {job.limit_s:.0f} s"
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)

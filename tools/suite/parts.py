@@ -44,7 +44,7 @@ class Blocked(Exception):
 
 
 def setup(name: str, *command: str, lock: str = "") -> Job:
-    return Job("setup", name, command, isolated=False, is_test=False, lock=lock, timeout_s=4800)
+    return Job("setup", name, command, isolated=False, is_test=False, lock=lock)
 
 
 def make(target: str) -> Job:
@@ -199,7 +199,7 @@ async def rust(suite: Suite) -> None:
 async def lint(suite: Suite) -> None:
     def check(name: str, *command: str) -> Job:
         # They may download crates or modules.
-        return Job("lint", name, command, isolated=False, lock=command[0], timeout_s=4800)
+        return Job("lint", name, command, isolated=False, lock=command[0])
 
     jobs = [
         check("rustfmt", "cargo", "fmt", "--all", "--check"),
