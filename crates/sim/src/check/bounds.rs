@@ -3,7 +3,8 @@
 use super::{Check, asked_for, limits, record_of};
 use crate::world::{Site, World};
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudInstance, PoolId, Timestamp};
+use ostler_model::{CloudInstance, Pool, PoolId, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Machines whose own attempt was given up are left out: they came although Ostler had been told, or had to
 /// believe, that they would not. They count for what is decided once they have been found. And bounds that were lowered
@@ -23,17 +24,28 @@ impl Check for Bounds {
 
 fn within(world: &World, site: &Site) -> Result<(), String> {
     let new = site.machines.iter().filter(|machine| machine.created_at == Some(world.now));
-    for machine in new.filter(|machine| is_expected(site, machine) && !is_older_wish(site, machine)) {
-        let Some(pool) = site.pool(&machine.pool) else { continue };
+    let removed = if site.has_lost_a_store { &[][..] } else { &site.removed_pools };
+    let (mut existing, mut harmless) = (BTreeMap::<&PoolId, u64>::new(), BTreeSet::new());
+    site.machines.iter().for_each(|machine| *existing.entry(&machine.pool).or_default() += 1);
+    for machine in new {
         let asked_at = asked_for(site, machine).map_or(world.now, Instance::since);
-        let removed = if site.has_lost_a_store { &[][..] } else { &site.removed_pools };
+        let is_unchecked = !harmless.contains(&(&machine.pool, asked_at));
+        let Some(pool) = is_unchecked.then(|| site.pool(&machine.pool)).flatten() else { continue };
+        // Finding the records of a large launch takes long, and is needed only if all machines together are too many.
+        let count_all = |one: &Pool| existing.get(&one.id).copied().unwrap_or(0);
+        if limits::exceeded(site, pool, asked_at, removed, count_all).is_none()
+            && site.machines.len() <= site.setup.policy.max_workers.unwrap_or(u32::MAX).min(pool.max) as usize
+        {
+            harmless.insert((&machine.pool, asked_at));
+            continue;
+        }
+        if !is_expected(site, machine) || is_older_wish(site, machine) {
+            continue;
+        }
         if let Some(limit) =
             limits::exceeded(site, pool, asked_at, removed, |one| counted(site, Some(&one.id), asked_at))
         {
             return Err(format!("a new machine of pool {} exceeds {limit}", pool.id));
-        }
-        if site.machines.len() <= site.setup.policy.max_workers.unwrap_or(u32::MAX).min(pool.max) as usize {
-            continue;
         }
         let count = counted(site, Some(&pool.id), asked_at);
         if count > u64::from(pool.max) {
