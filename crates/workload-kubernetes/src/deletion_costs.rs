@@ -105,10 +105,8 @@ impl DeletionCosts {
 
 /// The pods that have another cost than they should, each with that one. A drain removes the pods of its node anyway.
 fn differences(facts: &Facts, costs: &Costs) -> Vec<(Arc<PodFacts>, i32)> {
-    let is_drained = |node: &NodeId| {
-        let node = facts.nodes.good.get(&("".into(), node.as_str().into()));
-        node.is_some_and(|node| node.evict_until.is_some())
-    };
+    let is_drained =
+        |node: &NodeId| facts.nodes.get("", node.as_str()).is_some_and(|node| node.evict_until.is_some());
     let differs = |pod: &Arc<PodFacts>| {
         let (has, node) = (pod.deletion_cost?, pod.node.as_ref()?);
         let is_replica = || pod.owner.as_ref().is_some_and(|owner| &*owner.kind == "ReplicaSet");

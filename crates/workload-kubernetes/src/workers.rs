@@ -86,7 +86,7 @@ impl Workers {
         let pending = self.pending.lock();
         let messages = self.cache.read(|facts| {
             let message = |notice: &PodNotice| {
-                let pod = facts.pods.good.get(&(notice.namespace.clone(), notice.name.clone()))?;
+                let pod = facts.pods.get(&notice.namespace, &notice.name)?;
                 let listens = pod.uid == notice.uid && pod.eviction.worker.is_some() && pod.node.is_none();
                 (listens && pod.told != Some(notice.news)).then(|| (pod.clone(), of_notice(notice)))
             };

@@ -84,7 +84,7 @@ impl<T: PartialEq> Named<T> {
 }
 
 impl<T> Named<T> {
-    pub(super) fn get(&self, namespace: &str, name: &str) -> Option<&Arc<T>> {
+    pub(crate) fn get(&self, namespace: &str, name: &str) -> Option<&Arc<T>> {
         self.good.get(&(namespace.into(), name.into()))
     }
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &T)> {

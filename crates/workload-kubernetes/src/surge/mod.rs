@@ -217,7 +217,7 @@ impl Surges {
 fn candidates(facts: &Facts) -> BTreeMap<Arc<str>, Candidate> {
     let candidate = |pod: &Arc<PodFacts>| {
         let surge = pod.surge.clone().filter(|_| pod.gone_by.is_none())?;
-        let node = facts.nodes.good.get(&("".into(), pod.node.as_ref()?.as_str().into()))?;
+        let node = facts.nodes.get("", pod.node.as_ref()?.as_str())?;
         let (is_leaving, blocker) = (node.evict_until.is_some(), facts.blocks_a_second(pod));
         Some((pod.uid.clone(), Candidate { pod: pod.clone(), facts: surge, is_leaving, blocker }))
     };
