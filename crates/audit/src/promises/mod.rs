@@ -52,7 +52,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "kept_workers_stay",
-        says: "Ostler terminates no worker that the scheduler's last request wants to keep.",
+        says: "A worker that the scheduler's last request wants to keep is not ended before its provider ends it.",
         judge: kept::judge,
     },
     Promise {
