@@ -31,7 +31,7 @@ settings! {
 
     /// So many percent off some machines.
     struct DiscountRule("providers.NAME.discounts") {
-        /// The discount.
+        /// How much to take off the list price.
         percent: u32 [1..=99] = required;
         /// The machines that get it.
         requirements: Vec<Requirement> = ("all on-demand machines");

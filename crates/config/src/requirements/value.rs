@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 settings! {
     /// One condition on one label of a machine.
     struct Written("workloads.NAME.pools.POOL.requirements") {
-        /// The label.
+        /// A label of the machine, such as `kubernetes.io/arch`.
         key: String = required;
         /// How it is compared.
         operator: Operator = required;

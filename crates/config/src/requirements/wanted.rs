@@ -61,7 +61,7 @@ pub(super) struct Wanted {
     launcher: Launcher,
 }
 
-/// How the provider is told which machine to launch.
+/// Each kind of provider needs other fields in the template to launch one offering.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Launcher {
     Karpenter,

@@ -8,7 +8,7 @@ settings! {
     struct Quotes("event: prices") {
         /// When.
         when: When = flat;
-        /// The provider.
+        /// Whose prices change.
         provider: Option<String> = ("all");
         /// Its answer, written like a `prices_file`.
         table: Option<String> = ("the last one");
