@@ -47,6 +47,32 @@ impl ProcessLock {
 
     /// The file stays: to remove it would let two processes lock two files of one name.
     pub(super) fn give_back(&mut self) {
-        self.held = None;
+        // Closing is not enough, because a child that another thread has forked shares the descriptor until its `exec`.
+        if let Some(file) = self.held.take() {
+            let _ = file.unlock(); // If this fails, the lock ends with the last descriptor.
+        }
+    }
+}
+
+impl Drop for ProcessLock {
+    fn drop(&mut self) {
+        self.give_back();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = directory.path().join("ostler.db");
+        let (mut first, mut second) = (ProcessLock::beside(&store), ProcessLock::beside(&store));
+        assert!(first.take().expect("the file opens"));
+        let _copy = first.held.as_ref().expect("it is held").try_clone().expect("a descriptor");
+        assert!(!second.take().expect("the file opens"));
+        drop(first);
+        assert!(second.take().expect("the file opens"));
     }
 }
