@@ -9,7 +9,7 @@ use crate::{files, progress};
 use clap::Args;
 use ostler_config::Overrides;
 use ostler_lifecycle::StateName;
-use ostler_model::{InstanceId, WorkloadId};
+use ostler_model::{InstanceId, PoolId, WorkloadId};
 use ostler_planner::{Action, InstanceReport, Vocabulary};
 use ostler_wire::{Status, WorkloadStatus};
 use std::collections::HashSet;
@@ -218,8 +218,8 @@ impl PoolArgs {
         let status = leader_status(&api)?;
         let mut workloads = searched(&status, self.workload.as_deref())?;
         workloads.retain(|of| {
-            let is_it = |id: &str| id == self.pool || id.split('/').next() == Some(&self.pool);
-            of.report.iter().flat_map(|report| &report.pools).any(|one| is_it(one.pool.as_str()))
+            let is_it = |id: &PoolId| id.as_str() == self.pool || id.group() == self.pool;
+            of.report.iter().flat_map(|report| &report.pools).any(|one| is_it(&one.pool))
         });
         let of = only("pool", &self.pool, workloads, |of| format!("{} of {}", self.pool, of.workload))?;
         self.shared.act(&api, of, action, &self.pool, out).map(|()| Exit::Done)

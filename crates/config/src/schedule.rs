@@ -122,7 +122,7 @@ pub(crate) fn minimums<T>(
 
 /// The pool of this name, or its offerings.
 pub(crate) fn offerings<'p>(name: &str, pools: &'p [PoolConfig]) -> impl Iterator<Item = &'p Pool> {
-    pools.iter().map(|pool| &pool.pool).filter(move |pool| pool.id.as_str().split('/').next() == Some(name))
+    pools.iter().map(|pool| &pool.pool).filter(move |pool| pool.id.group() == name)
 }
 
 fn check(min: u32, window: &Window, at: &Cursor<'_>, offerings: &[&Pool]) {

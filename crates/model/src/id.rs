@@ -73,6 +73,13 @@ ids! {
     LaunchToken;
 }
 
+impl PoolId {
+    /// The name in the configuration. The id of an offering is `POOL/OFFERING`, and any other id is its own name.
+    pub fn group(&self) -> &str {
+        self.as_str().split_once('/').map_or(self.as_str(), |(pool, _)| pool)
+    }
+}
+
 impl LaunchToken {
     /// The token of one attempt to launch one instance. The same instance and attempt always give the same
     /// token, so a launch that is repeated after a crash finds the machine that the first one made.

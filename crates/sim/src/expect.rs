@@ -27,7 +27,7 @@ impl Simulation {
         } = &self.scenario.expect;
         let mut unmet = Vec::new();
         for (pool, expected) in machines {
-            let is_of_it = |id: &PoolId| id == pool || id.as_str().split('/').next() == Some(pool.as_str());
+            let is_of_it = |id: &PoolId| id == pool || id.group() == pool.as_str();
             let found: u64 = end.machines.iter().filter(|(id, _)| is_of_it(id)).map(|(_, count)| count).sum();
             if found != u64::from(*expected) {
                 unmet.push(format!("machines in pool {pool}: {found}, expected {expected}"));

@@ -64,7 +64,7 @@ impl Site {
     /// Other pools stay as earlier events have left them.
     fn take_offerings(&mut self, workload: &WorkloadConfig) {
         let is_offering = |pool: &Pool| workload.expansion.may_offer(&pool.id);
-        let name = |pool: &Pool| pool.id.as_str().split('/').next().unwrap_or_default().to_owned();
+        let name = |pool: &Pool| pool.id.group().to_owned();
         let mut done = BTreeSet::new();
         for old in std::mem::take(&mut self.setup.pools) {
             if !is_offering(&old) {

@@ -428,8 +428,7 @@ pub(crate) fn workload(
     limits::check(&policy, at, &pools);
     for (name, pool) in &settings.pools.0 {
         let Some(headroom) = headroom(name, pool) else { continue };
-        let is_offering = |pool: &&Pool| pool.id.as_str().split('/').next() == Some(name);
-        let offerings: Vec<&Pool> = pools.iter().map(|pool| &pool.pool).filter(is_offering).collect();
+        let offerings: Vec<&Pool> = crate::schedule::offerings(name, &pools).collect();
         crate::headroom::check(&named.key(name).key("headroom"), &headroom, &offerings, &policy);
     }
     WorkloadConfig {

@@ -79,8 +79,7 @@ fn examine<'c, 'd: 'c>(
         };
         let fault = node.ready.then(|| fault(cluster, node, &had)).flatten();
         draft.memory.kube.devices.extend(has_devices(&had).then(|| (node.id.clone(), had)));
-        let group = pool.node.as_ref().and_then(|node| node.group.as_deref()).unwrap_or(pool.id.as_str());
-        examined.push(Examined { node: &node.id, group, fault });
+        examined.push(Examined { node: &node.id, group: pool.group(), fault });
     }
     examined
 }
