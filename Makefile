@@ -53,7 +53,7 @@ demo-kubernetes: kube-lab ## Watch a real Kubernetes cluster grow and shrink, in
 
 dist: ## Build a wheel, a tarball and a container image for Linux on x86-64, in dist/
 	$(call step,building the packages (about ten minutes the first time))
-	CARGO_PROFILE_RELEASE_DEBUG=false tools/dist/package.sh dist --release --zig --compatibility manylinux_2_17
+	tools/dist/package.sh dist --release --zig --compatibility manylinux_2_17
 
 picture: browser-env ## Update the picture in the README
 	cargo build --bin ostler

@@ -85,7 +85,7 @@ class Suite:
         targets = ["--bins", *(f"--test={name}" for name in tests)]
         if "benchmarks" in self.parts:
             targets.append("--examples")
-        built, *_ = await self.need(build("system tests", "build", *targets), *map(make, environments))
+        built, *_ = await self.need(build("system tests", "build", "--profile=test", *targets), *map(make, environments))
         return {program.name: program for program in cargo.programs(built.output())}
 
     async def standalone(self) -> list[Program]:
@@ -225,8 +225,6 @@ async def dist(suite: Suite) -> None:
     # replace the one that the other parts are running.
     target = TARGET / "dist-build"
     options = ["--profile=dev", "--strip=false", "--compatibility=linux"]
-    optimized = ("model", "lifecycle", "packing", "planner", "audit", "engine", "provider", "sim")
-    options += [f"--config=profile.dev.package.ostler-{crate}.opt-level=0" for crate in optimized]
     package = setup("packages", "tools/dist/package.sh", str(target / "dist"), *options)
     if suite.parts != ["dist"]:
         # It is needed last, so it does not compete with the builds that the other parts wait for.

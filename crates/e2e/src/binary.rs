@@ -14,7 +14,7 @@ pub fn ostler_binary() -> &'static Path {
 fn built() -> PathBuf {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
-        .args(["build", "--bin=ostler", "--message-format=json-render-diagnostics"])
+        .args(["build", "--profile=test", "--bin=ostler", "--message-format=json-render-diagnostics"])
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
         .output()
         .expect("cargo can be started");
