@@ -12,7 +12,7 @@ use clap::Args;
 use ostler_model::Millis;
 use ostler_planner::Snapshot;
 use ostler_sim::recorded::{self, Names};
-use ostler_sim::{Broken, Line, START, Score, Simulation, load_scenario};
+use ostler_sim::{Broken, Line, Remaining, START, Score, Simulation, load_scenario};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,6 +20,8 @@ use variant::Variants;
 
 /// Lines of a timeline that are shown.
 const LINES_MAX: usize = 500;
+/// Only so many reasons are shown for the machines that remain at the end.
+const REASONS_MAX: usize = 10;
 
 /// Arguments of `ostler sim`.
 #[derive(Debug, Args)]
@@ -56,6 +58,8 @@ struct Played {
     score: Option<Score>,
     #[serde(skip)]
     story: Vec<Line>,
+    #[serde(skip)]
+    remaining: Vec<Remaining>,
 }
 
 /// Plays all scenarios, whatever becomes of one.
@@ -103,7 +107,14 @@ fn play(path: &Path) -> Result<Played, Trouble> {
         Ok(scenario) => scenario,
         Err(mistakes) => {
             let problems = vec![mistakes.to_string()];
-            return Ok(Played { file, passed: false, problems, score: None, story: Vec::new() });
+            return Ok(Played {
+                file,
+                passed: false,
+                problems,
+                score: None,
+                story: Vec::new(),
+                remaining: Vec::new(),
+            });
         }
     };
     let end = scenario.end;
@@ -114,7 +125,14 @@ fn play(path: &Path) -> Result<Played, Trouble> {
     let problems: Vec<String> = broken.into_iter().chain(simulation.unmet()).collect();
     let score = Some(Score::of(&simulation.world));
     let story = simulation.trace.story.take().unwrap_or_default();
-    Ok(Played { file, passed: problems.is_empty(), problems, score, story })
+    Ok(Played {
+        file,
+        passed: problems.is_empty(),
+        problems,
+        score,
+        story,
+        remaining: simulation.remaining(),
+    })
 }
 
 /// Runs to the end, and shows how far it has come.
@@ -152,6 +170,13 @@ fn show(played: &Played, only: bool, out: &mut Out) -> std::io::Result<()> {
         ))?;
     }
     out.line(&format!("in use     {} %", score.utilization))?;
+    for (row, Remaining { pool, count, why }) in played.remaining.iter().take(REASONS_MAX).enumerate() {
+        out.line(&format!("{:11}{count} × {pool}: {why}", if row == 0 { "remaining" } else { "" }))?;
+    }
+    let others: u32 = played.remaining.iter().skip(REASONS_MAX).map(|group| group.count).sum();
+    if others > 0 {
+        out.line(&format!("           … and {others} more"))?;
+    }
     out.line("")?;
     out.lines(problems().map(|line| format!("FAILED     {line}")))
 }

@@ -5,8 +5,6 @@ use crate::score::Score;
 use crate::simulation::Simulation;
 use ostler_config::scenario::Expect;
 use ostler_model::PoolId;
-use ostler_planner::Vocabulary;
-use std::collections::BTreeSet;
 use std::fmt::Display;
 
 impl Simulation {
@@ -32,7 +30,8 @@ impl Simulation {
             if found != u64::from(*expected) {
                 unmet.push(format!("machines in pool {pool}: {found}, expected {expected}"));
                 if found > u64::from(*expected) {
-                    unmet.extend(self.why_kept(pool));
+                    let groups = self.remaining().into_iter().filter(|group| is_of_it(&group.pool));
+                    unmet.extend(groups.map(|group| format!("  {}", group.why)));
                 }
             }
         }
@@ -56,17 +55,6 @@ impl Simulation {
         let missing = reasons.iter().filter(|reason| !self.trace.reasons.contains(&***reason));
         unmet.extend(missing.map(|reason| format!("Ostler never gave the reason `{reason}`")));
         unmet
-    }
-
-    fn why_kept(&self, pool: &PoolId) -> BTreeSet<String> {
-        let mut reasons = BTreeSet::new();
-        for (workload, plan) in &self.plans {
-            let words = Vocabulary::of(&self.world.sites[workload].setup.policy);
-            let here = plan.report.instances.iter().filter(|one| one.pool == *pool && !one.state.is_final());
-            let why = here.filter_map(|one| one.reason.as_ref());
-            reasons.extend(why.map(|why| format!("  {}", why.text(words, plan.report.at))));
-        }
-        reasons
     }
 }
 

@@ -37,7 +37,7 @@ pub use mistakes::Careless;
 pub use ostler_config::scenario::{Change, Scenario, load_changed_scenario, load_scenario};
 pub use score::Score;
 pub use simulation::{Broken, Simulation};
-pub use story::Line;
+pub use story::{Line, Remaining};
 pub use trace::Trace;
 pub use world::{START, Site, Tally, World};
 

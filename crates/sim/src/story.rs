@@ -1,10 +1,12 @@
 //! What happened, for people: a line for each event of the scenario, and one for equal steps of a plan.
 
+use crate::simulation::Simulation;
 use crate::trace::Trace;
 use ostler_config::scenario::Happening;
 use ostler_lifecycle::Event;
-use ostler_model::{Timestamp, WorkloadId};
+use ostler_model::{PoolId, Timestamp, WorkloadId};
 use ostler_planner::{Note, Plan, Reason, Step, Subject, Vocabulary};
+use std::collections::BTreeMap;
 
 /// Something that happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +48,37 @@ impl Trace {
         let notes = plan.notes.iter().map(|note| noted(note, plan, words));
         let line = |text| Line { at, workload: Some(workload.clone()), text };
         story.extend(steps.chain(notes).map(line));
+    }
+}
+
+/// Machines of one pool that are there for the same reason.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Remaining {
+    pub pool: PoolId,
+    pub count: u32,
+    pub why: String,
+}
+
+impl Simulation {
+    /// The machines that the newest plans know, and why they stay. The largest groups come first.
+    pub fn remaining(&self) -> Vec<Remaining> {
+        let mut counts: BTreeMap<(&PoolId, String), u32> = BTreeMap::new();
+        for (workload, site) in &self.world.sites {
+            let Some(plan) = self.plans.get(workload) else { continue };
+            let words = Vocabulary::of(&site.setup.policy);
+            for one in plan.report.instances.iter().filter(|one| !one.state.is_final()) {
+                let kept = one.kept.map(|why| Reason::Kept { why });
+                let reason = one.reason.as_ref().or(kept.as_ref());
+                let why = reason.map_or_else(|| one.state.to_string(), |why| why.text(words, plan.report.at));
+                *counts.entry((&one.pool, why)).or_default() += 1;
+            }
+        }
+        let mut groups: Vec<Remaining> = counts
+            .into_iter()
+            .map(|((pool, why), count)| Remaining { pool: pool.clone(), count, why })
+            .collect();
+        groups.sort_by_key(|group| std::cmp::Reverse(group.count));
+        groups
     }
 }
 

@@ -68,6 +68,21 @@ fn a_timeline() {
 }
 
 #[test]
+fn the_machines_that_remain_are_explained() {
+    let pools = (0..12).map(|n| format!("p{n}: {{provider: cloud, resources: {{CPU: 1}}, min: 1, max: 3}}"));
+    let pools = pools.collect::<Vec<_>>().join(", ").replacen("min: 1", "min: 3", 1);
+    let scenario = format!(
+        "end: 10min\nproviders: {{cloud: {{}}}}\nworkloads: {{train: {{kind: ray, pools: {{{pools}}}}}}}\ntimeline: []\n"
+    );
+    let world = world(&[("many.yaml", &scenario)]);
+    let shown = world.shown(&world.command("sim many.yaml").output().expect("it runs"));
+    let (_, remaining) = shown.split_once("\nremaining  ").expect(&shown);
+    let lines: Vec<&str> = remaining.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
+    assert!(lines[0].starts_with("3 × p0: ") && lines[0].contains("minimum"), "{shown}");
+    assert_eq!(lines[10..], ["… and 2 more"], "{shown}");
+}
+
+#[test]
 fn a_directory() {
     let wrong = SPOT.replace("wait: 2min", "wait: 1s").replace("machines: {spot: 0", "machines: {spot: 3");
     let broken = SPOT.replace("event: refuse", "event: refuze").replace("at: 30s", "at: -30s");
