@@ -309,6 +309,7 @@ impl Vocabulary {
             (EndCause::MaxPerPool, Self::Ray) => "its node type is over its maximum",
             (EndCause::MaxPerPool, _) => "its pool is over its maximum",
             (EndCause::MaxTotal, _) => "the cluster is over its maximum",
+            (EndCause::Idle, Self::Kubernetes) => "empty",
             (EndCause::Idle, _) => "idle for longer than the idle timeout",
             (EndCause::PendingIdle, _) => "no longer needed",
             (EndCause::PoolRefused, Self::Ray) => "its node type is backing off after a failure",
