@@ -51,9 +51,10 @@ demo-kubernetes: kube-lab ## Watch a real Kubernetes cluster grow and shrink, in
 	$(call step,the demo)
 	$(DEBUG)/examples/kubernetes_demo $(DEBUG)/ostler
 
+# With one unit of code generation for each crate, generic code is compiled once and the packages are smaller.
 dist: ## Build a wheel, a tarball and a container image for Linux on x86-64, in dist/
 	$(call step,building the packages (about ten minutes the first time))
-	tools/dist/package.sh dist --release --zig --compatibility manylinux_2_17
+	CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 tools/dist/package.sh dist --release --zig --compatibility manylinux_2_17
 
 picture: browser-env ## Update the picture in the README
 	cargo build --bin ostler
