@@ -1,5 +1,6 @@
 """A small client for the Kubernetes API."""
 
+import contextlib
 import http.client
 import json
 import ssl
@@ -50,6 +51,13 @@ class Api:
     def patch(self, path: str, body: Json) -> None:
         """Does nothing if the object is gone."""
         self.send("PATCH", path, json.dumps(body).encode(), "application/strategic-merge-patch+json")
+
+    def items(self, path: str) -> list[Json]:
+        connection = http.client.HTTPSConnection(ADDRESS, context=self.tls, timeout=PATIENCE_S)
+        with contextlib.closing(connection):
+            connection.request("GET", path, headers=self.headers)
+            items: list[Json] = json.load(connection.getresponse())["items"]
+        return items
 
     def watch(self, path: str) -> Iterator[Json]:
         """Yields every change. A busy server ends watches, so each continues where the last one ended."""

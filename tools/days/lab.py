@@ -108,5 +108,5 @@ class Lab:
             # Simulated nodes need no heartbeat, and none is tainted NoExecute while it boots.
             "--node-monitor-grace-period=24h",
             "--node-eviction-rate=0",
-            "--controllers=deployment,replicaset,job,nodelifecycle,podgc",
+            "--controllers=deployment,replicaset,daemonset,disruption,job,nodelifecycle,podgc",
         )

@@ -68,6 +68,7 @@ class Replay:
         self.until("the first pods", lambda: sum(pod.seen_by_scheduler for pod in self.pods.values()) >= first)
         self.lab.start("autoscaler", self.autoscaler.command, self.autoscaler.environment)
         self.until("the first pods to run", lambda: self.all_run(0))
+        self.until("the disruption budgets to count their pods", self.budgets_count)
         self.started = time.monotonic()
         end = self.day.seconds
         self.until("the end of the day", lambda: self.now() >= end, end / self.speed + PATIENCE_S)
@@ -165,12 +166,17 @@ class Replay:
         pod.gone |= deleted or "deletionTimestamp" in metadata or phase == "Succeeded"
 
     def all_run(self, at: int) -> bool:
-        """Whether each job that is due at this second has started, and each service has its replicas."""
+        """Whether each job that is due at this second has started, each service has its replicas, and the daemon runs."""
         started = {pod.app for pod in self.pods.values() if pod.ran}
         running = Counter(pod.app for pod in self.pods.values() if pod.ran and not pod.gone)
         wanted = Counter(pod.app for pod in self.day.pods if pod.start <= at < pod.end and not is_job(pod.app))
         jobs = (pod.app for pod in self.day.pods if pod.start <= at and is_job(pod.app))
-        return all(app in started for app in jobs) and all(running[app] == wanted[app] for app in wanted)
+        has_daemon = not self.day.daemon or running[DAEMON] > 0
+        return has_daemon and all(app in started for app in jobs) and all(running[app] == wanted[app] for app in wanted)
+
+    def budgets_count(self) -> bool:
+        """A budget that no controller looks after forbids every eviction."""
+        return all(budget["status"].get("observedGeneration") for budget in self.lab.api.items(BUDGETS))
 
     def outcome(self) -> Outcome:
         end, waits = self.day.seconds, sorted(self.waits) or [0]
