@@ -5,6 +5,7 @@ use ostler_provider::conformance::Disturbance;
 use ostler_provider::{Capabilities, LaunchSpec, Provider, ProviderError, ServedPool, conformance};
 use ostler_provider_slurm::SlurmProvider;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 fn spec(instance: &str, template: Value) -> LaunchSpec {
@@ -97,12 +98,16 @@ async fn a_job_in_another_cluster_is_cancelled_there(lab: &Lab) {
 }
 
 async fn a_dry_run_submits_nothing(lab: &Lab) {
-    let provider = lab.provider("ours");
+    let jobs = || -> BTreeSet<String> {
+        lab.run("squeue", &["--all", "--states=all", "-h", "-o", "%i"]).lines().map(str::to_owned).collect()
+    };
+    let (provider, before) = (lab.provider("ours"), jobs());
     provider.dry_run(&spec("trial", Value::Null)).await.expect("it would be accepted");
     let error =
         provider.dry_run(&spec("trial", json!({"partitions": ["nope"]}))).await.expect_err("a mistake");
     assert!(error.message.contains("Invalid partition name"), "{error}");
-    assert!(!lab.run("squeue", &["--states=all", "-o", "%j"]).contains("trial"));
+    let after = jobs();
+    assert!(!before.is_empty() && after.is_subset(&before), "{before:?} became {after:?}");
 }
 
 /// Slurm 22.05 exits with 0 then.
