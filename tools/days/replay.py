@@ -166,7 +166,7 @@ class Replay:
         pod.gone |= deleted or "deletionTimestamp" in metadata or phase == "Succeeded"
 
     def all_run(self, at: int) -> bool:
-        """Whether each job that is due at this second has started, each service has its replicas, and the daemon runs."""
+        """Whether the jobs that are due at this second have started, and the services and the DaemonSet run."""
         started = {pod.app for pod in self.pods.values() if pod.ran}
         running = Counter(pod.app for pod in self.pods.values() if pod.ran and not pod.gone)
         wanted = Counter(pod.app for pod in self.day.pods if pod.start <= at < pod.end and not is_job(pod.app))

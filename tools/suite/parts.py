@@ -82,10 +82,10 @@ class Suite:
         """Builds the commands and the programs of `SYSTEM_TESTS`, while the environments are made."""
         # With a test among the targets, the commands are built from the same dependencies as all tests.
         tests = ["cli", *(name for part in self.parts for name in SYSTEM_TESTS.get(part, []))]
-        targets = ["--bins", *(f"--test={name}" for name in tests)]
+        arguments = ["--profile=test", "--bins", *(f"--test={name}" for name in tests)]
         if "benchmarks" in self.parts:
-            targets.append("--examples")
-        built, *_ = await self.need(build("system tests", "build", "--profile=test", *targets), *map(make, environments))
+            arguments.append("--examples")
+        built, *_ = await self.need(build("system tests", "build", *arguments), *map(make, environments))
         return {program.name: program for program in cargo.programs(built.output())}
 
     async def standalone(self) -> list[Program]:
