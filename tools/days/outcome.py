@@ -47,12 +47,13 @@ def print_row(day: Day, autoscaler: str, outcome: Outcome, floor: float) -> None
 
 
 def ratios(pairs: Sequence[tuple[float | None, float | None]]) -> str:
-    """The median and the range. A difference that is no larger than the range is called level."""
+    """The median and the range. A difference within the range is called level, unless every pair is a loss."""
     each = [ours / theirs for ours, theirs in pairs if ours is not None and theirs]
     if len(each) < 2:
         return f"{each[0]:.3f} in one pair" if each else "-"
     middle, low, high = median(each), min(each), max(each)
-    return f"{middle:.3f} ({low:.3f} to {high:.3f}{', level' if abs(middle - 1) <= high - low else ''})"
+    is_level = abs(middle - 1) <= high - low and low <= 1
+    return f"{middle:.3f} ({low:.3f} to {high:.3f}{', level' if is_level else ''})"
 
 
 def comparison(pairs: Sequence[tuple[Outcome, Outcome]]) -> str:

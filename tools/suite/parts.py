@@ -215,7 +215,7 @@ async def lint(suite: Suite) -> None:
 
 async def tools(suite: Suite) -> None:
     await suite.need(make("lint-env"))
-    await suite.run_all([unittests("tools", "tools/suite"), unittests("tools", "tools/lint")])
+    await suite.run_all(unittests("tools", folder) for folder in ("tools/suite", "tools/lint", "tools/days"))
     await suite.systems()
     await suite.run(replace(unittests("tools", "tools/docs"), environment={"OSTLER_BIN": str(OSTLER)}))
 
