@@ -53,7 +53,7 @@ demo-kubernetes: kube-lab ## Watch a real Kubernetes cluster grow and shrink, in
 
 # With one unit of code generation for each crate, generic code is compiled once and the packages are smaller.
 dist: ## Build a wheel, a tarball and a container image for Linux on x86-64, in dist/
-	$(call step,building the packages (about ten minutes the first time))
+	$(call step,building the packages (about 20 minutes on two cores the first time))
 	CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 tools/dist/package.sh dist --release --zig --compatibility manylinux_2_17
 
 picture: browser-env ## Update the picture in the README
