@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 /// A machine that is missing from listings may come back, and without its tags nobody would ever terminate it.
-const MISSING_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
+const FORGET_MISSING_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 
 pub(crate) type Tags = BTreeMap<String, String>;
 type Machines = BTreeMap<CloudId, Entry>;
@@ -64,7 +64,7 @@ impl Memory {
         let mut changed = false;
         machines.retain(|id, entry| {
             let since = (!listed.contains(id)).then(|| entry.missing_since.unwrap_or_else(SystemTime::now));
-            let is_old = |since: SystemTime| since.elapsed().is_ok_and(|age| age > MISSING_KEPT);
+            let is_old = |since: SystemTime| since.elapsed().is_ok_and(|age| age > FORGET_MISSING_AFTER);
             let is_gone = since.is_some_and(|since| entry.terminated || is_old(since));
             changed |= is_gone || since != entry.missing_since;
             entry.missing_since = since;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// Changes that happen together are seen together.
-const BREATH: Duration = Duration::from_millis(100);
+const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(100);
 /// Each change of a node's taints makes the scheduler try pending pods again, so at most 20 are made in a second.
 const BETWEEN_CHANGES: Duration = Duration::from_millis(50);
 const RETRY: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ impl Closer {
             while !self.reconcile().await {
                 tokio::time::sleep(RETRY).await;
             }
-            tokio::time::sleep(BREATH).await;
+            tokio::time::sleep(PAUSE_BETWEEN_PASSES).await;
         }
     }
 

@@ -26,8 +26,8 @@ use kube::api::{Api, ListParams, Patch, PatchParams};
 use ostler_kube_client::status;
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{
-    CLOSED_TAINTS, DrainRules, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion,
-    Hindrance, Pod,
+    CLOSED_TAINTS, DrainRules, EvictionBlocker, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer,
+    HandoverQuestion, Pod,
 };
 use ostler_model::{NodeId, Timestamp};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
@@ -277,10 +277,10 @@ impl Drains {
                 return Ok(Some(format!("pod {namespace}/{name} was placed on it")));
             }
             pod.eviction.surge = self.cache.read(|facts| facts.surge_of(&pod, Surge::Impossible)).flatten();
-            if let Some(hindrance) =
+            if let Some(blocker) =
                 self.rules.asking_workers(cause == DrainCause::Preemption).blocker(&pod, at)
             {
-                return Ok(Some(format!("pod {namespace}/{name} cannot be evicted: {hindrance}")));
+                return Ok(Some(format!("pod {namespace}/{name} cannot be evicted: {blocker}")));
             }
         }
         Ok(None)
@@ -307,8 +307,8 @@ impl Rules {
         pod.spec.priority < self.expendable_below
     }
 
-    pub(crate) fn blocker(&self, pod: &PodFacts, at: Timestamp) -> Option<Hindrance> {
-        plain(pod).hindrance(&self.drain.for_priority(pod.spec.priority, self.expendable_below), at)
+    pub(crate) fn blocker(&self, pod: &PodFacts, at: Timestamp) -> Option<EvictionBlocker> {
+        plain(pod).eviction_blocker(&self.drain.for_priority(pod.spec.priority, self.expendable_below), at)
     }
 }
 

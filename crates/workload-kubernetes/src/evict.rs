@@ -24,7 +24,7 @@ use k8s_openapi::api::core::v1 as core;
 use kube::Client;
 use kube::api::Api;
 use ostler_kube_client::{evict, reason, status};
-use ostler_model::kube::Hindrance;
+use ostler_model::kube::EvictionBlocker;
 use ostler_model::kube::moves::Surge;
 use ostler_model::{Millis, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,7 @@ const ROUNDS: usize = 16;
 /// Between two looks while something is being emptied; times and budgets change without a word.
 const TICK: Duration = Duration::from_millis(500);
 /// Between two looks at the cluster at the least.
-const BREATH: Duration = Duration::from_millis(100);
+const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(100);
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(10);
 /// An eviction that was accepted is asked for again if the pod is still not leaving after this.
@@ -112,7 +112,7 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, confi
             () = tokio::time::sleep(pause) => {}
         }
         // A look goes over all pods: what happens together is seen together.
-        tokio::time::sleep(BREATH).await;
+        tokio::time::sleep(PAUSE_BETWEEN_PASSES).await;
         while let Some(Ok(done)) = evictor.calls.try_join_next() {
             evictor.note(done);
         }
@@ -184,12 +184,12 @@ impl Evictor {
     }
 
     /// Why the pod keeps the node, or runs to the end of its machine.
-    fn blocker(&self, node: &NodeFacts, pod: &PodFacts, at: Timestamp) -> Option<Hindrance> {
+    fn blocker(&self, node: &NodeFacts, pod: &PodFacts, at: Timestamp) -> Option<EvictionBlocker> {
         let mut rules =
             self.rules.asking_workers(!node.reclaimed && (!node.saving || plain(pod).has_successor()));
         // Local storage is lost with the machine in any case, and a gap is unavoidable.
         rules.drain.evict_local_storage |= node.reclaimed;
-        rules.blocker(pod, at).filter(|&blocker| !(node.reclaimed && blocker == Hindrance::NoSurge))
+        rules.blocker(pod, at).filter(|&blocker| !(node.reclaimed && blocker == EvictionBlocker::NoSurge))
     }
 
     /// Is the pod waited for instead of being evicted?
@@ -215,8 +215,8 @@ impl Evictor {
         }
         let name = |pod: &PodFacts| format!("{}/{}", pod.spec.namespace, pod.name);
         for pod in &drain.pods {
-            if let Some(hindrance) = self.blocker(&drain.node, pod, at) {
-                return Some(format!("pod {} cannot be evicted: {hindrance}", name(pod)));
+            if let Some(blocker) = self.blocker(&drain.node, pod, at) {
+                return Some(format!("pod {} cannot be evicted: {blocker}", name(pod)));
             }
         }
         let progress = self.progress.get(&drain.node.node.id).filter(|_| drain.node.saving);

@@ -21,7 +21,7 @@ const BETWEEN_WRITES: Duration = Duration::from_millis(50);
 /// After so many writes the list is made anew, so that a drain does not wait behind pending workers.
 const WRITES_IN_A_ROUND: usize = 40;
 /// The watch has shown a round's writes by then.
-const BREATH: Duration = Duration::from_millis(500);
+const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_secs(5);
 /// Room for the reasons of many pools.
 const TEXT_MAX: usize = 1000;
@@ -66,7 +66,7 @@ impl Workers {
                 tokio::time::sleep(RETRY).await;
             }
             *self.warning.lock() = None;
-            tokio::time::sleep(BREATH).await;
+            tokio::time::sleep(PAUSE_BETWEEN_PASSES).await;
         }
     }
 

@@ -48,6 +48,6 @@ fn broken(
     if empty.contains(node) {
         return Some(format!("pod {} is on {node}, which would go as an empty node", pod.name));
     }
-    let hindrance = pod.hindrance(moved.get(node)?, world.snapshot.now)?;
-    Some(format!("pod {} on {node} may not be moved ({hindrance})", pod.name))
+    let blocker = pod.eviction_blocker(moved.get(node)?, world.snapshot.now)?;
+    Some(format!("pod {} on {node} may not be moved ({blocker})", pod.name))
 }

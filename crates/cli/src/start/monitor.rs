@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// How long a command that the monitor has begun on a new worker may go on, before Ostler sets that worker up itself.
-const SETUP_ENDS: Duration = Duration::from_secs(30);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// A monitor that cannot start usually ends within this time.
 const STARTS_WITHIN: Duration = Duration::from_secs(3);
 
@@ -115,7 +115,7 @@ impl Monitor {
         let Some(process) = self.process else { return Ok(()) };
         let setups = process.children();
         process.stop("Ray's autoscaler")?;
-        let deadline = Instant::now() + SETUP_ENDS;
+        let deadline = Instant::now() + SETUP_TIMEOUT;
         for setup in setups {
             setup.ends_before(deadline);
         }

@@ -30,7 +30,7 @@ pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,
     VolumeNeed,
 };
-pub use policy::{DrainRules, Expander, Filter, Hindrance, KubePolicy, PoolRules, WhilePending};
+pub use policy::{DrainRules, EvictionBlocker, Expander, Filter, KubePolicy, PoolRules, WhilePending};
 pub use provisioning::{Provisioning, ProvisioningRequest, RequestStage};
 pub use repair::RepairPolicy;
 pub use selector::{

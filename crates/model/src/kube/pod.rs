@@ -1,7 +1,7 @@
 //! Pods: what they request, where they run, and whether they may be moved.
 
 use super::moves::{Surge, Worker};
-use super::policy::{DrainRules, Hindrance};
+use super::policy::{DrainRules, EvictionBlocker};
 use super::selector::{LabelSelector, NodeSelector, NodeSelectorTerm};
 use crate::calendar::Window;
 use crate::id::NodeId;
@@ -226,7 +226,7 @@ pub struct Owner {
     pub uid: Arc<str>,
 }
 
-/// What matters for evicting a pod. [`Pod::hindrance`] decides.
+/// What matters for evicting a pod. [`Pod::eviction_blocker`] decides.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Eviction {
     /// It has storage that would be lost (`emptyDir` not in memory, `hostPath`).
@@ -292,27 +292,31 @@ impl Pod {
     }
 
     /// Why this pod may not be evicted; `None` if it may.
-    pub fn hindrance(&self, rules: &DrainRules, now: Timestamp) -> Option<Hindrance> {
+    pub fn eviction_blocker(&self, rules: &DrainRules, now: Timestamp) -> Option<EvictionBlocker> {
         if !self.is_movable() {
             return None;
         }
         let kind = self.owner.as_ref().map(|owner| &*owner.kind);
         match &self.eviction {
-            Eviction { safe: Some(false), .. } => Some(Hindrance::NotSafe),
-            Eviction { not_before: Some(until), .. } if now < *until => Some(Hindrance::NotSafe),
-            Eviction { window: Some(window), .. } if window.lasts == Millis(0) => Some(Hindrance::BadWindow),
-            Eviction { window: Some(window), .. } if !window.contains(now) => Some(Hindrance::OutsideWindow),
-            Eviction { on_completion: true, .. } => Some(Hindrance::MustComplete),
-            Eviction { surge: Some(Surge::Impossible), .. } => Some(Hindrance::NoSurge),
+            Eviction { safe: Some(false), .. } => Some(EvictionBlocker::NotSafe),
+            Eviction { not_before: Some(until), .. } if now < *until => Some(EvictionBlocker::NotSafe),
+            Eviction { window: Some(window), .. } if window.lasts == Millis(0) => {
+                Some(EvictionBlocker::BadWindow)
+            }
+            Eviction { window: Some(window), .. } if !window.contains(now) => {
+                Some(EvictionBlocker::OutsideWindow)
+            }
+            Eviction { on_completion: true, .. } => Some(EvictionBlocker::MustComplete),
+            Eviction { surge: Some(Surge::Impossible), .. } => Some(EvictionBlocker::NoSurge),
             Eviction { safe: Some(true), .. } => None,
             Eviction { worker: Some(_), .. } if rules.ask_workers => None,
             Eviction { worker: Some(Worker { is_busy: true, is_leaving }), .. } => {
-                Some(if *is_leaving { Hindrance::Finishing } else { Hindrance::Busy })
+                Some(if *is_leaving { EvictionBlocker::Finishing } else { EvictionBlocker::Busy })
             }
-            _ if kind.is_none() && !rules.evict_uncontrolled => Some(Hindrance::Uncontrolled),
-            _ if kind == Some("Job") && rules.let_jobs_finish => Some(Hindrance::MustComplete),
+            _ if kind.is_none() && !rules.evict_uncontrolled => Some(EvictionBlocker::Uncontrolled),
+            _ if kind == Some("Job") && rules.let_jobs_finish => Some(EvictionBlocker::MustComplete),
             Eviction { local_storage: true, .. } if !rules.evict_local_storage => {
-                Some(Hindrance::LocalStorage)
+                Some(EvictionBlocker::LocalStorage)
             }
             _ => None,
         }

@@ -163,7 +163,7 @@ impl DrainRules {
 /// Why a pod is not evicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Hindrance {
+pub enum EvictionBlocker {
     /// An annotation forbids it.
     NotSafe,
     /// An annotation allows it only at other hours.
@@ -335,7 +335,7 @@ impl Filter {
     }
 }
 
-impl Hindrance {
+impl EvictionBlocker {
     /// The stable code.
     pub const fn code(self) -> &'static str {
         match self {
@@ -354,7 +354,7 @@ impl Hindrance {
     }
 }
 
-impl fmt::Display for Hindrance {
+impl fmt::Display for EvictionBlocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NotSafe => "an annotation forbids it",

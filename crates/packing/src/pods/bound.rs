@@ -4,7 +4,7 @@
 use super::problem::Problem;
 use super::simulation::{Simulation, What};
 use crate::fleet::MachineIx;
-use ostler_model::kube::{Hindrance, Pod};
+use ostler_model::kube::{EvictionBlocker, Pod};
 
 /// A pod that is bound to a machine.
 #[derive(Clone, Copy)]
@@ -14,7 +14,7 @@ pub(super) struct BoundPod {
     pub(super) spec: u32,
     pub(super) role: Role,
     /// Why it may not be evicted, budgets aside.
-    pub(super) blocker: Option<Hindrance>,
+    pub(super) blocker: Option<EvictionBlocker>,
     /// Its successor starts first. That takes no eviction, so no PodDisruptionBudget applies.
     pub(super) surges: bool,
 }
@@ -35,7 +35,7 @@ pub(super) enum Role {
 impl BoundPod {
     /// Does it end by itself, and is it let finish?
     pub(super) fn must_complete(self) -> bool {
-        self.blocker == Some(Hindrance::MustComplete)
+        self.blocker == Some(EvictionBlocker::MustComplete)
     }
 
     /// All that is known of it.

@@ -8,8 +8,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    CLOSED_TAINTS, Cluster, Disruption, DrainRules, Hindrance, KubeNode, KubePolicy, Pod, PodSpec, PoolRules,
-    Provisioning,
+    CLOSED_TAINTS, Cluster, Disruption, DrainRules, EvictionBlocker, KubeNode, KubePolicy, Pod, PodSpec,
+    PoolRules, Provisioning,
 };
 use ostler_model::{EndCause, Millis, PoolId, Price, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -94,24 +94,24 @@ impl<'a> Problem<'a> {
     }
 
     /// Why the pod may not be evicted, budgets aside.
-    pub(super) fn blocker(&self, pod: &Pod) -> Option<Hindrance> {
+    pub(super) fn blocker(&self, pod: &Pod) -> Option<EvictionBlocker> {
         self.blocker_by(self.policy.drain, pod)
     }
 
     /// The same on this machine. If that must go, its Ray workers are asked to leave. One that has not left in time is waited for.
-    pub(super) fn blocker_on(&self, machine: MachineIx, pod: &Pod) -> Option<Hindrance> {
+    pub(super) fn blocker_on(&self, machine: MachineIx, pod: &Pod) -> Option<EvictionBlocker> {
         let asks = self.machines[machine].outdated && !pod.has_successor();
         self.blocker_by(self.policy.drain.asking_workers(asks), pod)
     }
 
-    fn blocker_by(&self, rules: DrainRules, pod: &Pod) -> Option<Hindrance> {
+    fn blocker_by(&self, rules: DrainRules, pod: &Pod) -> Option<EvictionBlocker> {
         let priority = self.cluster.specs.get(pod.spec as usize).map_or(0, |spec| spec.priority);
-        pod.hindrance(&rules.for_priority(priority, self.policy.expendable_below), self.now)
+        pod.eviction_blocker(&rules.for_priority(priority, self.policy.expendable_below), self.now)
     }
 
     /// Does the pod end by itself, and is it let finish?
     pub fn must_complete(&self, pod: &Pod) -> bool {
-        self.blocker(pod) == Some(Hindrance::MustComplete)
+        self.blocker(pod) == Some(EvictionBlocker::MustComplete)
     }
 
     /// Every machine.
@@ -461,7 +461,7 @@ pub enum Keep {
     Blocked {
         pod: Arc<str>,
         /// Why not.
-        by: Hindrance,
+        by: EvictionBlocker,
     },
     /// Unneeded, but not for long enough.
     NotLongEnough,

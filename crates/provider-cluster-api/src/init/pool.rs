@@ -6,7 +6,7 @@ use ostler_kube_client::taint;
 use ostler_model::kube::{ARCH, OS, ZONE};
 use serde_json::{Map, Value, json};
 
-const CAPACITY: &str = "capacity.cluster-autoscaler.kubernetes.io/";
+const CAPACITY_PREFIX: &str = "capacity.cluster-autoscaler.kubernetes.io/";
 const CAPACITIES: [&str; 10] = [
     "cpu",
     "memory",
@@ -19,7 +19,7 @@ const CAPACITIES: [&str; 10] = [
     "labels",
     "taints",
 ];
-const OPTION: &str = "cluster.x-k8s.io/autoscaling-options-";
+const OPTION_PREFIX: &str = "cluster.x-k8s.io/autoscaling-options-";
 const OPTIONS: [&str; 5] = [
     "scaledownutilizationthreshold",
     "scaledowngpuutilizationthreshold",
@@ -77,7 +77,7 @@ impl<'a> Group<'a, '_> {
         name: &str,
         read: impl Fn(&str) -> Result<T, String>,
     ) -> Result<Option<T>, Invalid> {
-        self.annotation(&format!("{CAPACITY}{name}"), read)
+        self.annotation(&format!("{CAPACITY_PREFIX}{name}"), read)
     }
 
     /// Its minimum and maximum; `None`, with a note, if Cluster Autoscaler does not scale it.
@@ -122,14 +122,14 @@ impl<'a> Group<'a, '_> {
         if !taints.is_empty() {
             pool["taints"] = taints.into();
         }
-        if let Some(timeout) = self.annotation(&format!("{OPTION}maxnodeprovisiontime"), seconds)? {
+        if let Some(timeout) = self.annotation(&format!("{OPTION_PREFIX}maxnodeprovisiontime"), seconds)? {
             pool["start_timeout"] = duration(timeout);
         }
         for key in self.object["metadata"]["annotations"].as_object().into_iter().flat_map(Map::keys) {
             let is_unknown = |prefix: &str, known: &[&str]| {
                 key.strip_prefix(prefix).is_some_and(|name| !known.contains(&name))
             };
-            if is_unknown(CAPACITY, &CAPACITIES) || is_unknown(OPTION, &OPTIONS) {
+            if is_unknown(CAPACITY_PREFIX, &CAPACITIES) || is_unknown(OPTION_PREFIX, &OPTIONS) {
                 self.note(&format!("the annotation {key} is left out, because Ostler has no such setting"));
             }
         }
@@ -218,15 +218,16 @@ impl<'a> Group<'a, '_> {
             Ok(share @ 0.0..=1.0) => Ok((share * 100.0 + 1e-9) as u64),
             _ => Err(format!("is `{text}`, but must be a share from 0 to 1, such as `0.5` for 50%")),
         };
-        let plain = self.annotation(&format!("{OPTION}scaledownutilizationthreshold"), percent)?;
-        let for_gpus = self.annotation(&format!("{OPTION}scaledowngpuutilizationthreshold"), percent)?;
+        let plain = self.annotation(&format!("{OPTION_PREFIX}scaledownutilizationthreshold"), percent)?;
+        let for_gpus =
+            self.annotation(&format!("{OPTION_PREFIX}scaledowngpuutilizationthreshold"), percent)?;
         let mut section = Map::new();
         // Consolidation would also remove nodes above the threshold, which Cluster Autoscaler never does.
         if let Some(threshold) = if has_gpus { for_gpus.or(plain) } else { plain.or(for_gpus) } {
             section.insert("utilization_threshold".to_owned(), threshold.into());
             section.insert("consolidate".to_owned(), false.into());
         }
-        match self.annotation(&format!("{OPTION}scaledownunneededtime"), seconds)? {
+        match self.annotation(&format!("{OPTION_PREFIX}scaledownunneededtime"), seconds)? {
             Some(time) if time > DAY => {
                 self.note("`scale_down.unneeded` is at most a day, less than its own time, so its nodes are never removed");
                 section.insert("enabled".to_owned(), false.into());
@@ -238,7 +239,7 @@ impl<'a> Group<'a, '_> {
 
     /// Ostler has one such time for all pools, so only one that is longer than the default counts.
     pub(super) fn unready(&mut self) -> Result<Option<u64>, Invalid> {
-        let Some(time) = self.annotation(&format!("{OPTION}scaledownunreadytime"), seconds)? else {
+        let Some(time) = self.annotation(&format!("{OPTION_PREFIX}scaledownunreadytime"), seconds)? else {
             return Ok(None);
         };
         self.note("`scale_down.unready` applies to all pools, so it is the longest of their times, from 20 minutes to a day");

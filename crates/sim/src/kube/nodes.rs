@@ -3,7 +3,7 @@
 use super::{PodState, VirtualKube};
 use crate::cluster::{Killed, running};
 use ostler_config::scenario::Habits;
-use ostler_model::kube::{HOSTNAME, Hindrance};
+use ostler_model::kube::{EvictionBlocker, HOSTNAME};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, Pool, Quantity, Resources,
     Timestamp,
@@ -164,9 +164,9 @@ impl VirtualKube {
         })
     }
 
-    pub(super) fn blocker(&self, now: Timestamp, name: &Arc<str>, pod: &PodState) -> Option<Hindrance> {
+    pub(super) fn blocker(&self, now: Timestamp, name: &Arc<str>, pod: &PodState) -> Option<EvictionBlocker> {
         let rules = self.policy.drain.for_priority(self.spec_of(pod).priority, self.policy.expendable_below);
-        self.pod(name, pod, 0).hindrance(&rules, now)
+        self.pod(name, pod, 0).eviction_blocker(&rules, now)
     }
 
     /// Evicts what is on nodes that are being emptied, within the budgets and in the order of `workload-kubernetes`. A node

@@ -6,7 +6,7 @@ use crate::pods::problem::Keep;
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::kube::{Hindrance, Pod, PodSpec};
+use ostler_model::kube::{EvictionBlocker, Pod, PodSpec};
 
 /// The PodDisruptionBudgets that cover each spec, by their place in the cluster.
 #[derive(Clone)]
@@ -45,9 +45,9 @@ pub(super) fn waits(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
 
 fn is_passing(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, keep: &Keep) -> bool {
     match keep {
-        Keep::Blocked { by: Hindrance::MustComplete, .. } => true,
+        Keep::Blocked { by: EvictionBlocker::MustComplete, .. } => true,
         // The other machines of its replacement use the budget up, one after the other.
-        Keep::Blocked { by: Hindrance::Budget, .. } if sim.machine(machine).replaced => true,
+        Keep::Blocked { by: EvictionBlocker::Budget, .. } if sim.machine(machine).replaced => true,
         Keep::Blocked { .. } => is_new(sim, pod),
         _ => false,
     }
@@ -73,8 +73,8 @@ fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<I
         let by = bound.blocker.or_else(|| match *facts.budgets.covering(bound.spec) {
             _ if bound.surges => None,
             [] => None,
-            [budget] => (cluster.budgets[budget].allowed == 0).then_some(Hindrance::Budget),
-            _ => Some(Hindrance::Budgets),
+            [budget] => (cluster.budgets[budget].allowed == 0).then_some(EvictionBlocker::Budget),
+            _ => Some(EvictionBlocker::Budgets),
         })?;
         Some((pod, Keep::Blocked { pod: pod.name.clone(), by }))
     })

@@ -7,7 +7,7 @@ use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{DrainBudget, DrainReason, Hindrance, Share};
+use ostler_model::kube::{DrainBudget, DrainReason, EvictionBlocker, Share};
 use ostler_model::{EndCause, Timestamp};
 
 /// What the budgets that hold now still allow.
@@ -50,7 +50,7 @@ impl<'a> Drains<'a> {
         let waiting = pods
             .find(|pod| self.covering.covering(pod.spec).iter().any(|&budget| self.disruptions[budget] == 0));
         if let Some(pod) = waiting.filter(|_| cause != EndCause::Unready) {
-            return Err(Keep::Blocked { pod: pod.name.clone(), by: Hindrance::Budget });
+            return Err(Keep::Blocked { pod: pod.name.clone(), by: EvictionBlocker::Budget });
         }
         self.count(sim, machine, cause).then(|| self.disrupt(sim, machine)).ok_or(Keep::DrainBudget)
     }

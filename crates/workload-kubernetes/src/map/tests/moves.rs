@@ -1,7 +1,7 @@
 //! Ray workers, and pods that ask for a surge.
 
 use super::*;
-use ostler_model::kube::{DrainRules, Hindrance};
+use ostler_model::kube::{DrainRules, EvictionBlocker};
 use serde_json::json;
 
 fn object(annotations: Value, mut spec: Value) -> Value {
@@ -13,10 +13,10 @@ fn object(annotations: Value, mut spec: Value) -> Value {
 }
 
 /// For a node that need not go, and for one that must.
-fn blockers(annotations: Value) -> [Option<Hindrance>; 2] {
+fn blockers(annotations: Value) -> [Option<EvictionBlocker>; 2] {
     let state = workload_state(&facts(vec![object(annotations, json!({}))]), &BTreeMap::new(), NOW);
     let pod = &state.cluster.as_ref().expect("a cluster").pods[0];
-    [false, true].map(|must_go| pod.hindrance(&DrainRules::default().asking_workers(must_go), NOW))
+    [false, true].map(|must_go| pod.eviction_blocker(&DrainRules::default().asking_workers(must_go), NOW))
 }
 
 #[test]
@@ -28,11 +28,11 @@ fn only_the_marks_of_users_keep_a_node_that_must_go() {
         more.as_object().into_iter().flatten().for_each(|(key, value)| all[key] = value.clone());
         all
     };
-    let (both, forbidden) = (format!("{karpenter},{autoscaler}"), [Some(Hindrance::NotSafe); 2]);
-    assert_eq!(blockers(marked(&both, json!({}))), [Some(Hindrance::Busy), None]);
+    let (both, forbidden) = (format!("{karpenter},{autoscaler}"), [Some(EvictionBlocker::NotSafe); 2]);
+    assert_eq!(blockers(marked(&both, json!({}))), [Some(EvictionBlocker::Busy), None]);
     assert_eq!(
         blockers(marked(&both, json!({"ostler.dev/leave": "old"}))),
-        [Some(Hindrance::Finishing), None]
+        [Some(EvictionBlocker::Finishing), None]
     );
     assert_eq!(blockers(marked(autoscaler, json!({}))), forbidden);
     assert_eq!(blockers(marked(&both, json!({"ostler.dev/do-not-disrupt": "true"}))), forbidden);
@@ -43,7 +43,7 @@ fn only_the_marks_of_users_keep_a_node_that_must_go() {
 
 #[test]
 fn a_pod_stays_until_its_deployment_is_known_to_allow_a_surge() {
-    assert_eq!(blockers(json!({"ostler.dev/surge": "true"})), [Some(Hindrance::NoSurge); 2]);
+    assert_eq!(blockers(json!({"ostler.dev/surge": "true"})), [Some(EvictionBlocker::NoSurge); 2]);
     assert_eq!(blockers(json!({"ostler.dev/surge": "false"})), [None; 2]);
 }
 
