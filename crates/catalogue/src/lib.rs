@@ -19,6 +19,6 @@ pub use catalogue::{Catalogue, Discount, Priced, Source};
 pub use ec2::{PRICES_OF as BUILT_IN_PRICES, machine as ec2_type};
 pub use expand::{Excluded, Identity, Offering, Wish};
 pub use live::Live;
-pub use machine::{AWS, Label, MachineType, Shape, describes_type, ray_resources};
+pub use machine::{AWS, DISK, Label, MachineType, Shape, describes_type, ray_resources};
 pub use prices::{CAPACITY_TYPE, Capacity, Prices};
-pub use requirement::{Operator, Requirement, allow, listed};
+pub use requirement::{Operator, Requirement, VARIANTS_MAX, allow, listed};

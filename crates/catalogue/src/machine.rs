@@ -7,7 +7,8 @@ use ostler_model::{Labels, Price, Quantity, Resources};
 /// The domains of AWS's labels: for Karpenter, and for EKS Auto Mode.
 pub const AWS: [&str; 2] = ["karpenter.k8s.aws", "eks.amazonaws.com"];
 const AZURE: &str = "karpenter.azure.com";
-const DISK: &str = "ephemeral-storage";
+/// The resource by which a node offers its disk to pods.
+pub const DISK: &str = "ephemeral-storage";
 pub(crate) const MIB: u64 = 1 << 20;
 /// What is left for pods of the default disk on AWS. Azure's is larger, and the first node of an offering corrects it.
 const USUAL_DISK: u64 = 17 << 30;

@@ -4,6 +4,9 @@ use crate::machine::Label;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, ZONE};
 use std::fmt;
 
+/// Each combination of values of the user's own labels multiplies the offerings, so there are at most this many.
+pub const VARIANTS_MAX: usize = 8;
+
 /// Karpenter reads the older name of each of these labels as the newer one.
 const ALIASES: [(&str, &str); 4] = [
     ("beta.kubernetes.io/arch", ARCH),

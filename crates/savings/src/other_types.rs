@@ -2,14 +2,13 @@
 
 use crate::pools::{Found, label};
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, Label, MachineType, Offering, Operator, Requirement, Shape,
-    Source, Wish, describes_type, ec2_type,
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, DISK, Label, MachineType, Offering, Operator, Requirement,
+    Shape, Source, Wish, describes_type, ec2_type,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, KubeNode, OS, PODS, ZONE};
 use ostler_model::{Labels, Pool, PoolId, Quantity, Resources};
 use std::collections::{BTreeMap, BTreeSet};
 
-const DISK: &str = "ephemeral-storage";
 /// What a pool is taken to hold if it does not say.
 const ASSUMED_PODS: Quantity = Quantity::units(110);
 /// Labels and values that mark spot machines, in any letter case.

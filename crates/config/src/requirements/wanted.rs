@@ -9,7 +9,7 @@ use crate::settings::Settings;
 use crate::value::{NodeResources, Value};
 use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Capacity, Catalogue, Identity, Label, Offering, Operator, Prices, Requirement, Shape,
-    Wish, describes_type, listed,
+    VARIANTS_MAX, Wish, describes_type, listed,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, OWN_POOL, ZONE, label_value};
 use ostler_model::totals::MACHINES;
@@ -17,8 +17,6 @@ use ostler_model::{Labels, PoolId, Quantity, Resources};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeSet;
 
-/// Each combination of values of the user's own labels multiplies the offerings, so there are at most this many.
-const VARIANTS_MAX: usize = 8;
 /// The node classes of these API groups launch EC2's types, or simulate whatever they are given.
 const EC2_CLASSES: [&str; 3] = [AWS[0], AWS[1], "karpenter.kwok.sh"];
 /// Labels that a cloud sets, and whose values Ostler does not know.

@@ -1,11 +1,10 @@
 //! What a node class says about the disk and the pods of its nodes.
 
 use super::Source;
-use ostler_catalogue::MachineType;
+use ostler_catalogue::{DISK, MachineType};
 use ostler_kube_client::convert::{name, quantity, text};
 use serde_json::{Map, Value, json};
 
-const DISK: &str = "ephemeral-storage";
 const GIB: f64 = (1 << 30) as f64;
 /// Settings of the kubelet that change what a node offers in ways that a pool cannot say.
 const UNSAID: [&str; 4] = ["podsPerCore", "kubeReserved", "systemReserved", "evictionHard"];

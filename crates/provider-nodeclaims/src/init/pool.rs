@@ -5,7 +5,9 @@ use super::types::InstanceTypes;
 use super::{NODE_POOL_LABEL, Source, node_class, requirement};
 use crate::claim::{DO_NOT_DISRUPT, is_set_by_karpenter};
 use crate::node_pool;
-use ostler_catalogue::{AWS, CAPACITY_TYPE, Offering, Operator, Requirement, allow, describes_type, listed};
+use ostler_catalogue::{
+    AWS, CAPACITY_TYPE, Offering, Operator, Requirement, VARIANTS_MAX, allow, describes_type, listed,
+};
 use ostler_kube_client::convert::{Invalid, duration, name, number, quantity, taint_text, text};
 use ostler_kube_client::{label_value, taint};
 use ostler_model::kube::{ARCH, OS, ZONE};
@@ -16,8 +18,6 @@ use std::collections::BTreeSet;
 const NODES_DEFAULT: u64 = 1000;
 /// The most nodes that Kubernetes supports in a cluster.
 const NODES_MAX: u64 = 5000;
-/// A pool has offerings for at most so many combinations of values of the user's own labels.
-const VARIANTS_MAX: usize = 8;
 /// Labels that a cloud sets, outside the domains of Kubernetes and Karpenter.
 const CLOUD_LABELS: [&str; 3] = ["eks.amazonaws.com/", "kubernetes.azure.com/", "topology.k8s.aws/"];
 const DAY: u64 = 24 * 3600;
