@@ -131,7 +131,7 @@ ifndef OSTLER
 	$(bench-build) --bin ostler
 endif
 	@python3 tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
-		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(POLICY:%=--policy %) $(AT_ONCE:%=--at-once %) \
+		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(POLICY:%=--policy %) \
 		$(if $(DELETION_COSTS),--deletion-costs) $(if $(SEEDS),--seeds $(SEEDS))
 
 bench-ray: ray-env ## Time planning against Ray's own scheduler (QUICK=1 for a subset)

@@ -8,8 +8,6 @@ import argparse
 import shutil
 import sys
 import tempfile
-from functools import partial
-from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
 from generate import KINDS, Day
@@ -29,7 +27,6 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--speed", type=float, default=48, help="seconds of a live day per real second; default: 48")
     parser.add_argument("--policy", choices=POLICIES, default=POLICIES[0], help="Karpenter's consolidationPolicy")
     parser.add_argument("--deletion-costs", action="store_true", help="set Ostler's scale_down.deletion_costs")
-    parser.add_argument("--at-once", type=int, default=1, help="how many days to play at the same time; default: 1")
     parser.add_argument("--smallest", action="store_true", help="one seed, half an hour, and a tenth of the pods")
     parser.add_argument("--keep", action="store_true", help="keep the scenarios and logs")
     args = parser.parse_args()
@@ -39,8 +36,6 @@ def arguments() -> argparse.Namespace:
         parser.error("the hours must be between 0.1 and 24")
     if not 1 <= args.speed <= 240:
         parser.error("the speed must be between 1 and 240")
-    if not 1 <= args.at_once <= 32:
-        parser.error("between 1 and 32 days can be played at once")
     if not (program := shutil.which(args.ostler)):
         parser.error(f"{args.ostler} is not a program")
     args.ostler = Path(program).resolve()
@@ -72,13 +67,13 @@ def main() -> None:
     kinds, share = [args.kind] if args.kind else KINDS, 0.1 if args.smallest else 1
     days = [Day(kind, seed, args.hours, share) for kind in kinds for seed in args.seeds]
     try:
-        # An error does not wait for these threads, and the live runs end with the threads that started them.
-        with ThreadPool(args.at_once) as pool:
-            for day, (outcomes, floor) in zip(days, pool.imap(partial(play, args=args, root=root), days), strict=True):
-                for autoscaler, outcome in outcomes.items():
-                    print_row(day, autoscaler, outcome, floor)
-                if args.live:
-                    pairs.setdefault(day.kind, []).append((outcomes["Ostler"], outcomes["Karpenter"]))
+        # Live days must take turns, since a busy machine raises Karpenter's bill more than Ostler's.
+        for day in days:
+            outcomes, floor = play(day, args, root)
+            for autoscaler, outcome in outcomes.items():
+                print_row(day, autoscaler, outcome, floor)
+            if args.live:
+                pairs.setdefault(day.kind, []).append((outcomes["Ostler"], outcomes["Karpenter"]))
     except (Failure, OSError, KeyboardInterrupt) as error:
         sys.exit(f"error: {str(error) or 'interrupted'}\nThe scenarios and logs are in {root}.")
     for kind, of_kind in pairs.items():
