@@ -14,6 +14,7 @@ printf '%s\n' "$program"
 if [ "${1-}" = --where ] || [ -x "$program" ]; then exit 0; fi
 
 command -v go >/dev/null || { printf 'helm: go not found: install Go 1.26 or newer\n' >&2; exit 1; }
+. ../go-toolchain.sh
 mkdir -p "$cache"
 # One at a time, also when two makes run at once.
 exec 9>"$cache/helm.lock"

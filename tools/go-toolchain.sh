@@ -1,0 +1,4 @@
+# shellcheck shell=sh
+# The scripts that build Kubernetes, its controllers and Helm read this file. They share compiled packages only if they
+# use the same release of Go, and Karpenter needs a recent one. The `go` command downloads it as it does a module.
+export GOTOOLCHAIN=go1.27.3
