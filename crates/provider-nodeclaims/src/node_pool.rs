@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 
 const LIMITS: &str = "ostler.dev/limits";
 const BUDGETS: &str = "ostler.dev/budgets";
+const DO_NOT_REPAIR: &str = "karpenter.sh/do-not-repair";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 pub(crate) fn api(client: kube::Client) -> Api<DynamicObject> {
@@ -70,8 +71,17 @@ pub(crate) fn is_zero(budget: &Value) -> bool {
 pub(crate) fn keeps_nodes(pool: &Value) -> bool {
     let is_static = !pool["spec"]["replicas"].is_null();
     pool["spec"]["disruption"]["consolidateAfter"] == "Never" && !is_static
-        || text(&pool["spec"]["template"]["metadata"]["annotations"][DO_NOT_DISRUPT]) == "true"
+        || marks_nodes(pool, DO_NOT_DISRUPT)
         || forbids(pool, "Empty")
+}
+
+/// Whether Karpenter never replaces its unhealthy nodes.
+pub(crate) fn forbids_repair(pool: &Value) -> bool {
+    marks_nodes(pool, DO_NOT_REPAIR) || forbids(pool, "Unhealthy")
+}
+
+fn marks_nodes(pool: &Value, annotation: &str) -> bool {
+    text(&pool["spec"]["template"]["metadata"]["annotations"][annotation]) == "true"
 }
 
 /// The merge patch after which it launches and disrupts nothing. Applying it twice saves the same.

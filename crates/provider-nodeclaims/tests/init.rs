@@ -4,7 +4,7 @@ use expect_test::expect;
 use ostler_config::{WorkloadConfig, load_manifests};
 use ostler_kube_client::convert::Converted;
 use ostler_model::Pool;
-use ostler_model::kube::{DrainBudget, Share};
+use ostler_model::kube::{DrainBudget, DrainReason, Share};
 use ostler_provider_nodeclaims::init::{InstanceTypes, configuration};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -251,6 +251,30 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
         let of_other: Vec<_> = policy.budgets.iter().filter(is_of_other).map(|budget| budget.nodes).collect();
         assert_eq!(of_other, [Share::Percent(10)], "{spec}: only its own default applies");
         assert!(policy.drain.evict_local_storage);
+    }
+}
+
+#[test]
+fn limits_on_repairs_carry_over() {
+    let budget = |nodes: &str, reasons: &[&str]| json!({"disruption": {"budgets": [{"nodes": nodes, "reasons": reasons}]}});
+    let marked = |value: &str| json!({"template": {"metadata": {"annotations": {"karpenter.sh/do-not-repair": value}}}});
+    let (none, default) = (Share::Count(0), Share::Percent(10));
+    for (spec, on_repairs, on_empty_nodes) in [
+        (budget("2", &["Unhealthy"]), vec![Share::Count(2)], vec![]),
+        (budget("0", &["Unhealthy"]), vec![none], vec![]),
+        (budget("0%", &["Underutilized", "Unhealthy"]), vec![none], vec![]),
+        (budget("0", &["Drifted"]), vec![], vec![]),
+        (marked("true"), vec![default, none], vec![default]),
+        (marked("false"), vec![default], vec![default]),
+    ] {
+        let (_, workload) = convert(&[node_pool(spec.clone())], TABLE);
+        let budgets = &workload.policy.kubernetes().expect("Kubernetes").budgets;
+        let limits = |reason| -> Vec<Share> {
+            let of_pool = budgets.iter().filter(|budget| !budget.labels.is_empty());
+            of_pool.filter(|budget| budget.covers(reason)).map(|budget| budget.nodes).collect()
+        };
+        assert_eq!(limits(DrainReason::Unready), on_repairs, "{spec}");
+        assert_eq!(limits(DrainReason::Empty), on_empty_nodes, "{spec}");
     }
 }
 

@@ -8,12 +8,12 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
-const REASONS: [(&str, &str); 3] =
-    [("Empty", "empty"), ("Underutilized", "underused"), ("Drifted", "outdated")];
+const REASONS: [(&str, &str); 4] =
+    [("Empty", "empty"), ("Underutilized", "underused"), ("Drifted", "outdated"), ("Unhealthy", "unready")];
 /// Each start of a schedule becomes a budget. With more starts a day, the budget always applies.
 const STARTS_MAX: usize = 24;
 
-/// The budgets of one NodePool, apart from those that forbid something for good: these become settings of its pool.
+/// The budgets of one NodePool, apart from those that forbid consolidation for good: these become settings of its pool.
 pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
     const AT: &str = "/spec/disruption/budgets";
     source.list(AT)?;
@@ -43,7 +43,7 @@ pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
             reasons => reasons.as_array().and_then(|reasons| reasons.iter().map(reason).collect()),
         };
         let reasons = reasons.ok_or_else(|| {
-            source.invalid(&at("reasons"), "must be a list of Empty, Underutilized and Drifted")
+            source.invalid(&at("reasons"), "must be a list of Empty, Underutilized, Drifted and Unhealthy")
         })?;
         if !reasons.is_empty() {
             ours["reasons"] = json!(reasons);
@@ -73,6 +73,10 @@ pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
             ours["from"] = start.into();
             converted.push(ours.clone());
         }
+    }
+    // No setting of a pool forbids only repairs, so this takes a budget.
+    if node_pool::forbids_repair(source.object) && !node_pool::keeps_nodes(source.object) {
+        converted.push(json!({ "nodes": "0", "reasons": ["unready"] }));
     }
     Ok(converted)
 }
