@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use ostler_testkit::ray_case::Case;
+use ostler_ray_cases::Case;
 use serde_json::json;
 
 use crate::policy::Policy;

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use ostler_testkit::ray_case::{Case, Verdict};
+use ostler_ray_cases::{Case, Verdict};
 use serde_json::Value;
 
 use crate::kube_case::{self, Outcome};

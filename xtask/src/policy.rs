@@ -2,8 +2,8 @@
 
 use clap::ValueEnum;
 use ostler_packing::{ray, ray_exact};
-use ostler_testkit::ray_case::{Case, RayExact, Verdict, check, to_input};
-use ostler_testkit::ray_problem::{breaches, problem};
+use ostler_ray_cases::problem::{breaches, problem};
+use ostler_ray_cases::{Case, RayExact, Verdict, check, to_input};
 
 /// A policy. A new one is a variant here, with how it is judged, and how its planning call is made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

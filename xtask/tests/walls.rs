@@ -8,9 +8,9 @@ use std::process::Command;
 /// Rings from the inside out. A crate depends on crates of lower rings, and on those of its own ring only where
 /// `may_also` says so.
 const RINGS: &[&[&str]] = &[
-    &["ostler-model"],
+    &["ostler-model", "ostler-polars-scheduler"],
     &["ostler-packing", "ostler-lifecycle"],
-    &["ostler-planner", "ostler-audit", "ostler-kube-sim"],
+    &["ostler-planner", "ostler-audit", "ostler-kube-sim", "ostler-ray-cases"],
     &["ostler-engine", "ostler-catalogue"],
     &[
         "ostler-config",
@@ -67,9 +67,7 @@ const MAY_ALSO: &[(&str, &str)] = &[
     ("ostler-cli", "ostler-console"),
     ("ostler-cli", "ostler-sim"),
     ("ostler-e2e", "ostler-testkit"),
-    ("ostler-testkit", "ostler-sim"), // its Polars scheduler
     ("xtask", "ostler-sim"),
-    ("xtask", "ostler-testkit"),
 ];
 
 /// The pure rings: no clock, no IO, no randomness, no hash order.
@@ -155,6 +153,19 @@ fn every_crate_has_a_ring_and_depends_inwards() {
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+/// Tests of many crates use `testkit`. If it needed a crate that decides, each edit there would rebuild them all.
+#[test]
+fn the_testkit_needs_nothing_that_decides() {
+    let packages = packages();
+    let mut needed = vec!["ostler-testkit"];
+
+    while let Some(name) = needed.pop() {
+        assert_ne!(name, "ostler-packing", "testkit depends on packing, directly or through another crate");
+        let package = packages.iter().find(|package| package.name == name);
+        needed.extend(package.iter().flat_map(|package| &package.uses).map(String::as_str));
+    }
 }
 
 #[test]

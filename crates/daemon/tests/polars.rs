@@ -11,7 +11,7 @@ use ostler_daemon::{
 use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, ProviderId, WorkloadId};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError};
 use ostler_store::SqliteStore;
-use ostler_testkit::polars::client::http;
+use ostler_testkit::polars::http;
 use ostler_workload_polars::proto::{self, scaling_service_client::ScalingServiceClient};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -23,7 +23,7 @@ async fn main() {
     let lab = Lab::start().await;
     let connection = Connection { kubeconfig: Some(lab.kubeconfig().to_owned()), context: None };
     let open = || KubernetesStore::open(&connection, "default", "load", JOURNAL_ENTRIES).expect("it opens");
-    let (mut store, mut random, mut version) = (open(), Random::of_this_run(), 0);
+    let (mut store, mut random, mut version) = (open(), Random::seeded(), 0);
     let term = store.acquire("load", Timestamp(0), Millis(0)).expect("it is free");
     let mut commit = |serials: std::ops::Range<u64>| {
         let (upserts, journal) = serials.map(|n| machine(n % machines, &mut random)).unzip();

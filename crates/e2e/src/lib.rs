@@ -10,6 +10,7 @@ mod ostler;
 mod picture;
 mod queries;
 mod random;
+mod stream;
 mod world;
 
 pub use binary::ostler_binary;

@@ -1,7 +1,7 @@
 //! Polars queries on workers that a provider launches.
 
 use crate::binary::ostler_binary;
-use ostler_testkit::polars::stream::Stream;
+use crate::stream::Stream;
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::Path;

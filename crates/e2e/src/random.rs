@@ -1,7 +1,6 @@
 //! Repeatable random numbers.
 
 use std::fmt;
-use std::hash::{BuildHasher, RandomState};
 
 /// A stream of numbers from a seed (splitmix64, public domain by Sebastiano Vigna).
 #[derive(Debug)]
@@ -11,10 +10,10 @@ pub struct Random {
 }
 
 impl Random {
-    /// `OSTLER_E2E_SEED`, else another in each run; a test prints it.
-    pub fn of_this_run() -> Self {
-        let given = std::env::var("OSTLER_E2E_SEED").ok().and_then(|text| text.parse().ok());
-        let seed = given.unwrap_or_else(|| RandomState::new().hash_one(0) % 1_000_000);
+    /// The same numbers in each run. `OSTLER_E2E_SEED` gives others.
+    pub fn seeded() -> Self {
+        let given = std::env::var("OSTLER_E2E_SEED").ok();
+        let seed = given.map_or(1, |text| text.parse().expect("OSTLER_E2E_SEED is a number"));
         Self { seed, state: seed }
     }
     /// The next number, from 0 to below `bound`.

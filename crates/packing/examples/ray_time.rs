@@ -4,8 +4,8 @@
 use std::time::Instant;
 
 use ostler_packing::ray::decide;
-use ostler_testkit::ray_case::Case;
-use ostler_testkit::ray_problem::problem;
+use ostler_ray_cases::Case;
+use ostler_ray_cases::problem::problem;
 
 fn main() {
     let repeats = std::env::var("REPEATS").ok().and_then(|text| text.parse().ok()).unwrap_or(5);

@@ -6,8 +6,8 @@
 //! ```
 #![allow(clippy::print_stdout, reason = "its output is its result")]
 
-use ostler_sim::polars::scheduler::Call;
-use ostler_testkit::polars::client::Client;
+use ostler_polars_scheduler::Call;
+use ostler_testkit::polars::Client;
 use ostler_workload_polars::proto;
 use proto::scaling_service_client::ScalingServiceClient;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! What tests and chores share: cases recorded from other schedulers, and how answers are compared with theirs.
+//! Real clusters, stand-ins and clients for tests.
 
 #[cfg(feature = "gcs")]
 pub mod gcs;
@@ -9,5 +9,3 @@ pub mod polars;
 pub mod ports;
 #[cfg(feature = "ray")]
 pub mod ray;
-pub mod ray_case;
-pub mod ray_problem;

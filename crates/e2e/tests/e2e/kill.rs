@@ -23,7 +23,7 @@ fn eight_kills_leave_an_oldest_ray_right() {
 }
 
 fn killed(version: &str, kills: u32) {
-    let mut random = Random::of_this_run();
+    let mut random = Random::seeded();
     step(&format!("a head of Ray {version}; {kills} kills with {random}"));
     let cluster = Cluster::start(Options::of(version));
     let yaml = pools(

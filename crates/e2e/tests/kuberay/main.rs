@@ -73,7 +73,7 @@ async fn workers_come_and_go_with_the_work() {
 /// `kill -9` of Ostler, now and at a random moment after that.
 #[allow(clippy::print_stdout, reason = "a test that fails shows its seed")]
 async fn crash(rig: &Rig) {
-    let mut random = Random::of_this_run();
+    let mut random = Random::seeded();
     println!("kills with {random}");
     for life in [0, random.below(4000)] {
         tokio::time::sleep(Duration::from_millis(life)).await;

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// `kill -9` now and at three random moments after that, with a restart each time.
 #[allow(clippy::print_stdout, reason = "a test that fails shows its seed")]
 async fn crash(ostler: &mut Ostler) {
-    let mut random = Random::of_this_run();
+    let mut random = Random::seeded();
     println!("kills with {random}");
     for life in [0, random.below(400), random.below(1000), random.below(2500)] {
         tokio::time::sleep(Duration::from_millis(life)).await;

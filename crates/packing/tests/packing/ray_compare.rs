@@ -6,8 +6,8 @@
 use expect_test::expect;
 use ostler_packing::ray::decide;
 use ostler_packing::ray::problem::{Decision, Problem};
-use ostler_testkit::ray_case::Case;
-use ostler_testkit::ray_problem::{bill, launches, problem, used_a_leaving_machine};
+use ostler_ray_cases::Case;
+use ostler_ray_cases::problem::{bill, launches, problem, used_a_leaving_machine};
 use std::cmp::Ordering;
 use std::fmt::{self, Write as _};
 use std::fs::{File, read_to_string, write};

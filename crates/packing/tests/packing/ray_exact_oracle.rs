@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-use ostler_testkit::ray_case::{Case, RayExact, Verdict, check};
+use ostler_ray_cases::{Case, RayExact, Verdict, check};
 
 /// Compares all cases of a file; gives what was noted on those that passed.
 fn check_file(name: &str, cases: usize) -> Vec<String> {

@@ -7,8 +7,8 @@ use ostler_model::{InstanceId, Quantity, Task};
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::decide;
 use ostler_packing::ray::problem::{Decision, Machine, Problem};
-use ostler_testkit::ray_case::Case;
-use ostler_testkit::ray_problem::{breaches, launches, problem};
+use ostler_ray_cases::Case;
+use ostler_ray_cases::problem::{breaches, launches, problem};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ fn files() -> Vec<PathBuf> {
 }
 
 /// Holds a law on every scene of every case; it says what breaks it.
-fn check(law: impl Fn(&Problem, &Decision, &ostler_testkit::ray_case::Scene) -> Vec<String>) {
+fn check(law: impl Fn(&Problem, &Decision, &ostler_ray_cases::Scene) -> Vec<String>) {
     let mut broken = Vec::new();
     for path in files() {
         let lines = BufReader::new(File::open(&path).unwrap()).lines();

@@ -54,10 +54,6 @@ impl Features {
         Self { used, random, grace_periods: own.chance(40).then_some(own) }
     }
 
-    pub(super) fn none() -> Self {
-        Self { used: Vec::new(), grace_periods: None, ..Self::of(0) }
-    }
-
     fn has(&self, feature: Feature) -> bool {
         self.used.contains(&feature)
     }

@@ -19,10 +19,6 @@ impl Mistakes {
         Self { random: any.then_some(random), groups }
     }
 
-    pub(super) const fn none() -> Self {
-        Self { random: None, groups: false }
-    }
-
     /// Settings of a provider, each after a comma. No provider of groups sets machines up.
     pub(super) fn provider(&mut self) -> String {
         let Some(random) = &mut self.random else { return String::new() };

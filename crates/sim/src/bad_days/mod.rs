@@ -16,15 +16,13 @@ use crate::random::Random;
 use crate::simulation::{Broken, Simulation};
 use features::Features;
 use mistakes::Mistakes;
-use ostler_config::scenario::{Event, Happening, load_scenario};
+use ostler_config::scenario::load_scenario;
 use ostler_model::Millis;
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// Faults begin in this time, and are over soon after it. So do queries.
+/// Faults begin in this time, and are over soon after it.
 const TROUBLE_S: u64 = 300;
-/// How long a day lasts.
-pub const DAY: Millis = Millis::secs(TROUBLE_S);
 /// No plan changes anything for so long: longer than every timer of the scenarios.
 const QUIET: Millis = Millis::secs(100);
 /// Time for that: the time limits one after the other, and the longest back-offs.
@@ -33,15 +31,9 @@ const WITHIN: Millis = Millis::secs(3600);
 /// The scenario of a seed. Each seed chooses which kinds of trouble there are at all: that finds more than days on
 /// which everything goes wrong.
 pub fn scenario(seed: u64) -> String {
-    day(seed, Features::of(seed), Mistakes::of(seed))
-}
+    let mut features = Features::of(seed);
+    let mut mistakes = Mistakes::of(seed);
 
-/// The same day without optional features, such as limits and schedules, and without mistakes.
-pub fn plain_scenario(seed: u64) -> String {
-    day(seed, Features::none(), Mistakes::none())
-}
-
-fn day(seed: u64, mut features: Features, mut mistakes: Mistakes) -> String {
     let mut text = format!("seed: {seed}\nend: {TROUBLE_S}s\n");
     let facts = world::write(&mut text, &mut Random::stream(seed, "world"), &mut features, &mut mistakes);
     text.push_str("timeline:\n");
@@ -50,21 +42,6 @@ fn day(seed: u64, mut features: Features, mut mistakes: Mistakes) -> String {
     features.operators(&mut text, &facts);
     mistakes.write(&mut text, &facts);
     text
-}
-
-/// The queries of a day's Polars cluster: when each arrives, how many workers it needs, and how long it runs. Most days have such a
-/// cluster.
-///
-/// # Panics
-/// If [`plain_scenario`] writes none.
-pub fn queries(seed: u64) -> Vec<(Millis, u32, Millis)> {
-    let text = plain_scenario(seed);
-    let day = load_scenario(&text, Path::new("scenario")).unwrap_or_else(|problems| panic!("{problems}"));
-    let query = |happening: &Happening| match &happening.event {
-        Event::Query(query) => Some((happening.at, query.workers, query.lasts)),
-        _ => None,
-    };
-    day.timeline.iter().filter_map(query).collect()
 }
 
 /// Plays a scenario, ends its faults, and waits until all is quiet. Some seeds have a second Ostler on the same clouds.

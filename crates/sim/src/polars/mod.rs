@@ -1,8 +1,6 @@
 //! A small model of a Polars cluster: workers that register some seconds after their machine runs, and the scheduler that
 //! asks Ostler for a number of them.
 
-pub mod scheduler;
-
 use crate::cluster::{Cluster, Killed, Progress, Request, running};
 use ostler_config::scenario::{Event, Habits, Query, Silence};
 use ostler_engine::Setup;
@@ -10,8 +8,8 @@ use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, InstanceId, Labels, Millis, Node,
     NodeId, NodeStatus, Pool, PoolId, Resources, ScaleRequest, Timestamp, WorkloadState,
 };
+use ostler_polars_scheduler::{Answer, Call, Scheduler, Settings};
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
-use scheduler::{Answer, Call, Scheduler, Settings};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The cluster.

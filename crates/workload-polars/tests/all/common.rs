@@ -2,7 +2,7 @@
 
 use ostler_http::Followed;
 use ostler_model::{Scale, ScaleRequest};
-use ostler_testkit::polars::client::http;
+use ostler_testkit::polars::http;
 use ostler_workload::{Outcome, Workload};
 use ostler_workload_polars::{Config, PolarsWorkload, Probe, ProbeKind, Rest, Sockets, proto};
 use proto::scaling_service_client::ScalingServiceClient;

@@ -3,7 +3,7 @@
 use super::common::{JSON, Served, client, serve};
 use super::frozen::frozen;
 use axum::http::Request;
-use ostler_testkit::polars::client::http;
+use ostler_testkit::polars::http;
 use ostler_workload::Outcome;
 use ostler_workload_polars::proto;
 use std::time::{Duration, Instant};

@@ -3,7 +3,7 @@
 use super::common::{JSON, Served, serve};
 use expect_test::expect;
 use ostler_http::{Followed, Token};
-use ostler_testkit::polars::client::http;
+use ostler_testkit::polars::http;
 use ostler_workload::Outcome;
 use ostler_workload_polars::{Config, proto};
 use proto::scaling_service_client::ScalingServiceClient;

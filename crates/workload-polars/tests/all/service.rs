@@ -3,7 +3,7 @@
 use super::common::{JSON, SHOWN, client, config, free, scale_to, serve};
 use ostler_http::{Followed, Token};
 use ostler_model::{CloudInstance, CloudPhase, NodeKind, ProviderId, Scale, ScaleRequest};
-use ostler_testkit::polars::client::http;
+use ostler_testkit::polars::http;
 use ostler_workload::{Outcome, Workload};
 use ostler_workload_polars::{Config, PolarsError, PolarsWorkload, ProbeKind, Rest, Sockets, proto};
 use std::collections::BTreeSet;

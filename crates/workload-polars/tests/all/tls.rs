@@ -3,7 +3,7 @@
 use super::common::{Served, config, free, serve};
 use super::frozen::frozen;
 use ostler_http::{Followed, TlsFiles, Token};
-use ostler_testkit::polars::client::http;
+use ostler_testkit::polars::http;
 use ostler_workload::Outcome;
 use ostler_workload_polars::{PolarsError, PolarsWorkload, Sockets, proto};
 use proto::scaling_service_client::ScalingServiceClient;

@@ -1,6 +1,6 @@
 //! A recorded case as a [`Problem`], and the laws by which a decision on it is held against Ray's.
 
-use crate::ray_case::{self as case, Case, Pairs, Scene};
+use crate::format::{self as case, Case, Pairs, Scene};
 use ostler_model::{
     Bundle, Floor, Gang, Labels, Millis, NodeId, NodeKind, Operator, Pool, Price, Quantity, Resources,
     Selector, Shape, Strategy, Task, Term,

@@ -5,6 +5,7 @@
 mod check;
 mod exact;
 mod format;
+pub mod problem;
 
 pub use check::{Answer, Blamed, Decider, Part, Verdict, check};
 pub use exact::{RayExact, to_input};

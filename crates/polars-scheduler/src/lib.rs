@@ -91,7 +91,7 @@ pub struct Scheduler {
     last_query: u64,
     workers: BTreeSet<String>,
     /// Workers that were given up: no query is put on them.
-    pub(super) given_up: BTreeSet<String>,
+    pub given_up: BTreeSet<String>,
     leaving: BTreeSet<String>,
     limits: Option<(u32, u32)>,
     config_due: u64,

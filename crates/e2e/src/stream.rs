@@ -1,11 +1,11 @@
-//! The queries of simulated days, on workers that really run.
+//! Random queries, on workers that really run.
 //!
 //! Each worker connects to the scheduler, says its name, and stays connected for as long as it lives (`tools/polars/worker.py`). A query whose
 //! worker goes away has failed, and so has one that waits for five minutes.
 
-use super::client::Client;
-use ostler_sim::bad_days::{DAY, queries};
-use ostler_sim::polars::scheduler::{Answer, Call, Scheduler, Settings};
+use crate::random::Random;
+use ostler_polars_scheduler::{Answer, Call, Scheduler, Settings};
+use ostler_testkit::polars::Client;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
@@ -14,6 +14,10 @@ use tokio::sync::mpsc;
 
 /// Between two looks of the scheduler at its queries.
 const STEP: Duration = Duration::from_millis(50);
+/// Two to six queries arrive in each such period, in milliseconds at the usual speed.
+const PERIOD: u64 = 300_000;
+/// Most workers that one query asks for.
+const QUERY_WORKERS_MAX: u64 = 12;
 
 /// What the scheduler hears.
 enum News {
@@ -24,35 +28,36 @@ enum News {
 
 /// A stream of queries.
 #[derive(Debug, Clone, Copy)]
-pub struct Stream {
+pub(crate) struct Stream {
     /// For so long, queries arrive.
-    pub lasts: Duration,
+    pub(crate) lasts: Duration,
     /// How much faster than usual everything is that the scheduler does.
-    pub speed: u64,
+    pub(crate) speed: u64,
 }
 
 /// What became of them.
 #[derive(Debug)]
-pub struct Outcome {
+#[expect(dead_code, reason = "some figures are only printed")]
+pub(crate) struct Outcome {
     /// Queries that ended well.
-    pub finished: u64,
+    pub(crate) finished: u64,
     /// Queries that failed, and why.
-    pub failed: Vec<String>,
+    pub(crate) failed: Vec<String>,
     /// The longest time that a query waited for its workers.
-    pub longest_wait: Duration,
+    pub(crate) longest_wait: Duration,
     /// Workers that have registered.
-    pub workers: usize,
+    pub(crate) workers: usize,
     /// Requests for another number of workers.
-    pub requests: u64,
+    pub(crate) requests: u64,
 }
 
 impl Stream {
-    /// Sends the queries of one day after the other to the workers that connect to `workers`, and asks the service of Ostler for those.
+    /// Sends the queries to the workers that connect to `workers`, and asks the service of Ostler for those.
     /// Ends when all queries have.
     ///
     /// # Panics
     /// If the settings of the scheduler are refused.
-    pub async fn run(self, service: SocketAddr, workers: TcpListener) -> Outcome {
+    pub(crate) async fn run(self, service: SocketAddr, workers: TcpListener) -> Outcome {
         let (client, begun) = (Client::Rest(service), Instant::now());
         let settings = Settings { idle: 60_000 / self.speed, ..Settings::default() };
         let mut scheduler = Scheduler::start(settings).expect("the settings are good");
@@ -102,13 +107,22 @@ impl Stream {
     /// When each arrives, how many workers it needs, and for how long, in milliseconds.
     fn queries(self) -> Vec<(u64, u32, u64)> {
         let end = self.lasts.as_millis() as u64 * self.speed;
-        let days = (1..).map(queries).filter(|day| !day.is_empty());
-        let days = (0..).step_by(DAY.0 as usize).take_while(|begins| *begins < end).zip(days);
-        let all = days.flat_map(|(begins, day)| {
-            day.into_iter().map(move |(at, workers, lasts)| (begins + at.0, workers, lasts.0))
-        });
-        let all = all.filter(|(at, ..)| *at < end);
-        all.map(|(at, workers, lasts)| (at / self.speed, workers, lasts / self.speed)).collect()
+        let mut random = Random::seeded();
+        let mut queries = Vec::new();
+
+        for begins in (0..end).step_by(PERIOD as usize) {
+            for _ in 0..2 + random.below(5) {
+                let at = begins + random.below(PERIOD);
+                let workers = 1 + random.below(QUERY_WORKERS_MAX) as u32;
+                let lasts = 10_000 + random.below(110_000);
+                if at < end {
+                    queries.push((at / self.speed, workers, lasts / self.speed));
+                }
+            }
+        }
+
+        queries.sort_unstable();
+        queries
     }
 }
 

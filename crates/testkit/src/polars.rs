@@ -1,6 +1,6 @@
 //! The scheduler's side of the wire, over REST and over gRPC.
 
-use ostler_sim::polars::scheduler::{Answer, Call};
+use ostler_polars_scheduler::{Answer, Call};
 use ostler_workload_polars::proto;
 use proto::scaling_service_client::ScalingServiceClient;
 use serde_json::{Value, json};
