@@ -225,16 +225,13 @@ async fn pods_end_in_their_time() {
     jobs.create(&PostParams::default(), &job).await.expect("the job is made");
 
     place.until_pod("slow", "runs", |pod| phase(pod) == Some("Running")).await;
-    place.pods().delete("slow", &DeleteParams::default()).await.expect("it is deleted");
     let begun = Instant::now();
+    // Its grace is far longer than this test waits.
+    let gently = DeleteParams::default().grace_period(3600);
+    place.pods().delete("slow", &gently).await.expect("it is deleted");
     place.until_pod("slow", "is gone", |pod| pod.is_none()).await;
     // The API server counts in whole seconds.
     assert!(begun.elapsed() >= Duration::from_secs(2), "it ends in its own time: {:?}", begun.elapsed());
-    assert!(
-        begun.elapsed() < Duration::from_secs(20),
-        "long before its grace is over: {:?}",
-        begun.elapsed()
-    );
     let ready = |pod: Option<&Pod>| {
         let conditions = pod.and_then(|pod| pod.status.as_ref()?.conditions.as_ref());
         conditions.into_iter().flatten().any(|one| one.type_ == "Ready" && one.status == "True")

@@ -3,6 +3,7 @@
 //! One cluster serves a whole story, since a head takes its seconds to start. Everything waits for conditions.
 
 use async_trait::async_trait;
+use ostler_e2e::Gate;
 use ostler_model::{FailureClass, InstanceId, Node, NodeId, NodeStatus, PoolId, Timestamp, WorkloadState};
 use ostler_testkit::ports::free_port;
 use ostler_testkit::ray::{Cluster, Driver, Options, PATIENCE, wait_for};
@@ -318,23 +319,23 @@ impl Subject for Real<'_> {
 }
 
 async fn work_on_a_drained_node_ends_well(cluster: &Cluster, ray: &RayWorkload) {
-    let mut driver = cluster.start_driver(
+    let gate = Gate::new(cluster, "drained");
+    let mut driver = cluster.start_driver(&gate.script(
         r#"
-import ray, time
-ray.init()
 @ray.remote(num_cpus=1, max_retries=0)
 def work():
     print("at work")
-    time.sleep(8)
+    gate()
     return "well done"
 print(ray.get(work.remote()))
 "#,
-    );
+    ));
     driver.wait_until_said("at work");
     let id = node(ray, "c-2", NodeStatus::Running).await.id;
     let deadline = Some(Timestamp(now().0 + 600_000));
     let request = DrainRequest { cause: DrainCause::Preemption, message: "too many".into(), deadline };
     assert_eq!(ray.drain(&id, &request).await.expect("an answer"), DrainAnswer::Accepted);
+    gate.open();
     let outcome = driver.wait();
     assert!(outcome.output.contains("well done"), "{}", outcome.output);
     ended(ray, &id).await;

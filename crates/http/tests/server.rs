@@ -64,8 +64,16 @@ async fn a_client_that_sends_everything_first_gets_an_early_answer() {
 #[tokio::test]
 async fn a_client_that_does_not_read_is_disconnected() {
     let (address, _stop, _) = start().await;
-    let stream = send(address, b"GET /large HTTP/1.1\r\nhost: x\r\n\r\n").await;
-    sleep(Duration::from_secs(12)).await;
+    let mut stream = send(address, b"GET /large HTTP/1.1\r\nhost: x\r\n\r\n").await;
+
+    // Without reading, a client notices the end only when a write fails. Empty lines are no request.
+    let is_closed = async {
+        while stream.write_all(b"\r\n").await.is_ok() {
+            sleep(Duration::from_millis(200)).await;
+        }
+    };
+    timeout(4 * PATIENCE, is_closed).await.expect("the server gives up");
+
     let (answer, _) = read_to_end(stream).await;
     assert!(answer.starts_with(b"HTTP/1.1 200") && answer.len() < LARGE, "{} bytes", answer.len());
 }

@@ -36,7 +36,8 @@ fn killed(version: &str, kills: u32) {
     );
     let mut world = World::start(&cluster, &yaml);
     let gate = Gate::new(&cluster, "end");
-    let mut driver = cluster.start_driver(&gate.script(WAVES));
+    let waves = WAVES.replace("SEED", &random.below(1_000_000).to_string());
+    let mut driver = cluster.start_driver(&gate.script(&waves));
     driver.wait_until_said("wave");
     let (mut up, mut down) = (0, 0);
     for n in 1..=kills {
@@ -60,6 +61,7 @@ fn killed(version: &str, kills: u32) {
 /// Waves of work with pauses long enough for idle machines to go. No task may be tried twice.
 const WAVES: &str = "
 import random
+random.seed(SEED)
 @ray.remote(num_cpus=1, max_retries=0)
 def work(seconds):
     time.sleep(seconds)

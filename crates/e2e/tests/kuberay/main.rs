@@ -1,4 +1,4 @@
-//! Ostler as the autoscaler of a RayCluster: a real control plane, the real KubeRay operator, and real Ray workers. Requires root.
+//! Ostler as the autoscaler of a RayCluster: a real control plane, the real KubeRay operator, and real Ray workers.
 
 mod layers;
 #[allow(dead_code, reason = "the Kubernetes tests use the rest")]
@@ -64,7 +64,7 @@ async fn workers_come_and_go_with_the_work() {
 
     drop(input);
     rig.wait_for_workers("no workers", |pods| pods.is_empty()).await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    rig.wait_for_the_operator_to_want_none().await;
     assert!(rig.pods("worker").await.is_empty(), "nobody creates them again");
     assert_eq!(rig.created(), 4, "one pod for each worker");
     let _ = program.wait();

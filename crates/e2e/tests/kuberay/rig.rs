@@ -95,6 +95,20 @@ impl Rig {
         found
     }
 
+    /// Until no group asks for a worker, and the operator has acted on that. It leaves a count of 0 out of the status.
+    pub(crate) async fn wait_for_the_operator_to_want_none(&self) {
+        wait_until("the operator to want no workers", PATIENCE, async || {
+            let shown = self.lab.kubectl(&["get", "raycluster", "demo", "--output=json"]);
+            let cluster: Value = serde_json::from_slice(&shown.stdout).map_err(|error| error.to_string())?;
+            let groups = cluster["spec"]["workerGroupSpecs"].as_array().expect("it has groups");
+
+            let asks_for_none = groups.iter().all(|group| group["replicas"] == 0);
+            let is_seen = cluster["status"]["desiredWorkerReplicas"].is_null();
+            if asks_for_none && is_seen { Ok(()) } else { Err(cluster.to_string()) }
+        })
+        .await;
+    }
+
     /// How many worker pods the operator has created so far.
     pub(crate) fn created(&self) -> usize {
         self.operator.log().matches("Created worker Pod for RayCluster").count()

@@ -2,7 +2,7 @@
 
 use crate::make::{Deployment, Pool, budget};
 use crate::watch::{Seen, node_of};
-use crate::world::World;
+use crate::world::{PATIENCE, World};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams};
@@ -25,7 +25,7 @@ fn node(name: &str) -> NodeSpec {
 }
 
 async fn is_seen(world: &World, what: &str, look: impl Fn(&Seen) -> Vec<String>) {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + PATIENCE;
     while !world.see(&look).iter().any(|line| line.contains(what)) {
         assert!(Instant::now() < deadline, "nobody saw {what:?}: {:?}\n{}", world.see(&look), world.report());
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -43,7 +43,8 @@ async fn a_wrong_is_seen() {
 
     // A budget is broken by whoever does not ask.
     world.apply(budget("web", 2)).await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    let name = (world.namespace.clone(), "web".to_owned());
+    world.until("the budget holds", |seen| seen.held.contains(&name)).await;
     let name = world.see(|seen| seen.app("web")[0].name_any());
     let pods: Api<Pod> = Api::namespaced(world.client.clone(), &world.namespace);
     pods.delete(&name, &DeleteParams::default()).await.expect("it is deleted");

@@ -167,9 +167,12 @@ async fn leaders_are_killed_in_the_middle_of_everything() {
     let knobs = if by_hand.is_some() { json!({"lease": {"name": "lead"}}) } else { json!({}) };
     let (mut world, mut other) = two(&[Pool::of("general", 8)], &knobs, Records::Shared).await;
     world.deploy(Deployment::of("web", 1, "3")).await;
+    // Only the long run, which needs a quiet machine, has a limit on speed.
+    let within = if by_hand.is_some() { Duration::from_secs(15) } else { PATIENCE };
+    // `other` leads at first, and then they take turns. On a busy machine it may lose its Lease before it is killed, so
+    // the terms of the next one are counted before that starts.
+    let mut heard = 0;
     for kill in 0..by_hand.unwrap_or(4) {
-        // `other` leads at first, and then they take turns. On a busy machine it may lose its Lease before it is killed.
-        let heard = world.ostler.times_said(LEADS);
         let pods = if kill % 2 == 0 { 6 } else { 1 };
         world.scale("web", pods).await;
         if kill % 2 == 0 {
@@ -182,10 +185,11 @@ async fn leaders_are_killed_in_the_middle_of_everything() {
         other.kill();
         let died = Instant::now();
         while world.ostler.times_said(LEADS) == heard {
-            assert!(died.elapsed() < Duration::from_secs(15), "nobody leads\n{}", world.report());
+            assert!(died.elapsed() < within, "nobody leads\n{}", world.report());
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         world.say(&format!("kill {kill}: the next one leads after {:?}", died.elapsed()));
+        heard = other.times_said(LEADS);
         other.start(&[]);
         world
             .until("as many nodes as pods", |seen| {

@@ -22,7 +22,7 @@ pub(crate) struct Seen {
     pub(crate) pods: BTreeMap<(String, String), Pod>,
     budgets: BTreeMap<(String, String), PodDisruptionBudget>,
     /// Budgets that have held once; from then on they must.
-    held: BTreeSet<(String, String)>,
+    pub(crate) held: BTreeSet<(String, String)>,
     /// Nodes whose end was asked for, and at which revision of the cluster.
     ended: BTreeMap<String, u64>,
     /// Pods that were on a node: from which revision, until which (or still).

@@ -76,9 +76,11 @@ fn without_file_descriptors_no_worker_is_ended_or_doubled() {
     service.until_shown([3, 3, 0, 8]);
     let workers = service.workers();
 
-    let open = fs::read_dir(format!("/proc/{}/fd", service.pid())).expect("it runs").count();
-    service.with_process("prlimit", &format!("--nofile={open}:"));
-    std::thread::sleep(Duration::from_secs(3)); // it looks every second
+    // Only new descriptors are refused. With a higher limit, one that is closed meanwhile would let a listing succeed.
+    service.with_process("prlimit", "--nofile=3:");
+    service.until("a plan is made without a listing", |this| {
+        this.log().contains("Provider here: cannot list machines")
+    });
     assert_eq!(service.workers(), workers);
     service.with_process("prlimit", "--nofile=1024:");
     service.until("it answers", |this| this.ask("GET", "/scale_config", "").is_ok());

@@ -209,6 +209,14 @@ async fn slow_handshakes_end() {
     assert!(begun.elapsed() >= Duration::from_secs(4), "they had their time: {:?}", begun.elapsed());
 }
 
+async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
+    let begun = Instant::now();
+    while !is_so().await {
+        assert!(begun.elapsed() < Duration::from_secs(120), "waited until {what}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
 #[tokio::test]
 async fn a_renewed_certificate_needs_no_restart() {
     let (old, new) = (Authority::new(), Authority::new());
@@ -218,15 +226,18 @@ async fn a_renewed_certificate_needs_no_restart() {
     assert!(trusts(&old).await && !trusts(&new).await);
     // Half of a renewal is no good, and changes nothing.
     let identity = new.issues("localhost");
+    let log = files.0.path().join("log");
+    let writer = std::fs::File::create(&log).expect("a file");
+    tracing_subscriber::fmt().with_writer(writer).init();
     std::fs::write(files.named().certificate, &identity.certificate).expect("a file");
-    tokio::time::sleep(Duration::from_millis(5500)).await;
+    // Other tests write to this log too, so the line must name our own directory.
+    let ours = files.0.path().display().to_string();
+    let is_refusal = |line: &str| line.contains(&ours) && line.contains("The last usable content stays");
+    let is_refused = async || std::fs::read_to_string(&log).expect("a log").lines().any(is_refusal);
+    until("half of a renewal is refused", is_refused).await;
     assert!(trusts(&old).await && !trusts(&new).await);
     files.write(&identity);
-    let begun = Instant::now();
-    while !trusts(&new).await {
-        assert!(begun.elapsed() < Duration::from_secs(20), "it is not read again");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    until("the files are read again", async || trusts(&new).await).await;
     assert!(!trusts(&old).await);
 }
 
