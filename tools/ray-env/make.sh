@@ -42,4 +42,7 @@ mkdir -p "$cache"
 # One at a time, also when two makes run at once.
 exec 9>"$cache/ray-env.lock"
 flock 9
-for version in $versions; do make_one "$version"; done
+for version in $versions; do
+    make_one "$version"
+    "$python" "$(dirname "$0")/offline.py" "$cache/ray-$version"
+done
