@@ -3,7 +3,7 @@
 
     image.py BINARY ARCHIVE        writes an OCI archive: `podman load -i ARCHIVE`, `skopeo copy oci-archive:ARCHIVE docker://…`
 
-The image has two layers: what Debian contributes (the C library and a static bash, because KubeRay up to 1.6 starts the autoscaler with
+The image has two layers: what Debian contributes (the C library, the certificate authorities and a static bash, because KubeRay up to 1.6 starts the autoscaler with
 bash), and Ostler with a program called `ray`. The same input gives the same image.
 """
 import gzip, hashlib, io, json, os, platform, subprocess, sys, tarfile
@@ -12,6 +12,7 @@ from pathlib import Path
 HERE = Path(__file__).parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostler" / "image-packages"
 PACKAGES = {"bash-static": ["bin/bash-static"], "libc6": ["ld-linux", "libc.so.", "libm.so."], "libgcc-s1": ["libgcc_s.so."]}
+AUTHORITIES = "etc/ssl/certs/ca-certificates.crt"
 MACHINE = platform.machine()
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[MACHINE]
 # The user of Ray's own images, so that Ostler can write to the logs of the session.
@@ -25,29 +26,28 @@ def debian_files():
     CACHE.mkdir(parents=True, exist_ok=True)
     files = {}
     for package, wanted in PACKAGES.items():
-        archives = sorted(CACHE.glob(f"{package}_*.deb"))
-        if not archives:
-            download(package)
-            archives = sorted(CACHE.glob(f"{package}_*.deb"))
-        unpacked = subprocess.run(["dpkg-deb", "--fsys-tarfile", archives[-1]], capture_output=True, check=True).stdout
+        unpacked = package_files(package)
         for member in tarfile.open(fileobj=io.BytesIO(unpacked)):
             name = member.name.removeprefix("./")
             if member.isdir() or "/share/" in name or not any(part in name for part in wanted):
                 continue
             is_link = member.issym()
             files[name] = member.linkname if is_link else (0o755, tarfile_contents(unpacked, member.name))
+    # An installation would join the authorities into one file.
+    unpacked = package_files("ca-certificates")
+    names = sorted(name for name in tarfile.open(fileobj=io.BytesIO(unpacked)).getnames() if name.endswith(".crt"))
+    files[AUTHORITIES] = (0o644, b"".join(tarfile_contents(unpacked, name) for name in names))
     files["bin/bash"] = "bash-static"
     files["etc/nsswitch.conf"] = (0o644, b"hosts: files dns\n")
     return files
 
 
-def download(package):
-    """Fetches a package to the cache. The lists of packages may be missing or old."""
-    fetch = ["apt-get", "-qq", "-o", "APT::Sandbox::User=root", "download", package]
-    if subprocess.run(fetch, cwd=CACHE).returncode != 0:
-        root = [] if os.geteuid() == 0 else ["sudo"]
-        subprocess.run([*root, "apt-get", "-qq", "update"], check=True)
-        subprocess.run(fetch, cwd=CACHE, check=True)
+def package_files(package):
+    """The files of a package, as a tar."""
+    if not any(CACHE.glob(f"{package}_*.deb")):
+        subprocess.run([HERE.resolve().parent / "debian/download.sh", package], cwd=CACHE, check=True)
+    newest = max(CACHE.glob(f"{package}_*.deb"))
+    return subprocess.run(["dpkg-deb", "--fsys-tarfile", newest], capture_output=True, check=True).stdout
 
 
 def tarfile_contents(archive, name):

@@ -16,6 +16,7 @@ tar -C "$work/tarball" --strip-components=1 -xzf "$dir"/*.tar.gz
 # KubeRay up to 1.6 starts the autoscaler like this.
 tools/dist/unpack-image.py "$dir"/*-image.tar "$work/image"
 unshare --map-root-user "$(command -v chroot)" "$work/image" /bin/bash -c -- 'PATH=/usr/local/bin; ray kuberay-autoscaler --help' >/dev/null
+"${PYTHON:-python3}" tools/dist/test_https.py "$work/image"
 
 for bin in "$work/venv/bin" "$work/tarball"; do
     ostler() { env -i PATH="$bin" HOME="$work" ostler "$@"; }
