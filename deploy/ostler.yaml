@@ -44,8 +44,9 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: ostler}
-      # Ostler must not evict itself.
-      annotations: {ostler.dev/do-not-disrupt: "true"}
+      # The PodDisruptionBudget lets one replica move at a time. The records are not on this volume.
+      # With only one replica, set `ostler.dev/do-not-disrupt: "true"` instead.
+      annotations: {ostler.dev/safe-to-evict-local-volumes: store}
     spec:
       serviceAccountName: ostler
       priorityClassName: system-cluster-critical

@@ -51,7 +51,10 @@ fn objects(yaml: &str) -> Objects {
     named.collect()
 }
 
-struct Helm(PathBuf);
+struct Helm {
+    program: PathBuf,
+    chart: PathBuf,
+}
 
 impl Helm {
     /// `None`, and a word about it, where it has not been built.
@@ -63,15 +66,15 @@ impl Helm {
             println!("left out: Helm is not there; `make helm` builds it");
             return None;
         }
-        Some(Self(program))
+        Some(Self { program, chart: project().join("deploy/helm/ostler") })
     }
 
     fn run(&self, arguments: &[&str], values: Option<&str>) -> Result<String, String> {
         let folder = tempfile::TempDir::new().expect("a folder");
         let file = folder.path().join("values.yaml");
         std::fs::write(&file, values.unwrap_or("{}")).expect("a file");
-        let mut command = Command::new(&self.0);
-        command.args(arguments).arg(project().join("deploy/helm/ostler")).arg("--values").arg(&file);
+        let mut command = Command::new(&self.program);
+        command.args(arguments).arg(&self.chart).arg("--values").arg(&file);
         // Nothing of whoever runs this: neither settings nor a cluster.
         command.env_clear().env("HOME", folder.path());
         let done = command.output().expect("Helm runs");
@@ -162,6 +165,43 @@ fn permissions_to_change_workloads_follow_their_values() {
     }
     let rules = chart["ClusterRole /ostler"]["rules"].as_array().expect("rules");
     assert!(!rules.iter().any(|rule| rule["resources"] == json!(["pods"])), "{rules:?}");
+}
+
+#[test]
+fn a_lone_replica_is_never_evicted() {
+    let Some(helm) = Helm::built() else { return };
+    let chart = helm.renders("ostler", Some("replicas: 1"));
+    let annotations = &chart["Deployment ostler/ostler"]["spec"]["template"]["metadata"]["annotations"];
+    assert_eq!(annotations["ostler.dev/do-not-disrupt"], "true");
+}
+
+/// `helm upgrade --reuse-values` puts the old values in the place of the chart's own. The result must be that of an upgrade
+/// which is given the old values as a file, and so has today's defaults for the rest.
+#[test]
+fn reused_values_get_the_defaults_that_they_lack() {
+    let Some(helm) = Helm::built() else { return };
+    let copy = tempfile::TempDir::new().expect("a folder");
+    let reusing = Helm { program: helm.program.clone(), chart: copy.path().join("ostler") };
+    let copied = Command::new("cp").arg("-r").args([&helm.chart, &reusing.chart]).status();
+    assert!(copied.expect("cp runs").success());
+    // These turn on the templates that read the other values of their section.
+    let more = "{api: {tokenSecret: mine}, permissions: {surge: true}, serviceMonitor: {enabled: true}, \
+                alerts: {enabled: true}, dashboard: {enabled: true}}";
+
+    for release in ["0.1.0", "0.2.0", "0.3.0"] {
+        let old = text(&format!("xtask/tests/chart-values/{release}.yaml"));
+        std::fs::write(reusing.chart.join("values.yaml"), &old).expect("a file");
+        let file = format!("--values={}", reusing.chart.join("values.yaml").display());
+        // The first release ran one replica.
+        let replicas = if release == "0.1.0" { "--set=replicas=1" } else { "--set=replicas=2" };
+
+        for given in ["api: {tokenSecret: mine}", more] {
+            let upgraded =
+                helm.run(&["template", "ostler", "--namespace=ostler", &file, replicas], Some(given));
+            let upgraded = objects(&upgraded.unwrap_or_else(|said| panic!("{said}")));
+            assert_eq!(reusing.renders("ostler", Some(given)), upgraded, "{release} with {given}");
+        }
+    }
 }
 
 /// The chart can be installed twice, so its objects carry the name of their release.

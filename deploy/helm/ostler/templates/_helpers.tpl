@@ -1,3 +1,28 @@
+{{/*
+`helm upgrade --reuse-values` ignores this chart's values.yaml, so each value that an earlier release lacks has its default here
+as well. Every template includes this first. The first release ran one replica, on a volume.
+*/}}
+{{- define "ostler.defaults" -}}
+{{- $defaults := dict
+  "replicas" 1
+  "api" (dict "listen" "0.0.0.0:8270" "tokenSecret" "")
+  "permissions" (dict "annotatePods" true "surge" false)
+  "serviceMonitor" (dict "enabled" false "interval" "30s" "labels" dict)
+  "alerts" (dict "enabled" false "labels" dict)
+  "dashboard" (dict "enabled" false "labels" (dict "grafana_dashboard" "1"))
+-}}
+{{- range $name, $default := $defaults }}
+{{- if not (hasKey $.Values $name) }}
+{{- $_ := set $.Values $name $default }}
+{{- else if kindIs "map" $default }}
+{{- $given := get $.Values $name }}
+{{- range $key, $value := $default }}
+{{- if not (hasKey $given $key) }}{{ $_ := set $given $key $value }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The configuration with what the chart decides: the store, the API, and the namespace and Lease of Kubernetes workloads that name none. */}}
 {{- define "ostler.config" -}}
 {{- $config := fromYaml .Values.config -}}

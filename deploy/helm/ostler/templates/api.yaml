@@ -1,3 +1,4 @@
+{{- include "ostler.defaults" . -}}
 apiVersion: v1
 kind: Service
 metadata:

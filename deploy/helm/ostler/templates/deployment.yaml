@@ -1,3 +1,4 @@
+{{- include "ostler.defaults" . -}}
 {{- $config := include "ostler.config" . -}}
 {{- $replicas := include "ostler.replicas" . | int -}}
 {{- include "ostler.only_release" . }}
@@ -46,8 +47,13 @@ spec:
     metadata:
       labels: {{ include "ostler.selector" . }}
       annotations:
-        # Ostler must not evict itself.
+        {{- if gt $replicas 1 }}
+        # The PodDisruptionBudget lets one replica move at a time. The records are not on this volume.
+        ostler.dev/safe-to-evict-local-volumes: store
+        {{- else }}
+        # Nobody would launch a node for the only replica once it is evicted.
         ostler.dev/do-not-disrupt: "true"
+        {{- end }}
         checksum/config: {{ sha256sum $config }}
     spec:
       serviceAccountName: {{ .Release.Name }}

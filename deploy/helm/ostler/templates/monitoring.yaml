@@ -1,3 +1,4 @@
+{{- include "ostler.defaults" . -}}
 {{- with .Values.serviceMonitor }}
 {{- if .enabled }}
 apiVersion: monitoring.coreos.com/v1

@@ -1,3 +1,4 @@
+{{- include "ostler.defaults" . -}}
 {{- if hasPrefix "system-" .Values.priorityClassName }}
 # GKE admits pods of the system priority classes only in namespaces that have a quota for them. It is not meant to limit anything.
 apiVersion: v1

@@ -1,3 +1,4 @@
+{{- include "ostler.defaults" . -}}
 {{- /* The same rules as deploy/rbac.yaml; a test compares them. */ -}}
 apiVersion: v1
 kind: ServiceAccount

@@ -1,3 +1,4 @@
+{{- include "ostler.defaults" . -}}
 {{- if .Values.permissions.surge }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
