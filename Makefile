@@ -1,4 +1,4 @@
-# The commands that people use. Whatever is slow to build is kept outside the clone, in $(CACHE).
+# The commands that people use. The programs that tests need are kept outside the clone, in $(CACHE).
 #
 # Cargo compiles a dependency again when another set of its features is asked for, and that depends on the packages that
 # are selected. So these commands select targets of the whole workspace (`--bin`, `--test`), never a `--package`.
@@ -7,18 +7,14 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ostler
-# All clones on a machine share the builds of their dependencies.
-export CARGO_TARGET_DIR ?= $(CACHE)/target
-# Cargo compares only the age of source files, so it would take another clone's newer build for this one's.
-ifneq ($(shell cat $(CARGO_TARGET_DIR)/clone 2>/dev/null),$(CURDIR))
-$(shell mkdir -p $(CARGO_TARGET_DIR) && cd $(CARGO_TARGET_DIR) && rm -rf {*,*/*}/.fingerprint/{ostler,xtask}-* && echo '$(CURDIR)' > clone)
-endif
+# Plain `cargo` uses the same directory.
+export CARGO_TARGET_DIR ?= $(CURDIR)/target
 DEBUG := $(CARGO_TARGET_DIR)/debug
-# Where `make ssh-env` puts what the system lacks.
-export PATH := $(PATH):/usr/sbin:$(CACHE)/ssh-env/bin
 RELEASE := $(CARGO_TARGET_DIR)/release
 RAY := $(CACHE)/ray-2.60.0
-SUITE := $(or $(PYTHON),python3.11) tools/suite/run.py
+PYTHON ?= python3.11
+SUITE = $(if $(shell command -v $(PYTHON)),$(PYTHON),$(error $(PYTHON) not found: install Python 3.11, or set PYTHON)) tools/suite/run.py
+SANDBOX := tools/suite/sandbox.sh
 step = @printf '\n==> %s\n' "$(1)"
 
 # `make test-benchmarks` sets SMALLEST: each benchmark then runs at its smallest size, on the debug builds of the tests.
@@ -60,7 +56,10 @@ picture: browser-env ## Update the picture in the README
 	cargo build --bin ostler
 	$(CACHE)/browser-env/bin/python tools/browser/picture.py $(DEBUG)/ostler docs/demo.png
 
-test: ## Run all checks and tests, as CI does; as root
+quick: ## Format, and run the tests of what was edited
+	@$(SUITE) quick
+
+test: ## Run all checks and tests, as CI does
 	@$(SUITE)
 
 check: ## Run the lints and the tests that need no other system
@@ -78,8 +77,8 @@ lint-env: ## The linters and type checkers for other languages than Rust, outsid
 image-packages: ## The Debian packages that the container image takes files from, outside of the clone
 	cd tools/dist && python3 -c 'import image; image.debian_files()'
 
-slurm: ## Slurm and munge, from the system's packages
-	tools/slurm/install.sh
+slurm: ## Slurm and munge, outside of the clone
+	tools/debian/unpack.sh $(CACHE)/slurm slurmctld slurmd slurm-client slurm-wlm-basic-plugins munge
 
 polars-env: ## The Python environment with gRPC tools and an HTTP fuzzer, outside of the clone
 	tools/polars/make-env.sh
@@ -99,8 +98,8 @@ helm: kube-lab ## Helm for the test of the chart, outside of the clone (a minute
 browser-env: ## Chromium and what drives it, outside of the clone (half a minute the first time)
 	@tools/browser-env/make.sh
 
-ssh-env: ## sshd and rsync, outside of the clone unless they are installed
-	tools/ssh-env/make.sh
+ssh-env: ## sshd and rsync, outside of the clone
+	tools/debian/unpack.sh $(CACHE)/ssh-env openssh-server rsync
 
 moto-env: ## A stand-in for AWS, outside of the clone
 	tools/moto/make-env.sh
@@ -157,7 +156,7 @@ bench-kubernetes-idle: ## CPU time and memory of Ostler with 10,000 idle nodes a
 bench-kuberay: controllers ray-env ## Compare Ostler with Ray's own autoscaler on the same RayCluster (RUNS=N)
 	$(call step,building ostler and the benchmark)
 	$(bench-build) --bin ostler --example kuberay_side_by_side
-	OSTLER_BIN=$(BENCH)/ostler $(BENCH)/examples/kuberay_side_by_side $(if $(SMALLEST),1,$(or $(RUNS),10))
+	OSTLER_BIN=$(BENCH)/ostler $(SANDBOX) --as namespace-root $(BENCH)/examples/kuberay_side_by_side $(if $(SMALLEST),1,$(or $(RUNS),10))
 
 bench-page: browser-env ## Time the page in Chromium with 5,000 machines, of which 100 change each second
 	$(call step,building the benchmark)
@@ -170,11 +169,12 @@ bench-latency: ray-env ## Time from a new task to the launch, compared with Ray'
 	$(RAY)/bin/python tools/ray/latency.py $(BENCH)/ostler $(if $(SMALLEST),--trials 1)
 
 bench-aws: ray-env ssh-env moto-env ## Time launching and listing many machines on a simulated AWS, also with Ray's node provider (MACHINES=N)
-	MACHINES=$(or $(MACHINES),1000) cargo test --test aws --test ssh -- --nocapture --test-threads 1 from_aws many_machines
+	cargo build --profile test --bin ostler --test aws --test ssh
+	MACHINES=$(or $(MACHINES),1000) OSTLER_BIN=$(DEBUG)/ostler $(SANDBOX) cargo test --test aws --test ssh -- --nocapture --test-threads 1 from_aws many_machines
 
 bench-queries: moto-env slurm ## Ten minutes of Polars queries each on workers from Slurm and from AWS (MINUTES=N)
-	cargo build --bin ostler
-	MINUTES=$(or $(MINUTES),10) OSTLER_BIN=$(DEBUG)/ostler cargo test --test slurm --test aws -- --nocapture no_query_fails
+	cargo build --profile test --bin ostler --test slurm --test aws
+	MINUTES=$(or $(MINUTES),10) OSTLER_BIN=$(DEBUG)/ostler $(SANDBOX) cargo test --test slurm --test aws -- --nocapture no_query_fails
 
 bench-idle: ## CPU time and memory of Ostler with 100 idle nodes (two minutes)
 	$(call step,building ostler and the benchmark)
@@ -199,7 +199,7 @@ bench-store: kube-lab ## Time commits to the store in ConfigMaps, with 10,000 ma
 docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 UPDATE_EXPECT=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs generated::
 
-.PHONY: help demo demo-polars demo-kubernetes dist picture test check lint docs fuzz-ray oracle-kube \
+.PHONY: help demo demo-polars demo-kubernetes dist picture quick test check lint docs fuzz-ray oracle-kube \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
 	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle \
 	bench-plan bench-polars bench-store

@@ -5,6 +5,7 @@
 # It goes to ${XDG_CACHE_HOME:-$HOME/.cache}/ostler/browser-env.
 set -eu
 
+here=$(cd "$(dirname "$0")" && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ostler
 dir=$cache/browser-env
 packages="chromium fonts-inter fonts-ipafont-gothic"
@@ -19,23 +20,15 @@ flock 9
 if [ "$(cat "$dir/.ostler-stamp" 2>/dev/null)" = "$packages $libraries" ] && "$dir/bin/chromium" --version >/dev/null 2>&1; then
     exit
 fi
-command -v apt-get >/dev/null || { say "this system has no apt-get to fetch Chromium with"; exit 1; }
 say "making $dir (a minute) …"
 rm -rf "$dir"
 "${PYTHON:-python3.11}" -m venv "$dir"
 # shellcheck disable=SC2086 # several libraries
 "$dir/bin/pip" install --quiet --disable-pip-version-check $libraries
-root=$([ "$(id -u)" = 0 ] || echo sudo)
 mkdir "$dir/debian"
 cd "$dir/debian"
-# The packages and whatever this system lacks for them. The lists of packages may be missing or old.
-fetch() {
-    # shellcheck disable=SC2086 # several packages
-    missing=$(apt-get install --simulate --no-install-recommends $packages | awk '$1 == "Inst" { print $2 }') || return 1
-    # shellcheck disable=SC2086
-    apt-get -q download $(printf '%s\n' $packages $missing | sort -u) >&2
-}
-fetch || { $root apt-get -qq update && fetch; } || { say "cannot fetch Chromium"; exit 1; }
+# shellcheck disable=SC2086 # several packages
+"$here/../debian/download.sh" --dependencies $packages
 for package in *.deb; do dpkg -x "$package" . && rm "$package"; done
 cat >fonts.conf <<END
 <?xml version="1.0"?>

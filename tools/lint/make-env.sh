@@ -2,6 +2,7 @@
 # Installs the linters and type checkers in ${XDG_CACHE_HOME:-$HOME/.cache}/ostler/lint-env, unless they are there.
 set -eu
 
+here=$(cd "$(dirname "$0")" && pwd)
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/ostler/lint-env
 python='ruff==0.17.8 mypy==2.5.0'
 node='eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2'
@@ -22,9 +23,7 @@ bin/pip install --quiet --disable-pip-version-check $python
 # shellcheck disable=SC2086
 npm install --prefix . --no-audit --no-fund --ignore-scripts $node
 if ! shellcheck=$(command -v shellcheck); then
-    root=$([ "$(id -u)" = 0 ] || echo sudo)
-    # The lists of packages may be missing or old.
-    apt-get -q download shellcheck || { $root apt-get -qq update && apt-get -q download shellcheck; }
+    "$here/../debian/download.sh" shellcheck
     dpkg -x shellcheck_*.deb debian
     shellcheck=$dir/debian/usr/bin/shellcheck
 fi

@@ -1,7 +1,7 @@
 """The test programs of the workspace.
 
 Cargo compiles a dependency again when another set of its features is asked for, and that depends on the
-packages that are selected. So these commands select targets of the whole workspace, never a package.
+packages that are selected. So commands select targets of the whole workspace, or packages together with `ALL_FEATURES`.
 """
 
 import json
@@ -14,6 +14,8 @@ from jobs import ROOT
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR") or ROOT / "target").resolve()
 OSTLER = TARGET / "debug/ostler"
+# Together, these ask for every feature that the workspace does, and have next to no unit tests to build.
+ALL_FEATURES = ["ostler-cli", "ostler-e2e", "xtask"]
 MESSAGES = "--message-format=json-render-diagnostics"
 
 
@@ -25,21 +27,33 @@ class Program:
     path: Path
     crate: Path
 
+    @property
+    def title(self) -> str:
+        return f"{self.crate.name} ({self.name})"
+
     def tests(self) -> list[str]:
         listing = subprocess.check_output([self.path, "--list", "--format=terse"], text=True)
         return [line.removesuffix(": test") for line in listing.splitlines()]
 
 
-def test_targets() -> dict[str, str]:
-    """The package of each program in a `tests` folder."""
+@dataclass(frozen=True)
+class Package:
+    name: str
+    folder: Path
+    # The programs in its `tests` folder.
+    tests: list[str]
+
+
+def packages() -> list[Package]:
     command = ["cargo", "metadata", "--no-deps", "--format-version=1"]
-    packages = json.loads(subprocess.check_output(command, cwd=ROOT))["packages"]
-    return {
-        target["name"]: package["name"]
-        for package in packages
-        for target in package["targets"]
-        if "test" in target["kind"]
-    }
+    return [
+        Package(
+            one["name"],
+            Path(one["manifest_path"]).parent,
+            [target["name"] for target in one["targets"] if "test" in target["kind"]],
+        )
+        for one in json.loads(subprocess.check_output(command, cwd=ROOT))["packages"]
+    ]
 
 
 def programs(build_log: str) -> list[Program]:

@@ -10,22 +10,12 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Literal
 
 ROOT = Path(__file__).resolve().parents[2]
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostler"
+SANDBOX = ROOT / "tools/suite/sandbox.sh"
 
-# The first process of a PID namespace adopts the orphans, so it stays a shell that collects them. Podlet names
-# network namespaces after process ids, which repeat from one PID namespace to the next. Slurm resolves no
-# names on a host whose only address is 127.0.0.1.
-SANDBOX = """
-ip link set lo up && ip address add 127.0.0.2/8 dev lo || exit
-if [ "$EUID" = 0 ]; then
-    mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns || exit
-    "$@"
-else
-    setpriv --ambient-caps=-all --inh-caps=-all "$@"
-fi
-exit $?
-"""
 CARGO_RESULT = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed", re.MULTILINE)
 UNITTEST_RESULT = re.compile(r"^Ran (\d+) tests? in .*\n\nOK", re.MULTILINE)
 
@@ -42,9 +32,11 @@ class Job:
     cores: float = 0
     # Whether it runs in namespaces of its own, with no network but loopback.
     isolated: bool = True
+    # Who runs it there; `sandbox.sh` describes the choices.
+    user: Literal["ordinary", "namespace-root", "root"] = "ordinary"
     # A download or a build counts only when it fails.
     is_test: bool = True
-    # Jobs that name the same lock, such as that of Cargo or of apt, run one at a time.
+    # Jobs that name the same lock, such as that of Cargo, run one at a time.
     lock: str = ""
     directory: Path = ROOT
     environment: Mapping[str, str] = field(default_factory=dict)
@@ -85,11 +77,16 @@ class Runner:
 
     def __init__(self, logs: Path, cores: float) -> None:
         self.results: list[Result] = []
+        # The reason for each job that was not run.
+        self.skipped: dict[Job, str] = {}
         self._logs = logs
         self._cores = cores
         self._running: list[Job] = []
         self._waiting: list[Job] = []
         self._changed = asyncio.Condition()
+
+    def skip(self, job: Job, reason: str) -> None:
+        self.skipped[job] = reason
 
     async def run(self, job: Job) -> Result:
         log = self._logs / (re.sub(r"[^\w.]+", "-", f"{job.part} {job.name}") + ".log")
@@ -167,7 +164,5 @@ def _wrapped(job: Job) -> list[str | Path]:
     if not job.cores:
         command += ["nice", "-n", "19"]
     if job.isolated:
-        user = [] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]
-        command += ["unshare", *user, "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        command += ["bash", "-c", SANDBOX, job.name]
+        command += [SANDBOX, "--as", job.user]
     return [*command, *job.command]

@@ -10,9 +10,7 @@ from pathlib import Path
 
 import cargo
 from cargo import OSTLER, TARGET, Program
-from jobs import Job, Result, Runner
-
-CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostler"
+from jobs import CACHE, Job, Result, Runner
 
 # Shares of a core. Ray's processes give up if they start too slowly, so a Ray cluster reserves more than its
 # average. A control plane mostly waits.
@@ -35,8 +33,6 @@ SYSTEM_TESTS = {
 CONTROL_PLANES = 3
 # The tests of these crates only compute, in virtual time.
 WITHOUT_DEADLINES = {"packing", "planner", "sim", "xtask"}
-# These programs measure how soon Ostler answers.
-TIMED = {("daemon", "polars")}
 
 
 class Blocked(Exception):
@@ -48,8 +44,7 @@ def setup(name: str, *command: str, lock: str = "") -> Job:
 
 
 def make(target: str) -> Job:
-    uses_apt = target in ("ssh-env", "browser-env", "lint-env", "slurm", "image-packages")
-    return setup(target, "make", target, lock="apt" if uses_apt else "")
+    return setup(target, "make", target)
 
 
 def build(name: str, *arguments: str) -> Job:
@@ -61,6 +56,7 @@ class Suite:
 
     def __init__(self, runner: Runner, parts: Iterable[str]) -> None:
         self.run = runner.run
+        self.skip = runner.skip
         self.parts = list(parts)
         self._setups: dict[str, asyncio.Task[Result]] = {}
 
@@ -90,8 +86,9 @@ class Suite:
 
     async def standalone(self) -> list[Program]:
         """Builds the test programs that need no other system."""
-        targets = cargo.test_targets()
-        system = {name for name, package in targets.items() if package == "ostler-e2e"}
+        packages = cargo.packages()
+        targets = [name for package in packages for name in package.tests]
+        system = {name for package in packages if package.name == "ostler-e2e" for name in package.tests}
         if unknown := system.difference(*SYSTEM_TESTS.values()):
             raise Blocked(f"a place for {', '.join(unknown)} in SYSTEM_TESTS of tools/suite/parts.py")
         tests = [f"--test={name}" for name in targets if name not in system]
@@ -141,7 +138,7 @@ async def kubernetes(suite: Suite) -> None:
 
 async def kuberay(suite: Suite) -> None:
     built = await suite.systems("controllers", "ray-env", "image-packages")
-    await suite.run(tests_of("kuberay", built["kuberay"], KUBERAY))
+    await suite.run(replace(tests_of("kuberay", built["kuberay"], KUBERAY), user="namespace-root"))
 
 
 async def providers(suite: Suite) -> None:
@@ -187,11 +184,19 @@ async def benchmarks(suite: Suite) -> None:
 
 async def rust(suite: Suite) -> None:
     def job(program: Program) -> Job:
-        crate = program.crate.name
-        cores = 0 if crate in WITHOUT_DEADLINES else ALONE if (crate, program.name) in TIMED else RAY
-        return tests_of("rust", program, cores, name=f"{crate} ({program.name})")
+        cores = 0 if program.crate.name in WITHOUT_DEADLINES else RAY
+        return tests_of("rust", program, cores, name=program.title)
 
-    jobs = [job(program) for program in await suite.standalone() if program.tests()]
+    programs = await suite.standalone()
+    jobs = [job(program) for program in programs if program.tests()]
+
+    local = next(program for program in programs if program.title == "provider-process (local)")
+    as_another = tests_of("rust", local, LIGHT, "--ignored", name="machines_run_as_another_user")
+    if os.geteuid() == 0:
+        jobs.append(replace(as_another, user="root"))
+    else:
+        suite.skip(as_another, "only root may start processes as another user")
+
     doc_tests = Job("rust", "examples in comments", ["cargo", "test", "--doc"], lock="cargo")
     await suite.run_all([*jobs, doc_tests])
 
@@ -214,8 +219,8 @@ async def lint(suite: Suite) -> None:
 
 
 async def tools(suite: Suite) -> None:
-    await suite.need(make("lint-env"))
-    await suite.run_all(unittests("tools", folder) for folder in ("tools/suite", "tools/lint", "tools/days"))
+    await suite.need(make("lint-env"), make("ray-env"))
+    await suite.run_all(unittests("tools", f"tools/{folder}") for folder in ("suite", "lint", "days", "ray-env"))
     await suite.systems()
     await suite.run(replace(unittests("tools", "tools/docs"), environment={"OSTLER_BIN": str(OSTLER)}))
 

@@ -11,13 +11,18 @@ import sys
 import time
 from collections.abc import Sequence
 
+import dependencies
 from cargo import TARGET
-from jobs import Result, Runner
+from jobs import Runner
+from needs import missing
 from parts import PARTS, Blocked, Suite
+from quick import quick
 
 LOGS = TARGET / "test-logs"
 # So many lines of a failed job's log are printed.
 LINES = 120
+# These run only when they are named.
+EXTRAS = {"quick": quick}
 
 
 async def play(suite: Suite) -> list[str]:
@@ -25,7 +30,7 @@ async def play(suite: Suite) -> list[str]:
 
     async def part(name: str) -> str:
         try:
-            await PARTS[name](suite)
+            await (PARTS | EXTRAS)[name](suite)
         except Blocked as missing:
             return f"{name} did not run: it needs {missing}"
         except (OSError, subprocess.CalledProcessError) as error:
@@ -41,8 +46,9 @@ async def play(suite: Suite) -> list[str]:
         return ["the run was interrupted"]
 
 
-def report(results: Sequence[Result], unfinished: Sequence[str], began: float) -> int:
+def report(runner: Runner, unfinished: Sequence[str], began: float) -> int:
     """Prints what failed, the time of each part and the total. Returns the number of failures."""
+    results = runner.results
     failures = [result for result in results if result.problem]
     for result in failures:
         lines = [line for line in result.output().splitlines() if not line.startswith('{"reason"')]
@@ -60,27 +66,41 @@ def report(results: Sequence[Result], unfinished: Sequence[str], began: float) -
         passed, failed = passed + good, failed + bad
     print(f"\n{(time.monotonic() - began) / 60:.1f} minutes in all")
 
+    for job, reason in runner.skipped.items():
+        print(f"skipped {job.part}: {job.name}: {reason}")
     for result in failures:
         print(f"FAILED {result.job.part}: {result.job.name} {result.problem}; its log is {result.log}")
     for sentence in unfinished:
         print(f"FAILED {sentence}")
-    print(f"{passed} passed, {failed} failed")
+    skipped = f", {len(runner.skipped)} skipped" if runner.skipped else ""
+    print(f"{passed} passed, {failed} failed{skipped}")
     return failed
 
 
 def main() -> int:
+    known = [*PARTS, *EXTRAS]
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("parts", nargs="*", metavar="PART", help=", ".join(PARTS))
+    parser.add_argument("parts", nargs="*", metavar="PART", help=", ".join(known))
     named = parser.parse_args().parts
-    if unknown := set(named) - set(PARTS):
-        parser.error(f"there is no part {', '.join(unknown)}; the parts are {', '.join(PARTS)}")
+    if unknown := set(named) - set(known):
+        parser.error(f"there is no part {', '.join(unknown)}; the parts are {', '.join(known)}")
+    parts = [part for part in known if part in named] or list(PARTS)
+
+    if problems := missing(parts):
+        print("The tests cannot run on this machine:", *problems, sep="\n- ", file=sys.stderr)
+        return 2
+
+    began = time.monotonic()
+    dependencies.restore(TARGET)
     shutil.rmtree(LOGS, ignore_errors=True)
     LOGS.mkdir(parents=True)
     print(f"The logs are in {LOGS}", flush=True)
-    began = time.monotonic()
+
     runner = Runner(LOGS, len(os.sched_getaffinity(0)))
-    unfinished = asyncio.run(play(Suite(runner, (part for part in PARTS if part in named or not named))))
-    return 1 if report(runner.results, unfinished, began) else 0
+    unfinished = asyncio.run(play(Suite(runner, parts)))
+    if not named and not unfinished:
+        dependencies.save(TARGET)
+    return 1 if report(runner, unfinished, began) else 0
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
-//! Hosts to log in to: sshd on ports of the loopback device, each with a home of its own. Needs `make ssh-env`.
+//! Hosts to log in to: sshd on ports of the loopback device, each with a home of its own. Needs `make ssh-env`
+//! and `tools/suite/sandbox.sh`.
 
 use ostler_testkit::ray::{kill_all, wait_for};
 use std::fs;

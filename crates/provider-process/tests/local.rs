@@ -356,10 +356,8 @@ async fn a_machine_does_not_see_the_environment_of_ostler() {
 }
 
 #[tokio::test]
+#[ignore = "needs root: only root may start processes as another user"]
 async fn machines_run_as_another_user() {
-    if !rustix::process::geteuid().is_root() {
-        return; // only root may start processes of others
-    }
     let mut place = Place::new("exec sleep 600");
     place.config.user = Some("nobody".into());
     let provider = place.open();

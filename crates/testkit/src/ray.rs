@@ -60,9 +60,7 @@ impl Options {
 
 /// The environment of a Ray version, made by `make ray-env`.
 pub fn environment(version: &str) -> PathBuf {
-    let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let cache = set("XDG_CACHE_HOME").or_else(|| set("HOME").map(|home| home.join(".cache")));
-    let dir = cache.expect("HOME is set").join(format!("ostler/ray-{version}"));
+    let dir = crate::cache().join(format!("ray-{version}"));
     let there = dir.join("bin/ray").exists() && dir.join("bin/python").exists();
     assert!(there, "there is no Ray {version} in {}: run `make ray-env`", dir.display());
     dir

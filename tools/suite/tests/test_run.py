@@ -33,7 +33,7 @@ class RunTest(unittest.TestCase):
         self.runner = Runner(self.dir, cores=1)
         with mock.patch.dict(PARTS, part=part), contextlib.redirect_stdout(io.StringIO()) as printed:
             unfinished = asyncio.run(play(Suite(self.runner, ["part"])))
-            failed = report(self.runner.results, unfinished, time.monotonic())
+            failed = report(self.runner, unfinished, time.monotonic())
         return failed, printed.getvalue()
 
     def test_the_last_line_adds_up_all_tests(self):
@@ -75,6 +75,20 @@ class RunTest(unittest.TestCase):
     def test_a_job_sees_only_loopback(self):
         self.assertEqual(self.play(shell("ip -o link show up | cut -d' ' -f2"))[0], 0)
         self.assertEqual(self.runner.results[0].output(), "lo:\n")
+
+    def test_a_job_is_an_ordinary_user_unless_it_asks_for_more(self):
+        self.play(shell("test $(id -u) != 0 && grep 'CapEff:.0*$' /proc/self/status && id -un"))
+        self.assertEqual(self.runner.results[0].problem, "")
+        self.assertEqual(self.play(shell("ip netns add pod", user="namespace-root"))[0], 0)
+        self.assertFalse(Path("/run/netns/pod").exists())
+
+    def test_a_skipped_job_is_named_with_its_reason(self):
+        runner = Runner(self.dir, cores=1)
+        runner.skip(shell("true"), "it needs root")
+        with contextlib.redirect_stdout(io.StringIO()) as printed:
+            self.assertEqual(report(runner, [], time.monotonic()), 0)
+        lines = printed.getvalue().splitlines()
+        self.assertEqual(lines[-2:], ["skipped part: job: it needs root", "0 passed, 0 failed, 1 skipped"])
 
     def test_jobs_wait_for_their_cores(self):
         self.play(*(shell("sleep 0.2", name, cores=0.5) for name in "abc"))

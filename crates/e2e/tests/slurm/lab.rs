@@ -42,7 +42,8 @@ impl Lab {
         let conf = lab.conf().display().to_string();
         lab.daemon("slurmctld", &["-D".into(), "-c".into(), "-f".into(), conf.clone()]);
         for node in 1..=4 {
-            lab.daemon("slurmd", &["-D".into(), "-N".into(), format!("n{node}"), "-f".into(), conf.clone()]);
+            let steps = format!("-d{}", unpacked().join("bin/slurmstepd").display());
+            lab.daemon("slurmd", &["-D".into(), format!("-Nn{node}"), "-f".into(), conf.clone(), steps]);
         }
         lab.wait_for("four idle nodes", |lab| {
             lab.run("sinfo", &["-h", "-p", "cpu", "-t", "idle", "-o", "%D"]).trim() == "4"
@@ -68,8 +69,8 @@ impl Lab {
             .expect("a log");
         let mut command = Command::new(program);
         command.args(options).stdin(Stdio::null()).stdout(log.try_clone().expect("a log")).stderr(log);
-        let path = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin";
-        self.daemons.push(command.env("PATH", path).spawn().expect("tools/slurm/install.sh installs Slurm"));
+        self.daemons
+            .push(command.spawn().expect("`make slurm` unpacks Slurm, and tools/suite/sandbox.sh finds it"));
     }
 
     /// One of Slurm's commands, and what it prints.
@@ -139,6 +140,11 @@ impl Drop for Lab {
     }
 }
 
+/// Where `make slurm` has put it. Slurm would look for its plugins and helpers where packages are installed.
+fn unpacked() -> PathBuf {
+    ostler_testkit::cache().join("slurm")
+}
+
 fn random() -> Vec<u8> {
     use std::io::Read;
     let mut key = vec![0; 128];
@@ -160,17 +166,19 @@ fn conf(dir: &Path) -> String {
     let host = host.trim().split('.').next().unwrap_or_default();
     let user = Command::new("id").arg("-un").output().expect("id runs").stdout;
     let user = String::from_utf8_lossy(&user).trim().to_owned();
+    let plugins = unpacked().join(format!("root/usr/lib/{}-linux-gnu/slurm-wlm", std::env::consts::ARCH));
     let [controller, nodes @ ..] = ports::<5>();
     let mut text = format!(
         "ClusterName=lab\nSlurmctldHost={host}(127.0.0.1)\nSlurmctldPort={controller}\nSlurmUser={user}\nSlurmdUser={user}\n\
-         AuthType=auth/munge\nCredType=cred/munge\nAuthInfo=socket={dir}/munge.sock\n\
+         PluginDir={plugins}\nAuthType=auth/munge\nCredType=cred/munge\nAuthInfo=socket={dir}/munge.sock\n\
          StateSaveLocation={dir}/state\nSlurmdSpoolDir={dir}/spool.%n\nSlurmctldPidFile={dir}/slurmctld.pid\n\
          SlurmdPidFile={dir}/slurmd.%n.pid\nCommunicationParameters=NoCtldInAddrAny,NoInAddrAny\n\
          ProctrackType=proctrack/linuxproc\nTaskPlugin=task/none\nJobAcctGatherType=jobacct_gather/none\n\
          AccountingStorageType=accounting_storage/none\nJobCompType=jobcomp/none\nSwitchType=switch/none\nMpiDefault=none\n\
          SelectType=select/cons_tres\nSelectTypeParameters=CR_Core\nSchedulerParameters=sched_interval=1,bf_interval=1\n\
          SlurmdParameters=config_overrides\nReturnToService=2\nKillWait=2\nMinJobAge=600\nSlurmdTimeout=60\n",
-        dir = dir.display()
+        dir = dir.display(),
+        plugins = plugins.display(),
     );
     for (n, port) in (1..).zip(nodes) {
         text += &format!(

@@ -19,13 +19,13 @@ const PREPARE: &str = r#"
 dir=$1 root=$2; shift 2
 account=$root/var/run/secrets/kubernetes.io/serviceaccount
 mkdir -p "$account" "$root/tmp" "$root/etc" "$root/proc" "$root/dev"
-touch "$root/etc/hosts" "$root/etc/resolv.conf"
+[ -z "$root" ] || touch "$root/etc/hosts" "$root/etc/resolv.conf"
 mount --bind "$dir/account" "$account"
 mount --bind "$dir/hosts" "$root/etc/hosts"
 mount --bind "$dir/resolv.conf" "$root/etc/resolv.conf"
 mount --bind "$dir/tmp" "$root/tmp"
 cd /tmp
-echo "$HOSTNAME" >/proc/sys/kernel/hostname
+hostname "$HOSTNAME"
 [ -n "$root" ] || exec setsid "$@"
 mount -t proc proc "$root/proc"
 mount --rbind /dev "$root/dev"

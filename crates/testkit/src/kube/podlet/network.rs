@@ -30,7 +30,7 @@ impl Network {
         // Without an address of its own, a bridge changes it whenever a pod goes, and the others lose the API server for a minute.
         shell(&format!("ip link add {bridge} address 02:00:00:00:00:01 type bridge && ip addr add {host}/24 dev {bridge} && ip link set {bridge} up"))
             .await
-            .unwrap_or_else(|error| panic!("there is no network for pods: {error}. Podlet requires root"));
+            .unwrap_or_else(|error| panic!("there is no network for pods: {error}. Run this in `tools/suite/sandbox.sh --as namespace-root`"));
         // The API server listens on loopback, which pods cannot reach.
         let listener = TcpListener::bind((host.as_str(), API_PORT)).await.expect("a port for the API server");
         tokio::spawn(async move {
