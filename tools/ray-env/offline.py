@@ -28,9 +28,8 @@ def _get_tpu_metadata(key):
 OWN_ADDRESS = """
 def node_ip_address_from_perspective(address=None, _by_route=node_ip_address_from_perspective):
     import os, socket
-    if address in (None, "8.8.8.8:53"):
-        address = socket.gethostbyname(os.environ.get("KUBERNETES_SERVICE_HOST", "127.0.0.1")) + ":443"
-    return _by_route(address)
+    api_server = os.environ.get("KUBERNETES_SERVICE_HOST")
+    return _by_route(socket.gethostbyname(api_server) + ":443") if api_server else "127.0.0.1"
 """
 
 
