@@ -21,6 +21,13 @@ inside() {
     # Slurm resolves no names on a host whose only address is 127.0.0.1.
     ip address add 127.0.0.2/8 dev lo
 
+    # Tests name files after process ids, which repeat from one sandbox to the next. Paths of sockets must stay short.
+    if [ -z "${TMPDIR-}" ]; then
+        TMPDIR=$(mktemp -d /tmp/tXXXXXX)
+        export TMPDIR
+        trap 'rm -rf "$TMPDIR"' EXIT
+    fi
+
     case $mode in
     ordinary) own_terminals ;;
     stand-in) own_terminals; add_account ;;
