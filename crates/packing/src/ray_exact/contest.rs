@@ -280,7 +280,7 @@ impl<'w, 'i, 'a, 'r> Contest<'w, 'i, 'a, 'r> {
         let held = self.world.store.held(group.holding);
         let mut took = held.took.to_vec();
         let again = self.trial.run(&mut self.world.catalog, held, &mut group.takes);
-        debug_assert!(again.is_ok(), "it went well when it was tried the first time");
+        assert!(again.is_ok(), "it went well when it was tried the first time");
         for &(run, _) in &group.takes {
             let shape = self.trial.runs[run as usize].shape;
             if !took.contains(&shape) {

@@ -19,3 +19,7 @@ mod requirements;
 mod scenario;
 mod settings;
 mod waste;
+
+/// As in `ostler`. The simulator spends much of its time allocating.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
