@@ -27,6 +27,8 @@ inside() {
         export TMPDIR
         trap 'rm -rf "$TMPDIR"' EXIT
     fi
+    # kubectl and Helm would fill the caller's home.
+    export KUBECACHEDIR=$TMPDIR/kube
 
     case $mode in
     ordinary) own_terminals ;;
