@@ -13,9 +13,10 @@ from cargo import OSTLER, TARGET, Program
 from jobs import CACHE, Job, Result, Runner
 
 # Shares of a core. Ray's processes give up if they start too slowly, so a Ray cluster reserves more than its
-# average. A control plane mostly waits.
-RAY = 0.8
+# average. A control plane mostly waits, and so do the tests with only servers and processes of our own.
+RAY = 0.65
 CONTROL_PLANE = 0.3
+PROCESSES = 0.4
 LIGHT = 0.2
 BUSY = 1.0
 ALONE = math.inf
@@ -107,6 +108,10 @@ def one_by_one(part: str, program: Program) -> list[Job]:
     return [tests_of(part, program, RAY, "--exact", test, name=test) for test in program.tests()]
 
 
+def benchmark(name: str, cores: float) -> Job:
+    return Job("benchmarks", name, ["make", f"bench-{name}", "SMALLEST=1"], cores)
+
+
 def unittests(part: str, folder: str) -> Job:
     command = [sys.executable, "-m", "unittest", "discover", f"{folder}/tests"]
     return Job(part, folder, command, LIGHT, environment={"PYTHONPATH": folder})
@@ -115,9 +120,9 @@ def unittests(part: str, folder: str) -> Job:
 async def ray(suite: Suite) -> None:
     built = await suite.systems("ray-env", "ssh-env", "moto-env")
     jobs = one_by_one("ray", built["e2e"]) + one_by_one("ray", built["ray_client"])
-    jobs += [tests_of("ray", built[name], RAY) for name in ("ssh", "polars_workers")]
+    jobs += [tests_of("ray", built["ssh"], RAY), tests_of("ray", built["polars_workers"], PROCESSES)]
     # The longest tests start first.
-    await suite.run_all(sorted(jobs, key=lambda job: not job.name.startswith("kill::")))
+    await suite.run_all(sorted(jobs, key=lambda job: not job.name.startswith(("ssh", "kill::"))))
 
 
 async def kubernetes(suite: Suite) -> None:
@@ -138,7 +143,12 @@ async def kubernetes(suite: Suite) -> None:
 
 async def kuberay(suite: Suite) -> None:
     built = await suite.systems("controllers", "ray-env", "image-packages")
-    await suite.run(replace(tests_of("kuberay", built["kuberay"], KUBERAY), user="namespace-root"))
+    tests = replace(tests_of("kuberay", built["kuberay"], KUBERAY), user="namespace-root")
+    jobs = [tests]
+    if "benchmarks" in suite.parts:
+        # Jobs that need the whole machine run in a row, since all others must end before each such row begins.
+        jobs.append(benchmark("kuberay", KUBERAY))
+    await suite.run_all(jobs)
 
 
 async def providers(suite: Suite) -> None:
@@ -164,7 +174,6 @@ async def benchmarks(suite: Suite) -> None:
     """`bench-aws` and `bench-queries` are tests at a larger size, so `providers` and `ray` cover them."""
     await suite.systems("ray-env", "browser-env", "controllers", "image-packages")
     cores = {
-        "kuberay": KUBERAY,
         "kubernetes-load": LIGHT,
         "latency": RAY,
         "kubernetes-idle": LIGHT,
@@ -177,14 +186,14 @@ async def benchmarks(suite: Suite) -> None:
         "day": 0,
         "plan": 0,
     }
-    await suite.run_all(
-        Job("benchmarks", name, ["make", f"bench-{name}", "SMALLEST=1"], share) for name, share in cores.items()
-    )
+    if "kuberay" not in suite.parts:
+        cores["kuberay"] = KUBERAY
+    await suite.run_all(benchmark(name, share) for name, share in cores.items())
 
 
 async def rust(suite: Suite) -> None:
     def job(program: Program) -> Job:
-        cores = 0 if program.crate.name in WITHOUT_DEADLINES else RAY
+        cores = 0 if program.crate.name in WITHOUT_DEADLINES else PROCESSES
         return tests_of("rust", program, cores, name=program.title)
 
     programs = await suite.standalone()
@@ -239,8 +248,9 @@ async def dist(suite: Suite) -> None:
     await suite.run(Job("dist", "the wheel, the tarball and the image", ["tools/dist/test.sh", target / "dist"]))
 
 
-# The builds start in this order, so the parts with other systems come first.
+# The builds start in this order, so the parts with other systems come first. KubeRay leads, because
+# the other builds can use the time that it leaves.
 PARTS: dict[str, Callable[[Suite], Coroutine[None, None, None]]] = {
     part.__name__: part
-    for part in (kubernetes, ray, kuberay, benchmarks, providers, browser, polars, rust, lint, tools, dist)
+    for part in (kuberay, kubernetes, ray, benchmarks, providers, browser, polars, rust, lint, tools, dist)
 }
