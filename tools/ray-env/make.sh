@@ -45,4 +45,7 @@ flock 9
 for version in $versions; do
     make_one "$version"
     "$python" "$(dirname "$0")/offline.py" "$cache/ray-$version"
+    # With this directory on PYTHONPATH, Ray behaves as if it had been installed without the extra `default`.
+    mkdir -p "$cache/ray-$version/minimal"
+    echo 'raise ImportError("this Ray is minimal")' >"$cache/ray-$version/minimal/aiohttp_cors.py"
 done

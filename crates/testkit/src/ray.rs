@@ -66,6 +66,12 @@ pub fn environment(version: &str) -> PathBuf {
     dir
 }
 
+/// On `PYTHONPATH`, this gives a node the small agent of a minimal Ray. A raylet waits only 15 seconds for its agent, and
+/// several full ones that start together take longer than that on a busy host.
+pub fn minimal(environment: &Path) -> PathBuf {
+    environment.join("minimal")
+}
+
 /// Polls until there is something.
 pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
@@ -211,7 +217,7 @@ impl Cluster {
         command.args([format!("--address={}", self.address()), format!("--num-cpus={cpus}")]);
         command.args(options);
         self.node(&mut command, instance, pool);
-        command.env("RAY_CLOUD_INSTANCE_TYPE_NAME", "local");
+        command.env("RAY_CLOUD_INSTANCE_TYPE_NAME", "local").env("PYTHONPATH", minimal(&self.environment));
         if self.has_own_directories() {
             command.arg(format!("--temp-dir={}", self.dir.path().join(format!("{instance}.tmp")).display()));
         }
@@ -231,7 +237,8 @@ impl Cluster {
         let (ray, address) = (self.environment.join("bin/ray"), self.address());
         let common = "--block --disable-usage-stats --node-ip-address=127.0.0.1 --min-worker-port=0 --max-worker-port=0";
         let store = format!("--object-store-memory={OBJECT_STORE_BYTES}");
-        let start = format!("{} start --address={address} {common} {store} {options}", ray.display());
+        let ray = format!("env PYTHONPATH={} {}", minimal(&self.environment).display(), ray.display());
+        let start = format!("{ray} start --address={address} {common} {store} {options}");
         let dir = self.dir.path().display();
         if self.has_own_directories() {
             return format!("exec {start} --temp-dir={dir}/$RAY_CLOUD_INSTANCE_ID");

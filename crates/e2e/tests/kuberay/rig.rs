@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{Pod, ResourceQuota};
 use kube::api::{Api, ListParams, PostParams};
 use kube::{Client, ResourceExt};
 use ostler_testkit::kube::{Controller, Lab, Machine, Podlet, wait_until};
-use ostler_testkit::ray::environment;
+use ostler_testkit::ray::{environment, minimal};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -162,9 +162,10 @@ fn unpacked_image() -> tempfile::TempDir {
 }
 
 fn cluster(autoscaler: &Value) -> Value {
-    let container = |name: &str, resources: Value| {
-        let patient = json!({"name": "RAY_raylet_start_wait_time_s", "value": "300"});
-        json!({"spec": {"containers": [{"name": name, "image": "rayproject/ray:2.60.0", "env": [patient],
+    let patient = json!({"name": "RAY_raylet_start_wait_time_s", "value": "300"});
+    let minimal = json!({"name": "PYTHONPATH", "value": minimal(&environment("2.60.0"))});
+    let container = |name: &str, variables: Value, resources: Value| {
+        json!({"spec": {"containers": [{"name": name, "image": "rayproject/ray:2.60.0", "env": variables,
             "resources": {"limits": resources}}]}})
     };
     // A raylet waits 15 seconds for each port that an agent chooses. Only the wait for the listen port cannot be avoided.
@@ -177,7 +178,7 @@ fn cluster(autoscaler: &Value) -> Value {
     let group = |name: &str, gpus: &str, resources: Value| {
         json!({"groupName": name, "replicas": 0, "minReplicas": 0, "maxReplicas": 8,
             "rayStartParams": start(json!({"num-gpus": gpus})),
-            "template": container("ray-worker", resources)})
+            "template": container("ray-worker", json!([patient, minimal]), resources)})
     };
     json!({
         "apiVersion": "ray.io/v1", "kind": "RayCluster", "metadata": {"name": "demo", "namespace": "default"},
@@ -185,7 +186,7 @@ fn cluster(autoscaler: &Value) -> Value {
             "rayVersion": "2.60.0", "enableInTreeAutoscaling": true, "autoscalerOptions": autoscaler,
             "headGroupSpec": {
                 "rayStartParams": start(json!({"num-cpus": "0", "include-dashboard": "false"})),
-                "template": container("ray-head", json!({"cpu": "1", "memory": "2Gi"})),
+                "template": container("ray-head", json!([patient]), json!({"cpu": "1", "memory": "2Gi"})),
             },
             "workerGroupSpecs": [
                 group("first", "0", json!({"cpu": "1", "memory": "1Gi", (SPECIAL): "1"})),
