@@ -228,9 +228,9 @@ async def lint(suite: Suite) -> None:
 
 
 async def tools(suite: Suite) -> None:
-    await suite.need(make("lint-env"), make("ray-env"))
+    # The build also downloads the crates that some of these tests ask Cargo about.
+    await suite.systems("lint-env", "ray-env")
     await suite.run_all(unittests("tools", f"tools/{folder}") for folder in ("suite", "lint", "days", "ray-env"))
-    await suite.systems()
     await suite.run(replace(unittests("tools", "tools/docs"), environment={"OSTLER_BIN": str(OSTLER)}))
 
 
