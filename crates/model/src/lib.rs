@@ -7,6 +7,7 @@
 
 extern crate alloc;
 
+mod backoff;
 pub mod calendar;
 pub mod cause;
 pub mod cloud;
@@ -30,6 +31,7 @@ pub mod time_zone;
 pub mod totals;
 pub mod whereabouts;
 
+pub use backoff::Backoff;
 pub use cause::{EndCause, LaunchCause};
 pub use cloud::{CloudInstance, CloudPhase, EndNotice, TAG_PREFIX};
 pub use demand::{Bundle, Demand, Floor, Gang, Shape, Strategy, Task, Want};

@@ -1,5 +1,6 @@
 //! How a workload is scaled: every setting with its unit and default.
 
+use crate::backoff::Backoff;
 use crate::calendar::Window;
 use crate::headroom::{AutoHeadroom, PoolHeadroom};
 use crate::id::PoolId;
@@ -230,6 +231,11 @@ impl Policy {
     /// The pools with their minimums at this time, as a snapshot has them.
     pub fn pools_at(&self, pools: &[Pool], now: Timestamp) -> Vec<Pool> {
         pools.iter().map(|pool| Pool { min: self.min_at(pool, now), ..pool.clone() }).collect()
+    }
+
+    /// How long a pool rests after failed launches.
+    pub const fn launch_retries(&self) -> Backoff {
+        Backoff { first: self.launch_backoff, most: self.launch_backoff_max }
     }
 
     /// Does Ostler set up the machines of this pool, which do not join by themselves?

@@ -7,7 +7,7 @@ use crate::api::Api;
 use crate::marks::{Annotations, Changes, Says, changes};
 use crate::object::Pod;
 use ostler_model::kube::moves::WORKER;
-use ostler_model::{Millis, Node, NodeStatus};
+use ostler_model::{Backoff, Millis, Node, NodeStatus};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,8 +20,8 @@ const WRITES_IN_A_ROUND: usize = 10;
 const ROUND: Duration = Duration::from_millis(100);
 /// One failed observation must not cause two writes for each idle worker.
 const BLIND_AFTER: Duration = Duration::from_secs(15);
-/// A pod that could not be annotated is tried again after this time.
-const RETRY: Duration = Duration::from_secs(5);
+/// After a pod could not be annotated. Its mark protects its work, so the wait stays short.
+const BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(60) };
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Whether pods are marked.
@@ -58,8 +58,15 @@ struct Known {
     annotations: Annotations,
     /// It shows all that happened before this time.
     as_of: Instant,
-    /// When it could last not be annotated, and why.
-    failure: Option<(Instant, String)>,
+    failure: Option<Failure>,
+}
+
+/// A pod could not be annotated.
+#[derive(Debug, Clone)]
+struct Failure {
+    at: Instant,
+    in_a_row: u32,
+    why: String,
 }
 
 impl Known {
@@ -107,8 +114,9 @@ impl Marker {
                 .to_owned()
         });
         let failure = seen.pods.values().find_map(|pod| pod.failure.as_ref());
-        let failure =
-            failure.map(|(_, why)| format!("node autoscalers do not learn which workers are busy: {why}"));
+        let failure = failure.map(|Failure { why, .. }| {
+            format!("node autoscalers do not learn which workers are busy: {why}")
+        });
         blind.into_iter().chain(failure).collect()
     }
 
@@ -141,7 +149,11 @@ impl Marker {
         for (name, answer) in &answers {
             match (answer, pods.get_mut(name)) {
                 (Ok(Some(pod)), Some(known)) => *known = Known::new(pod, Instant::now()),
-                (Err(why), Some(known)) => known.failure = Some((now, why.clone())),
+                (Err(why), Some(known)) => {
+                    let before = known.failure.as_ref().map_or(0, |failure| failure.in_a_row);
+                    known.failure =
+                        Some(Failure { at: now, in_a_row: before.saturating_add(1), why: why.clone() });
+                }
                 _ => drop(pods.remove(name)),
             }
         }
@@ -167,7 +179,7 @@ impl Marker {
             let changes = changes(&pod.annotations, says);
             if changes.is_empty() {
                 pod.failure = None;
-            } else if pod.failure.as_ref().is_none_or(|(at, _)| *at + RETRY <= now) {
+            } else if pod.failure.as_ref().is_none_or(|last| last.at + BACKOFF.pause(last.in_a_row) <= now) {
                 due.push(((says, idle.is_none()), (name.clone(), pod.version.clone(), changes)));
             }
         }

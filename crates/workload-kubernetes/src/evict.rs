@@ -20,13 +20,14 @@ use crate::map::{NodeFacts, PodFacts};
 use crate::now;
 use crate::publish::{Events, Line, On};
 use crate::replicas::Replicas;
+use crate::retries::Retries;
 use k8s_openapi::api::core::v1 as core;
 use kube::Client;
 use kube::api::Api;
 use ostler_kube_client::{evict, reason, status};
 use ostler_model::kube::EvictionBlocker;
 use ostler_model::kube::moves::Surge;
-use ostler_model::{Millis, NodeId, Timestamp};
+use ostler_model::{Backoff, Millis, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,8 +45,8 @@ const ROUNDS: usize = 16;
 const TICK: Duration = Duration::from_millis(500);
 /// Between two looks at the cluster at the least.
 const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(100);
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(10);
+/// After a refused eviction. A budget may allow it at any moment, and the drain has a deadline.
+const BACKOFF: Backoff = Backoff { first: Millis::secs(1), most: Millis::secs(10) };
 /// An eviction that was accepted is asked for again if the pod is still not leaving after this.
 const ACCEPTED: Duration = Duration::from_secs(10);
 /// A node that was given back is let alone until the cache has seen it.
@@ -85,6 +86,8 @@ struct Evictor {
     progress: BTreeMap<NodeId, Instant>,
     tries: BTreeMap<Arc<str>, Try>,
     given_back: BTreeMap<NodeId, Instant>,
+    /// Nodes that could not be given back.
+    still_marked: Retries<NodeId>,
     calls: JoinSet<Done>,
 }
 
@@ -101,6 +104,7 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, confi
         progress: BTreeMap::new(),
         tries: BTreeMap::new(),
         given_back: BTreeMap::new(),
+        still_marked: Retries::default(),
         calls: JoinSet::new(),
     };
     loop {
@@ -125,6 +129,8 @@ impl Evictor {
         let at = Instant::now();
         self.given_back.retain(|_, since| at - *since < GIVEN_BACK);
         let mut drains = self.cache.drains();
+        self.still_marked.retain(|node| drains.iter().any(|drain| drain.node.node.id == *node));
+        drains.retain(|drain| drain.node.reclaimed || self.still_marked.is_due(&drain.node.node.id));
         drains.retain(|drain| !self.given_back.contains_key(&drain.node.node.id));
         drains.iter_mut().for_each(|drain| self.keep_leaving(drain));
         drains.retain(|drain| !drain.pods.is_empty() || drain.odd.is_some());
@@ -157,7 +163,7 @@ impl Evictor {
                 self.evict(pod);
             }
         }
-        !drains.is_empty() || !self.calls.is_empty()
+        !drains.is_empty() || !self.calls.is_empty() || !self.still_marked.is_empty()
     }
 
     fn waits_for_a_replica(&self, pod: &PodFacts) -> bool {
@@ -314,11 +320,13 @@ impl Evictor {
                     Err(error) => state.refused(&error),
                 }
             }
-            Done::GaveBack { node, result: Err(error) } => {
-                tracing::warn!(%node, %error, "cannot uncordon the node, trying again");
-                self.given_back.remove(&node);
+            Done::GaveBack { node, result } => {
+                if let Err(error) = &result {
+                    tracing::warn!(%node, %error, "cannot uncordon the node, trying again later");
+                    self.given_back.remove(&node);
+                }
+                self.still_marked.note(node, result.is_ok());
             }
-            Done::GaveBack { .. } => {}
         }
     }
 }
@@ -329,10 +337,8 @@ impl Try {
     }
 
     fn refused(&mut self, error: &kube::Error) {
-        let told = retry_after(error);
-        let grown = RETRY_MIN.saturating_mul(1 << self.refusals.min(4)).min(RETRY_MAX);
         self.refusals = self.refusals.saturating_add(1);
-        self.next = Instant::now() + told.unwrap_or(grown).clamp(RETRY_MIN, RETRY_MAX);
+        self.next = Instant::now() + retry_after(error).unwrap_or(BACKOFF.pause(self.refusals));
         // A pod that is gone, or another of the same name, shows in the cache soon.
         self.why = (!matches!(status(error), Some(404 | 409))).then(|| words(error));
     }
@@ -341,7 +347,7 @@ impl Try {
 fn retry_after(error: &kube::Error) -> Option<Duration> {
     let kube::Error::Api(status) = error else { return None };
     let seconds = status.details.as_ref()?.retry_after_seconds;
-    (seconds > 0).then(|| Duration::from_secs(u64::from(seconds)))
+    (seconds > 0).then(|| Duration::from_secs(u64::from(seconds).min(BACKOFF.most.0 / 1000)))
 }
 
 /// What the API server says, with the budget that it names.

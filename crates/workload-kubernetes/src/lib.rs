@@ -22,6 +22,7 @@ mod permissions;
 mod publish;
 mod replicas;
 mod requests;
+mod retries;
 mod surge;
 mod trimmed;
 mod watch;
