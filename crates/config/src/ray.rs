@@ -37,6 +37,8 @@ settings! {
         poll_interval: Millis [100..=DAY] = "1s";
         /// A Ray cluster file to use instead of `policy` and `pools`.
         cluster_yaml: Option<PathBuf> = ("none");
+        /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
+        shadow: bool = false;
         /// How to scale the cluster.
         policy: PolicySettings = ("defaults");
         /// Stop the whole cluster when it is idle. Use it for clusters that people forget, whose head would run on.
@@ -233,6 +235,9 @@ pub(crate) fn workload(
     let of_pools = settings.pools.0.iter().map(|(name, pool)| (name, &pool.headroom));
     headroom::apply(settings.headroom, of_pools, at, &mut policy, &pools);
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
+    if settings.shadow {
+        policy.make_shadow();
+    }
     WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools, expansion: Default::default() }
 }
 

@@ -98,6 +98,7 @@ impl ReadModel for Crowd {
             last_launch: None,
             headroom: None,
             would: Vec::new(),
+            would_change: Default::default(),
         };
         let workload = WorkloadStatus {
             workload: WorkloadId::from("train"),

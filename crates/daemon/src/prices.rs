@@ -5,7 +5,7 @@ use crate::connections::Connections;
 use ostler_catalogue::{Live, Prices};
 use ostler_config::{Configuration, ProviderConfig};
 use ostler_http::Client;
-use ostler_model::{Backoff, Millis, PoolId, ProviderId, Timestamp, WorkloadId};
+use ostler_model::{Access, Backoff, Millis, PoolId, ProviderId, Timestamp, WorkloadId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -124,7 +124,7 @@ async fn ask_one(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> Resul
     match (provider.prices().and_then(|prices| prices.prices_url.as_ref()), provider) {
         (Some(url), _) => fetch(&url.0).await.map_err(|why| format!("{}: {why}", url.0)),
         (None, ProviderConfig::Aws(config)) => {
-            ostler_provider_aws::prices(&crate::aws::config(config), subnets)
+            ostler_provider_aws::prices(&crate::aws::config(config, Access::ReadOnly), subnets)
                 .await
                 .map_err(|error| error.message)
         }

@@ -7,6 +7,7 @@
 
 extern crate alloc;
 
+pub mod access;
 mod backoff;
 pub mod calendar;
 pub mod cause;
@@ -31,6 +32,7 @@ pub mod time_zone;
 pub mod totals;
 pub mod whereabouts;
 
+pub use access::Access;
 pub use backoff::Backoff;
 pub use cause::{EndCause, LaunchCause};
 pub use cloud::{CloudInstance, CloudPhase, EndNotice, TAG_PREFIX};

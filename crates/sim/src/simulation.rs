@@ -368,6 +368,11 @@ impl Simulation {
     /// Tells the engine something, and carries out what it puts out, in order, unless a crash comes between.
     pub(crate) fn tell(&mut self, input: Input) {
         let clock = self.clock();
+        for n in 0..self.checks.len() {
+            let result = self.checks[n].heard(clock, &input);
+            self.judge(n, result);
+        }
+
         let Some(shell) = &mut self.shell else { return };
         for output in shell.handle(clock, input) {
             self.outputs += 1;

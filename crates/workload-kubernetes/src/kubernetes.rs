@@ -53,7 +53,10 @@ impl KubernetesWorkload {
     /// # Errors
     /// `kubernetes.config`
     pub fn start(config: Config) -> Result<Self, WorkloadError> {
-        Ok(Self::with(config.connection.client().map_err(translate)?, config))
+        let client = config.connection.client().map_err(translate)?;
+        // The tasks that evict pods and mark nodes would only be refused.
+        let shadow = config.shadow || !config.connection.access.may_write();
+        Ok(Self::with(client, Config { shadow, ..config }))
     }
 
     /// The same with a client that is there already.

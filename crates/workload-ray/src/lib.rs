@@ -17,6 +17,7 @@ mod others;
 pub mod proto;
 mod ray;
 pub mod report;
+mod transport;
 
 pub use auth::{Token, TokenSource};
 pub use config::{Config, Tls};

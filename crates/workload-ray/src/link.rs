@@ -6,6 +6,7 @@ use crate::error::{
     denied, explain, is_connection_trouble, is_wrong_cluster, permanent, timed_out, transient,
 };
 use crate::greeting::{self, Greeting};
+use crate::transport::Transport;
 use ostler_model::{Backoff, Millis};
 use ostler_workload::WorkloadError;
 use std::path::Path;
@@ -22,7 +23,7 @@ const BACKOFF: Backoff = Backoff { first: Millis(250), most: Millis::secs(5) };
 /// What every call carries.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
-    pub(crate) channel: Channel,
+    pub(crate) channel: Transport,
     pub(crate) token: Option<MetadataValue<Ascii>>,
     pub(crate) cluster: Option<MetadataValue<Ascii>>,
 }
@@ -149,7 +150,8 @@ impl Link {
     async fn open(&self) -> Result<Session, WorkloadError> {
         let limit = self.config.call_timeout;
         let token = self.config.token.find()?.map(|token| token.header()).transpose()?;
-        let caller = Caller { channel: channel(&self.config)?, token, cluster: None };
+        let channel = Transport::new(channel(&self.config)?, self.config.access);
+        let caller = Caller { channel, token, cluster: None };
         let greeted = timeout(limit, greeting::greet(&self.config, caller)).await;
         let (caller, greeting) =
             greeted.map_err(|_| timed_out(&self.config.address, "GetClusterId", limit))??;

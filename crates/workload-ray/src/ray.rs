@@ -14,6 +14,7 @@ use crate::proto::autoscaler::{
     ReportAutoscalingStateRequest,
 };
 use crate::report::autoscaling_state;
+use crate::transport::Transport;
 use async_trait::async_trait;
 use ostler_model::whereabouts::Head;
 use ostler_model::{NodeId, Timestamp, WorkloadState};
@@ -25,7 +26,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tonic::transport::Channel;
 
 /// A Ray cluster, through its GCS.
 #[derive(Debug)]
@@ -104,7 +104,7 @@ impl RayWorkload {
     }
 }
 
-fn client(session: &Session) -> Autoscaler<Channel> {
+fn client(session: &Session) -> Autoscaler<Transport> {
     Autoscaler::new(session.caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
@@ -122,7 +122,9 @@ impl Workload for RayWorkload {
         let reply = self.link.call("GetClusterResourceState", look).await?;
         let state = reply.cluster_resource_state.ok_or_else(|| odd(self.link.config(), "a cluster state"))?;
         let mut state = map::workload_state(state);
-        if let Some(owner) = &self.link.config().owner {
+        if let Some(owner) = &self.link.config().owner
+            && self.link.config().access.may_write()
+        {
             let (session, mut others) = (self.link.session().await?, self.others.lock().await);
             state.other_autoscaler = others.look(self.link.config(), owner, &session, &state).await;
         }

@@ -420,7 +420,7 @@ pub(crate) fn workload(
         schedule,
         limits: settings.limits.clone(),
         auto_headroom: settings.headroom.map(|auto| auto.0),
-        ..policy(&settings, at.file.overrides.shadow)
+        ..policy(&settings)
     };
     if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
         kube.pools = rules::of_pools(&settings, &named, &pools);
@@ -440,9 +440,9 @@ pub(crate) fn workload(
     }
 }
 
-fn policy(settings: &Kubernetes, shadow: bool) -> Policy {
+fn policy(settings: &Kubernetes) -> Policy {
     Policy {
-        workload: WorkloadPolicy::Kubernetes(Box::new(kube_policy(settings, shadow))),
+        workload: WorkloadPolicy::Kubernetes(Box::new(kube_policy(settings))),
         max_workers: settings.max_nodes,
         // Pods say how many nodes are needed; growing step by step would only make them wait.
         upscaling_speed_percent: u32::MAX,
@@ -461,7 +461,7 @@ fn policy(settings: &Kubernetes, shadow: bool) -> Policy {
     }
 }
 
-fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
+fn kube_policy(settings: &Kubernetes) -> KubePolicy {
     let down = &settings.scale_down;
     let usual = KubePolicy::default();
     KubePolicy {
@@ -498,7 +498,7 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
         filters_off: settings.filters_off.clone(),
         headroom: settings.pools.0.iter().filter_map(|(name, pool)| headroom(name, pool)).collect(),
         pools: BTreeMap::new(),
-        shadow: shadow || settings.shadow,
+        shadow: settings.shadow,
     }
 }
 

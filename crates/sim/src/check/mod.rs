@@ -12,6 +12,7 @@ mod neglected;
 mod owned;
 mod owner;
 mod settled;
+mod shadow;
 #[cfg(test)]
 mod tests;
 mod wasted;
@@ -19,10 +20,12 @@ mod wasted;
 pub(crate) use again::again;
 pub(crate) use neglected::neglected;
 pub(crate) use settled::settled;
+pub(crate) use shadow::Shadow;
 
 use crate::world::{Site, World};
+use ostler_engine::Input;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::CloudInstance;
+use ostler_model::{CloudInstance, Timestamp};
 use ostler_planner::Plan;
 use std::fmt::Debug;
 
@@ -33,6 +36,11 @@ pub(crate) trait Check: Debug + Send {
     /// Looks at the world after something has happened.
     fn after(&mut self, world: &World) -> Result<(), String> {
         let _ = world;
+        Ok(())
+    }
+    /// Hears what Ostler hears, at this time of its clock.
+    fn heard(&mut self, now: Timestamp, input: &Input) -> Result<(), String> {
+        let _ = (now, input);
         Ok(())
     }
     /// Looks at what is told to all.

@@ -25,8 +25,8 @@ pub(crate) use promise::Promises;
 
 use crate::draft::Draft;
 use crate::headroom;
-use crate::plan::{Severity, Subject};
-use crate::reason::{HoldReason, Reason};
+use crate::plan::Subject;
+use crate::reason::Reason;
 use crate::steps::overrides::hold_if_paused;
 use alloc::vec::Vec;
 use ostler_lifecycle::Event;
@@ -83,8 +83,6 @@ fn decided(
     outcome::forget(draft, &question.problem);
     if question.problem.policy.shadow {
         words::shadow(draft, question, decision);
-        draft.report.hold = Some(HoldReason::Shadow);
-        draft.note(Subject::Workload, Severity::Info, Reason::WorkloadHeld { why: HoldReason::Shadow });
         return;
     }
     if hold_if_paused(draft) {

@@ -154,14 +154,14 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
         let Some(pool) = question.problem.pools.get(launch.pool) else { continue };
         let nodes = Vocabulary::Kubernetes.nodes(launch.count);
         let what = format!("would launch {nodes} {}", Vocabulary::Kubernetes.launch_cause(launch.cause));
-        would(draft, Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
+        draft.would(Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
     }
     for removal in &decision.removals {
         let machine = &question.problem.machines[removal.machine];
         let why = Vocabulary::Kubernetes.end_cause(removal.cause);
         let what = format!("would be removed: {why}");
         let name = format!("node {}", machine.name);
-        would(draft, Subject::Node(NodeId::new(&*machine.name)), &name, what);
+        draft.would(Subject::Node(NodeId::new(&*machine.name)), &name, what);
     }
     for replacement in &decision.replacements {
         let name = |&machine: &MachineIx| question.problem.machines[machine].name.to_string();
@@ -170,7 +170,7 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
             let Some(pool) = question.problem.pools.get(*pool) else { continue };
             let nodes = Vocabulary::Kubernetes.nodes(*count);
             let what = format!("would launch {nodes} to replace {}", old.join(", "));
-            would(draft, Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
+            draft.would(Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
         }
     }
 }
@@ -188,10 +188,4 @@ fn count_shadow(report: &mut PodsReport, problem: &Problem<'_>, decision: &Decis
         Some((NodeId::new(&*machine.name), problem.pools[machine.pool?].id.clone()))
     };
     report.would_remove = gone.filter_map(named).collect();
-}
-
-/// Written once to the log, and into each report while it applies.
-fn would(draft: &mut Draft<'_>, about: Subject, name: &str, what: String) {
-    draft.report.would.push(format!("{name}: {what}"));
-    draft.note(about, Severity::Info, Reason::Would { what });
 }
