@@ -107,6 +107,7 @@ settings! {
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "10min";
         /// How long the work on a busy node may take to finish when the node must go, for example because of a lower limit.
+        /// A node with actors or a placement group stays until they are gone, unless you drain it or its provider takes it away.
         drain_grace: Millis = "10min";
         /// What to do with machines that make no progress.
         timeouts: Timeouts = ("defaults");

@@ -39,6 +39,7 @@ impl Crowd {
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),
+            is_stateful: false,
         }
     }
 }

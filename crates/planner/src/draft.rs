@@ -78,7 +78,7 @@ impl<'a> Draft<'a> {
             members: OnceCell::new(),
             held: BTreeMap::new(),
             written_off: BTreeSet::new(),
-            notices: Notices::of(&snapshot.listings, &snapshot.policy),
+            notices: Notices::of(&snapshot.listings, &snapshot.policy).without_refused_requests(nodes),
             displaced: false,
             behind_a_probe: BTreeSet::new(),
             odd: BTreeSet::new(),

@@ -6,10 +6,10 @@
 use crate::api::Api;
 use crate::marks::{Annotations, Changes, Says, changes};
 use crate::object::Pod;
-use ostler_model::kube::moves::WORKER;
+use ostler_model::kube::moves::{STATEFUL, WORKER};
 use ostler_model::{Backoff, Millis, Node, NodeStatus};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -164,7 +164,9 @@ impl Marker {
     fn due(&self, now: Instant) -> Vec<(String, String, Changes)> {
         let mut seen = self.seen.lock();
         let (is_blind, nodes) = (seen.is_blind(now), seen.nodes.clone());
-        let idle = idle_times(nodes.as_deref().filter(|_| !is_blind).map_or(&[], Vec::as_slice));
+        let current = nodes.as_deref().filter(|_| !is_blind).map_or(&[][..], Vec::as_slice);
+        let idle = idle_times(current);
+        let stateful = stateful_pods(current);
         let mut due = Vec::new();
         for (name, pod) in &mut seen.pods {
             let idle = idle.get(name.as_str()).copied();
@@ -174,6 +176,9 @@ impl Marker {
                 // After a restart, the marks of the last run stand until Ray has answered.
                 _ if nodes.is_none() && !is_blind && pod.annotations.contains_key(WORKER) => continue,
                 Marking::Until(Some(after)) if idle.flatten().is_some_and(|idle| idle >= after) => Says::Idle,
+                Marking::Until(_) if stateful.contains(name.as_str()) => Says::Stateful,
+                // Only Ray can say that its actors are gone.
+                Marking::Until(_) if is_blind && pod.annotations.contains_key(STATEFUL) => Says::Stateful,
                 Marking::Until(_) => Says::Busy,
             };
             let changes = changes(&pod.annotations, says);
@@ -192,6 +197,14 @@ impl Seen {
     fn is_blind(&self, now: Instant) -> bool {
         now.saturating_duration_since(self.observed_at) >= BLIND_AFTER
     }
+}
+
+fn stateful_pods(nodes: &[Node]) -> BTreeSet<&str> {
+    nodes
+        .iter()
+        .filter(|node| node.is_stateful)
+        .filter_map(|node| Some(node.cloud.as_ref()?.as_str()))
+        .collect()
 }
 
 /// By pod, for how long its node has been idle. `None`: it is not idle.

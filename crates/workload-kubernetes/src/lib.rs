@@ -5,6 +5,7 @@
 //! `surge`, `workers` and `deletion_costs` empty them without evictions, `publish` tells what is planned, [`lease`] makes one of
 //! several Ostlers the leader. What it may do in the cluster is in `deploy/rbac.yaml`.
 
+mod balancers;
 mod cache;
 pub mod close;
 mod config;

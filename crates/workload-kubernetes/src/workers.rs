@@ -10,6 +10,7 @@ use crate::retries::Retries;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_kube_client::status;
+use ostler_model::Motive;
 use ostler_model::kube::moves::{LEAVE, LEAVE_BY, NO_NODE, NODE_COMING};
 use ostler_workload::{PodNews, PodNotice};
 use parking_lot::Mutex;
@@ -126,14 +127,20 @@ impl Workers {
     }
 }
 
-/// A drain that only saves money asks no busy worker to leave: it is cancelled instead.
+/// A drain by choice asks no worker whose work would suffer: it is cancelled instead.
 fn to_leave(DrainFacts { node, pods, .. }: &DrainFacts) -> Vec<Message> {
     let must_leave = |pod: &&Arc<PodFacts>| {
-        let worker = pod.eviction.worker.filter(|_| pod.gone_by.is_none());
-        worker.is_some_and(|worker| !(worker.is_leaving || worker.is_busy && node.saving))
+        let Some(worker) = pod.eviction.worker.filter(|_| pod.gone_by.is_none()) else { return false };
+        match node.motive {
+            Motive::Saving => !worker.is_leaving && !worker.is_busy,
+            Motive::Renewal => !worker.is_leaving && !worker.is_stateful,
+            Motive::Order => !worker.is_leaving,
+            // An earlier request, which had no deadline, may have been put off.
+            Motive::Notice => !pod.knows_its_end,
+        }
     };
     let why = node.drain_reason.as_deref().unwrap_or("Ostler removes the node.");
-    let by = node.evict_until.filter(|_| node.reclaimed).map(written);
+    let by = node.evict_until.filter(|_| node.is_reclaimed()).map(written);
     let annotations = json!({ LEAVE: format!("node {} is drained: {why}", node.node.id), LEAVE_BY: by });
     pods.iter().filter(must_leave).map(|pod| (pod.clone(), annotations.clone())).collect()
 }

@@ -10,8 +10,9 @@ use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::transport::Channel;
 
 /// The methods that change nothing.
-const READS: [&str; 6] = [
+const READS: [&str; 7] = [
     "CheckAlive",
+    "GetAllActorInfo",
     "GetAllNodeInfo",
     "GetClusterId",
     "GetClusterResourceState",

@@ -192,7 +192,8 @@ settings! {
         local_storage: bool = false;
         /// Evict pods without a controller. Nothing creates them again.
         uncontrolled: bool = false;
-        /// Keep a node until the pods of Jobs on it have finished.
+        /// Keep a node until the pods on it that run to completion have finished: those of Jobs and RayClusters, and all whose
+        /// `restartPolicy` is not `Always`.
         let_jobs_finish: bool = true;
         /// Limits on the number of nodes that are removed at the same time, each under a name of your choice. The tightest
         /// applies.
@@ -490,7 +491,7 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
             evict_local_storage: down.local_storage,
             evict_uncontrolled: down.uncontrolled,
             let_jobs_finish: down.let_jobs_finish,
-            ask_workers: false,
+            ..DrainRules::default()
         },
         repair: settings.repair.policy(),
         schedulers: settings.schedulers.clone().unwrap_or(usual.schedulers),

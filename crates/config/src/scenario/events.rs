@@ -165,6 +165,8 @@ settings! {
         min_available: Option<u32> = ("as before");
         /// They belong to a Job, and are not moved.
         job: bool = false;
+        /// They have `restartPolicy: Never` and belong to another kind of controller, such as a workflow. They are not moved either.
+        runs_once: bool = false;
         /// Labels that the node must have (`nodeSelector`).
         node_selector: Labels = ("as before");
         /// Taints that the pods tolerate, written as for `kubectl taint`.
@@ -316,6 +318,16 @@ settings! {
         lasts: Millis = "1min";
     }
 
+    /// Somebody deletes Node objects. The machines go on working, and Kubernetes deletes their pods after a minute.
+    struct DeleteNodes("event: delete_nodes") {
+        /// When.
+        when: When = flat;
+        /// How many of the nodes, as a percentage.
+        percent: u32 [1..=100] = 100;
+        /// Time until the nodes register again.
+        lasts: Millis = "1min";
+    }
+
     /// The control plane shows nodes with a status or amounts that make no sense.
     struct BadRecords("event: bad_records") {
         /// When.
@@ -450,6 +462,7 @@ one_of! {
         RejectDrains(RejectDrains) = "reject_drains";
         Silence(Silence) = "silence";
         NotReady(NotReady) = "not_ready";
+        DeleteNodes(DeleteNodes) = "delete_nodes";
         BadRecords(BadRecords) = "bad_records";
         Hang(Hang) = "hang";
         Bounds(Bounds) = "bounds";

@@ -10,10 +10,10 @@ mod write;
 
 pub use change::Change;
 pub use events::{
-    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, DaemonSet, Event, Expect, Found, Hang, Kill, Mistake,
-    MistakeKind, NeverJoin, NotReady, Operate, Operation, Outage, Outdate, Pause, PlacementGroup, Pods,
-    ProviderCall, Query, Reclaim, Refuse, RejectDrains, Rejoin, RemovePool, ReplaceHead, RequestResources,
-    Restart, Scoring, Silence, Speed, StoreFault, StoreTrouble, Tasks, When,
+    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, DaemonSet, DeleteNodes, Event, Expect, Found, Hang,
+    Kill, Mistake, MistakeKind, NeverJoin, NotReady, Operate, Operation, Outage, Outdate, Pause,
+    PlacementGroup, Pods, ProviderCall, Query, Reclaim, Refuse, RejectDrains, Rejoin, RemovePool,
+    ReplaceHead, RequestResources, Restart, Scoring, Silence, Speed, StoreFault, StoreTrouble, Tasks, When,
 };
 pub use flow::flow;
 pub use habits::Habits;
@@ -249,7 +249,7 @@ impl Targets<'_> {
             Event::Mistake(Mistake { kind: MistakeKind::WrongCluster, .. }) => {
                 |kind| !matches!(kind, WorkloadKind::Polars(..))
             }
-            Event::Pods(_) | Event::DaemonSet(_) | Event::NotReady(_) => {
+            Event::Pods(_) | Event::DaemonSet(_) | Event::NotReady(_) | Event::DeleteNodes(_) => {
                 |kind| matches!(kind, WorkloadKind::Kubernetes(_))
             }
             Event::Query(_) => |kind| matches!(kind, WorkloadKind::Polars(..)),

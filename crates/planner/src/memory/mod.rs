@@ -7,6 +7,7 @@ pub use identity::Identity;
 pub use timers::Timers;
 
 use crate::action::Overrides;
+use crate::evidence::partition::Partition;
 use crate::headroom::Growth;
 use crate::ownership::IdParts;
 use crate::reason::Vocabulary;
@@ -129,6 +130,12 @@ pub struct KubeMemory {
     /// Since when nodes have been observed not to be ready.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub unready_since: Timers<NodeId>,
+    /// Set while too many nodes are not ready or missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition: Option<Partition>,
+    /// When that ended, until `unready` has passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub healed_at: Option<Timestamp>,
     /// Since when nodes have been observed to be broken.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub broken_since: Timers<NodeId>,

@@ -73,9 +73,11 @@ impl Memory {
         let KubeMemory {
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,
             waste_fades_at, broken_since, growth: pod_growth, devices: _, used: _, learned: _, moves: _, seats: _,
+            healed_at, partition: _,
         } = kube;
         [unneeded_since, unready_since, broken_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
             .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))
+            .chain(healed_at.as_mut())
             .chain(passed_over.values_mut().map(|one| &mut one.since))
             .chain(replacing.iter_mut().map(|one| &mut one.since))
             .chain(consolidation.as_mut().map(|one| &mut one.since))
@@ -123,6 +125,7 @@ impl Memory {
     pub fn restart_timeouts(&mut self, policy: &Policy, now: Timestamp) {
         if let Some(policy) = policy.kubernetes() {
             self.kube.unready_since.retain(|_, since| now.since(*since) < policy.unready);
+            self.missing_since.retain(|_, since| now.since(*since) < policy.unready);
         }
         if policy.polars().is_some() {
             self.announced.values_mut().for_each(|since| *since = now);

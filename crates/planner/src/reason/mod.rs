@@ -262,6 +262,12 @@ pub enum Reason {
         /// Of so many.
         nodes: u32,
     },
+    /// The Node object of a running machine was deleted.
+    NodeDeleted,
+    /// A node should go, and a pod keeps it.
+    Overdue { cause: EndCause, pod: String, by: ostler_model::kube::EvictionBlocker },
+    /// A Ray node should go, and its actors or bundles keep it.
+    OverdueStateful { cause: EndCause },
     /// A node offers fewer of a device than it once did.
     DeviceLost { device: String, has: String, had: String },
     /// A node has one of the conditions that count as broken.

@@ -173,6 +173,13 @@ impl Reason {
                     "{unready} of {nodes} nodes are not ready; not removing or replacing any of them for now"
                 )
             }
+            Self::NodeDeleted => "its Node object was deleted; keeping its machine for now".to_string(),
+            Self::Overdue { cause, pod, by } => {
+                format!("overdue: {}, but pod {pod} cannot be evicted: {by}", words.end_cause(*cause))
+            }
+            Self::OverdueStateful { cause } => {
+                format!("overdue: {}, but it has actors or a placement group", words.end_cause(*cause))
+            }
             Self::DeviceLost { device, has, had } => format!("broken: it offers {has} of its {had} {device}"),
             Self::NodeCondition { condition } => format!("broken: it has the condition {condition}"),
             Self::TooManyBroken { broken, nodes } => {

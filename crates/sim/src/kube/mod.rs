@@ -5,6 +5,7 @@ mod app;
 mod bench;
 mod look;
 mod nodes;
+mod partition;
 mod scheduler;
 mod spending;
 mod surge;
@@ -16,7 +17,7 @@ pub use spending::Spending;
 
 use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
 use nodes::{Drain, Member};
-use ostler_config::scenario::{Event, Habits, NotReady, Scoring, Silence};
+use ostler_config::scenario::{DeleteNodes, Event, Habits, NotReady, Scoring, Silence};
 use ostler_engine::Setup;
 use ostler_kube_sim::ClosedNodes;
 use ostler_kube_sim::nodes::template;
@@ -28,6 +29,7 @@ use ostler_model::{
 use ostler_packing::pods::{self, ledger::Ledger};
 use ostler_planner::Report;
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
+use partition::Partition;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -77,6 +79,9 @@ pub struct VirtualKube {
     policy: KubePolicy,
     /// When nodes that have lost touch are back.
     back_at: BTreeMap<NodeId, Timestamp>,
+    /// Those of them whose Node object was deleted, and when.
+    deleted: BTreeMap<NodeId, Timestamp>,
+    partition: Partition,
     silent_until: Timestamp,
     never_ready: u32,
     reject_drains: u32,
@@ -135,6 +140,7 @@ impl Cluster for VirtualKube {
         if self.view.is_none() {
             self.view = Some(self.pods_and_specs());
         }
+        self.note_observation(now);
         Ok(self.look(now))
     }
 
@@ -143,10 +149,10 @@ impl Cluster for VirtualKube {
         now: Timestamp,
         node: &NodeId,
         request: &DrainRequest,
-        _: EndCause,
+        reason: EndCause,
     ) -> Result<DrainAnswer, WorkloadError> {
         self.answers(now)?;
-        if !self.members.values().any(|member| member.node == *node) {
+        if !self.members.values().any(|member| member.node == *node) || self.deleted.contains_key(node) {
             return Ok(DrainAnswer::Accepted);
         }
         if let Some(why) =
@@ -161,7 +167,7 @@ impl Cluster for VirtualKube {
         let until = request.deadline.unwrap_or(now + DRAIN_TIMEOUT);
         self.draining.insert(
             node.clone(),
-            Drain { from: now + Millis(1), until, cause: request.cause, timeout: until.since(now) },
+            Drain { from: now + Millis(1), until, cause: request.cause, reason, timeout: until.since(now) },
         );
         Ok(DrainAnswer::Accepted)
     }
@@ -183,12 +189,11 @@ impl Cluster for VirtualKube {
                 return now + *lasts;
             }
             Event::NotReady(NotReady { percent, lasts, .. }) => {
-                let nodes = self.members.values().filter(|member| member.is_ready(now));
-                let nodes: Vec<NodeId> = nodes.map(|member| member.node.clone()).collect();
-                for node in nodes.iter().take((nodes.len() * *percent as usize).div_ceil(100)) {
-                    self.lost.entry(node.clone()).or_insert(now);
-                    self.back_at.insert(node.clone(), now + *lasts);
-                }
+                self.cut_off(now, *percent, *lasts);
+                return now + *lasts;
+            }
+            Event::DeleteNodes(DeleteNodes { percent, lasts, .. }) => {
+                self.delete_nodes(now, *percent, *lasts);
                 return now + *lasts;
             }
             Event::NeverJoin(order) => self.never_ready += order.count,
@@ -202,6 +207,7 @@ impl Cluster for VirtualKube {
         self.silent_until = now;
         (self.never_ready, self.reject_drains) = (0, 0);
         self.lost.clear();
+        self.deleted.clear();
         self.back_at.clear();
         self.touch();
     }

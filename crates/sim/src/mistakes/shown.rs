@@ -162,5 +162,6 @@ fn node(id: &str, address: &str) -> Node {
         address: address.to_owned(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }

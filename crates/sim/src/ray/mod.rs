@@ -17,8 +17,8 @@ use ostler_config::scenario::{Event, Habits, Speed};
 use ostler_engine::Setup;
 use ostler_model::demand::is_special;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Labels, Millis, Node, NodeId, Pool,
-    PoolId, Resources, Shape, Timestamp, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Labels, Millis, Node, NodeId,
+    NodeStatus, Pool, PoolId, Resources, Shape, Timestamp, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -297,6 +297,10 @@ impl Cluster for VirtualRay {
         self.version += 1;
         let mut nodes: Vec<Node> = Vec::with_capacity(self.nodes.len());
         nodes.extend(self.nodes.values().filter_map(|node| node.shown(now)));
+        let hosts = work::hosts_of_gangs(&self.work);
+        for node in nodes.iter_mut().filter(|node| node.status != NodeStatus::Dead) {
+            node.is_stateful = hosts.contains(&node.id);
+        }
         let skipped = self.trouble.distort(now, &mut nodes);
         Ok(WorkloadState {
             version: self.version,

@@ -381,6 +381,8 @@ fn many_nodes_that_are_not_ready_stay() {
     assert!(world.said().iter().any(|text| text == said), "{:?}", world.said());
     // The network is back, and one node is broken indeed.
     world.cluster_mut().lost.retain(|node, _| node.as_str() == "node-cloud-fake-1");
+    world.run(minutes(1));
+    assert_eq!(world.cluster().lost.len(), 1, "its wait begins anew");
     world.scale("web", 35);
     world.until("it goes", minutes(5), |w| w.machines() == 9 && settled(w));
     assert_eq!(world.last().report.warnings, []);

@@ -24,6 +24,7 @@ pub(crate) use pools::could_take_pods_of;
 pub(crate) use promise::Promises;
 
 use crate::draft::Draft;
+use crate::evidence::partition::Partition;
 use crate::headroom;
 use crate::plan::Subject;
 use crate::reason::Reason;
@@ -40,9 +41,8 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     let broken = repair::watch(draft, policy, cluster);
     pools::learn(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);
-    if let Some(unready) = policy.too_many_unready(cluster) {
-        let nodes = u32::try_from(cluster.nodes.len()).unwrap_or(u32::MAX);
-        draft.warn(Subject::Workload, Reason::TooManyUnready { unready, nodes });
+    if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
+        draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
     replacements::follow(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);

@@ -36,6 +36,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         max_machines: snapshot.policy.max_workers.map(u64::from),
         allowances: draft.allowances(|_| true),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
+        too_many_unready: draft.memory.kube.partition.is_some(),
         moves: draft.memory.kube.moves.clone(),
         is_growing,
         disruptions: draft.memory.kube.disruptions.clone(),
@@ -96,7 +97,7 @@ fn machines(
                 .and_then(|node| draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now)),
             unready_since: node
                 .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id))
-                .map(|&since| since + unobserved),
+                .map(|&since| draft.memory.kube.wait_began(since) + unobserved),
             launched_at: instance.launched_for().and(instance.history().first()).map(|first| first.at),
             is_replacement: instance.launched_for() == Some(LaunchCause::Replacement),
             replaces: replacing.contains(instance.id()),

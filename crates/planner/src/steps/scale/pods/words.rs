@@ -14,7 +14,7 @@ use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{LaunchCause, NodeId, Pool};
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::MachineIx;
-use ostler_packing::pods::problem::{Decision, Keep, Place, Problem, Unplaced};
+use ostler_packing::pods::problem::{Decision, Keep, Overdue, Place, Problem, Unplaced};
 
 /// The most pods that a report names. The others are only counted.
 const PODS_NAMED: usize = 500;
@@ -26,6 +26,10 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
         if let Some(serial) = question.serials[*machine] {
             draft.explain(serial, None, Some(Reason::NodeKept { why: why.clone() }));
         }
+    }
+    for Overdue { machine, cause, pod, by } in &decision.overdue {
+        let node = NodeId::new(&*question.problem.machines[*machine].name);
+        draft.warn(Subject::Node(node), Reason::Overdue { cause: *cause, pod: pod.to_string(), by: *by });
     }
     for &(machine, waste) in &decision.waste {
         question.serials[machine].into_iter().for_each(|serial| draft.wastes(serial, waste));

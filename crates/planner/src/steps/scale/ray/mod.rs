@@ -6,6 +6,7 @@ mod fractions;
 mod impossible;
 mod memory;
 mod not_taken;
+mod overdue;
 mod problem;
 mod removals;
 mod slices;
@@ -76,6 +77,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
         return;
     }
     removals(draft, &question, &decision, seen_at);
+    overdue::warn(draft, &question);
     for launch in &decision.launches {
         carry_out::launch(draft, launch);
     }

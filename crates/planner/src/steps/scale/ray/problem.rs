@@ -357,5 +357,6 @@ fn up(node: &Node) -> Up {
         idle: node.idle,
         unused: node.idle,
         busy: node.status == NodeStatus::Running,
+        stateful: node.is_stateful,
     }
 }
