@@ -4,6 +4,7 @@
 mod demand;
 mod faults;
 mod features;
+mod fragile;
 mod mistakes;
 mod neighbour;
 mod shorten;
@@ -42,6 +43,7 @@ pub fn scenario(seed: u64) -> String {
     text.push_str("timeline:\n");
     demand::write(&mut text, &mut Random::stream(seed, "demand"), &facts, &mut features);
     faults::write(&mut text, seed, &facts);
+    fragile::write(&mut text, seed, &facts);
     features.operators(&mut text, &facts);
     mistakes.write(&mut text, &facts);
     text
