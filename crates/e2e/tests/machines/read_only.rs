@@ -239,6 +239,7 @@ async fn fill_cluster(lab: &Lab) {
 
     let mut cluster = ray_cluster();
     cluster["spec"]["autoscalerOptions"] = json!({"idleTimeoutSeconds": 5});
+    cluster["spec"]["workerGroupSpecs"][0]["rayStartParams"] = json!({"num-cpus": "1"});
     let account = json!({"kind": "ServiceAccount", "name": "trial", "namespace": "default"});
     let role =
         json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"});
