@@ -259,7 +259,8 @@ fn idle_for_as_long_as_is_known() {
 
 /// Whether the machine of an emptied node may end, so long after it left the load balancers. The last pod left after 5 s.
 fn may_end(ready: &str, more: Vec<Value>, after: Millis) -> bool {
-    let node = json!({"kind": "Node", "metadata": {"name": "n", "labels": {NO_LOAD_BALANCERS: "ostler"}, "annotations": {
+    let node = json!({"kind": "Node", "metadata": {"name": "n",
+        "labels": {"node.kubernetes.io/exclude-from-external-load-balancers": "ostler"}, "annotations": {
             "ostler.dev/evict-until": "2026-01-01T00:20:00Z", "ostler.dev/drain-began": "2026-01-01T00:09:00Z",
             "ostler.dev/excluded-at": "2026-01-01T00:10:00Z"}},
         "spec": {"taints": [{"key": "ostler.dev/drain", "effect": "NoSchedule"}]},
