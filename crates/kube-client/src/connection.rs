@@ -66,6 +66,15 @@ impl Connection {
         Ok(config)
     }
 
+    /// The context that is used; `None` for a pod's service account.
+    pub fn context_name(&self) -> Option<String> {
+        if self.kubeconfig.is_none() && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+            return self.context.clone();
+        }
+        let current = || self.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from).ok();
+        self.context.clone().or_else(|| current()?.current_context)
+    }
+
     fn read_kubeconfig(&self) -> Result<Config, KubeError> {
         let place = match &self.kubeconfig {
             Some(path) => path.display().to_string(),

@@ -200,7 +200,8 @@ fn shut_down(mut draft: Draft<'_>, view: &View) -> Plan {
         draft.report.hold = Some(dispute.why.clone());
     }
     steps::outcomes(&mut draft);
-    if due || seen.is_some() {
+    // In another cluster, the machines that are found would time out as if they had never joined.
+    if due && !draft.memory.identity.disputed || seen.is_some() {
         steps::overdue(&mut draft);
     }
     steps::shutdown(&mut draft, due);

@@ -14,6 +14,7 @@ mod deletion_costs;
 mod drain;
 mod error;
 mod evict;
+pub mod identify;
 mod kubernetes;
 pub mod lease;
 mod look;
