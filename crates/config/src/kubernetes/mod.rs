@@ -172,7 +172,7 @@ settings! {
         ok_unready: u32 = 1;
         /// How long to remove no node at all after one was added.
         delay_after_add: Millis [0..=DAY] = "0s";
-        /// How long to leave a node alone after it could not be drained.
+        /// How long to leave a node alone after it could not be drained. The wait grows with each failure in a row.
         delay_after_failure: Millis [0..=DAY] = "3min";
         /// Also replace nodes with cheaper ones.
         consolidate: bool = true;

@@ -256,6 +256,14 @@ pub enum Reason {
         /// Labels that are missing.
         labels: alloc::vec::Vec<String>,
     },
+    /// One machine is launched to see whether the nodes of a pool are still worse than it declares.
+    PoolTried,
+    /// Several drains of a node have failed in a row.
+    DrainsKeepFailing {
+        times: u32,
+        /// When the next one may begin.
+        until: Timestamp,
+    },
     /// So many nodes are not ready at once that none of them is removed or replaced for it.
     TooManyUnready {
         unready: u32,

@@ -168,6 +168,12 @@ impl Reason {
                     parts.map(|(what, list)| format!("{what}: {}", list.join(", "))).collect();
                 format!("its nodes {}", parts.join("; "))
             }
+            Self::PoolTried => "launching one machine to see whether new nodes are as configured".to_string(),
+            Self::DrainsKeepFailing { times, until } => format!(
+                "{times} drains in a row have failed; trying again in {}. If its pods need longer to move, raise \
+                 `drain.timeout`",
+                left(*until, now)
+            ),
             Self::TooManyUnready { unready, nodes } => {
                 format!(
                     "{unready} of {nodes} nodes are not ready; not removing or replacing any of them for now"

@@ -5,7 +5,9 @@
 //! why.
 
 mod answer;
+mod doubts;
 mod drains;
+mod failed_drains;
 mod not_taken;
 mod outcome;
 mod overhead;
@@ -40,6 +42,7 @@ use ostler_packing::pods::{self, problem::Decision};
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
     let broken = repair::watch(draft, policy, cluster);
     pools::learn(draft, policy, cluster);
+    failed_drains::review(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
@@ -91,6 +94,7 @@ fn decided(
     words::closed(draft, question, decision);
     broken.close(draft, question);
     answer::carry_out(draft, question, decision, seen_at);
+    doubts::try_a_pool(draft, &question.problem, decision);
 }
 
 /// Withdraws launches in a pool that has filled up since, for example with adopted machines. Returns whether there were any.

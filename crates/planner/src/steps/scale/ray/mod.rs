@@ -82,6 +82,9 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
         carry_out::launch(draft, launch);
     }
     carry_out::quote(draft, decision.quote);
+    if policy.scoring == Scoring::Ray {
+        memory::try_a_pool(draft, policy, &question, &decision);
+    }
 }
 
 /// Why nothing may be launched or removed.
