@@ -7,6 +7,7 @@ mod features;
 mod fragile;
 mod mistakes;
 mod neighbour;
+mod setbacks;
 mod shorten;
 pub mod steady;
 mod world;
@@ -20,6 +21,7 @@ use features::Features;
 use mistakes::Mistakes;
 use ostler_config::scenario::load_scenario;
 use ostler_model::Millis;
+use setbacks::Setbacks;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -45,6 +47,7 @@ pub fn scenario(seed: u64) -> String {
     faults::write(&mut text, seed, &facts);
     fragile::write(&mut text, seed, &facts);
     features.operators(&mut text, &facts);
+    features.setbacks.write(&mut text, &facts);
     mistakes.write(&mut text, &facts);
     text
 }

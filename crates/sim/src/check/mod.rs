@@ -11,6 +11,7 @@ mod minimum;
 mod neglected;
 mod owned;
 mod owner;
+mod patient;
 mod settled;
 mod shadow;
 #[cfg(test)]
@@ -61,6 +62,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
         Box::new(minimum::Minimum::default()),
         Box::new(neglected::Neglected::default()),
         Box::new(wasted::Wasted::default()),
+        Box::new(patient::Patient),
         Box::new(legal::Legal),
     ]
 }

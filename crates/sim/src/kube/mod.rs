@@ -7,6 +7,7 @@ mod look;
 mod nodes;
 mod partition;
 mod scheduler;
+mod setbacks;
 mod spending;
 mod surge;
 mod terminating;
@@ -17,7 +18,7 @@ pub use spending::Spending;
 
 use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
 use nodes::{Drain, Member};
-use ostler_config::scenario::{DeleteNodes, Event, Habits, NotReady, Scoring, Silence};
+use ostler_config::scenario::{DeleteNodes, Event, Habits, NotReady, OddNodes, Scoring, Silence};
 use ostler_engine::Setup;
 use ostler_kube_sim::ClosedNodes;
 use ostler_kube_sim::nodes::template;
@@ -85,6 +86,10 @@ pub struct VirtualKube {
     silent_until: Timestamp,
     never_ready: u32,
     reject_drains: u32,
+    odd_nodes: Vec<OddNodes>,
+    denies_until: Timestamp,
+    /// When a write to each node was first denied, and how many have been since.
+    pub(crate) denied: BTreeMap<NodeId, (Timestamp, u64)>,
     killed: Vec<Killed>,
     worked: BTreeSet<CloudId>,
     made: usize,
@@ -124,7 +129,9 @@ impl Cluster for VirtualKube {
         // Whatever changes below calls for another round.
         self.idle_until = Timestamp(u64::MAX);
         self.stop_pods(now);
-        self.evict(now);
+        if now >= self.denies_until {
+            self.evict(now);
+        }
         self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
@@ -155,6 +162,7 @@ impl Cluster for VirtualKube {
         if !self.members.values().any(|member| member.node == *node) || self.deleted.contains_key(node) {
             return Ok(DrainAnswer::Accepted);
         }
+        self.admit_write(now, node)?;
         if let Some(why) =
             self.objection(now, node, request.cause).filter(|_| !self.draining.contains_key(node))
         {
@@ -174,6 +182,9 @@ impl Cluster for VirtualKube {
 
     fn undrain(&mut self, now: Timestamp, node: &NodeId) -> Result<(), WorkloadError> {
         self.answers(now)?;
+        if self.draining.contains_key(node) {
+            self.admit_write(now, node)?;
+        }
         self.draining.remove(node);
         self.touch();
         Ok(())
@@ -196,6 +207,11 @@ impl Cluster for VirtualKube {
                 self.delete_nodes(now, *percent, *lasts);
                 return now + *lasts;
             }
+            Event::OddNodes(order) => self.order_odd_nodes(order),
+            Event::DenyWrites(order) => {
+                self.denies_until = self.denies_until.max(now + order.lasts);
+                return now + order.lasts;
+            }
             Event::NeverJoin(order) => self.never_ready += order.count,
             Event::RejectDrains(order) => self.reject_drains += order.count,
             _ => {}
@@ -205,6 +221,8 @@ impl Cluster for VirtualKube {
 
     fn heal(&mut self, now: Timestamp) {
         self.silent_until = now;
+        self.denies_until = now;
+        self.odd_nodes.clear();
         (self.never_ready, self.reject_drains) = (0, 0);
         self.lost.clear();
         self.deleted.clear();
@@ -313,7 +331,7 @@ impl VirtualKube {
 
     /// Taints exactly the nodes that the report calls closed, and sets the deletion costs of their pods.
     pub(crate) fn close(&mut self, now: Timestamp, report: &Report) {
-        if self.answers(now).is_ok() {
+        if self.answers(now).is_ok() && now >= self.denies_until {
             let closed = report
                 .instances
                 .iter()

@@ -1,7 +1,7 @@
 //! Nodes: how they come, lose touch, are emptied, and go.
 
 use super::{PodState, VirtualKube};
-use crate::cluster::{Killed, running};
+use crate::cluster::{Killed, running, take_oddity};
 use ostler_config::scenario::Habits;
 use ostler_model::kube::{EvictionBlocker, HOSTNAME};
 use ostler_model::{
@@ -131,7 +131,7 @@ impl VirtualKube {
             labels.insert(HOSTNAME.into(), node.as_str().into());
             allocatable.overwrite(&habits.allocatable);
             allocatable.drop_zeros();
-            let member = Member {
+            let mut member = Member {
                 node,
                 labels,
                 allocatable,
@@ -141,6 +141,9 @@ impl VirtualKube {
                 daemons: Vec::new(),
                 may_go_at: None,
             };
+            if let Some(order) = take_oddity(&mut self.odd_nodes, &machine.pool) {
+                member.make_odd(order);
+            }
             self.members.insert(machine.id.clone(), member);
         }
     }

@@ -12,7 +12,7 @@ mod work;
 pub use node::{Life, VirtualNode};
 pub use work::{Kind, Stage, Work};
 
-use crate::cluster::{Cluster, Killed, Progress, Request, running};
+use crate::cluster::{Cluster, Killed, Progress, Request, running, take_oddity};
 use ostler_config::scenario::{Event, Habits, Speed};
 use ostler_engine::Setup;
 use ostler_model::demand::is_special;
@@ -190,8 +190,18 @@ impl VirtualRay {
     fn join(&mut self, cloud: Option<CloudId>, pool: Option<PoolId>, now: Timestamp) {
         self.joined += 1;
         let id = NodeId::new(format!("node-{:04}", self.joined));
-        let (total, labels) =
+        let (mut total, labels) =
             self.made_of(if cloud.is_some() { pool.as_ref() } else { self.head_pool.as_ref() });
+        if let Some(order) = pool.as_ref().and_then(|pool| take_oddity(&mut self.trouble.odd_nodes, pool)) {
+            for (name, amount) in order.resources.0.iter() {
+                let name = match &**name {
+                    "cpu" => "CPU",
+                    "nvidia.com/gpu" => "GPU",
+                    name => name,
+                };
+                total.0.insert(name.into(), amount);
+            }
+        }
         let node = VirtualNode {
             id: id.clone(),
             cloud,
