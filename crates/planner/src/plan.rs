@@ -12,7 +12,6 @@ use crate::shortlist;
 use crate::sizes::Sizes;
 use crate::snapshot::Snapshot;
 use crate::steps;
-use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};
@@ -122,17 +121,9 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
 }
 
 fn plan_with(snapshot: &Snapshot) -> Plan {
-    let plan = draft_plan(snapshot);
-    if snapshot.policy.is_shadow() { steps::only_say(plan, &snapshot.memory) } else { plan }
-}
-
-fn draft_plan(snapshot: &Snapshot) -> Plan {
     let view = cluster::view(snapshot);
     let (snapshot, unowned) = ownership::separate(snapshot, &view);
-    let mut snapshot = addresses::match_nodes(snapshot);
-    if snapshot.policy.is_shadow() && snapshot.policy.kubernetes().is_none() {
-        snapshot = Cow::Owned(snapshot.into_owned().with_all_workers_as_ours());
-    }
+    let snapshot = addresses::match_nodes(snapshot);
     let sizes = Sizes::of(&snapshot);
     let snapshot = &*sizes.fill(snapshot);
     let mut draft = Draft::new(snapshot);
@@ -157,6 +148,9 @@ fn draft_plan(snapshot: &Snapshot) -> Plan {
     steps::spend(&mut draft);
     steps::forget(&mut draft);
     former_pools::remember(&mut draft);
+    if snapshot.policy.is_shadow() {
+        return draft.only_say();
+    }
     draft.finish()
 }
 
@@ -177,7 +171,6 @@ fn decide(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp, size
     steps::launch(draft);
     steps::reclaim(draft, seen_at);
     steps::install(draft);
-    steps::shadow(draft);
     steps::review_overrides(draft);
     steps::say(draft);
     steps::idle_stop(draft, state, seen_at);
@@ -200,8 +193,7 @@ fn shut_down(mut draft: Draft<'_>, view: &View) -> Plan {
         draft.report.hold = Some(dispute.why.clone());
     }
     steps::outcomes(&mut draft);
-    // In another cluster, the machines that are found would time out as if they had never joined.
-    if due && !draft.memory.identity.disputed || seen.is_some() {
+    if due || seen.is_some() {
         steps::overdue(&mut draft);
     }
     steps::shutdown(&mut draft, due);

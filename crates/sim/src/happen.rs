@@ -102,10 +102,9 @@ impl World {
         let Some((provider, id)) = oldest.and_then(|machine| split(&machine.id)) else { return };
         let Some(cloud) = self.clouds.get_mut(&provider) else { return };
         match announced {
-            Some(at) => cloud.announce(
-                &id,
-                EndNotice { at: Some(at), reason: "spot interruption".to_owned(), is_request: false },
-            ),
+            Some(at) => {
+                cloud.announce(&id, EndNotice { at: Some(at), reason: "spot interruption".to_owned() })
+            }
             None => cloud.kill(&id),
         }
     }

@@ -8,7 +8,6 @@ use crate::drain::{Drains, Marks};
 use crate::error::{explain, translate};
 use crate::look::Looks;
 use crate::publish::Publisher;
-use crate::retries::Retries;
 use crate::surge::{self, Surges};
 use crate::workers::Workers;
 use crate::{evict, requests, watch};
@@ -19,7 +18,6 @@ use ostler_model::{NodeId, WorkloadState};
 use ostler_workload::{
     Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, Workload, WorkloadError,
 };
-use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
 
@@ -35,8 +33,6 @@ pub struct KubernetesWorkload {
     deletion_costs: Arc<DeletionCosts>,
     surge_warnings: surge::Warnings,
     publisher: Publisher,
-    /// ProvisioningRequests that could not be answered, by their unique ids.
-    unanswered: Mutex<Retries<Arc<str>>>,
     _tasks: watch::Tasks,
 }
 
@@ -53,10 +49,7 @@ impl KubernetesWorkload {
     /// # Errors
     /// `kubernetes.config`
     pub fn start(config: Config) -> Result<Self, WorkloadError> {
-        let client = config.connection.client().map_err(translate)?;
-        // The tasks that evict pods and mark nodes would only be refused.
-        let shadow = config.shadow || !config.connection.access.may_write();
-        Ok(Self::with(client, Config { shadow, ..config }))
+        Ok(Self::with(config.connection.client().map_err(translate)?, config))
     }
 
     /// The same with a client that is there already.
@@ -90,7 +83,6 @@ impl KubernetesWorkload {
             deletion_costs,
             surge_warnings,
             publisher,
-            unanswered: Mutex::default(),
             _tasks: tasks,
         }
     }
@@ -118,7 +110,7 @@ impl Workload for KubernetesWorkload {
         self.closer.iter().for_each(|closer| closer.want(&status.closing));
         self.deletion_costs.want(&status.closing);
         self.workers.plan(&status.pods);
-        let answered = requests::answer(&self.client, &self.cache, &status.requests, &self.unanswered).await;
+        let answered = requests::answer(&self.client, &self.cache, &status.requests).await;
         self.publisher.publish(status).await.and(answered)
     }
 

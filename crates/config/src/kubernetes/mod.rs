@@ -172,7 +172,7 @@ settings! {
         ok_unready: u32 = 1;
         /// How long to remove no node at all after one was added.
         delay_after_add: Millis [0..=DAY] = "0s";
-        /// How long to leave a node alone after it could not be drained. The wait grows with each failure in a row.
+        /// How long to leave a node alone after it could not be drained.
         delay_after_failure: Millis [0..=DAY] = "3min";
         /// Also replace nodes with cheaper ones.
         consolidate: bool = true;
@@ -192,8 +192,7 @@ settings! {
         local_storage: bool = false;
         /// Evict pods without a controller. Nothing creates them again.
         uncontrolled: bool = false;
-        /// Keep a node until the pods on it that run to completion have finished: those of Jobs and RayClusters, and all whose
-        /// `restartPolicy` is not `Always`.
+        /// Keep a node until the pods of Jobs on it have finished.
         let_jobs_finish: bool = true;
         /// Limits on the number of nodes that are removed at the same time, each under a name of your choice. The tightest
         /// applies.
@@ -421,7 +420,7 @@ pub(crate) fn workload(
         schedule,
         limits: settings.limits.clone(),
         auto_headroom: settings.headroom.map(|auto| auto.0),
-        ..policy(&settings)
+        ..policy(&settings, at.file.overrides.shadow)
     };
     if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
         kube.pools = rules::of_pools(&settings, &named, &pools);
@@ -441,9 +440,9 @@ pub(crate) fn workload(
     }
 }
 
-fn policy(settings: &Kubernetes) -> Policy {
+fn policy(settings: &Kubernetes, shadow: bool) -> Policy {
     Policy {
-        workload: WorkloadPolicy::Kubernetes(Box::new(kube_policy(settings))),
+        workload: WorkloadPolicy::Kubernetes(Box::new(kube_policy(settings, shadow))),
         max_workers: settings.max_nodes,
         // Pods say how many nodes are needed; growing step by step would only make them wait.
         upscaling_speed_percent: u32::MAX,
@@ -462,7 +461,7 @@ fn policy(settings: &Kubernetes) -> Policy {
     }
 }
 
-fn kube_policy(settings: &Kubernetes) -> KubePolicy {
+fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
     let down = &settings.scale_down;
     let usual = KubePolicy::default();
     KubePolicy {
@@ -491,7 +490,7 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
             evict_local_storage: down.local_storage,
             evict_uncontrolled: down.uncontrolled,
             let_jobs_finish: down.let_jobs_finish,
-            ..DrainRules::default()
+            ask_workers: false,
         },
         repair: settings.repair.policy(),
         schedulers: settings.schedulers.clone().unwrap_or(usual.schedulers),
@@ -499,7 +498,7 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
         filters_off: settings.filters_off.clone(),
         headroom: settings.pools.0.iter().filter_map(|(name, pool)| headroom(name, pool)).collect(),
         pools: BTreeMap::new(),
-        shadow: settings.shadow,
+        shadow: shadow || settings.shadow,
     }
 }
 

@@ -9,7 +9,6 @@ mod nodeclaims;
 mod ostler;
 mod pods;
 mod prices;
-mod read_only;
 mod rule;
 
 use ostler::Ostler;

@@ -26,7 +26,6 @@ mod reclaimed;
 mod records;
 mod refusals;
 mod requests;
-mod shadow;
 mod shutdown;
 mod sizes;
 mod slices;

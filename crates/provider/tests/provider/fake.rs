@@ -65,7 +65,7 @@ impl conformance::Subject for Subject {
         true
     }
     async fn announce_end(&self, id: &CloudId) {
-        let notice = EndNotice { at: None, reason: "maintenance".into(), is_request: false };
+        let notice = EndNotice { at: None, reason: "maintenance".into() };
         self.0.with(|cloud| cloud.announce(id, notice));
     }
     async fn pause(&self, span: Millis) {

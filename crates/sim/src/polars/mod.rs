@@ -291,6 +291,5 @@ fn node(id: &CloudId, worker: &Worker) -> Node {
         address: String::new(),
         instance_type: String::new(),
         activity: Vec::new(),
-        is_stateful: false,
     }
 }

@@ -166,7 +166,6 @@ impl VirtualNode {
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),
-            is_stateful: false,
         })
     }
 }

@@ -17,7 +17,6 @@ mod repair;
 mod reports;
 mod requirements;
 mod scenario;
-mod setbacks;
 mod settings;
 mod waste;
 

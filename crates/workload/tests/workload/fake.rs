@@ -26,7 +26,6 @@ impl Fake {
                 address: String::new(),
                 instance_type: String::new(),
                 activity: vec![],
-                is_stateful: false,
             });
         }
         id
