@@ -47,5 +47,5 @@ for version in $versions; do
     "$python" "$(dirname "$0")/offline.py" "$cache/ray-$version"
     # With this directory on PYTHONPATH, Ray behaves as if it had been installed without the extra `default`.
     mkdir -p "$cache/ray-$version/minimal"
-    echo 'raise ImportError("this Ray is minimal")' >"$cache/ray-$version/minimal/aiohttp_cors.py"
+    echo 'raise ModuleNotFoundError("this Ray is minimal")' >"$cache/ray-$version/minimal/aiohttp_cors.py"
 done
