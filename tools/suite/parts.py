@@ -13,10 +13,9 @@ from cargo import OSTLER, TARGET, Program
 from jobs import CACHE, Job, Result, Runner
 
 # Shares of a core. Ray's processes give up if they start too slowly, so a Ray cluster reserves more than its
-# average. A control plane mostly waits, and so do the tests with only servers and processes of our own.
-RAY = 0.65
+# average. A control plane mostly waits.
+RAY = 0.8
 CONTROL_PLANE = 0.3
-PROCESSES = 0.4
 LIGHT = 0.2
 BUSY = 1.0
 ALONE = math.inf
@@ -120,7 +119,7 @@ def unittests(part: str, folder: str) -> Job:
 async def ray(suite: Suite) -> None:
     built = await suite.systems("ray-env", "ssh-env", "moto-env")
     jobs = one_by_one("ray", built["e2e"]) + one_by_one("ray", built["ray_client"])
-    jobs += [tests_of("ray", built["ssh"], RAY), tests_of("ray", built["polars_workers"], PROCESSES)]
+    jobs += [tests_of("ray", built[name], RAY) for name in ("ssh", "polars_workers")]
     # The longest tests start first.
     await suite.run_all(sorted(jobs, key=lambda job: not job.name.startswith(("ssh", "kill::"))))
 
@@ -193,7 +192,7 @@ async def benchmarks(suite: Suite) -> None:
 
 async def rust(suite: Suite) -> None:
     def job(program: Program) -> Job:
-        cores = 0 if program.crate.name in WITHOUT_DEADLINES else PROCESSES
+        cores = 0 if program.crate.name in WITHOUT_DEADLINES else RAY
         return tests_of("rust", program, cores, name=program.title)
 
     programs = await suite.standalone()
