@@ -1,7 +1,7 @@
 //! Ostler and Ray's own autoscaler with the same RayCluster and the same work, one after the other. `make bench-kuberay` runs this; the results
 //! are in `docs/benchmarks.md`.
 //!
-//! `kuberay_side_by_side [RUNS]`; `OSTLER_BIN` names the binary. Requires root.
+//! `kuberay_side_by_side [RUNS]`; `OSTLER_BIN` names the binary. `make bench-kuberay` runs it in a sandbox.
 #![allow(clippy::print_stdout, reason = "its purpose")]
 
 #[allow(dead_code, reason = "the tests use all of it")]

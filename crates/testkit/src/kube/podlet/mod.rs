@@ -1,4 +1,5 @@
-//! Nodes whose pods really run, without a kubelet or a container runtime: each container is a process of this host. Requires root.
+//! Nodes whose pods really run, without a kubelet or a container runtime: each container is a process of this host.
+//! It needs `tools/suite/sandbox.sh --as namespace-root`.
 //!
 //! ```no_run
 //! # async fn example() {
