@@ -17,6 +17,7 @@ use crate::replay::ReplayArgs;
 use crate::savings::SavingsArgs;
 use crate::sim::SimArgs;
 use crate::snapshot::SnapshotArgs;
+use crate::start::StopArgs;
 use crate::starter::InitOrStarterArgs;
 use crate::status::StatusArgs;
 use crate::{examples, terminal};
@@ -57,7 +58,7 @@ pub(crate) enum Command {
     /// Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs
     Start(RunArgs),
     /// Stop the Ostler of this host, and give a Ray cluster back to Ray's autoscaler
-    Stop(ConfigurationArgs),
+    Stop(StopArgs),
     /// Show the problems, nodes and pending demand of a running Ostler
     Status(StatusArgs),
     /// Explain why a node, pod or request is waiting, kept, removed or refused
@@ -181,7 +182,7 @@ pub(crate) struct RunArgs {
     /// Scoring policy for all Ray clusters [default: from the file]
     #[arg(long, value_name = "POLICY")]
     pub(crate) policy: Option<PolicyName>,
-    /// Only report what Ostler would do (Kubernetes clusters), for example next to another autoscaler
+    /// Only report what Ostler would do, beside whatever scales the cluster. The records go to NAME.shadow.db
     #[arg(long)]
     pub(crate) shadow: bool,
     /// Take over the workers that Ray's autoscaler launched, as `ostler start` does when it stops that autoscaler

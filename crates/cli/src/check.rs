@@ -7,7 +7,7 @@ use crate::out::Out;
 use crate::run::{runtime, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Diagnostic, Diagnostics, Overrides, Severity, load, load_ray};
-use ostler_daemon::{LiveProblem, LiveReport, RealOutside};
+use ostler_daemon::{LiveProblem, LiveReport};
 use ostler_store::{SqliteStore, Store};
 use serde::Serialize;
 use std::os::unix::fs::DirBuilderExt;
@@ -118,17 +118,16 @@ fn sentence(problem: &LiveProblem) -> String {
 
 /// Launches only if everything can be used.
 fn live(configuration: &Configuration, launch: bool) -> Result<LiveReport, Trouble> {
-    let outside = RealOutside::for_check();
     runtime()?.block_on(async {
         // A store that does not exist yet has no machines to lose.
         let path = configuration.store.kubernetes.is_none().then_some(&configuration.store.path);
         let store = path.and_then(|path| SqliteStore::open_to_read(path).ok());
         let store = store.as_ref().map(|store| store as &dyn Store);
-        let mut report = ostler_daemon::check(&outside, configuration, store).await;
+        let mut report = ostler_daemon::check(configuration, store).await;
         report.problems.extend(store.and_then(|store| lost_machines(store, configuration)));
         if launch && report.problems.iter().all(|problem| problem.kind != "provider") {
             let scratch = Scratch::new().map_err(trouble)?;
-            report.problems.extend(ostler_daemon::try_launches(&outside, configuration, &scratch.0).await);
+            report.problems.extend(ostler_daemon::try_launches(configuration, &scratch.0).await);
         }
         Ok(report)
     })

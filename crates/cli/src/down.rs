@@ -15,7 +15,9 @@ use crate::run::{runtime, signalled, start_log, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Overrides};
 use ostler_console::unowned_notice;
-use ostler_daemon::{Claims, Connections, Heartbeat, Held, Inventory, Options, RealOutside, StatusStore};
+use ostler_daemon::{
+    Claims, Connections, Heartbeat, Held, Inventory, Objection, Options, RealOutside, StatusStore, Targets,
+};
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{CloudId, Millis};
 use ostler_store::{SqliteStore, Store, StoreError};
@@ -40,6 +42,22 @@ pub(crate) struct DownArgs {
     /// Terminate without draining: running work is stopped at once
     #[arg(long)]
     now: bool,
+    /// The machines' cluster no longer exists, and another one answers in its place: terminate them all the same
+    #[arg(long)]
+    cluster_gone: bool,
+}
+
+impl DownArgs {
+    /// Refuses, unless the operator has already answered the objection.
+    fn heed(&self, objection: Option<Objection>) -> Result<(), Trouble> {
+        match objection {
+            Some(Objection::OtherOstler(holder)) => Err(Trouble::StillRunning { holder }),
+            Some(Objection::OtherCluster(why) | Objection::NodesElsewhere(why)) if !self.cluster_gone => {
+                Err(Trouble::OtherCluster { why, options: self.configuration.to_shell() })
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Asks, ends the machines, and says what is left.
@@ -53,6 +71,16 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
     // A shadow has launched nothing.
     configuration.workloads.retain(|workload| !workload.policy.is_shadow());
     let mut args = args.clone();
+
+    // Nothing is stopped or written before these checks. The store is checked again once it is ours alone.
+    let targets = runtime()?.block_on(Targets::find(&configuration));
+    targets.names().for_each(|name| say(&name));
+    if configuration.store.kubernetes.is_none()
+        && let Ok(store) = SqliteStore::open_to_read(&configuration.store.path)
+    {
+        args.heed(targets.against_store(&store))?;
+    }
+
     // It would launch the machines again.
     if let Some(ostler) = running_ostler(&configuration.store)? {
         if !args.yes {
@@ -66,12 +94,18 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
         ostler.stop("Ostler")?;
         say(&format!("stopped Ostler (process {})", ostler.0));
     }
-    let work = async |held: &[Held], heartbeat| end(configuration.clone(), held, heartbeat, &args, out).await;
-    runtime()?.block_on(with_leases(&configuration, work))
+
+    let runtime = runtime()?;
+    args.heed(runtime.block_on(targets.against_leases()).map_err(trouble)?)?;
+    let work = async |held: &[Held], heartbeat| {
+        end(configuration.clone(), &targets, held, heartbeat, &args, out).await
+    };
+    runtime.block_on(with_leases(&configuration, work))
 }
 
 async fn end(
     configuration: Configuration,
+    targets: &Targets,
     held: &[Held],
     heartbeat: Heartbeat,
     args: &DownArgs,
@@ -84,10 +118,21 @@ async fn end(
     let elsewhere = elsewhere(&*store, &configuration)?;
     let workloads = configuration.workloads.iter().map(|workload| workload.id.clone()).collect();
     let grace = grace(&configuration, args);
+    let on_record = Expected::on_record(&*store, &configuration)?;
     let connections =
         Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
     let inventory = Inventory::take(&*store, &connections).await.map_err(trouble)?;
-    let expected = Expected::of(&inventory);
+    let mut expected = Expected::of(&inventory);
+
+    let objection = targets.against_machines(&inventory, &connections).await;
+    if matches!(objection, Some(Objection::OtherCluster(_))) {
+        // The listed machines may be those of the cluster that answers.
+        expected = on_record;
+    }
+    if let Err(refusal) = args.heed(objection) {
+        store.release(term).map_err(trouble)?;
+        return Err(refusal);
+    }
     if !expected.is_empty() && !args.yes && !expected.confirmed(grace)? {
         store.release(term).map_err(trouble)?;
         return Ok(Exit::No);
@@ -258,8 +303,8 @@ fn summary(
                 count_of(vanished)
             ))?;
         }
-        if outcome.kept > 0 {
-            out.line(&format!("{} left running, which Ostler did not launch", count_of(outcome.kept)))?;
+        if !outcome.kept.is_empty() {
+            out.line(&format!("{} left running, which Ostler did not launch", count_of(outcome.kept.len())))?;
         } else if expected + outcome.terminated == 0 && doubts.is_empty() {
             out.line("no machines are running")?;
         }

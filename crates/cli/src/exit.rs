@@ -93,6 +93,11 @@ pub(crate) enum Trouble {
     NoAdminToken,
     #[error("Ostler did not accept the action: {reason} [OSTLER-U016]")]
     ActionRefused { reason: String },
+    #[error(
+        "nothing was terminated: {why}. If the machines' own cluster no longer exists, run `ostler down {options} --now \
+         --cluster-gone` [OSTLER-U017]"
+    )]
+    OtherCluster { why: String, options: String },
     #[error("{}: {error}", path.display())]
     BadRecording { path: PathBuf, error: WireError },
     #[error(transparent)]

@@ -5,6 +5,8 @@ use crate::init::ConnectionArgs;
 use crate::out::Out;
 use crate::run::{runtime, signalled, trouble};
 use clap::{ArgGroup, Args};
+use ostler_kube_client::Connection;
+use ostler_model::Access;
 use ostler_provider_nodeclaims::handover::{Handover, WAY_BACK};
 use std::time::Duration;
 
@@ -39,7 +41,8 @@ pub(crate) fn handover(args: HandoverArgs, out: &mut Out) -> Result<Exit, Troubl
     let HandoverArgs { to_karpenter, keep_nodes, all, parallel, timeout, connection, .. } = args;
     let handover = Handover { is_back: to_karpenter, keep_nodes, all, parallel: parallel.into(), timeout };
     let outcome = runtime()?.block_on(async {
-        let outcome = handover.run(&connection.into(), &say, signalled()?).await;
+        let connection = Connection::from(connection).with(Access::ReadWrite);
+        let outcome = handover.run(&connection, &say, signalled()?).await;
         outcome.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))
     })?;
     let whose = if to_karpenter { "Ostler's" } else { "Karpenter's" };

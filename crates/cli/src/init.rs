@@ -9,6 +9,7 @@ use clap::Args;
 use ostler_config::{Manifest, Overrides, load_manifests};
 use ostler_kube_client::Connection;
 use ostler_kube_client::convert::{Converted, Invalid};
+use ostler_model::Access;
 use ostler_provider_cluster_api::{ClusterApiConfig, init as cluster_api};
 use ostler_provider_nodeclaims::init::{InstanceTypes, configuration, objects};
 use serde_json::Value;
@@ -33,7 +34,7 @@ pub(crate) struct ConnectionArgs {
 
 impl From<ConnectionArgs> for Connection {
     fn from(args: ConnectionArgs) -> Self {
-        Self { kubeconfig: args.kubeconfig, context: args.context }
+        Self { kubeconfig: args.kubeconfig, context: args.context, access: Access::ReadOnly }
     }
 }
 

@@ -4,7 +4,9 @@ use crate::args::Format;
 use crate::exit::{Exit, Trouble};
 use crate::run::{Daemon, daemon, runtime, signalled, start_log, trouble};
 use clap::Args;
-use ostler_config::{Configuration, KubeConnection, KubeRayOptions, OrNever, Overrides, WorkloadKind};
+use ostler_config::{
+    Configuration, KubeConnection, KubeRayOptions, OrNever, Overrides, WorkloadKind, shadow_store,
+};
 use ostler_daemon::RayClusterSource;
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
 use serde_json::json;
@@ -40,6 +42,9 @@ pub(crate) struct KubeRayArgs {
     /// How long a worker must have been idle before its node may go, or `never` [default: 1min]
     #[arg(long, value_name = "DURATION", env = "OSTLER_UNMARK_AFTER")]
     unmark_after: Option<OrNever>,
+    /// Only report what Ostler would do, in a container beside Ray's own autoscaler
+    #[arg(long, env = "OSTLER_SHADOW")]
+    shadow: bool,
     /// Address of Ray's GCS [default: the head in the same pod]
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
@@ -111,7 +116,8 @@ async fn supervise() -> Result<Exit, Trouble> {
 
 /// Waits until there is a RayCluster to read and a head to talk to.
 async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
-    let kubeconfig = certificates(&args.store).map_err(trouble)?;
+    let store = if args.shadow { shadow_store(&args.store) } else { args.store.clone() };
+    let kubeconfig = certificates(&store).map_err(trouble)?;
     let connection = KubeConnection { kubeconfig, context: None };
     let KubeRayArgs { give_up_after, mark_busy, unmark_after, .. } = args;
     let options = KubeRayOptions { give_up_after, mark_busy, unmark_after, connection };
@@ -119,6 +125,7 @@ async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
         address: args.address,
         store_path: Some(args.store),
         listen: Some(args.listen),
+        shadow: args.shadow,
         ..Overrides::default()
     };
     let source = RayClusterSource::open(&args.cluster_namespace, &args.cluster_name, options, overrides);

@@ -34,6 +34,7 @@ const ERRORS: &[(&str, &str)] = &[
     ("OSTLER-U014", "The directory has no scenarios."),
     ("OSTLER-U015", "`ostler adopt` cannot reach a running Ostler that has no admin token."),
     ("OSTLER-U016", "The running Ostler did not accept the action."),
+    ("OSTLER-U017", "`ostler down` was pointed at another cluster than the one that the machines joined."),
     (
         "OSTLER-U030",
         "A manifest or a list of prices cannot be used. The message names the place and the cause.",

@@ -77,22 +77,27 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     };
     let tokens = Tokens { read: follow(api.token_file)?, admin: follow(api.admin_token_file)? };
     let listener = TcpListener::bind(api.listen).await.map_err(|error| {
-        let reason = error.to_string();
+        let mut reason = error.to_string();
+        if configuration.is_shadow() {
+            reason.push_str(". A shadow beside another Ostler needs an address of its own");
+        }
         trouble(ostler_daemon::DaemonError::Listen { address: api.listen, reason })
     })?;
     let address = listener.local_addr().unwrap_or(api.listen);
     let (stop, stopped) = watch::channel(false);
-    let store_file = configuration.store.kubernetes.is_none().then(|| configuration.store.path.clone());
+    let is_shadow = configuration.is_shadow();
+    let store_config = configuration.store_to_run();
+    let store_file = store_config.kubernetes.is_none().then(|| store_config.path.clone());
     let standby = Arc::new(Standby::new(store_file));
     let console = tokio::spawn(ostler_console::serve(listener, standby.clone(), tokens, until_true(stopped)));
     let held = tokio::select! {
         held = ostler_daemon::lead(&configuration, &heartbeat, &standby) => held.map_err(trouble)?,
         () = &mut shutdown => return Ok(Exit::Done),
     };
-    let store_path = configuration.store.path.clone();
-    let lease = ostler_daemon::lease(&configuration.store, &held);
+    let store_path = store_config.path.clone();
+    let lease = ostler_daemon::lease(&store_config, &held);
     let take_store = async {
-        let mut store = ostler_daemon::open_store(&configuration.store).await.map_err(trouble)?;
+        let mut store = ostler_daemon::open_store(&store_config).await.map_err(trouble)?;
         let term = ostler_daemon::acquire(&mut *store, lease).await.map_err(trouble)?;
         crate::leadership::with_same_sites(store, term, &configuration)
     };
@@ -151,6 +156,8 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
             ));
         }
         Some(Loss::Taken) => tracing::warn!("another Ostler is the leader now; stopping"),
+        // The machines that a shadow reports are somebody else's.
+        None if is_shadow => tracing::info!("stopped"),
         None => say_what_stays(last_status.as_deref(), down.as_deref()),
     }
     Ok(Exit::Done)

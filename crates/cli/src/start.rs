@@ -8,8 +8,9 @@ use crate::configuration::{ConfigurationArgs, Files};
 use crate::exit::{Exit, Trouble, say};
 use crate::out::Out;
 use crate::processes::{POLL, detached, running_ostler};
+use clap::Args;
 use monitor::Monitor;
-use ostler_config::{Configuration, Overrides, ProviderConfig, WorkloadKind};
+use ostler_config::{Configuration, Overrides, ProviderConfig, WorkloadConfig, WorkloadKind};
 use std::fs::{self, DirBuilder, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -25,40 +26,80 @@ const LOG_SHOWN: u64 = 8192;
 /// Ostler keeps these of its own, because the other commands must find the same store and cluster.
 const OWN_VARIABLES: [&str; 3] = ["HOME", "XDG_STATE_HOME", "RAY_ADDRESS"];
 
-/// Stops what scales the cluster now, and returns once the new Ostler runs.
+/// Arguments of `ostler stop`.
+#[derive(Debug, Args)]
+pub(crate) struct StopArgs {
+    #[command(flatten)]
+    configuration: ConfigurationArgs,
+    /// Stop only the shadow, and leave whatever scales the cluster as it is
+    #[arg(long)]
+    shadow: bool,
+}
+
+/// Stops what scales the cluster now, and returns once the new Ostler runs. A shadow replaces only an earlier shadow.
 pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let configuration = read(&args.configuration, Overrides { listen: args.listen, ..Overrides::default() })?;
+    let overrides = Overrides { listen: args.listen, shadow: args.shadow, ..Overrides::default() };
+    let configuration = read(&args.configuration, overrides)?;
     let saved = monitor_file(&configuration);
     let running = running_monitor(&args.configuration, &configuration);
-    running.iter().try_for_each(Monitor::check_stoppable)?;
+    let scales_ray = ray_workload(&configuration).is_some_and(|workload| workload.access().may_write());
+    let replaced = running.as_ref().filter(|_| scales_ray);
+    replaced.into_iter().try_for_each(Monitor::check_stoppable)?;
     if let Some(dir) = configuration.store.path.parent() {
         DirBuilder::new().recursive(true).mode(0o750).create(dir)?;
     }
-    stop_ostler(&configuration, out)?;
-    if let Some(monitor) = &running {
+
+    let earlier = running.is_none().then(|| Monitor::saved(&saved)).flatten();
+    let mut command = command(&configuration, running.as_ref().or(earlier.as_ref()))?;
+    let may_take_over = !args.take_over && args.configuration.ray().is_some();
+    if may_take_over && replaced.is_some_and(|monitor| has_same_name(monitor, &configuration) == Some(true)) {
+        command.arg("--take-over");
+    }
+
+    stop_shadow(&configuration, out)?;
+    if !configuration.is_shadow() {
+        stop_ostler(&configuration, out)?;
+    }
+    if let Some(monitor) = replaced {
         monitor.save(&saved)?;
         monitor.stop()?;
         out.line("stopped Ray's autoscaler")?;
     }
-    let monitor = running.or_else(|| Monitor::saved(&saved));
-    let log = configuration.store.path.with_extension("log");
-    let started = command(args, &configuration, monitor.as_ref()).and_then(|command| launch(command, &log));
+
+    let log = configuration.store_to_run().path.with_extension("log");
+    let started = launch(command, &log);
     if started.is_err()
-        && let Some(monitor) = monitor.filter(|monitor| monitor.process.is_some())
+        && let Some(monitor) = replaced
     {
         say(&monitor
             .start()
             .map_or_else(|error| error.to_string(), |_| "Ray's autoscaler runs again".to_owned()));
     }
+
     out.line(&format!("Ostler is running (process {}), with its log in {}", started?, log.display()))?;
+    if configuration.is_shadow() {
+        let options = args.configuration.to_shell();
+        out.line(&format!(
+            "It is in shadow mode, and changes nothing. To end it: ostler stop --shadow {options}"
+        ))?;
+    }
     out.lines(notices::first(&configuration))?;
     Ok(Exit::Done)
 }
 
 /// Stops Ostler, and starts Ray's autoscaler again if `ostler start` stopped it.
-pub(crate) fn stop(args: &ConfigurationArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let configuration = read(args, Overrides::default())?;
-    if !stop_ostler(&configuration, out)? {
+pub(crate) fn stop(args: &StopArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    let configuration = read(&args.configuration, Overrides::default())?;
+    let had_shadow = stop_shadow(&configuration, out)?;
+    if args.shadow && !had_shadow {
+        out.line("no shadow is running on this host")?;
+    }
+    // Without a shadow of its own, a file with `shadow: true` belongs to a live Ostler that has reloaded it.
+    if args.shadow || had_shadow && configuration.is_shadow() {
+        return Ok(Exit::Done);
+    }
+
+    if !stop_ostler(&configuration, out)? && !had_shadow {
         out.line("Ostler is not running on this host")?;
     }
     let saved = monitor_file(&configuration);
@@ -71,7 +112,7 @@ pub(crate) fn stop(args: &ConfigurationArgs, out: &mut Out) -> Result<Exit, Trou
             out.line(&format!(
                 "Ray's autoscaler stays off, because it would restart this cluster's workers. To go back to it, run `ostler \
                  down {}`, and then `ray up` with a file that does not start Ostler",
-                args.to_shell()
+                args.configuration.to_shell()
             ))?;
             return Ok(Exit::Done);
         }
@@ -97,11 +138,23 @@ fn stop_ostler(configuration: &Configuration, out: &mut Out) -> Result<bool, Tro
     Ok(true)
 }
 
+/// Returns whether one was running.
+fn stop_shadow(configuration: &Configuration, out: &mut Out) -> Result<bool, Trouble> {
+    let Some(shadow) = running_ostler(&configuration.store.of_shadow())? else { return Ok(false) };
+    shadow.stop("Ostler")?;
+    out.line(&format!("stopped Ostler in shadow mode (process {})", shadow.0))?;
+    Ok(true)
+}
+
+fn ray_workload(configuration: &Configuration) -> Option<&WorkloadConfig> {
+    configuration.workloads.iter().find(|workload| matches!(workload.kind, WorkloadKind::Ray(_)))
+}
+
 fn gcs(configuration: &Configuration) -> Option<&str> {
-    configuration.workloads.iter().find_map(|workload| match &workload.kind {
-        WorkloadKind::Ray(ray) => Some(ray.address.as_str()),
+    match &ray_workload(configuration)?.kind {
+        WorkloadKind::Ray(ray) => Some(&ray.address),
         _ => None,
-    })
+    }
 }
 
 /// The monitor with the same cluster file, unless an address says otherwise; or else the one of the configured GCS.
@@ -128,11 +181,7 @@ fn has_same_name(monitor: &Monitor, configuration: &Configuration) -> Option<boo
 }
 
 /// `ostler run` with the same options. It gets the monitor's environment, which has the Python and the credentials for the cloud.
-fn command(
-    args: &RunArgs,
-    configuration: &Configuration,
-    monitor: Option<&Monitor>,
-) -> Result<Command, Trouble> {
+fn command(configuration: &Configuration, monitor: Option<&Monitor>) -> Result<Command, Trouble> {
     let mut command = detached(std::env::current_exe()?);
     let mut words: Vec<_> = std::env::args_os().skip(1).collect();
     if let Some(word) = words.iter_mut().find(|word| *word == "start") {
@@ -146,10 +195,6 @@ fn command(
     }
     if !gcs(configuration).is_some_and(|address| monitor.serves(address)) {
         command.env("RAY_ADDRESS", monitor.gcs());
-    }
-    let is_new = monitor.process.is_some() && !args.take_over && args.configuration.ray().is_some();
-    if is_new && has_same_name(monitor, configuration) == Some(true) {
-        command.arg("--take-over");
     }
     Ok(command)
 }

@@ -2,6 +2,7 @@
 
 use crate::args::StoreArgs;
 use crate::exit::Trouble;
+use ostler_config::shadow_store;
 use ostler_kube_client::Connection;
 use ostler_store::{DEFAULT_JOURNAL_ENTRIES, SqliteStore, Store};
 use ostler_store_kubernetes::KubernetesStore;
@@ -19,8 +20,14 @@ pub(crate) fn open(args: &StoreArgs) -> Result<Box<dyn Store>, Trouble> {
             let connection = Connection::default();
             Box::new(KubernetesStore::open(&connection, namespace, name, DEFAULT_JOURNAL_ENTRIES)?)
         }
-        None => Box::new(SqliteStore::open_to_read(&path)?),
+        None => Box::new(SqliteStore::open_to_read(&or_its_shadow(path))?),
     })
+}
+
+/// Somebody who has only run a shadow with `--store PATH` means the shadow's store.
+fn or_its_shadow(path: PathBuf) -> PathBuf {
+    let shadow = shadow_store(&path);
+    if !path.exists() && shadow.exists() { shadow } else { path }
 }
 
 /// Where `ostler run` keeps its stores unless it is told otherwise.
@@ -34,6 +41,11 @@ fn only_one(place: &Path) -> Result<PathBuf, Trouble> {
     let entries = std::fs::read_dir(place).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut found: Vec<PathBuf> =
         entries.filter(|path| path.extension().is_some_and(|extension| extension == "db")).collect();
+    // A trial beside a live Ostler must not make its store ambiguous.
+    let is_live = |path: &PathBuf| shadow_store(path) != *path;
+    if found.iter().any(is_live) {
+        found.retain(is_live);
+    }
     found.sort();
     match found.as_slice() {
         [] => Err(Trouble::NoStore { place: place.to_owned() }),

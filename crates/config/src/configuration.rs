@@ -129,6 +129,6 @@ pub struct Overrides {
     pub look_only: bool,
     /// The file is only checked, perhaps on another host than the one that it is for.
     pub check_only: bool,
-    /// `--shadow`: for Kubernetes clusters, only report what would be done.
+    /// `--shadow`: only report what would be done, for every workload.
     pub shadow: bool,
 }

@@ -41,6 +41,7 @@ pub mod scenario;
 mod schedule;
 mod service;
 mod settings;
+mod shadow;
 mod slips;
 mod slurm;
 mod ssh;
@@ -53,6 +54,7 @@ pub use document::{error_table, reference_page, schema};
 pub use duration::parse_duration;
 pub use kuberay::{KubeRayOptions, load_kuberay};
 pub use manifests::{Manifest, load_manifests};
+pub use shadow::shadow_store;
 pub use value::{Command, Environment, OrNever};
 
 use cursor::Cursor;
@@ -130,7 +132,11 @@ pub fn load_ray(
 }
 
 fn finish(configuration: Option<Configuration>, file: File<'_>) -> Result<Loaded, Diagnostics> {
+    let is_shadow = file.overrides.shadow;
     let warnings = file.verdict()?;
-    let configuration = configuration.expect("without a configuration there is an error");
+    let mut configuration = configuration.expect("without a configuration there is an error");
+    if is_shadow {
+        configuration.workloads.iter_mut().for_each(|workload| workload.policy.make_shadow());
+    }
     Ok(Loaded { configuration, warnings })
 }

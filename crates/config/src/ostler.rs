@@ -139,6 +139,9 @@ fn from_cluster_file(
     let (mut workload, provider) = read?;
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut workload.policy);
     crate::headroom::apply(settings.headroom, [].into_iter(), at, &mut workload.policy, &workload.pools);
+    if settings.shadow {
+        workload.policy.make_shadow();
+    }
     providers.extend(provider);
     Some(workload)
 }

@@ -112,6 +112,8 @@ settings! {
     struct Polars("workloads.NAME (kind: polars)") {
         /// The service.
         service: PolarsConfig = flat;
+        /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
+        shadow: bool = false;
         /// When a worker counts as available.
         ready: Ready = ("defaults");
         /// Maximum number of workers in all pools together.
@@ -283,7 +285,7 @@ pub(crate) fn cluster(
 
 fn policy(settings: &Polars) -> Policy {
     Policy {
-        workload: WorkloadPolicy::Polars(PolarsPolicy::default()),
+        workload: WorkloadPolicy::Polars(PolarsPolicy { shadow: settings.shadow, ..PolarsPolicy::default() }),
         max_workers: settings.max_workers,
         max_concurrent_launches: settings.max_concurrent_launches,
         launch_backoff: settings.launch_backoff,

@@ -37,6 +37,8 @@ settings! {
         poll_interval: Millis [100..=DAY] = "1s";
         /// A Ray cluster file to use instead of `policy` and `pools`.
         cluster_yaml: Option<PathBuf> = ("none");
+        /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
+        shadow: bool = false;
         /// How to scale the cluster.
         policy: PolicySettings = ("defaults");
         /// Stop the whole cluster when it is idle. Use it for clusters that people forget, whose head would run on.
@@ -105,6 +107,7 @@ settings! {
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "10min";
         /// How long the work on a busy node may take to finish when the node must go, for example because of a lower limit.
+        /// A node with actors or a placement group stays until they are gone, unless you drain it or its provider takes it away.
         drain_grace: Millis = "10min";
         /// What to do with machines that make no progress.
         timeouts: Timeouts = ("defaults");
@@ -233,6 +236,9 @@ pub(crate) fn workload(
     let of_pools = settings.pools.0.iter().map(|(name, pool)| (name, &pool.headroom));
     headroom::apply(settings.headroom, of_pools, at, &mut policy, &pools);
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
+    if settings.shadow {
+        policy.make_shadow();
+    }
     WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools, expansion: Default::default() }
 }
 

@@ -39,6 +39,7 @@ impl Crowd {
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),
+            is_stateful: false,
         }
     }
 }
@@ -98,6 +99,7 @@ impl ReadModel for Crowd {
             last_launch: None,
             headroom: None,
             would: Vec::new(),
+            would_change: Default::default(),
         };
         let workload = WorkloadStatus {
             workload: WorkloadId::from("train"),

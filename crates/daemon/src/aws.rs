@@ -2,14 +2,15 @@
 
 use crate::connect::{Opened, variables};
 use ostler_config::{AwsConfig, AwsLaunch, CapacityType};
+use ostler_model::Access;
 use ostler_provider_aws::{self as aws, AwsProvider, Template};
 use std::sync::Arc;
 
-pub(crate) fn provider(settings: &AwsConfig) -> Opened {
-    Ok(Arc::new(AwsProvider::open(config(settings))?))
+pub(crate) fn provider(settings: &AwsConfig, access: Access) -> Opened {
+    Ok(Arc::new(AwsProvider::open(config(settings, access))?))
 }
 
-pub(crate) fn config(settings: &AwsConfig) -> aws::AwsConfig {
+pub(crate) fn config(settings: &AwsConfig, access: Access) -> aws::AwsConfig {
     aws::AwsConfig {
         site: settings.site.clone(),
         region: settings.region.clone(),
@@ -18,6 +19,7 @@ pub(crate) fn config(settings: &AwsConfig) -> aws::AwsConfig {
         prices_file: settings.prices.prices_file.clone(),
         catalogue: settings.prices.catalogue(),
         template: template(&settings.template),
+        access,
     }
 }
 

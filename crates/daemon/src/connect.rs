@@ -8,32 +8,43 @@ use crate::store_writer::host_name;
 use crate::{aws, kube_machines, kuberay, kubernetes, logins, slurm};
 use ostler_config::{
     Command, Configuration, Environment, PolarsConfig, Probe, ProbeKind, ProcessConfig, ProviderConfig,
-    RayAuth, RayConfig, RayTls, WorkloadKind,
+    RayAuth, RayConfig, RayTls, WorkloadConfig, WorkloadKind,
 };
 use ostler_http::{Followed, TlsFiles};
-use ostler_model::{ProviderId, WorkloadId};
-use ostler_provider::{Provider, ProviderError};
+use ostler_model::{Access, ProviderId, WorkloadId};
+use ostler_provider::{Provider, ProviderError, ReadOnlyProvider};
 use ostler_provider_process as local;
+use ostler_workload::ReadOnlyWorkload;
 use ostler_workload_polars::{self as polars, PolarsWorkload};
 use ostler_workload_ray::{Config as RayClient, RayWorkload, Tls as RayCertificates, Token, TokenSource};
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Connects to what the configuration names.
+/// Connects to what the configuration names. Every client gets its [`Access`] here.
 #[derive(Debug, Clone, Default)]
 pub struct RealOutside {
     polars: ostler_workload_polars::Sockets,
-    is_check: bool,
+    purpose: Purpose,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Purpose {
+    /// The clients of shadows are read-only, and all others may write.
+    #[default]
+    Scale,
+    /// All clients are read-only.
+    Check,
+    /// Only the providers may write.
+    TryLaunches,
 }
 
 impl RealOutside {
-    /// For `ostler check`, which leaves no trace in a Ray cluster: the next Ostler would take it for a rival.
-    pub fn for_check() -> Self {
-        Self { is_check: true, ..Self::default() }
+    pub(crate) fn to(purpose: Purpose) -> Self {
+        Self { purpose, ..Self::default() }
     }
 }
 
@@ -48,43 +59,72 @@ impl Connect for RealOutside {
             .providers
             .get(id)
             .ok_or_else(|| DaemonError::Unusable(format!("provider {id} is not configured [OSTLER-D009]")))?;
-        open(all, id, config, running)
-            .map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))
+        let access = match self.purpose {
+            Purpose::Scale => all.access_to(id),
+            Purpose::Check => Access::ReadOnly,
+            Purpose::TryLaunches => Access::ReadWrite,
+        };
+
+        let provider = open(all, id, config, running, access)
+            .map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))?;
+        Ok(if access.may_write() { provider } else { Arc::new(ReadOnlyProvider::new(provider)) })
     }
 
-    fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError> {
-        let found = config.workloads.iter().find(|workload| workload.id == *id);
-        match found.map(|workload| (workload, &workload.kind)) {
-            Some((_, WorkloadKind::Ray(ray))) => ray_workload(id, ray, config, self.is_check),
-            Some((_, WorkloadKind::Polars(polars, probe))) => self.polars_workload(id, polars, probe, config),
-            Some((workload, WorkloadKind::Kubernetes(kind))) => kubernetes::workload(workload, kind),
-            None => Err(DaemonError::Unusable(format!("workload {id} is not configured [OSTLER-D009]"))),
+    fn workload(&self, all: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError> {
+        let Some(workload) = all.workloads.iter().find(|workload| workload.id == *id) else {
+            return Err(DaemonError::Unusable(format!("workload {id} is not configured [OSTLER-D009]")));
+        };
+        let access = match self.purpose {
+            Purpose::Scale => workload.access(),
+            Purpose::Check | Purpose::TryLaunches => Access::ReadOnly,
+        };
+
+        let (mut connected, warning) = match &workload.kind {
+            WorkloadKind::Ray(ray) => (ray_workload(id, ray, all, access)?, None),
+            WorkloadKind::Polars(polars, probe) => self.polars_workload(workload, polars, probe)?,
+            WorkloadKind::Kubernetes(kind) => (kubernetes::workload(workload, kind, access)?, None),
+        };
+        if !access.may_write() {
+            connected.workload = Arc::new(ReadOnlyWorkload::new(connected.workload, warning));
         }
+        Ok(connected)
     }
 }
 
 /// A provider, or what is wrong with its settings.
 pub(crate) type Opened = Result<Arc<dyn Provider>, Box<dyn Error>>;
 
-fn open(all: &Configuration, id: &ProviderId, config: &ProviderConfig, running: &Providers) -> Opened {
+fn open(
+    all: &Configuration,
+    id: &ProviderId,
+    config: &ProviderConfig,
+    running: &Providers,
+    access: Access,
+) -> Opened {
     match config {
-        ProviderConfig::Process(config) => Ok(local_provider(&local_config(config), running)?),
-        ProviderConfig::Exec(config) => custom::command(config),
-        ProviderConfig::Aws(config) => aws::provider(config),
+        ProviderConfig::Process(config) => Ok(local_provider(&local_config(config), running, access)?),
+        ProviderConfig::Exec(config) => custom::command(config, access),
+        ProviderConfig::Aws(config) => aws::provider(config, access),
         ProviderConfig::Ray(config) => {
             // Where machines need no proof of ownership, those of another autoscaler must stay out of sight.
-            Ok(Arc::new(logins::ray_provider(config, !all.chosen_sites.contains(id))?))
+            Ok(Arc::new(logins::ray_provider(config, !all.chosen_sites.contains(id), access)?))
         }
-        ProviderConfig::Ssh(config) => Ok(Arc::new(logins::ssh_provider(config)?)),
-        ProviderConfig::Webhook(config) => custom::webhook(config),
-        ProviderConfig::ClusterApi(config) => kube_machines::cluster_api(config),
-        ProviderConfig::NodeClaims(config) => kube_machines::nodeclaims(config),
-        ProviderConfig::Pods(config) => kube_machines::pods(config),
+        ProviderConfig::Ssh(config) => Ok(Arc::new(logins::ssh_provider(config, access)?)),
+        ProviderConfig::Webhook(config) => custom::webhook(config, access),
+        ProviderConfig::ClusterApi(config) => kube_machines::cluster_api(config, access),
+        ProviderConfig::NodeClaims(config) => kube_machines::nodeclaims(config, access),
+        ProviderConfig::Pods(config) => kube_machines::pods(config, access),
+        // It changes something only to launch and to terminate.
         ProviderConfig::Slurm(config) => Ok(slurm::provider(config)),
-        ProviderConfig::KubeRay(config) => kuberay::provider(config),
-        ProviderConfig::Kwok(config) => kubernetes::kwok(id, &config.connection),
-        ProviderConfig::ExternalGrpc(config) => kubernetes::external(all, id, config, running),
+        ProviderConfig::KubeRay(config) => kuberay::provider(config, access),
+        ProviderConfig::Kwok(config) => kubernetes::kwok(id, &config.connection, access),
+        ProviderConfig::ExternalGrpc(config) => kubernetes::external(all, id, config, running, access),
     }
+}
+
+/// Where a provider keeps its files. The logs and scripts of a read-only one stay apart from those of a live Ostler.
+pub(crate) fn own_dir(state_dir: &Path, access: Access) -> PathBuf {
+    if access.may_write() { state_dir.to_owned() } else { state_dir.join("read-only") }
 }
 
 /// What the service is told. Tokens and secret paths follow their files.
@@ -128,7 +168,12 @@ fn polars_config(config: &PolarsConfig, probe: &Probe) -> Result<polars::Config,
 fn local_provider(
     config: &local::LocalConfig,
     running: &Providers,
+    access: Access,
 ) -> Result<Arc<dyn Provider>, ProviderError> {
+    if !access.may_write() {
+        return Ok(Arc::new(local::LocalReader::open(config.clone())?));
+    }
+
     for provider in of_type::<local::LocalProvider>(running) {
         if let Some(provider) = provider.reconfigured(config.clone())? {
             return Ok(Arc::new(provider));
@@ -162,25 +207,41 @@ fn local_config(config: &ProcessConfig) -> local::LocalConfig {
 }
 
 impl RealOutside {
+    /// The workload, and a warning if it does without its scaling service.
     fn polars_workload(
         &self,
-        id: &WorkloadId,
+        workload: &WorkloadConfig,
         config: &PolarsConfig,
         probe: &Probe,
-        all: &Configuration,
-    ) -> Result<Connected, DaemonError> {
-        let of =
-            all.workloads.iter().filter(|workload| workload.id == *id).flat_map(|workload| &workload.pools);
-        let providers = of.map(|pool| pool.pool.provider.clone()).collect();
-        let started = polars_config(config, probe)
-            .and_then(|config| PolarsWorkload::start(config, providers, &self.polars));
-        let service = started.map_err(|error| DaemonError::Unusable(format!("workload {id}: {error}")))?;
-        Ok(Connected {
-            workload: Arc::new(service),
+    ) -> Result<(Connected, Option<String>), DaemonError> {
+        let id = &workload.id;
+        let unusable = |error| DaemonError::Unusable(format!("workload {id}: {error}"));
+        let start = |config| {
+            let providers = workload.pools.iter().map(|pool| pool.pool.provider.clone()).collect();
+            PolarsWorkload::start(config, providers, &self.polars)
+        };
+        let config = polars_config(config, probe).map_err(unusable)?;
+
+        let is_shadow = self.purpose == Purpose::Scale && workload.policy.is_shadow();
+        let (service, warning) = match start(config.clone()) {
+            // The autoscaler that the scheduler talks to has this address.
+            Err(polars::PolarsError::Listen { address, reason }) if is_shadow => {
+                let warning = format!(
+                    "Workload {id} gets no requests for workers, because the shadow cannot listen on {address}: {reason}. \
+                     To send it requests, give it another `listen` [OSTLER-L001]"
+                );
+                tracing::warn!("{warning}");
+                (start(polars::Config { rest: None, grpc: None, ..config }), Some(warning))
+            }
+            started => (started, None),
+        };
+        let connected = Connected {
+            workload: Arc::new(service.map_err(unusable)?),
             kind: "polars",
             environment: BTreeMap::new(),
             name_variable: Some(ostler_workload_polars::NAME_VARIABLE),
-        })
+        };
+        Ok((connected, warning))
     }
 }
 
@@ -188,19 +249,14 @@ fn ray_workload(
     id: &WorkloadId,
     ray: &RayConfig,
     config: &Configuration,
-    is_check: bool,
+    access: Access,
 ) -> Result<Connected, DaemonError> {
-    let (client, mut environment) = ray_client(id, ray, config)?;
+    let (client, mut environment) = ray_client(id, ray, config, access)?;
     environment.insert("RAY_ADDRESS".to_owned(), ray.address.clone());
     // The same after a restart. Two Ostlers never share a store.
     let owner = format!("{} (store {})", host_name(), config.store.path.display());
-    let client = if is_check {
-        RayClient { enable_v2: false, metrics_address: None, ..client }
-    } else {
-        RayClient { owner: Some(owner), ..client }
-    };
     Ok(Connected {
-        workload: Arc::new(RayWorkload::new(client)),
+        workload: Arc::new(RayWorkload::new(RayClient { owner: Some(owner), ..client })),
         kind: "ray",
         environment,
         name_variable: None,
@@ -212,6 +268,7 @@ pub(crate) fn ray_client(
     id: &WorkloadId,
     ray: &RayConfig,
     config: &Configuration,
+    access: Access,
 ) -> Result<(RayClient, BTreeMap<String, String>), DaemonError> {
     let (token, mut environment) =
         auth(&ray.auth).map_err(|error| DaemonError::Unusable(format!("workload {id}: {error}")))?;
@@ -224,6 +281,7 @@ pub(crate) fn ray_client(
     let client = RayClient {
         token,
         tls,
+        access,
         call_timeout: Duration::from_millis(config.deadlines.observe.0),
         metrics_address: Some(config.api.listen.to_string()),
         ..RayClient::new(ray.address.clone())

@@ -63,6 +63,8 @@ pub struct Connected {
 #[derive(Debug)]
 pub struct Connections {
     connect: Arc<dyn Connect>,
+    /// Ostler has opened a shadow's store, in which no machine may be recorded.
+    began_as_shadow: bool,
     parts: Mutex<Parts>,
     /// Notified when a new configuration replaces an earlier one.
     pub(crate) reloaded: Notify,
@@ -134,6 +136,7 @@ impl Connections {
     pub fn new(connect: Arc<dyn Connect>, config: Configuration) -> Result<Self, DaemonError> {
         let connections = Self {
             connect,
+            began_as_shadow: config.is_shadow(),
             parts: Mutex::default(),
             reloaded: Notify::new(),
             prices_reloaded: Notify::new(),
@@ -147,19 +150,23 @@ impl Connections {
         let (mut providers, mut workloads) = (BTreeMap::new(), BTreeMap::new());
         let running = self.parts.lock().providers.clone();
         let old = self.written();
-        if old.as_ref().is_some_and(|old| wants_other_leases(old, &config)) {
+        let goes_live = self.began_as_shadow && !config.is_shadow();
+        if goes_live || old.as_ref().is_some_and(|old| wants_other_leases(old, &config)) {
             let what = "restart Ostler to change `lease` or `shadow`";
             return Err(DaemonError::Unusable(format!("{what} [OSTLER-D013]")));
         }
         for id in config.providers.keys() {
-            let same = old.as_ref().is_some_and(|old| old.providers.get(id) == config.providers.get(id));
+            let same = old.as_ref().is_some_and(|old| {
+                old.providers.get(id) == config.providers.get(id) && old.access_to(id) == config.access_to(id)
+            });
             let known = running.get(id).filter(|_| same).cloned();
             let provider = known.map_or_else(|| self.connect.provider(&config, id, &running), Ok)?;
             providers.insert(id.clone(), provider);
         }
         for workload in &config.workloads {
-            let kind =
-                |c: &Configuration| c.workloads.iter().find(|w| w.id == workload.id).map(|w| w.kind.clone());
+            let kind = |c: &Configuration| {
+                c.workloads.iter().find(|w| w.id == workload.id).map(|w| (w.kind.clone(), w.access()))
+            };
             // How the nodes of a Kubernetes cluster are emptied is part of its policy.
             let emptied = |c: &Configuration| {
                 let found = c.workloads.iter().find(|w| w.id == workload.id)?;
@@ -327,7 +334,10 @@ impl Connections {
         let parts = self.parts.lock();
         match parts.pool(workload, pool).and_then(|pool| parts.calls.get(&pool.pool.provider)) {
             Some(provider) => vec![provider.clone()],
-            None => parts.calls.values().cloned().collect(),
+            None => {
+                let may_write = |id| parts.config.as_ref().is_some_and(|all| all.access_to(id).may_write());
+                parts.calls.iter().filter(|(id, _)| may_write(id)).map(|(_, calls)| calls.clone()).collect()
+            }
         }
     }
 
@@ -460,6 +470,34 @@ mod tests {
     use super::*;
     use crate::connect::RealOutside;
     use crate::reload::tests::configuration;
+
+    #[tokio::test]
+    async fn a_reload_takes_the_right_to_write_away_but_never_gives_it_to_a_shadow() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let with = |shadow: bool| {
+            configuration(&format!(
+                "workloads: {{w: {{kind: ray, shadow: {shadow}, address: '127.0.0.1:1', pools: {{p: {{provider: here, max: 3, resources: {{CPU: 1}}}}}}}}}}\n\
+                 providers: {{here: {{type: process, command: 'true', state_dir: {}}}}}",
+                dir.path().display()
+            ))
+        };
+        let may_terminate = async |connections: &Connections| {
+            let provider = connections.provider(&"here".into()).expect("it is configured");
+            provider.terminate(&"unknown".into()).await.is_ok()
+        };
+
+        let live = Connections::new(Arc::new(RealOutside::default()), with(false)).expect("it can be used");
+        let shadow =
+            Connections::new(Arc::new(RealOutside::default()), with(true)).expect("it needs no lock");
+        let refusal = shadow.replace(with(false)).expect_err("it has a shadow's store").to_string();
+        assert!(refusal.contains("restart Ostler"), "{refusal}");
+        assert!(may_terminate(&live).await && !may_terminate(&shadow).await);
+
+        live.replace(with(true)).expect("it is taken over");
+        assert!(!may_terminate(&live).await);
+        live.replace(with(false)).expect("it still has its own store");
+        assert!(may_terminate(&live).await);
+    }
 
     #[tokio::test]
     async fn the_settings_of_a_running_provider_can_change() {

@@ -72,7 +72,10 @@ impl Executor {
                 self.install(workload, effect, cloud, *attempt).await.map(|()| EffectOutcome::Done)
             }
             Act::Drain { node, cause, deadline } => {
-                self.drain(workload, node, *cause, *deadline, idle, &deadlines).await
+                match self.drain_request(workload, effect, *cause, *deadline, idle) {
+                    Some(request) => self.drain(workload, node, &request, &deadlines).await,
+                    None => Ok(failed(NOT_CONFIGURED)),
+                }
             }
             Act::Undrain { node } => {
                 self.undrain(workload, node, &deadlines).await.map(|()| EffectOutcome::Done)
@@ -134,33 +137,33 @@ impl Executor {
         self.installs.run(context.provider, cloud.clone(), spec, limit).await
     }
 
+    fn drain_request(
+        &self,
+        workload: &WorkloadId,
+        effect: &Effect,
+        cause: EndCause,
+        deadline: Option<Timestamp>,
+        idle: Millis,
+    ) -> Option<DrainRequest> {
+        let config = self.connections.config()?;
+        let policy = &config.workloads.iter().find(|known| known.id == *workload)?.policy;
+        let message = match cause {
+            EndCause::Idle => format!("Termination of node that's idle for {idle}."),
+            EndCause::Reclaimed => "The provider will take the machine away.".to_owned(),
+            other => format!("Ostler removes the node: {other}."),
+        };
+        Some(DrainRequest { cause: DrainCause::of(cause, policy, &effect.pool, idle), message, deadline })
+    }
+
     async fn drain(
         &self,
         workload: &WorkloadId,
         node: &NodeId,
-        cause: EndCause,
-        deadline: Option<Timestamp>,
-        idle: ostler_model::Millis,
+        request: &DrainRequest,
         deadlines: &Deadlines,
     ) -> Result<EffectOutcome, Failure> {
-        let Some(connected) = self.connections.workload(workload) else {
-            return Ok(failed("the workload is no longer configured [OSTLER-D006]"));
-        };
-        let (cause, message) = match cause {
-            EndCause::Idle => {
-                let message = format!("Termination of node that's idle for {idle}.");
-                (DrainCause::Idle { unused: idle }, message)
-            }
-            EndCause::Reclaimed => {
-                (DrainCause::Reclaimed, "The provider will take the machine away.".to_owned())
-            }
-            EndCause::Underused | EndCause::Consolidated => {
-                (DrainCause::Saving, format!("Ostler removes the node: {cause}."))
-            }
-            other => (DrainCause::Preemption, format!("Ostler removes the node: {other}.")),
-        };
-        let request = DrainRequest { cause, message, deadline };
-        let answer = within(deadlines.drain, connected.workload.drain(node, &request)).await?;
+        let Some(connected) = self.connections.workload(workload) else { return Ok(failed(NOT_CONFIGURED)) };
+        let answer = within(deadlines.drain, connected.workload.drain(node, request)).await?;
         Ok(match answer {
             DrainAnswer::Accepted => EffectOutcome::Done,
             DrainAnswer::Rejected(message) => EffectOutcome::DrainRejected(message),
@@ -192,6 +195,8 @@ impl Executor {
         Ok(())
     }
 }
+
+const NOT_CONFIGURED: &str = "the workload is no longer configured [OSTLER-D006]";
 
 fn not_configured(effect: &Effect) -> Failure {
     let message = format!("pool {} is no longer configured [OSTLER-D006]", effect.pool);

@@ -3,7 +3,7 @@
 use http::{Request, header};
 use ostler_config::{Command, Hook, WorkloadConfig, WorkloadKind};
 use ostler_http::{Client, Token};
-use ostler_model::{Millis, Timestamp, WorkloadId};
+use ostler_model::{Backoff, Millis, Timestamp, WorkloadId};
 use ostler_planner::{Reason, Report, Vocabulary};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Between two attempts. Each needs a new plan, so none is made once work has arrived.
-const RETRY: Millis = Millis::secs(60);
+const BACKOFF: Backoff = Backoff { first: Millis::secs(60), most: Millis::secs(15 * 60) };
 /// Bytes of a webhook's answer that are read. Only its status matters.
 const ANSWER_MAX: u64 = 1 << 20;
 
@@ -24,6 +24,8 @@ pub(crate) struct IdleHooks(BTreeMap<(WorkloadId, &'static str), Attempt>);
 struct Attempt {
     idle_since: Timestamp,
     at: Timestamp,
+    /// Counts from 1 in each idle period.
+    number: u32,
     /// Empty while it runs.
     succeeded: Arc<OnceLock<bool>>,
 }
@@ -47,12 +49,14 @@ impl IdleHooks {
                 _ => continue,
             };
             let key = (workload.id.clone(), reason.code());
-            if self.0.get(&key).is_none_or(|last| last.is_due_again(idle_since, report.at)) {
+            let last = self.0.get(&key);
+            if last.is_none_or(|last| last.is_due_again(idle_since, report.at)) {
                 let text = format!("{}: {}", workload.id, reason.text(Vocabulary::Ray, report.at));
                 let message = Message { workload: workload.id.clone(), event: reason.code(), text };
                 let succeeded = Arc::new(OnceLock::new());
                 tokio::spawn(call(hook.clone(), message, succeeded.clone()));
-                self.0.insert(key, Attempt { idle_since, at: report.at, succeeded });
+                let earlier = last.filter(|last| last.idle_since == idle_since).map_or(0, |last| last.number);
+                self.0.insert(key, Attempt { idle_since, at: report.at, number: earlier + 1, succeeded });
             }
         }
     }
@@ -61,7 +65,7 @@ impl IdleHooks {
 impl Attempt {
     fn is_due_again(&self, idle_since: Timestamp, now: Timestamp) -> bool {
         self.succeeded.get().is_some_and(|succeeded| {
-            idle_since != self.idle_since || !succeeded && now.since(self.at) >= RETRY
+            idle_since != self.idle_since || !succeeded && now.since(self.at) >= BACKOFF.after(self.number)
         })
     }
 }

@@ -7,8 +7,8 @@ use crate::store_writer::{decode, encode};
 use crate::strays;
 use ostler_engine::Setup;
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, CloudInstance, Observed, PoolId, WorkloadId};
-use ostler_planner::{Action, Listings, Memory, TargetStatus, UnownedMachine};
+use ostler_model::{CloudId, CloudInstance, Observed, PoolId, WorkloadId, WorkloadState};
+use ostler_planner::{Action, Listings, Memory, Snapshot, TargetStatus, UnownedMachine};
 use ostler_store::{Store, Term};
 
 /// The records of the configured workloads, and one listing of each provider.
@@ -111,6 +111,27 @@ impl Inventory {
             stored.memory = memory;
         }
         Ok(())
+    }
+
+    /// What the planner would be shown of a workload whose cluster is in this state.
+    pub(crate) fn snapshot(&self, workload: &WorkloadId, state: WorkloadState) -> Option<Snapshot> {
+        let stored = self.stored(workload)?;
+        let mut listings = self.listings.clone();
+        for machines in listings.values_mut().flat_map(|listing| &mut listing.result) {
+            machines.retain(|machine| machine.workload == *workload);
+        }
+        let at = now();
+        Some(Snapshot {
+            now: at,
+            workload: workload.clone(),
+            policy: stored.setup.policy.clone(),
+            pools: stored.setup.pools.clone(),
+            state: Some(Observed { at, result: Ok(state) }),
+            listings,
+            reports: Vec::new(),
+            instances: stored.records.clone(),
+            memory: stored.memory.clone(),
+        })
     }
 
     fn stored(&self, workload: &WorkloadId) -> Option<&Stored> {

@@ -5,6 +5,7 @@ use crate::error::DaemonError;
 use crate::kubernetes::connection;
 use crate::reload::Reloads;
 use ostler_config::{Configuration, KubeRayConfig, KubeRayOptions, Loaded, Overrides};
+use ostler_model::Access;
 use ostler_provider_kuberay::{self as kuberay, ClusterReader, KubeRayProvider, Marking};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +14,9 @@ use tokio::sync::mpsc;
 /// Between two looks for changes. Ray's own autoscaler looks as often.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-pub(crate) fn provider(config: &KubeRayConfig) -> Opened {
+pub(crate) fn provider(config: &KubeRayConfig, access: Access) -> Opened {
     let config = kuberay::KubeRayConfig {
-        connection: connection(&config.connection),
+        connection: connection(&config.connection).with(access),
         namespace: config.namespace.clone(),
         cluster: config.cluster.clone(),
         give_up_after: config.give_up_after.0,

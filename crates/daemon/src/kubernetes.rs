@@ -13,7 +13,7 @@ use ostler_config::{
     ProviderConfig, WorkloadConfig, WorkloadKind,
 };
 use ostler_kube_client::Connection;
-use ostler_model::ProviderId;
+use ostler_model::{Access, ProviderId};
 use ostler_provider_externalgrpc::{self as external, ExternalGrpcProvider, Tls};
 use ostler_provider_kwok::KwokProvider;
 use ostler_store::LeaderError;
@@ -27,8 +27,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::task::Poll;
 
-pub(crate) fn workload(config: &WorkloadConfig, kind: &KubernetesConfig) -> Result<Connected, DaemonError> {
-    let started = KubernetesWorkload::start(client(config, kind));
+pub(crate) fn workload(
+    config: &WorkloadConfig,
+    kind: &KubernetesConfig,
+    access: Access,
+) -> Result<Connected, DaemonError> {
+    let started = KubernetesWorkload::start(client_with(config, kind, access));
     let workload =
         started.map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", config.id)))?;
     Ok(Connected {
@@ -39,6 +43,11 @@ pub(crate) fn workload(config: &WorkloadConfig, kind: &KubernetesConfig) -> Resu
     })
 }
 
+fn client_with(config: &WorkloadConfig, kind: &KubernetesConfig, access: Access) -> Config {
+    Config { connection: connection(&kind.connection).with(access), ..client(config, kind) }
+}
+
+/// The settings of a read-only client.
 pub(crate) fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config {
     let kube = config.policy.kubernetes().cloned().unwrap_or_default();
     Config {
@@ -78,13 +87,15 @@ pub(crate) async fn check_store(all: &Configuration) -> Option<LiveProblem> {
     Some(LiveProblem { kind: "store", name: name.clone(), pool: None, message: checked.err()?.to_string() })
 }
 
+/// A read-only connection.
 pub(crate) fn connection(settings: &KubeConnection) -> Connection {
-    Connection { kubeconfig: settings.kubeconfig.clone(), context: settings.context.clone() }
+    let KubeConnection { kubeconfig, context } = settings.clone();
+    Connection { kubeconfig, context, access: Access::ReadOnly }
 }
 
 /// Simulated nodes; the provider's name tells those of two providers in one cluster apart.
-pub(crate) fn kwok(id: &ProviderId, settings: &KubeConnection) -> Opened {
-    Ok(Arc::new(KwokProvider::open(id.to_string(), &connection(settings))?))
+pub(crate) fn kwok(id: &ProviderId, settings: &KubeConnection, access: Access) -> Opened {
+    Ok(Arc::new(KwokProvider::open(id.to_string(), &connection(settings).with(access))?))
 }
 
 /// Opening it is async, though it waits for nothing but a file.
@@ -113,7 +124,8 @@ pub async fn lead(
         tracing::info!(workload = %workload.id, lease = %lease.name, "waiting to become the leader");
         let heartbeat = heartbeat.clone();
         let alive = move || heartbeat.hangs_for().is_none();
-        let got = lease.hold(&client(workload, kind), |leader| standby.follow(leader), alive).await;
+        let client = client_with(workload, kind, workload.access());
+        let got = lease.hold(&client, |leader| standby.follow(leader), alive).await;
         let got = got.map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", workload.id)))?;
         tracing::info!(workload = %workload.id, term = got.term(), "this Ostler holds the Lease");
         held.push(got);
@@ -172,6 +184,7 @@ pub(crate) fn external(
     id: &ProviderId,
     config: &ExternalGrpcConfig,
     running: &Providers,
+    access: Access,
 ) -> Opened {
     let file =
         |path: &Path| std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()));
@@ -180,7 +193,9 @@ pub(crate) fn external(
         _ => None,
     };
     let tls = config.ca_file.as_deref().map(file).transpose()?.map(|ca| Tls { ca, identity });
-    let ledger = all.store.kubernetes.as_ref().map(|store| ledger_in_cluster(id, store)).transpose()?;
+    // Opening a ledger in the cluster takes it over, so a read-only provider does without it.
+    let store = all.store.kubernetes.as_ref().filter(|_| access.may_write());
+    let ledger = store.map(|store| ledger_in_cluster(id, store)).transpose()?;
     let state_file = ledger.as_ref().map_or_else(
         || {
             let mut path = all.store.path.with_extension("").into_os_string();
@@ -195,6 +210,7 @@ pub(crate) fn external(
         timeout: duration(config.timeout),
         state_file,
         timing: external::Timing::default(),
+        access,
     };
     for provider in of_type::<ExternalGrpcProvider>(running) {
         if let Some(provider) = provider.reconfigured(config.clone())? {

@@ -1,5 +1,6 @@
 //! `ostler check --live`: can everything be used that the configuration names?
 
+use crate::connect::{Purpose, RealOutside};
 use crate::connections::{Connect, Connected, LaunchContext, served};
 use crate::error::DaemonError;
 use crate::promises;
@@ -7,7 +8,7 @@ use crate::sources::within;
 use crate::wrong_cluster::{self, Sign};
 use ostler_config::{Configuration, PoolConfig, WorkloadConfig};
 use ostler_model::{CloudInstance, Failure, FailureClass, Millis, PoolId, ProviderId, WorkloadState};
-use ostler_provider::{Problem, Provider};
+use ostler_provider::{DryRun, Problem, Provider};
 use ostler_store::Store;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,9 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// Only one Ostler at a time can use these, and the one that runs has checked them: the state of two kinds of providers, and the
-/// address of a scaling service.
-const HELD: [&str; 3] = ["[OSTLER-P103]", "[OSTLER-P303]", "[OSTLER-L001]"];
+/// Only one Ostler at a time can listen on the address of a scaling service, and the one that runs has checked it.
+const ADDRESS_TAKEN: &str = "[OSTLER-L001]";
 
 /// An API server that has just started or got new kinds of objects turns requests away for a second or two.
 const ATTEMPTS: u32 = 5;
@@ -42,9 +42,10 @@ pub struct LiveReport {
     pub warnings: Vec<LiveProblem>,
 }
 
-/// Connects to every provider and workload and asks whether it can be used. Launches nothing. `store` is the
+/// Connects to every provider and workload and asks whether it can be used, with read-only clients. `store` is the
 /// configuration's, if it can be read.
-pub async fn check(connect: &dyn Connect, config: &Configuration, store: Option<&dyn Store>) -> LiveReport {
+pub async fn check(config: &Configuration, store: Option<&dyn Store>) -> LiveReport {
+    let connect = &RealOutside::to(Purpose::Check);
     let mut problems = Vec::from_iter(crate::kubernetes::check_store(config).await);
     let (mut warnings, mut listed) = (Vec::new(), BTreeMap::new());
     let (config, unpriced) = &crate::prices::at_live_prices(config).await;
@@ -88,13 +89,14 @@ pub async fn check(connect: &dyn Connect, config: &Configuration, store: Option<
         }
     }
     let is_running = TcpListener::bind(config.api.listen).await.is_err();
-    problems.retain(|problem| !(is_running && HELD.iter().any(|code| problem.message.ends_with(code))));
+    problems.retain(|problem| !(is_running && problem.message.ends_with(ADDRESS_TAKEN)));
     LiveReport { problems, warnings }
 }
 
 /// Launches one machine for each pool of the providers that people write themselves, and terminates it. `scratch` is an empty
 /// directory.
-pub async fn try_launches(connect: &dyn Connect, config: &Configuration, scratch: &Path) -> Vec<LiveProblem> {
+pub async fn try_launches(config: &Configuration, scratch: &Path) -> Vec<LiveProblem> {
+    let connect = &RealOutside::to(Purpose::TryLaunches);
     let apart = |again| {
         let own = config.providers.iter();
         let own = own.filter_map(|(id, provider)| Some((id.clone(), provider.apart(scratch, again)?)));
@@ -161,8 +163,15 @@ async fn provider(
     for pool in pools.filter(|pool| pool.pool.provider == *id && pool.pool.max > 0) {
         if is_usable(&problems, &pool.pool.id) {
             let spec = context(provider.clone(), pool, None).spec("ostler-check".into(), 1);
-            let refusal = within(limit, provider.dry_run(&spec)).await.err();
-            problems.extend(refusal.map(|failure| (Some(pool.pool.id.clone()), failure.message)));
+            let pool = Some(spec.pool.clone());
+            match within(limit, provider.dry_run(&spec)).await {
+                Ok(DryRun::Passed) => {}
+                Ok(DryRun::Skipped(why)) => {
+                    let message = format!("the dry run of a launch was skipped: {why} [OSTLER-P005]");
+                    warnings.push(of_provider(id, pool, message));
+                }
+                Err(failure) => problems.push((pool, failure.message)),
+            }
         }
     }
     problems

@@ -1,10 +1,11 @@
 //! What machines have and cost, where the configuration leaves it out and the provider knows it.
 
+use crate::clock::duration;
 use crate::connections::Connections;
 use crate::sources::within;
 use ostler_catalogue::ray_resources;
 use ostler_config::{Configuration, WorkloadKind};
-use ostler_model::{Failure, Millis, PoolId, Price, WorkloadId};
+use ostler_model::{Backoff, Failure, Millis, PoolId, Price, WorkloadId};
 use ostler_provider::Offer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,8 +15,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// Spot prices change slowly.
-const EVERY: Duration = Duration::from_secs(600);
-/// If a provider did not answer, or a pool has other machines than before.
+const EVERY: Millis = Millis::secs(600);
+/// If a provider did not answer.
+const BACKOFF: Backoff = Backoff { first: Millis::secs(30), most: EVERY };
+/// If a pool has other machines than before.
 const AGAIN: Duration = Duration::from_secs(30);
 /// For one pool. Ostler's start waits for this.
 const LIMIT: Millis = Millis::secs(10);
@@ -123,13 +126,15 @@ pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<()> {
     let (sender, changes) = mpsc::channel(1);
     tokio::spawn(async move {
         let mut due = Instant::now();
+        let mut failures = 0_u32;
         while !sender.is_closed() {
             let is_reloaded = tokio::time::timeout(AGAIN, connections.reloaded.notified()).await.is_ok();
             if !connections.take_machines_changed() && !is_reloaded && Instant::now() < due {
                 continue;
             }
             let answers = learn(&connections).await;
-            due = Instant::now() + if answers.values().all(Result::is_ok) { EVERY } else { Duration::ZERO };
+            failures = if answers.values().all(Result::is_ok) { 0 } else { failures.saturating_add(1) };
+            due = Instant::now() + if failures == 0 { duration(EVERY) } else { BACKOFF.pause(failures) };
             if connections.learned(answers) {
                 let _ = sender.send(()).await; // if nobody listens any more, the loop ends
             }

@@ -5,7 +5,7 @@ use crate::connections::Connections;
 use ostler_catalogue::{Live, Prices};
 use ostler_config::{Configuration, ProviderConfig};
 use ostler_http::Client;
-use ostler_model::{Millis, PoolId, ProviderId, Timestamp, WorkloadId};
+use ostler_model::{Access, Backoff, Millis, PoolId, ProviderId, Timestamp, WorkloadId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 /// For all calls to one source. EC2 needs a dozen.
 const LIMIT: Duration = Duration::from_secs(60);
-/// If a source did not answer.
+/// If a source did not answer. The wait doubles, up to `prices_every`.
 const AGAIN: Millis = Millis::secs(30);
 /// Karpenter's metrics for all machines of a cloud have some megabytes.
 const BYTES_MAX: u64 = 64 << 20;
@@ -124,7 +124,7 @@ async fn ask_one(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> Resul
     match (provider.prices().and_then(|prices| prices.prices_url.as_ref()), provider) {
         (Some(url), _) => fetch(&url.0).await.map_err(|why| format!("{}: {why}", url.0)),
         (None, ProviderConfig::Aws(config)) => {
-            ostler_provider_aws::prices(&crate::aws::config(config), subnets)
+            ostler_provider_aws::prices(&crate::aws::config(config, Access::ReadOnly), subnets)
                 .await
                 .map_err(|error| error.message)
         }
@@ -164,11 +164,15 @@ pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<bool> {
     let (sender, rounds) = mpsc::channel(1);
     tokio::spawn(async move {
         let mut due: BTreeMap<ProviderId, Instant> = BTreeMap::new();
+        let mut failures: BTreeMap<ProviderId, u32> = BTreeMap::new();
         while let Some(config) = connections.written() {
             let answers = ask(&config, |id| due.get(id).is_none_or(|at| *at <= Instant::now())).await;
             for (id, answer) in &answers {
                 let every = config.providers[id].prices().map_or(AGAIN, |prices| prices.prices_every);
-                let pause = if answer.is_ok() { every } else { every.min(AGAIN) };
+                let in_a_row = failures.entry(id.clone()).or_default();
+                *in_a_row = if answer.is_ok() { 0 } else { in_a_row.saturating_add(1) };
+                let backoff = Backoff { first: AGAIN, most: every };
+                let pause = if answer.is_ok() { every } else { backoff.after(*in_a_row) };
                 due.insert(id.clone(), Instant::now() + Duration::from_millis(pause.0));
                 if let Err(why) = answer {
                     tracing::warn!(provider = %id, why, "cannot refresh prices");
@@ -179,10 +183,13 @@ pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<bool> {
             }
             let next = due.values().min().copied().unwrap_or_else(|| Instant::now() + LIMIT);
             tokio::select! {
-                () = tokio::time::sleep_until(next.into()) => {}
-                () = connections.prices_reloaded.notified() => due.clear(),
-                () = sender.closed() => return,
+                           () = tokio::time::sleep_until(next.into()) => {}
+                           () = connections.prices_reloaded.notified() => {
+            due.clear();
+            failures.clear();
             }
+                           () = sender.closed() => return,
+                       }
         }
     });
     rounds

@@ -9,7 +9,7 @@ use ostler_console::{Counters, ShadowSavings};
 use ostler_model::{Millis, WorkloadId};
 use ostler_savings::{Question, Savings, estimate};
 use ostler_workload::Workload;
-use ostler_workload_kubernetes::{Config, KubernetesWorkload};
+use ostler_workload_kubernetes::KubernetesWorkload;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,8 +31,7 @@ pub async fn observe_cluster(config: &WorkloadConfig) -> Result<Question, Daemon
     let WorkloadKind::Kubernetes(kind) = &config.kind else {
         return Err(unusable("it is not Kubernetes".to_owned()));
     };
-    let workload =
-        KubernetesWorkload::start(Config { shadow: true, ..crate::kubernetes::client(config, kind) });
+    let workload = KubernetesWorkload::start(crate::kubernetes::client(config, kind));
     let workload = workload.map_err(|error| unusable(error.to_string()))?;
     let state =
         within(OBSERVE_WITHIN, workload.observe()).await.map_err(|failure| unusable(failure.message))?;

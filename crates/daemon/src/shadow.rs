@@ -2,7 +2,7 @@
 
 use ostler_console::Counters;
 use ostler_model::{NodeId, PoolId, WorkloadId};
-use ostler_planner::{HoldReason, PodsReport, Report};
+use ostler_planner::{HoldReason, Report, WouldChange};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What was already counted for one workload.
@@ -14,24 +14,26 @@ pub(crate) struct Counted {
 
 impl Counted {
     pub(crate) fn count(&mut self, counters: &mut Counters, workload: &WorkloadId, report: &Report) {
-        let (Some(HoldReason::Shadow), Some(pods)) = (&report.hold, &report.pods) else { return };
+        if report.hold != Some(HoldReason::Shadow) {
+            return;
+        }
         // Prometheus sees the first increase only of a counter that began at zero.
         for pool in &report.pools {
             counters.shadow.entry((workload.to_string(), pool.pool.to_string())).or_default();
         }
         let nodes: BTreeSet<&NodeId> = report.instances.iter().filter_map(|one| one.node.as_ref()).collect();
-        self.removals.retain(|node| nodes.contains(node) || pods.would_remove.contains_key(node));
-        self.add(counters, workload, pods);
+        self.removals.retain(|node| nodes.contains(node) || report.would_change.remove.contains_key(node));
+        self.add(counters, workload, &report.would_change);
     }
 
-    fn add(&mut self, counters: &mut Counters, workload: &WorkloadId, report: &PodsReport) {
+    fn add(&mut self, counters: &mut Counters, workload: &WorkloadId, change: &WouldChange) {
         let key = |pool: &PoolId| (workload.to_string(), pool.to_string());
-        for (pool, count) in &report.would_launch {
+        for (pool, count) in &change.launch {
             let before = self.launches.get(pool).copied().unwrap_or(0);
             counters.shadow.entry(key(pool)).or_default().launches += count.saturating_sub(before);
         }
-        self.launches.clone_from(&report.would_launch);
-        for (node, pool) in &report.would_remove {
+        self.launches.clone_from(&change.launch);
+        for (node, pool) in &change.remove {
             let new = self.removals.insert(node.clone());
             counters.shadow.entry(key(pool)).or_default().removals += u64::from(new);
         }
@@ -46,12 +48,11 @@ mod tests {
     fn what_every_plan_repeats_counts_once() {
         let (mut counted, mut counters) = (Counted::default(), Counters::default());
         for (launches, node) in [(2, "a"), (2, "a"), (3, "b"), (0, "a"), (1, "a")] {
-            let report = PodsReport {
-                would_launch: [("pool".into(), launches)].into(),
-                would_remove: [(node.into(), "pool".into())].into(),
-                ..PodsReport::default()
+            let change = WouldChange {
+                launch: [("pool".into(), launches)].into(),
+                remove: [(node.into(), "pool".into())].into(),
             };
-            counted.add(&mut counters, &"prod".into(), &report);
+            counted.add(&mut counters, &"prod".into(), &change);
         }
         let counts: Vec<_> = counters.shadow.values().map(|count| (count.launches, count.removals)).collect();
         assert_eq!(counts, [(4, 2)]);

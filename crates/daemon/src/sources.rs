@@ -3,7 +3,7 @@
 use crate::clock::{duration, micros, now};
 use crate::connections::Connections;
 use ostler_engine::{Input, Source};
-use ostler_model::{Failure, FailureClass, Millis, Observed, ProviderId, WorkloadId};
+use ostler_model::{Backoff, Failure, FailureClass, Millis, Observed, ProviderId, WorkloadId};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const HURRY: [Duration; 4] = [
     Duration::from_millis(1500),
 ];
 /// The longest wait between two looks at a source that fails.
-const BACKOFF_MAX: Duration = Duration::from_secs(30);
+const BACKOFF_MAX: Millis = Millis::secs(30);
 
 /// Starts and stops pollers as the configuration changes.
 #[derive(Debug)]
@@ -131,8 +131,8 @@ impl Pace {
 
     fn wait(&mut self, interval: Duration) -> Duration {
         if self.failures > 0 {
-            let doubled = interval.saturating_mul(1 << (self.failures - 1).min(10));
-            return doubled.min(BACKOFF_MAX.max(interval));
+            let first = Millis(u64::try_from(interval.as_millis()).unwrap_or(u64::MAX));
+            return Backoff { first, most: BACKOFF_MAX.max(first) }.pause(self.failures);
         }
         if self.hurry == 0 {
             return self.uneven(interval);

@@ -12,7 +12,7 @@ use ostler_config::{ClusterStore, StoreConfig};
 use ostler_console::Wording;
 use ostler_engine::Input;
 use ostler_lifecycle::Instance;
-use ostler_model::{Millis, WorkloadId};
+use ostler_model::{Access, Millis, WorkloadId};
 use ostler_planner::{Memory, Plan};
 use ostler_store::{Commit, CommitError, LeaderError, SqliteStore, Store, StoreError, Term};
 use ostler_store_kubernetes::KubernetesStore;
@@ -124,7 +124,7 @@ pub async fn open_store(config: &StoreConfig) -> Result<Box<dyn Store>, StoreErr
 }
 
 pub(crate) fn in_cluster(config: &ClusterStore, journal_entries: u32) -> Result<KubernetesStore, StoreError> {
-    let connection = connection(&config.connection);
+    let connection = connection(&config.connection).with(Access::ReadWrite);
     KubernetesStore::open(&connection, &config.namespace, &config.name, journal_entries)
 }
 

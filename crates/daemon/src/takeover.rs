@@ -13,7 +13,7 @@ use crate::look::observe_ray;
 use crate::status_store::StatusStore;
 use ostler_config::{Configuration, ProviderConfig, WorkloadConfig, WorkloadKind};
 use ostler_console::ReadModel;
-use ostler_model::{CloudId, ClusterMark, InstanceId, Node, ProviderId};
+use ostler_model::{Access, CloudId, ClusterMark, InstanceId, Node, ProviderId};
 use ostler_provider::{Provider, ProviderError};
 use ostler_provider_ray::RayNodesProvider;
 use ostler_provider_ssh::{RayCluster, SshProvider};
@@ -122,7 +122,8 @@ impl Takeover {
                 workload.pools.iter().filter_map(|pool| config.providers.get(&pool.pool.provider));
             providers.any(|provider| matches!(provider, ProviderConfig::Ssh(_)))
         };
-        ray_workloads(config).filter(|workload| self.is_switching() || has_hosts(workload)).collect()
+        let scaled = ray_workloads(config).filter(|workload| workload.access().may_write());
+        scaled.filter(|workload| self.is_switching() || has_hosts(workload)).collect()
     }
 
     async fn take(&mut self, config: &Configuration, cluster: &Cluster<'_>) -> Result<(), ProviderError> {
@@ -170,7 +171,7 @@ impl Takeover {
 pub(crate) async fn skipped_hosts(config: &Configuration, id: &ProviderId) -> Vec<String> {
     let Some(ProviderConfig::Ssh(hosts)) = config.providers.get(id) else { return Vec::new() };
     // The rest of the check reports a provider or a cluster that cannot be used.
-    let provider = logins::ssh_provider(hosts).ok();
+    let provider = logins::ssh_provider(hosts, Access::ReadOnly).ok();
     let Some(provider) = provider.filter(|provider| provider.configure(&served(config, id)).is_ok()) else {
         return Vec::new();
     };

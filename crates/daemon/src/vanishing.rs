@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn announced_ends_are_believed_at_once() {
         let (mut vanishing, now) = (Vanishing::default(), Instant::now());
-        let notice = Some(EndNotice { at: None, reason: "spot interruption".into() });
+        let notice = Some(EndNotice { at: None, reason: "spot interruption".into(), is_request: false });
         assert!(accepts(
             &mut vanishing,
             (0..4).map(|n| CloudInstance { notice: notice.clone(), ..machine(n) }),

@@ -21,7 +21,7 @@ async fn main() {
     };
     let (machines, commits) = (argument(1, 10_000), argument(2, 1_000));
     let lab = Lab::start().await;
-    let connection = Connection { kubeconfig: Some(lab.kubeconfig().to_owned()), context: None };
+    let connection = Connection::read_write(lab.kubeconfig());
     let open = || KubernetesStore::open(&connection, "default", "load", JOURNAL_ENTRIES).expect("it opens");
     let (mut store, mut random, mut version) = (open(), Random::seeded(), 0);
     let term = store.acquire("load", Timestamp(0), Millis(0)).expect("it is free");

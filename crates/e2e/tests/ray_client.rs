@@ -51,6 +51,13 @@ async fn node(ray: &RayWorkload, instance: &str, status: NodeStatus) -> Node {
     seen(ray, &format!("{instance} to be {status:?}"), |state| state.nodes.iter().find(is_it).cloned()).await
 }
 
+async fn stateful(ray: &RayWorkload, instance: &str) {
+    let is_it =
+        |node: &Node| node.is_stateful && node.cloud.as_ref().is_some_and(|cloud| cloud.as_str() == instance);
+    seen(ray, &format!("{instance} to be stateful"), |state| state.nodes.iter().any(is_it).then_some(()))
+        .await;
+}
+
 async fn ended(ray: &RayWorkload, id: &NodeId) {
     let gone = |state: &WorkloadState| {
         let node = state.nodes.iter().find(|n| n.id == *id);
@@ -310,6 +317,7 @@ impl Subject for Real<'_> {
         node(self.ray, "c-1", NodeStatus::Idle).await.id
     }
     async fn busy_node(&self) -> NodeId {
+        stateful(self.ray, "c-2").await;
         node(self.ray, "c-2", NodeStatus::Running).await.id
     }
     async fn cut(&self) -> bool {
@@ -331,7 +339,11 @@ print(ray.get(work.remote()))
 "#,
     ));
     driver.wait_until_said("at work");
-    let id = node(ray, "c-2", NodeStatus::Running).await.id;
+    let has_only_a_task = |state: &WorkloadState| {
+        let mut busy = state.nodes.iter().filter(|node| !node.head && node.status == NodeStatus::Running);
+        busy.find(|node| !node.is_stateful).map(|node| node.id.clone())
+    };
+    let id = seen(ray, "a task, which is no actor", has_only_a_task).await;
     let deadline = Some(Timestamp(now().0 + 600_000));
     let request = DrainRequest { cause: DrainCause::Preemption, message: "too many".into(), deadline };
     assert_eq!(ray.drain(&id, &request).await.expect("an answer"), DrainAnswer::Accepted);
@@ -356,6 +368,7 @@ print("placed")
 "#,
     );
     assert!(placed.output.contains("placed"), "{}", placed.output);
+    stateful(ray, "c-3").await;
     cluster.kill_worker("c-3");
     let rescheduling = |state: &WorkloadState| {
         let mut gangs = state.demand.gangs.iter();

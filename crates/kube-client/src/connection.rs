@@ -1,11 +1,15 @@
 //! Where the API server is, and who we are.
 
 use crate::error::{Cause, KubeError, chain};
+use crate::read_only;
+use kube::client::ClientBuilder;
 use kube::config::Kubeconfig;
 use kube::{Client, Config};
+use ostler_model::Access;
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
+use tower::filter::FilterLayer;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -16,15 +20,33 @@ pub struct Connection {
     pub kubeconfig: Option<PathBuf>,
     /// The context in the kubeconfig; `None`: the current one.
     pub context: Option<String>,
+    /// What its clients may do. By default they only read.
+    pub access: Access,
 }
 
 impl Connection {
+    /// Reads and writes through the current context of a kubeconfig.
+    pub fn read_write(kubeconfig: impl Into<PathBuf>) -> Self {
+        Self { kubeconfig: Some(kubeconfig.into()), context: None, access: Access::ReadWrite }
+    }
+
+    /// The same connection with this access.
+    #[must_use]
+    pub fn with(self, access: Access) -> Self {
+        Self { access, ..self }
+    }
+
     /// A client, which connects with its first request. Needs a Tokio runtime.
     ///
     /// # Errors
     /// [`Cause::Config`]
     pub fn client(&self) -> Result<Client, KubeError> {
-        Client::try_from(self.config()?).map_err(|error| invalid("the kubeconfig", &chain(&error)))
+        let builder = ClientBuilder::try_from(self.config()?);
+        let builder = builder.map_err(|error| invalid("the kubeconfig", &chain(&error)))?;
+        Ok(match self.access {
+            Access::ReadOnly => builder.with_layer(&FilterLayer::new(read_only::admit)).build(),
+            Access::ReadWrite => builder.build(),
+        })
     }
 
     /// Reads the kubeconfig or the service account. Requests that fail are not repeated, so that callers see the reason at once.
@@ -42,6 +64,15 @@ impl Connection {
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         config.default_retry = false;
         Ok(config)
+    }
+
+    /// The context that is used; `None` for a pod's service account.
+    pub fn context_name(&self) -> Option<String> {
+        if self.kubeconfig.is_none() && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+            return self.context.clone();
+        }
+        let current = || self.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from).ok();
+        self.context.clone().or_else(|| current()?.current_context)
     }
 
     fn read_kubeconfig(&self) -> Result<Config, KubeError> {
@@ -87,7 +118,7 @@ current-context: one
         std::fs::write(file.path(), FILE).expect("written");
         let connect = |context: Option<&str>| {
             let context = context.map(str::to_owned);
-            Connection { kubeconfig: Some(file.path().to_owned()), context }.config()
+            Connection { context, ..Connection::read_write(file.path()) }.config()
         };
         let port = |context| connect(context).expect("a connection").cluster_url.port_u16();
         assert_eq!((port(None), port(Some("two"))), (Some(1), Some(2)));

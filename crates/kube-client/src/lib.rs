@@ -10,6 +10,7 @@ mod evict;
 mod machines;
 mod names;
 mod permission;
+mod read_only;
 
 pub use connection::Connection;
 pub use error::{Cause, KubeError, reason, status};

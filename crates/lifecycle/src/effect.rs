@@ -2,7 +2,7 @@
 
 use crate::instance::Instance;
 use crate::state::State;
-use ostler_model::{CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeId, PoolId, Timestamp};
+use ostler_model::{Backoff, CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeId, PoolId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Something to do for a record. Repeating it is harmless: `instance` and `epoch` identify it, and a launch also
@@ -55,10 +55,9 @@ pub enum Act {
     },
 }
 
-/// The wait after the first failed termination or drain. It doubles with each further failure.
-const BACKOFF: Millis = Millis::secs(1);
-/// The longest wait. A machine costs money while it exists, so its termination is retried at least once a minute.
-const BACKOFF_MAX: Millis = Millis::secs(60);
+/// After a failed termination or drain. A machine costs money while it exists, so its termination is retried at least
+/// once a minute.
+const BACKOFF: Backoff = Backoff { first: Millis::secs(1), most: Millis::secs(60) };
 
 /// Earlier drains within this time count as attempts of the same one.
 const DRAIN_AGAIN_WITHIN: Millis = Millis::secs(600);
@@ -104,8 +103,5 @@ fn backoff(instance: &Instance) -> Millis {
         }
         _ => false,
     });
-    match refused.count() {
-        0 => Millis(0),
-        n => Millis(BACKOFF.0 << (n - 1).min(16)).min(BACKOFF_MAX),
-    }
+    BACKOFF.after(u32::try_from(refused.count()).unwrap_or(u32::MAX))
 }

@@ -53,6 +53,9 @@ pub struct EndNotice {
     pub at: Option<Timestamp>,
     /// Why, for people, e.g. `spot interruption`.
     pub reason: String,
+    /// Nothing takes the machine away: somebody only asks for it. That waits while its node has actors or bundles.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_request: bool,
 }
 
 /// How far a machine is, to its provider.

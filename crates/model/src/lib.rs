@@ -7,11 +7,14 @@
 
 extern crate alloc;
 
+pub mod access;
+mod backoff;
 pub mod calendar;
 pub mod cause;
 pub mod cloud;
 pub mod demand;
 pub mod fingerprint;
+pub mod gate;
 pub mod headroom;
 mod id;
 pub mod kube;
@@ -30,10 +33,13 @@ pub mod time_zone;
 pub mod totals;
 pub mod whereabouts;
 
+pub use access::Access;
+pub use backoff::Backoff;
 pub use cause::{EndCause, LaunchCause};
 pub use cloud::{CloudInstance, CloudPhase, EndNotice, TAG_PREFIX};
 pub use demand::{Bundle, Demand, Floor, Gang, Shape, Strategy, Task, Want};
 pub use fingerprint::fingerprint;
+pub use gate::Motive;
 pub use headroom::{AutoHeadroom, PoolHeadroom};
 pub use id::{CloudId, GangId, InstanceId, LaunchToken, NodeId, PoolId, ProviderId, WorkloadId};
 pub use label::{Labels, Operator, Selector, Term};

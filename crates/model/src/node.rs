@@ -35,6 +35,9 @@ pub struct Node {
     pub instance_type: String,
     /// Why it is not idle, in the workload's words.
     pub activity: Vec<String>,
+    /// It has actors or bundles of a placement group, or that could not be ruled out. Ray only.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_stateful: bool,
 }
 
 /// What a node is doing.

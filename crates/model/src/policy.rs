@@ -1,5 +1,6 @@
 //! How a workload is scaled: every setting with its unit and default.
 
+use crate::backoff::Backoff;
 use crate::calendar::Window;
 use crate::headroom::{AutoHeadroom, PoolHeadroom};
 use crate::id::PoolId;
@@ -122,6 +123,9 @@ pub struct RayPolicy {
     /// Headroom of pools.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headroom: Vec<PoolHeadroom>,
+    /// Only report what would be done.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub shadow: bool,
 }
 
 const fn default_not_taken_after() -> Millis {
@@ -134,6 +138,9 @@ pub struct PolarsPolicy {
     /// Pools whose provider decides itself which machine ends: they do not shrink while any worker is protected.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub blind_pools: BTreeSet<PoolId>,
+    /// Only report what would be done.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub shadow: bool,
 }
 
 /// How options are compared when Ray's demand is placed.
@@ -232,6 +239,11 @@ impl Policy {
         pools.iter().map(|pool| Pool { min: self.min_at(pool, now), ..pool.clone() }).collect()
     }
 
+    /// How long a pool rests after failed launches.
+    pub const fn launch_retries(&self) -> Backoff {
+        Backoff { first: self.launch_backoff, most: self.launch_backoff_max }
+    }
+
     /// Does Ostler set up the machines of this pool, which do not join by themselves?
     pub fn sets_up(&self, pool: &PoolId) -> bool {
         self.install && !self.joining_pools.contains(pool)
@@ -244,7 +256,20 @@ impl Policy {
 
     /// Is nothing to be done, only said what would be?
     pub fn is_shadow(&self) -> bool {
-        self.kubernetes().is_some_and(|kube| kube.shadow)
+        match &self.workload {
+            WorkloadPolicy::Ray(ray) => ray.shadow,
+            WorkloadPolicy::Polars(polars) => polars.shadow,
+            WorkloadPolicy::Kubernetes(kube) => kube.shadow,
+        }
+    }
+
+    /// Turns shadow mode on.
+    pub fn make_shadow(&mut self) {
+        match &mut self.workload {
+            WorkloadPolicy::Ray(ray) => ray.shadow = true,
+            WorkloadPolicy::Polars(polars) => polars.shadow = true,
+            WorkloadPolicy::Kubernetes(kube) => kube.shadow = true,
+        }
     }
 
     /// Is everything to end, and has work had its time?
@@ -265,6 +290,7 @@ impl Default for RayPolicy {
             idle_stop: None,
             headroom: Vec::new(),
             not_taken_after: default_not_taken_after(),
+            shadow: false,
         }
     }
 }

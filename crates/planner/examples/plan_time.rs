@@ -235,6 +235,7 @@ fn node(n: usize, dead: bool, resources: &Resources) -> Node {
         address: String::new(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }
 

@@ -78,7 +78,7 @@ impl<'a> Draft<'a> {
             members: OnceCell::new(),
             held: BTreeMap::new(),
             written_off: BTreeSet::new(),
-            notices: Notices::of(&snapshot.listings, &snapshot.policy),
+            notices: Notices::of(&snapshot.listings, &snapshot.policy).without_refused_requests(nodes),
             displaced: false,
             behind_a_probe: BTreeSet::new(),
             odd: BTreeSet::new(),
@@ -179,6 +179,18 @@ impl<'a> Draft<'a> {
         self.note(subject, severity, reason);
     }
 
+    /// Reports what a shadow would do: once in the log, and in each report while it applies. `name` stands for the subject.
+    pub(crate) fn would(&mut self, subject: Subject, name: &str, what: String) {
+        self.report.would.push(alloc::format!("{name}: {what}"));
+        self.note(subject, Severity::Info, Reason::Would { what });
+    }
+
+    /// Puts the records back as the snapshot has them, and returns the steps that had changed them.
+    pub(crate) fn take_back_steps(&mut self) -> Vec<Step> {
+        self.instances = self.snapshot.instances.iter().map(|i| (i.serial(), i.clone())).collect();
+        core::mem::take(&mut self.steps)
+    }
+
     /// Reports an event, every time.
     pub(crate) fn announce(&mut self, subject: Subject, severity: Severity, reason: Reason) {
         self.notes.push(Note { subject, severity, reason });
@@ -267,15 +279,6 @@ impl<'a> Draft<'a> {
         // Nodes had no chance to be listed: their time to be heard of again begins anew.
         self.memory.missing_since.clear();
         self.finish()
-    }
-
-    /// The plan in shadow mode: it reports what would be done, and changes only the memory that this needs.
-    pub(crate) fn only_say(mut self) -> Plan {
-        let before = &self.snapshot.memory;
-        let Memory { kube, known_pools, .. } = core::mem::take(&mut self.memory);
-        self.memory = Memory { kube, known_pools, ..before.clone() };
-        let Plan { memory, notes, report, .. } = self.finish();
-        Plan { steps: Vec::new(), changed: Vec::new(), forgotten: Vec::new(), memory, notes, report }
     }
 
     pub(crate) fn finish(mut self) -> Plan {

@@ -10,6 +10,7 @@ extern crate std;
 
 mod action;
 mod addresses;
+mod assumed;
 mod draft;
 mod evidence;
 mod fleet;
@@ -42,7 +43,9 @@ pub use ostler_packing::pods::problem::{Keep as NodeStays, Waste};
 pub use ownership::UnownedMachine;
 pub use plan::{Note, Plan, Severity, Step, Subject, plan};
 pub use reason::{HoldReason, REASONS, Reason, ReasonDoc, Vocabulary};
-pub use report::{DemandReport, HeldMachine, InstanceReport, PodsReport, PoolReport, Report, TargetReport};
+pub use report::{
+    DemandReport, HeldMachine, InstanceReport, PodsReport, PoolReport, Report, TargetReport, WouldChange,
+};
 pub use scale_request::{Refusal as ScaleRefusal, Verdict};
 pub use sizes::Measured;
 pub use snapshot::Snapshot;

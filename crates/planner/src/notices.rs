@@ -2,9 +2,9 @@
 
 use crate::fleet;
 use crate::target_status::Listings;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, EndNotice, Policy, PoolId};
+use ostler_model::{CloudId, EndNotice, Motive, Node, Policy, PoolId};
 use ostler_packing::fleet::Stage;
 
 /// By machine and pool, since ids are unique within a provider only.
@@ -25,6 +25,18 @@ impl<'a> Notices<'a> {
                 .filter_map(|one| Some(((&one.id, &one.pool), one.cannot_end.as_deref()?)))
                 .collect(),
         }
+    }
+
+    /// Leaves out the requests for machines whose node would not survive a drain. Such a machine stays in use.
+    pub(crate) fn without_refused_requests(mut self, nodes: &[Node]) -> Self {
+        if !self.ends.values().any(|notice| notice.is_request) {
+            return self;
+        }
+
+        let staying = nodes.iter().filter(|node| !Motive::Renewal.may_drain(node));
+        let staying: BTreeSet<&CloudId> = staying.filter_map(|node| node.cloud.as_ref()).collect();
+        self.ends.retain(|(cloud, _), notice| !(notice.is_request && staying.contains(cloud)));
+        self
     }
 
     /// Would the provider refuse to terminate the machine of this record?

@@ -157,16 +157,8 @@ pub(crate) fn separate<'s>(snapshot: &'s Snapshot, view: &View) -> (Cow<'s, Snap
     if snapshot.policy.ownership.shared.is_empty() {
         return (Cow::Borrowed(snapshot), Vec::new());
     }
-    let status = TargetStatus {
-        now: snapshot.now,
-        workload: &snapshot.workload,
-        policy: &snapshot.policy,
-        pools: &snapshot.pools,
-        memory: &snapshot.memory,
-        instances: snapshot.instances.iter().collect(),
-        listings: &snapshot.listings,
-        state: snapshot.state.as_ref().filter(|_| !matches!(view, View::Disputed(_))),
-    };
+    let state = snapshot.state.as_ref().filter(|_| !matches!(view, View::Disputed(_)));
+    let status = TargetStatus { state, ..snapshot.target_status() };
     let unproven = status.unproven();
     if unproven.is_empty() {
         return (Cow::Borrowed(snapshot), Vec::new());

@@ -12,6 +12,7 @@ use crate::shortlist;
 use crate::sizes::Sizes;
 use crate::snapshot::Snapshot;
 use crate::steps;
+use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};
@@ -121,9 +122,17 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
 }
 
 fn plan_with(snapshot: &Snapshot) -> Plan {
+    let plan = draft_plan(snapshot);
+    if snapshot.policy.is_shadow() { steps::only_say(plan, &snapshot.memory) } else { plan }
+}
+
+fn draft_plan(snapshot: &Snapshot) -> Plan {
     let view = cluster::view(snapshot);
     let (snapshot, unowned) = ownership::separate(snapshot, &view);
-    let snapshot = addresses::match_nodes(snapshot);
+    let mut snapshot = addresses::match_nodes(snapshot);
+    if snapshot.policy.is_shadow() && snapshot.policy.kubernetes().is_none() {
+        snapshot = Cow::Owned(snapshot.into_owned().with_all_workers_as_ours());
+    }
     let sizes = Sizes::of(&snapshot);
     let snapshot = &*sizes.fill(snapshot);
     let mut draft = Draft::new(snapshot);
@@ -148,9 +157,6 @@ fn plan_with(snapshot: &Snapshot) -> Plan {
     steps::spend(&mut draft);
     steps::forget(&mut draft);
     former_pools::remember(&mut draft);
-    if snapshot.policy.is_shadow() {
-        return draft.only_say();
-    }
     draft.finish()
 }
 
@@ -171,6 +177,7 @@ fn decide(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp, size
     steps::launch(draft);
     steps::reclaim(draft, seen_at);
     steps::install(draft);
+    steps::shadow(draft);
     steps::review_overrides(draft);
     steps::say(draft);
     steps::idle_stop(draft, state, seen_at);
@@ -193,7 +200,8 @@ fn shut_down(mut draft: Draft<'_>, view: &View) -> Plan {
         draft.report.hold = Some(dispute.why.clone());
     }
     steps::outcomes(&mut draft);
-    if due || seen.is_some() {
+    // In another cluster, the machines that are found would time out as if they had never joined.
+    if due && !draft.memory.identity.disputed || seen.is_some() {
         steps::overdue(&mut draft);
     }
     steps::shutdown(&mut draft, due);

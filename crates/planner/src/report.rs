@@ -67,6 +67,24 @@ pub struct Report {
     /// What Ostler would do now. Shadow mode only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub would: Vec<String>,
+    /// The same for programs.
+    #[serde(default, skip_serializing_if = "WouldChange::is_empty")]
+    pub would_change: WouldChange,
+}
+
+/// What a shadow would launch and remove now.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct WouldChange {
+    /// How many nodes of each pool.
+    pub launch: BTreeMap<PoolId, u64>,
+    /// Which nodes, each with its pool.
+    pub remove: BTreeMap<NodeId, PoolId>,
+}
+
+impl WouldChange {
+    fn is_empty(&self) -> bool {
+        self.launch.is_empty() && self.remove.is_empty()
+    }
 }
 
 /// A machine that is left alone because work may run on it.
@@ -231,6 +249,7 @@ impl Report {
             last_launch: snapshot.memory.last_launch,
             headroom: None,
             would: Vec::new(),
+            would_change: WouldChange::default(),
         }
     }
 
@@ -252,6 +271,7 @@ impl Report {
             last_launch: None,
             headroom: None,
             would: Vec::new(),
+            would_change: WouldChange::default(),
         }
     }
 

@@ -47,10 +47,10 @@ impl TargetStatus<'_> {
             return Verdict { answer: Err(Refusal::TooManyNames), plan: None };
         }
         let request = &self.by_our_names(request);
-        match self.blocked(request) {
-            Some((pool, unknown)) => self.refuse(request, pool, unknown),
-            None => self.take(request),
-        }
+        self.with_assumed_records(|status| match status.blocked(request) {
+            Some((pool, unknown)) => status.refuse(request, pool, unknown),
+            None => status.take(request),
+        })
     }
 
     /// Workers may register under the id of their machine (an EC2 instance id, the uid of a pod).

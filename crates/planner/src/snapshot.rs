@@ -1,6 +1,7 @@
 //! Everything that a plan depends on.
 
 use crate::memory::Memory;
+use crate::target_status::TargetStatus;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
@@ -37,6 +38,19 @@ impl Snapshot {
     /// observed.
     pub fn kubernetes(&self) -> Option<(&KubePolicy, &Cluster)> {
         self.policy.kubernetes().zip(self.seen()?.0.cluster.as_deref())
+    }
+
+    pub(crate) fn target_status(&self) -> TargetStatus<'_> {
+        TargetStatus {
+            now: self.now,
+            workload: &self.workload,
+            policy: &self.policy,
+            pools: &self.pools,
+            memory: &self.memory,
+            instances: self.instances.iter().collect(),
+            listings: &self.listings,
+            state: self.state.as_ref(),
+        }
     }
 
     /// The workload's state, if the newest observation succeeded.

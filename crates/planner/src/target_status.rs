@@ -46,6 +46,10 @@ pub struct TargetStatus<'a> {
 impl TargetStatus<'_> {
     /// The scale that the scheduler sees.
     pub fn scale(&self) -> Scale {
+        self.with_assumed_records(|status| status.scale_on_record())
+    }
+
+    fn scale_on_record(&self) -> Scale {
         let (question, _) = self.question();
         let Bounds { min, max } = Bounds::of(&question);
         let available = u32::try_from(self.available()).unwrap_or(u32::MAX);

@@ -2,10 +2,11 @@
 
 use crate::login::{Ring, signer};
 use crate::map::Page;
+use crate::provider::AwsConfig;
 use crate::refusal::Refusal;
 use http::{Request, header};
 use ostler_http::Client;
-use ostler_model::FailureClass;
+use ostler_model::{Access, FailureClass};
 use ostler_provider::ProviderError;
 use reqsign_aws_v4::Credential;
 use reqsign_core::{Signer, hash};
@@ -46,22 +47,19 @@ pub(crate) const AUTO_SCALING: Service =
 #[derive(Debug)]
 pub(crate) struct Api {
     version: &'static str,
+    access: Access,
     url: String,
     client: Client,
     signer: Signer<Credential>,
 }
 
 impl Api {
-    pub(crate) fn new(
-        service: Service,
-        region: &str,
-        endpoint: Option<&str>,
-        profile: Option<&str>,
-    ) -> Result<Self, ProviderError> {
+    pub(crate) fn new(service: Service, config: &AwsConfig) -> Result<Self, ProviderError> {
+        let AwsConfig { region, endpoint, profile, access, .. } = config;
         let client = |timeout| Client::new(timeout, None).map_err(|error| failed("", &error.to_string()));
-        let url = crate::endpoint::url(service, region, endpoint, |name| std::env::var(name).ok());
-        let signer = signer(client(LOGIN_TIMEOUT)?, service.name, region, profile)?;
-        Ok(Self { version: service.version, url, client: client(TIMEOUT)?, signer })
+        let url = crate::endpoint::url(service, region, endpoint.as_deref(), |name| std::env::var(name).ok());
+        let signer = signer(client(LOGIN_TIMEOUT)?, service.name, region, profile.as_deref())?;
+        Ok(Self { version: service.version, access: *access, url, client: client(TIMEOUT)?, signer })
     }
 
     /// What AWS answers, or its refusal.
@@ -86,6 +84,10 @@ impl Api {
         action: &'static str,
         parameters: &Parameters,
     ) -> Result<Result<T, Refusal>, ProviderError> {
+        if !self.access.may_write() && !changes_nothing(self.version, action, parameters) {
+            return Err(ProviderError::read_only(action));
+        }
+
         let request = self.signed(action, parameters).await?;
         let answer = self.client.send(request, ANSWER_MAX).await;
         let answer =
@@ -148,6 +150,12 @@ impl Api {
     }
 }
 
+/// Only EC2 has dry runs. Auto Scaling would ignore the parameter.
+fn changes_nothing(version: &str, action: &str, parameters: &Parameters) -> bool {
+    let is_dry_run = version == EC2.version && parameters.get("DryRun").is_some_and(|value| value == "true");
+    is_dry_run || action.starts_with("Describe")
+}
+
 fn pairs(parameters: &Parameters) -> impl Iterator<Item = (&str, &str)> {
     parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()))
 }
@@ -181,4 +189,18 @@ fn cause(error: &dyn Error) -> String {
 
 fn failed(action: &str, why: &str) -> ProviderError {
     ProviderError::new(FailureClass::Transient, "OSTLER-P823", format!("{action}: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_only_client_only_describes_and_tries() {
+        let dry_run = Parameters::from([("DryRun".to_owned(), "true".to_owned())]);
+        assert!(changes_nothing(AUTO_SCALING.version, "DescribeAutoScalingGroups", &Parameters::new()));
+        assert!(changes_nothing(EC2.version, "RunInstances", &dry_run));
+        assert!(!changes_nothing(EC2.version, "RunInstances", &Parameters::new()));
+        assert!(!changes_nothing(AUTO_SCALING.version, "SetDesiredCapacity", &dry_run));
+    }
 }

@@ -261,7 +261,7 @@ impl SpotRequest {
     pub(crate) fn notice(self) -> Option<(String, EndNotice)> {
         let announced = self.status.update_time.as_deref().and_then(time);
         let at = announced.map(|at| Timestamp(at.0 + SPOT_NOTICE_MS));
-        Some((self.instance_id?, EndNotice { at, reason: "spot interruption".to_owned() }))
+        Some((self.instance_id?, EndNotice { at, reason: "spot interruption".to_owned(), is_request: false }))
     }
 }
 
@@ -295,7 +295,7 @@ impl Status {
         let ends = |event: &&Event| ENDS.contains(&event.code.as_str()) && !is_over(event);
         let event = self.events_set.item.iter().find(ends)?;
         let at = event.not_before.as_deref().and_then(time);
-        Some((self.instance_id, EndNotice { at, reason: event.code.replace('-', " ") }))
+        Some((self.instance_id, EndNotice { at, reason: event.code.replace('-', " "), is_request: false }))
     }
 }
 
@@ -352,7 +352,7 @@ mod tests {
         let page: Page<Reservation> = from_str(&page).expect("it is valid");
         assert_eq!(page.next_token.unwrap_or_default(), "");
         let instances: Vec<_> = page.items.item.into_iter().flat_map(|all| all.instances.item).collect();
-        let notice = EndNotice { at: None, reason: "spot interruption".into() };
+        let notice = EndNotice { at: None, reason: "spot interruption".into(), is_request: false };
         let groups = BTreeMap::from([("workers".to_owned(), ("w".into(), "grouped".into()))]);
         let ours = Ours {
             site: "here",
@@ -386,6 +386,7 @@ mod tests {
                             EndNotice {
                                 at: None,
                                 reason: "spot interruption",
+                                is_request: false,
                             },
                         ),
                         slice: None,
@@ -480,6 +481,7 @@ mod tests {
                             ),
                         ),
                         reason: "spot interruption",
+                        is_request: false,
                     },
                 ),
                 (
@@ -491,6 +493,7 @@ mod tests {
                             ),
                         ),
                         reason: "instance retirement",
+                        is_request: false,
                     },
                 ),
             ]"#]]

@@ -13,10 +13,10 @@ use crate::strays;
 use async_trait::async_trait;
 use ostler_catalogue::{Catalogue, Identity};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, WorkloadId,
+    Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, WorkloadId,
 };
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, now, tags,
+    Capabilities, DryRun, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, now, tags,
 };
 use parking_lot::Mutex;
 use serde::de::IgnoredAny;
@@ -50,6 +50,8 @@ pub struct AwsConfig {
     pub catalogue: Catalogue,
     /// What all pools have in common.
     pub template: Template,
+    /// Whether calls that change something are sent.
+    pub access: Access,
 }
 
 /// Machines that are EC2 instances.
@@ -88,9 +90,7 @@ impl AwsProvider {
     /// # Errors
     /// `OSTLER-P823` if the system's certificates cannot be read.
     pub fn open(config: AwsConfig) -> Result<Self, ProviderError> {
-        let api = |service| {
-            Api::new(service, &config.region, config.endpoint.as_deref(), config.profile.as_deref())
-        };
+        let api = |service| Api::new(service, &config);
         let ec2 = Arc::new(api(EC2)?);
         Ok(Self {
             runs: Runs::new(ec2.clone()),
@@ -353,13 +353,16 @@ impl Provider for AwsProvider {
         }
     }
 
-    async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
         let token = LaunchToken::of(&spec.instance, spec.attempt);
         let launch = Launch::new(&self.config.site, &self.config.template, spec, &token)?;
         let template = launch::template(&self.config.template, spec)?;
         market::size(&self.ec2, &template).await?;
         market::cost(&self.ec2, &self.config, &template, &[]).await?;
-        if launch.group.is_some() { Ok(()) } else { self.runs.dry_run(&launch).await }
+        if launch.group.is_none() {
+            self.runs.dry_run(&launch).await?;
+        }
+        Ok(DryRun::Passed)
     }
 
     async fn offer(&self, spec: &LaunchSpec) -> Result<ostler_provider::Offer, ProviderError> {

@@ -36,7 +36,7 @@ struct Subnet {
 /// # Errors
 /// EC2 does not answer, or refuses one of the calls.
 pub async fn prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Result<Prices, ProviderError> {
-    let ec2 = Api::new(EC2, &config.region, config.endpoint.as_deref(), config.profile.as_deref())?;
+    let ec2 = Api::new(EC2, config)?;
     let by_zone = [("LocationType".to_owned(), "availability-zone".to_owned())].into();
     let ids: Vec<&str> = subnets.iter().map(String::as_str).collect();
     let subnets = async {

@@ -37,7 +37,7 @@ pub(crate) struct Pool {
     pub(crate) site: String,
     pub(crate) served: ServedPool,
     pub(crate) give_up_after: Millis,
-    /// Until the first launch or termination nothing is written, so that shadow mode changes nothing.
+    /// Until the first launch or termination a listing writes nothing, so it works with a read-only connection.
     pub(crate) is_in_use: AtomicBool,
 }
 

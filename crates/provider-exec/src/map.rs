@@ -139,7 +139,11 @@ impl Machine {
                 State::Running | State::Unknown => CloudPhase::Running,
                 State::Stopping => CloudPhase::Stopping,
             },
-            notice: self.ends_at.map(|at| EndNotice { at: Some(at.into()), reason: one_line(&self.reason) }),
+            notice: self.ends_at.map(|at| EndNotice {
+                at: Some(at.into()),
+                reason: one_line(&self.reason),
+                is_request: false,
+            }),
             slice: None,
             in_named_group: false,
             joined_as: None,

@@ -5,7 +5,7 @@ use crate::error::{NO_ANSWER, TOO_MUCH, of_status, refuse};
 use crate::look::{Look, look};
 use crate::proto::cloud_provider_client::CloudProviderClient;
 use crate::proto::{self, ExternalGrpcNode};
-use ostler_model::{CloudId, FailureClass};
+use ostler_model::{Access, CloudId, FailureClass};
 use ostler_provider::ProviderError;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,12 +16,15 @@ use tonic::{Code, Response, Status};
 const ANSWER_MAX: usize = 32 << 20;
 /// A connection that swallows everything is noticed, and made anew.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
+/// The calls that change no group. `Refresh` only has the server renew its own cache.
+const READS: [&str; 4] = ["NodeGroupNodes", "NodeGroupTargetSize", "NodeGroups", "Refresh"];
 
 /// A connection that is made with its first call, and again when it breaks.
 #[derive(Debug, Clone)]
 pub(crate) struct Client {
     address: String,
     timeout: Duration,
+    access: Access,
     inner: CloudProviderClient<Channel>,
 }
 
@@ -50,7 +53,7 @@ impl Client {
             })?;
         }
         let inner = CloudProviderClient::new(endpoint.connect_lazy()).max_decoding_message_size(ANSWER_MAX);
-        Ok(Self { address: config.address.clone(), timeout: config.timeout, inner })
+        Ok(Self { address: config.address.clone(), timeout: config.timeout, access: config.access, inner })
     }
 
     pub(crate) async fn refresh(&self) -> Result<(), ProviderError> {
@@ -109,6 +112,10 @@ impl Client {
         name: &str,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, ProviderError> {
+        if !self.access.may_write() && !READS.contains(&name) {
+            return Err(ProviderError::read_only(name));
+        }
+
         match tokio::time::timeout(self.timeout, call).await {
             Ok(Ok(reply)) => Ok(reply.into_inner()),
             // So the library says that an answer is larger than we take; a server says it of a size.

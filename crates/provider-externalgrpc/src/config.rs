@@ -1,7 +1,7 @@
 //! Settings of the provider and of its pools.
 
 use crate::error::{CONFIG, refuse};
-use ostler_model::{FailureClass, PoolId, WorkloadId};
+use ostler_model::{Access, FailureClass, PoolId, WorkloadId};
 use ostler_provider::{ProviderError, ServedPool};
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -22,6 +22,8 @@ pub struct Config {
     pub state_file: PathBuf,
     /// How long things may take.
     pub timing: Timing,
+    /// A read-only provider changes neither the groups nor the ledger, and works beside the Ostler that has the ledger.
+    pub access: Access,
 }
 
 /// A node group, and the pool that its machines count for.
@@ -129,6 +131,7 @@ impl Config {
             timeout: Duration::from_secs(5),
             state_file: state_file.into(),
             timing: Timing::default(),
+            access: Access::ReadWrite,
         }
     }
 

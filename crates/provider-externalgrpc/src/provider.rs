@@ -5,7 +5,7 @@ use crate::error::{NO_ANSWER, NOT_OURS, NOT_SEEN, refuse};
 use crate::group::{NodeGroup, Observed, Server, ago, millis};
 use crate::look::Seen;
 use crate::state::Record;
-use crate::store::{FileStorage, Storage, Store};
+use crate::store::{FileStorage, ReadOnlyFile, Storage, Store};
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, NodeKind};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags};
@@ -63,8 +63,12 @@ impl ExternalGrpcProvider {
     /// has it.
     pub async fn open(config: Config) -> Result<Self, ProviderError> {
         config.check()?;
-        let storage = FileStorage::open(&config.state_file).await?;
-        Self::open_with(config, Arc::new(storage))
+        let storage: Arc<dyn Storage> = if config.access.may_write() {
+            Arc::new(FileStorage::open(&config.state_file).await?)
+        } else {
+            Arc::new(ReadOnlyFile(config.state_file.clone()))
+        };
+        Self::open_with(config, storage)
     }
 
     /// The same, with the ledger in another place than a file; `state_file` only names it in errors.
@@ -85,7 +89,7 @@ impl ExternalGrpcProvider {
     /// `OSTLER-P301` a setting is wrong.
     pub fn reconfigured(&self, config: Config) -> Result<Option<Self>, ProviderError> {
         config.check()?;
-        if config.state_file != self.core.config.state_file {
+        if config.state_file != self.core.config.state_file || config.access != self.core.config.access {
             return Ok(None);
         }
         let server = Arc::new(Server::new(&config)?);

@@ -76,13 +76,7 @@ impl FileStorage {
 
 impl Storage for FileStorage {
     fn load(&self) -> io::Result<Option<Vec<u8>>> {
-        let file = match File::open(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            other => other?,
-        };
-        let mut bytes = Vec::new();
-        file.take(BYTES_MAX).read_to_end(&mut bytes)?;
-        Ok(Some(bytes))
+        read_file(&self.path)
     }
 
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
@@ -95,6 +89,30 @@ impl Storage for FileStorage {
         // The rename itself is on the disk once its directory is.
         self.path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
     }
+}
+
+/// A file that another Ostler may be using. It is read without its lock, and changes stay in memory.
+#[derive(Debug)]
+pub(crate) struct ReadOnlyFile(pub(crate) PathBuf);
+
+impl Storage for ReadOnlyFile {
+    fn load(&self) -> io::Result<Option<Vec<u8>>> {
+        read_file(&self.0)
+    }
+
+    fn save(&self, _: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn read_file(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    let file = match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        other => other?,
+    };
+    let mut bytes = Vec::new();
+    file.take(BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(Some(bytes))
 }
 
 /// The state, and where it is kept. A clone is the same.

@@ -6,10 +6,10 @@
 use crate::api::Api;
 use crate::marks::{Annotations, Changes, Says, changes};
 use crate::object::Pod;
-use ostler_model::kube::moves::WORKER;
-use ostler_model::{Millis, Node, NodeStatus};
+use ostler_model::kube::moves::{STATEFUL, WORKER};
+use ostler_model::{Backoff, Millis, Node, NodeStatus};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -20,8 +20,8 @@ const WRITES_IN_A_ROUND: usize = 10;
 const ROUND: Duration = Duration::from_millis(100);
 /// One failed observation must not cause two writes for each idle worker.
 const BLIND_AFTER: Duration = Duration::from_secs(15);
-/// A pod that could not be annotated is tried again after this time.
-const RETRY: Duration = Duration::from_secs(5);
+/// After a pod could not be annotated. Its mark protects its work, so the wait stays short.
+const BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(60) };
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Whether pods are marked.
@@ -58,8 +58,15 @@ struct Known {
     annotations: Annotations,
     /// It shows all that happened before this time.
     as_of: Instant,
-    /// When it could last not be annotated, and why.
-    failure: Option<(Instant, String)>,
+    failure: Option<Failure>,
+}
+
+/// A pod could not be annotated.
+#[derive(Debug, Clone)]
+struct Failure {
+    at: Instant,
+    in_a_row: u32,
+    why: String,
 }
 
 impl Known {
@@ -107,8 +114,9 @@ impl Marker {
                 .to_owned()
         });
         let failure = seen.pods.values().find_map(|pod| pod.failure.as_ref());
-        let failure =
-            failure.map(|(_, why)| format!("node autoscalers do not learn which workers are busy: {why}"));
+        let failure = failure.map(|Failure { why, .. }| {
+            format!("node autoscalers do not learn which workers are busy: {why}")
+        });
         blind.into_iter().chain(failure).collect()
     }
 
@@ -141,7 +149,11 @@ impl Marker {
         for (name, answer) in &answers {
             match (answer, pods.get_mut(name)) {
                 (Ok(Some(pod)), Some(known)) => *known = Known::new(pod, Instant::now()),
-                (Err(why), Some(known)) => known.failure = Some((now, why.clone())),
+                (Err(why), Some(known)) => {
+                    let before = known.failure.as_ref().map_or(0, |failure| failure.in_a_row);
+                    known.failure =
+                        Some(Failure { at: now, in_a_row: before.saturating_add(1), why: why.clone() });
+                }
                 _ => drop(pods.remove(name)),
             }
         }
@@ -152,7 +164,9 @@ impl Marker {
     fn due(&self, now: Instant) -> Vec<(String, String, Changes)> {
         let mut seen = self.seen.lock();
         let (is_blind, nodes) = (seen.is_blind(now), seen.nodes.clone());
-        let idle = idle_times(nodes.as_deref().filter(|_| !is_blind).map_or(&[], Vec::as_slice));
+        let current = nodes.as_deref().filter(|_| !is_blind).map_or(&[][..], Vec::as_slice);
+        let idle = idle_times(current);
+        let stateful = stateful_pods(current);
         let mut due = Vec::new();
         for (name, pod) in &mut seen.pods {
             let idle = idle.get(name.as_str()).copied();
@@ -162,12 +176,15 @@ impl Marker {
                 // After a restart, the marks of the last run stand until Ray has answered.
                 _ if nodes.is_none() && !is_blind && pod.annotations.contains_key(WORKER) => continue,
                 Marking::Until(Some(after)) if idle.flatten().is_some_and(|idle| idle >= after) => Says::Idle,
+                Marking::Until(_) if stateful.contains(name.as_str()) => Says::Stateful,
+                // Only Ray can say that its actors are gone.
+                Marking::Until(_) if is_blind && pod.annotations.contains_key(STATEFUL) => Says::Stateful,
                 Marking::Until(_) => Says::Busy,
             };
             let changes = changes(&pod.annotations, says);
             if changes.is_empty() {
                 pod.failure = None;
-            } else if pod.failure.as_ref().is_none_or(|(at, _)| *at + RETRY <= now) {
+            } else if pod.failure.as_ref().is_none_or(|last| last.at + BACKOFF.pause(last.in_a_row) <= now) {
                 due.push(((says, idle.is_none()), (name.clone(), pod.version.clone(), changes)));
             }
         }
@@ -180,6 +197,14 @@ impl Seen {
     fn is_blind(&self, now: Instant) -> bool {
         now.saturating_duration_since(self.observed_at) >= BLIND_AFTER
     }
+}
+
+fn stateful_pods(nodes: &[Node]) -> BTreeSet<&str> {
+    nodes
+        .iter()
+        .filter(|node| node.is_stateful)
+        .filter_map(|node| Some(node.cloud.as_ref()?.as_str()))
+        .collect()
 }
 
 /// By pod, for how long its node has been idle. `None`: it is not idle.

@@ -1,6 +1,6 @@
 //! The annotations with which a pod tells node autoscalers that it may be at work. Pure.
 
-use ostler_model::kube::moves::{BUSY, IDLE, MARKS, OWN_MARKS, WORKER, is_own_mark};
+use ostler_model::kube::moves::{BUSY, IDLE, MARKS, OWN_MARKS, STATEFUL, WORKER, is_own_mark};
 use std::collections::BTreeMap;
 
 pub(crate) type Annotations = BTreeMap<String, String>;
@@ -14,6 +14,8 @@ const SAFE_TO_EVICT: [&str; 2] =
 /// What a pod should say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Says {
+    /// It is busy, and has actors or bundles.
+    Stateful,
     Busy,
     /// The head is always marked, and cannot be asked to leave.
     Head,
@@ -27,8 +29,8 @@ pub(crate) fn changes(annotations: &Annotations, says: Says) -> Changes {
     let is_ours = |key: &str| {
         value(key).is_none_or(|mark| is_own_mark(value(OWN_MARKS).unwrap_or_default(), key, mark))
     };
-    let is_marked =
-        matches!(says, Says::Busy | Says::Head) && SAFE_TO_EVICT.iter().all(|key| value(key) != Some("true"));
+    let is_marked = matches!(says, Says::Stateful | Says::Busy | Says::Head)
+        && SAFE_TO_EVICT.iter().all(|key| value(key) != Some("true"));
     let ours: Vec<_> = MARKS.into_iter().filter(|(key, _)| is_ours(key)).collect();
     let keys: Vec<&str> = ours.iter().map(|&(key, _)| key).collect();
 
@@ -36,11 +38,12 @@ pub(crate) fn changes(annotations: &Annotations, says: Says) -> Changes {
         ours.iter().map(|&(key, mark)| (key, is_marked.then(|| mark.to_owned()))).collect();
     wanted.insert(OWN_MARKS, (is_marked && !keys.is_empty()).then(|| keys.join(",")));
     let state = match says {
-        Says::Busy => Some(BUSY),
+        Says::Stateful | Says::Busy => Some(BUSY),
         Says::Idle => Some(IDLE),
         Says::Head | Says::Nothing => None,
     };
     wanted.insert(WORKER, state.map(str::to_owned));
+    wanted.insert(STATEFUL, (says == Says::Stateful).then(|| "true".to_owned()));
     wanted.retain(|key, wanted| wanted.as_deref() != value(key));
     wanted
 }

@@ -30,6 +30,8 @@ pub(crate) struct Told {
     leave: Option<String>,
     /// When that node's machine is taken away.
     leave_by: Option<Timestamp>,
+    /// Karpenter removes that node. It does not say why, so this may be a spot notice.
+    is_node_ending: bool,
     pub(crate) answer: Option<Answer>,
     is_idle: bool,
 }
@@ -47,7 +49,8 @@ impl Told {
         let leave_by =
             pod.annotation(LEAVE_BY).and_then(|text| text.parse().ok()).map(ostler_kube_client::timestamp);
         let answer = text(NO_NODE).map(Answer::Refused).or_else(|| text(NODE_COMING).map(Answer::Coming));
-        Self { leave: text(LEAVE), leave_by, answer, is_idle: pod.annotation(WORKER) == Some(IDLE) }
+        let is_idle = pod.annotation(WORKER) == Some(IDLE);
+        Self { leave: text(LEAVE), leave_by, is_node_ending: false, answer, is_idle }
     }
 }
 
@@ -56,13 +59,18 @@ impl Told {
 pub(crate) fn notices(workers: &[Worker]) -> BTreeMap<&str, EndNotice> {
     let mut notices = BTreeMap::new();
     for worker in workers {
-        let Told { leave: Some(reason), leave_by, .. } = &worker.told else { continue };
+        let Told { leave: Some(reason), leave_by, is_node_ending, .. } = &worker.told else { continue };
         let hosts = || workers.iter().filter(|host| host.replica == worker.replica);
         let is_alone = worker.replica == worker.name || hosts().count() == 1;
         if leave_by.is_some() || is_alone || hosts().all(|host| host.told.is_idle) {
             // With a time that has passed, the worker is drained without waiting for its replacement.
             let at = Some(leave_by.unwrap_or(worker.created_at));
-            notices.insert(worker.replica.as_str(), EndNotice { at, reason: reason.clone() });
+            let is_request = leave_by.is_none() && !is_node_ending;
+            let notice = EndNotice { at, reason: reason.clone(), is_request };
+            let known = notices.entry(worker.replica.as_str()).or_insert_with(|| notice.clone());
+            if !is_request {
+                *known = notice;
+            }
         }
     }
     notices
@@ -90,6 +98,7 @@ impl Others {
         for worker in workers {
             let node = worker.node.as_ref().filter(|node| self.ending_nodes.last.contains(*node));
             let told = &mut worker.told;
+            told.is_node_ending = node.is_some();
             told.leave = told.leave.take().or(node.map(|node| format!("Karpenter removes node {node}")));
             told.answer = told.answer.take().or_else(|| self.answers.last.get(&worker.name).cloned());
         }

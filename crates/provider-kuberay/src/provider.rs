@@ -9,7 +9,9 @@ use crate::object::RayCluster;
 use crate::state::State;
 use async_trait::async_trait;
 use ostler_kube_client::{Connection, now};
-use ostler_model::{CloudId, FailureClass, InstanceId, LaunchToken, Millis, Node, Timestamp, WorkloadId};
+use ostler_model::{
+    Access, CloudId, FailureClass, InstanceId, LaunchToken, Millis, Node, Timestamp, WorkloadId,
+};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
 };
@@ -48,6 +50,7 @@ pub struct KubeRayConfig {
 #[derive(Debug)]
 pub struct KubeRayProvider {
     api: Arc<dyn Api>,
+    access: Access,
     namespace: String,
     patience: Option<Millis>,
     /// Names this process in the ledger.
@@ -81,7 +84,8 @@ impl KubeRayProvider {
     pub fn open(config: KubeRayConfig) -> Result<Self, ProviderError> {
         let KubeRayConfig { connection, namespace, cluster, give_up_after, marking } = config;
         let api = ApiServer::open(&connection, &namespace, &cluster)?;
-        Ok(Self::new(Arc::new(api), namespace, give_up_after, marking, process()))
+        let provider = Self::new(Arc::new(api), namespace, give_up_after, marking, process());
+        Ok(Self { access: connection.access, ..provider })
     }
 
     pub(crate) fn new(
@@ -95,6 +99,7 @@ impl KubeRayProvider {
         let (scaler, last, marking, others) = Default::default();
         Self {
             api,
+            access: Access::ReadWrite,
             namespace,
             patience,
             writer,
@@ -165,6 +170,12 @@ impl Service for Groups<'_> {
             provider.marker.listed(if may_write.is_ok() { &pods } else { &[] }, began);
             may_write?;
             provider.others.lock().await.tell(&*provider.api, &mut state.workers).await;
+            if !provider.access.may_write() {
+                // The ledger stays with whoever scales the RayCluster, and their changes are expected.
+                let answers = state.apply(requests, provider.patience);
+                return Ok((state, answers));
+            }
+
             state.annotation.writer.clone_from(&provider.writer);
             provider.last().notice_other_writer(&state, &cluster);
             let answers = state.apply(requests, provider.patience);

@@ -23,7 +23,8 @@ const PAGE: u32 = 500;
 pub struct KwokProvider {
     client: Client,
     site: String,
-    kubelet: Kubelet,
+    /// It ends with the provider. A read-only provider has none.
+    _kubelet: Option<Kubelet>,
 }
 
 impl fmt::Debug for KwokProvider {
@@ -44,8 +45,9 @@ impl KwokProvider {
         let site = checked(site)?;
         let config = connection.config().map_err(|why| unusable(&why))?;
         let client = connection.client().map_err(|why| unusable(&why))?;
-        let kubelet = Kubelet::start_apart(&site, config).map_err(|why| unusable(&why))?;
-        Ok(Self { client, site, kubelet })
+        let kubelet = connection.access.may_write().then(|| Kubelet::start_apart(&site, config));
+        let kubelet = kubelet.transpose().map_err(|why| unusable(&why))?;
+        Ok(Self { client, site, _kubelet: kubelet })
     }
 
     /// With a client that is there.
@@ -55,7 +57,7 @@ impl KwokProvider {
     pub fn with_client(site: impl Into<String>, client: Client) -> Result<Self, ProviderError> {
         let site = checked(site.into())?;
         let kubelet = Kubelet::start(&site, client.clone());
-        Ok(Self { client, site, kubelet })
+        Ok(Self { client, site, _kubelet: Some(kubelet) })
     }
 
     /// Makes a node that no Ostler launched, with a kubelet as the others have; the answer is its id.
@@ -70,11 +72,6 @@ impl KwokProvider {
             .await
             .map_err(|why| failed(&format!("create node {name}"), &why))?;
         Ok(CloudId::new(node::id_of(&self.site, &name)))
-    }
-
-    /// The kubelet of the site.
-    pub fn kubelet(&self) -> &Kubelet {
-        &self.kubelet
     }
 
     fn nodes(&self) -> Api<Node> {

@@ -209,7 +209,11 @@ fn notice(claim: &DynamicObject) -> EndNotice {
         .get(ENDS_AT)
         .and_then(|text| text.parse().ok())
         .map(ostler_kube_client::timestamp);
-    EndNotice { at, reason: "its NodeClaim was deleted, for example after a spot interruption".to_owned() }
+    EndNotice {
+        at,
+        reason: "its NodeClaim was deleted, for example after a spot interruption".to_owned(),
+        is_request: false,
+    }
 }
 
 #[cfg(test)]

@@ -77,7 +77,11 @@ pub(crate) fn machine(
         launched_for: Some(tagged.launched_for),
         kind: tagged.kind,
         phase,
-        notice: trouble.map(|trouble| EndNotice { at: None, reason: trouble.reason.clone() }),
+        notice: trouble.map(|trouble| EndNotice {
+            at: None,
+            reason: trouble.reason.clone(),
+            is_request: false,
+        }),
         slice: None,
         in_named_group: false,
         joined_as: None,

@@ -14,6 +14,7 @@ use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io;
+use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -45,17 +46,11 @@ impl Host {
     /// Takes over a state directory and finds its machines again.
     pub(crate) fn open(config: &LocalConfig) -> Result<Self, ProviderError> {
         config.check()?;
-        let path = config.state_dir.clone();
-        let unusable = |error: io::Error| {
-            let message =
-                format!("cannot use the state directory {}: {error}. Choose a writable one", path.display());
-            ProviderError::new(FailureClass::Permanent, "OSTLER-P102", message)
-        };
+        let unusable = |error| unusable(&config.state_dir, &error);
         let dir = Dir::make(&config.state_dir).map_err(unusable)?;
         let lock = own(&dir)?;
         let site = dir.site(|| processes::lost_site(dir.path())).map_err(unusable)?;
-        let boot =
-            std::fs::read_to_string("/proc/sys/kernel/random/boot_id").map_err(unusable)?.trim().to_owned();
+        let boot = boot().map_err(unusable)?;
         let (records, _) = dir.load().map_err(unusable)?;
         let machine = |record: Record| {
             let mut machine = Machine::new(record);
@@ -363,6 +358,17 @@ impl Host {
     }
 }
 
+/// The id of this boot of the host.
+pub(crate) fn boot() -> io::Result<String> {
+    Ok(std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
+}
+
+pub(crate) fn unusable(state_dir: &Path, error: &io::Error) -> ProviderError {
+    let message =
+        format!("cannot use the state directory {}: {error}. Choose a writable one", state_dir.display());
+    ProviderError::new(FailureClass::Permanent, "OSTLER-P102", message)
+}
+
 /// Locks the state directory for us alone.
 fn own(dir: &Dir) -> Result<File, ProviderError> {
     let path = dir.path().display();
@@ -380,11 +386,7 @@ fn own(dir: &Dir) -> Result<File, ProviderError> {
                 );
                 return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P103", message));
             }
-            Err(TryLockError::Error(error)) => {
-                let message =
-                    format!("cannot use the state directory {path}: {error}. Choose a writable one");
-                return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P102", message));
-            }
+            Err(TryLockError::Error(error)) => return Err(unusable(dir.path(), &error)),
         }
     }
 }
@@ -400,7 +402,7 @@ fn now() -> Timestamp {
 }
 
 /// Whether machines run is not known, so nothing may follow from it.
-fn unseen(error: &io::Error) -> ProviderError {
+pub(crate) fn unseen(error: &io::Error) -> ProviderError {
     let message =
         format!("cannot check which machines are running: {error}. Check the limit on open files, and /proc");
     ProviderError::new(FailureClass::Transient, "OSTLER-P109", message)

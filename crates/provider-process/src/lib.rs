@@ -49,10 +49,12 @@ mod janitor;
 mod machine;
 mod processes;
 mod provider;
+mod reader;
 mod record;
 mod spawn;
 mod user;
 
 pub use config::{Command, Environment, LocalConfig, LocalTemplate};
 pub use provider::LocalProvider;
+pub use reader::LocalReader;
 pub use spawn::INHERITED;

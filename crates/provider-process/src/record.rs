@@ -105,6 +105,15 @@ impl Dir {
         Ok(dir)
     }
 
+    /// The directory with its id, if an Ostler has used it. Makes nothing.
+    pub(crate) fn find(path: &Path) -> io::Result<Option<(Self, String)>> {
+        match read(&path.join("site")) {
+            Ok(site) => Ok(Some((Self(path.to_owned()), site.trim().to_owned()))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     pub(crate) fn path(&self) -> &Path {
         &self.0
     }

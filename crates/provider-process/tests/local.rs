@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use common::{Place, kill, list, runs, spec, start_time, token, until, until_empty, until_file};
 use ostler_model::{CloudId, CloudPhase, FailureClass};
 use ostler_provider::{LaunchSpec, Provider, conformance};
-use ostler_provider_process::{LocalConfig, LocalProvider};
+use ostler_provider_process::{LocalConfig, LocalProvider, LocalReader};
 use serde_json::json;
 use std::process::{Child, Command};
 use std::sync::{Arc, Mutex};
@@ -247,6 +247,25 @@ async fn launches_have_a_bound_and_tokens_a_form() {
         let error = provider.launch(&spec("k"), &bad.into()).await.expect_err("not the name of a file");
         assert_eq!((error.class, error.code), (FailureClass::Permanent, "OSTLER-P104"));
     }
+}
+
+#[tokio::test]
+async fn a_reader_lists_the_machines_of_the_owner_and_of_nobody() {
+    let place = Place::new(SLEEP);
+    let reader = LocalReader::open(place.config.clone()).expect("good settings");
+    let listed = async || reader.list().await.expect("a listing").instances;
+    assert_eq!((listed().await, reader.check(&[]).await), (vec![], vec![]));
+
+    let owner = place.open();
+    launch(&owner, "i").await;
+    assert_eq!(listed().await, list(&owner).await.instances);
+    drop(owner);
+    kill("KILL", place.first_process().await.0);
+    until("the machine to be gone", async || listed().await.is_empty()).await;
+
+    let nowhere = LocalConfig { state_dir: "/dev/null/nothing".into(), ..place.config.clone() };
+    let problems = LocalReader::open(nowhere).expect("good settings").check(&[]).await;
+    assert_eq!(problems[0].error.code, "OSTLER-P102");
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor, wait
 
 from ostler_azure import Azure
-from ostler_clouds import CLOUDS, TOKEN, Cloud, Launch
+from ostler_clouds import CLOUDS, TOKEN, Cloud, Launch, NotKnownToBeDry
 
 # Programs that a node provider runs, such as `ssh`, must neither read Ostler's calls nor write among the answers.
 requests = os.fdopen(os.dup(0))
@@ -147,8 +147,13 @@ class Calls:
         self.cloud.terminate(node)
         self.terminated.add(node)
 
-    def check(self, **launch) -> None:
-        self.cloud.check(Launch(**launch))
+    def check(self, **launch):
+        """Returns why the dry run was skipped, if it was."""
+        try:
+            self.cloud.check(Launch(**launch))
+        except NotKnownToBeDry as doubt:
+            return str(doubt)
+        return None
 
 
 class CreationUnknown(TimeoutError):

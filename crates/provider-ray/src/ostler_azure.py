@@ -9,10 +9,19 @@ import sys
 import threading
 import time
 from concurrent import futures
-from types import SimpleNamespace
-from typing import Any
+from typing import Any, NoReturn
 
-from ostler_clouds import CLUSTER, TOKEN, Cloud, Launch, Machine, ProvisioningError, create
+from ostler_clouds import (
+    CLUSTER,
+    TOKEN,
+    Cloud,
+    Launch,
+    Machine,
+    NotKnownToBeDry,
+    ProvisioningError,
+    create,
+    require_known_ray,
+)
 
 
 class AzureZones:
@@ -47,6 +56,21 @@ class AzureZones:
             for offer in sku.location_info or []
             if offer.location.lower() == location.lower()
         }
+
+
+class Barrier:
+    """Stands in for an object that may reach Azure. A call of anything but an `allowed` attribute ends the dry run."""
+
+    def __init__(self, name: str, **allowed: Any) -> None:
+        self.__name__ = name
+        vars(self).update(allowed)
+
+    def __getattr__(self, attribute: str) -> Barrier:
+        # Ray looks up functions that it does not call.
+        return Barrier(f"{self.__name__}.{attribute}")
+
+    def __call__(self, *_arguments: Any, **_named: Any) -> NoReturn:
+        raise NotKnownToBeDry(f"Ray's node provider calls `{self.__name__}`, which might change something")
 
 
 class Azure(Cloud):
@@ -184,10 +208,19 @@ class Azure(Cloud):
             deletion.result()
 
     def check(self, launch: Launch) -> None:
-        deployments = self.provider.resource_client.deployments
+        """Runs Ray's launch on a copy of the node provider that has no client, and can only validate a deployment."""
+        require_known_ray()
         provider = copy.copy(self.provider)
-        validation = SimpleNamespace(create_or_update=deployments.begin_validate)
-        provider.resource_client = SimpleNamespace(deployments=validation)
+        for name, value in vars(self.provider).items():
+            is_plain = value is None or isinstance(value, (str, int, float, list, dict))
+            if not is_plain and name not in ("lock", "_get_zones_for_vm_size"):
+                setattr(provider, name, Barrier(name))
+
+        # Since Ray 2.61, deployments have a client of their own.
+        name = "deployments_client" if hasattr(self.provider, "deployments_client") else "resource_client"
+        validate = getattr(self.provider, name).deployments.begin_validate
+        deployments = Barrier(f"{name}.deployments", create_or_update=validate)
+        setattr(provider, name, Barrier(name, deployments=deployments))
         create(provider, launch)
 
     def unfinished(self) -> list[futures.Future[None]]:

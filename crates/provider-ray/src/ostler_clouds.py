@@ -12,6 +12,7 @@ import functools
 import importlib
 import itertools
 import json
+import re
 import sys
 import threading
 from collections.abc import Callable, Iterator
@@ -20,6 +21,8 @@ from typing import Any, NamedTuple
 
 CLUSTER = "ray-cluster-name"
 TOKEN = "ostler-token"
+# The newest Ray whose node providers have been read for how they launch.
+NEWEST_KNOWN_RAY = (2, 61)
 
 
 class Machine(NamedTuple):
@@ -42,6 +45,19 @@ class ProvisioningError(Exception):
     def __init__(self, code: str, message: str) -> None:
         super().__init__(message)
         self.category = code
+
+
+class NotKnownToBeDry(BaseException):
+    """A dry run might create a machine. It is no `Exception`, so that a node provider does not catch it and go on."""
+
+
+def require_known_ray() -> None:
+    """Ray has no dry runs. Ostler diverts its real launch, and a newer Ray may launch in another way."""
+    version = importlib.import_module("ray").__version__
+    release = tuple(int(number) for number in re.findall(r"\d+", version)[:2])
+    if not release or release > NEWEST_KNOWN_RAY:
+        known = ".".join(map(str, NEWEST_KNOWN_RAY))
+        raise NotKnownToBeDry(f"Ostler knows how Ray launches machines up to {known}, and this is Ray {version}")
 
 
 class Cloud:
@@ -122,6 +138,7 @@ class External(Cloud):
 
 class Amazon(Cloud):
     def check(self, launch: Launch) -> None:
+        require_known_ray()
         try:
             self.create(launch._replace(node_config={**launch.node_config, "DryRun": True}))
         except Exception as error:
@@ -186,6 +203,7 @@ class Alibaba(Cloud):
                 raise
 
     def check(self, launch: Launch) -> None:
+        require_known_ray()
         try:
             self.create(launch, dry_run=True)
         except Exception as error:

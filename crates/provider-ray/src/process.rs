@@ -1,7 +1,7 @@
 //! The Python process: started when it is needed, and again after it has ended or hangs.
 
 use crate::map::{Answer, Complaint, refusal};
-use ostler_model::FailureClass;
+use ostler_model::{Access, FailureClass};
 use ostler_provider::{ProviderError, last_line};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -23,6 +23,8 @@ const SCRIPTS: [(&str, &str); 3] = [
     ("ostler_azure.py", include_str!("ostler_azure.py")),
     ("ostler_clouds.py", include_str!("ostler_clouds.py")),
 ];
+/// The operations of the script that change nothing in the cloud.
+const READS: [&str; 2] = ["check", "list"];
 /// How long importing Ray and a cloud's library may take, on a busy head.
 const START: Duration = Duration::from_secs(90);
 /// A line with 50,000 machines is shorter.
@@ -34,6 +36,7 @@ const LOG_MAX: u64 = 16 << 20;
 pub(crate) struct Bridge {
     /// For the script, with the settings of the node provider. May hold secrets.
     pub(crate) config: Value,
+    access: Access,
     pub(crate) python: Option<String>,
     pub(crate) environment: BTreeMap<String, String>,
     pub(crate) dir: PathBuf,
@@ -56,6 +59,10 @@ type Waiting = Option<BTreeMap<u64, oneshot::Sender<Answer>>>;
 impl Bridge {
     /// Calls an operation of the script.
     pub(crate) async fn call(&self, operation: &str, with: Value) -> Result<Value, ProviderError> {
+        if !self.access.may_write() && !READS.contains(&operation) {
+            return Err(ProviderError::read_only(operation));
+        }
+
         let running = self.running().await?;
         let answer = tokio::time::timeout(self.timeout, running.call(operation, with)).await;
         let Ok(answer) = answer else {
@@ -233,6 +240,7 @@ impl Bridge {
                 "creating": config.state_dir.join("creating.lock"),
                 "timeout": timeout.as_secs(),
             }),
+            access: config.access,
             python: config.python.clone(),
             environment: config.environment.clone(),
             dir: config.state_dir.clone(),

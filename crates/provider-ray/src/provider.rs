@@ -5,10 +5,10 @@ use crate::memory::{Memory, Tags};
 use crate::process::Bridge;
 use async_trait::async_trait;
 use ostler_install::{Host, Installer, Job, Login, Recipe, Ssh};
-use ostler_model::{CloudId, FailureClass, InstanceId, LaunchToken, Millis};
+use ostler_model::{Access, CloudId, FailureClass, InstanceId, LaunchToken, Millis};
 use ostler_provider::launches::{Attempt, Launches, complete};
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags, variables,
+    Capabilities, DryRun, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags, variables,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -49,6 +49,8 @@ pub struct RayNodesConfig {
     pub gone_within: Millis,
     /// Also list the workers that Ray's own autoscaler launched under this cluster name.
     pub lists_rays_workers: bool,
+    /// A read-only provider only lists and checks.
+    pub access: Access,
 }
 
 /// Machines from a node provider of Ray.
@@ -171,9 +173,9 @@ impl Provider for RayNodesProvider {
         installations.join_all().await.into_iter().collect()
     }
 
-    async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
         if spec.template["awaits_ray_up"] == true {
-            return Ok(());
+            return Ok(DryRun::Passed);
         }
         let (config, pool) = (&self.0.config, spec.pool.as_str());
         if let Some(installer) = &self.0.installer {
@@ -183,7 +185,8 @@ impl Provider for RayNodesProvider {
         let ours = tags::write(&config.site, spec, &token)?;
         let mut with = map::machine_settings(spec);
         with.insert("tags".into(), json!(map::all_tags(&config.cluster_name, spec, &token, &ours)));
-        self.0.bridge.call("check", with.into()).await.map(drop)
+        let skipped_because = self.0.bridge.call("check", with.into()).await?;
+        Ok(skipped_because.as_str().map_or(DryRun::Passed, |why| DryRun::Skipped(why.to_owned())))
     }
 
     fn log_file(&self, id: &CloudId) -> Option<PathBuf> {

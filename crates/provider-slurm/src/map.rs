@@ -225,8 +225,11 @@ impl Job {
         };
         let started = self.start_time.get().filter(|_| phase != CloudPhase::Queued);
         let end = || self.end(notice, now).filter(|_| phase == CloudPhase::Running);
-        let held =
-            |_| EndNotice { at: None, reason: format!("Slurm cannot start it ({})", self.condition()) };
+        let held = |_| EndNotice {
+            at: None,
+            reason: format!("Slurm cannot start it ({})", self.condition()),
+            is_request: false,
+        };
         Some(Ok(CloudInstance {
             id: self.id(),
             workload: tagged.workload,
@@ -249,8 +252,12 @@ impl Job {
     fn end(&self, notice: Millis, now: Timestamp) -> Option<EndNotice> {
         let (limit, end) = (Millis::secs(self.time_limit.get()? * 60), seconds(self.end_time.get()?));
         let announced_at = Timestamp(end.0.saturating_sub(notice.0.min(limit.0 / 4)));
-        Some(EndNotice { at: Some(end), reason: format!("time limit of job {}", self.job_id) })
-            .filter(|_| now >= announced_at)
+        Some(EndNotice {
+            at: Some(end),
+            reason: format!("time limit of job {}", self.job_id),
+            is_request: false,
+        })
+        .filter(|_| now >= announced_at)
     }
 }
 
@@ -307,7 +314,11 @@ mod tests {
                     .expect("good tags")
             };
             assert_eq!(at(3699).notice, None);
-            let notice = EndNotice { at: Some(seconds(4600)), reason: "time limit of job 7".into() };
+            let notice = EndNotice {
+                at: Some(seconds(4600)),
+                reason: "time limit of job 7".into(),
+                is_request: false,
+            };
             assert_eq!(at(3700).notice, Some(notice));
             assert_eq!(
                 (at(0).phase, at(0).created_at, at(0).address.as_str()),

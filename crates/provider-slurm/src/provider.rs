@@ -5,7 +5,7 @@ use crate::slurm::{Slurm, Submitted};
 use crate::submission::{Submission, Template, submission};
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
-use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, now};
+use ostler_provider::{Capabilities, DryRun, LaunchSpec, Listing, Provider, ProviderError, now};
 use parking_lot::RwLock;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -187,9 +187,10 @@ impl Provider for SlurmProvider {
         }
     }
 
-    async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
         let token = LaunchToken::of(&spec.instance, spec.attempt);
-        self.slurm.dry_run(&submission(&self.config.site, &self.config.template, spec, &token)?).await
+        self.slurm.dry_run(&submission(&self.config.site, &self.config.template, spec, &token)?).await?;
+        Ok(DryRun::Passed)
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {

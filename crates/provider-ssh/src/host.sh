@@ -3,6 +3,7 @@
 #
 #   look [ID]                       prints the claim, `ending` if the machine is being ended, `started` if the worker of machine ID was
 #                                   started in this life of the host, the host's own address, and all workers (see workers.sh)
+#   peek [ID]                       the same, without keeping the files of the claim fresh
 #   check [PROGRAM]                 fails unless a claim can be created, and `bash` and the program exist
 #   claim CLAIM                     creates the claim unless there is one, and prints the one that holds
 #   end ID TOKEN GRACE NODES [alone COMMAND]
@@ -24,12 +25,12 @@ processes() {
 signal() { for pid in $(processes); do kill "-$1" "$pid" 2>/dev/null; done; }
 
 case $1 in
-look)
+look | peek)
     if [ -e "$file" ]; then cat "$file"; fi
     if [ -e "$file.end" ]; then echo ending; fi
     if grep -qswF "$LIFE" "$(files "$2").started"; then echo started; fi
     # Cleaners of temporary files remove what has not been touched for some weeks.
-    touch -c "$file" "$(files "$2").started" 2>/dev/null
+    [ "$1" = peek ] || touch -c "$file" "$(files "$2").started" 2>/dev/null
     echo "address $(echo "$SSH_CONNECTION" | cut -d ' ' -f 3)"
     workers
     ;;

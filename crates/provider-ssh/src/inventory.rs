@@ -3,7 +3,7 @@
 use crate::map::{Answer, Claim, Record};
 use crate::sharing::Wanted;
 use ostler_install::{Host, LIFE, Ssh, Workers};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, NodeId, WorkloadId};
+use ostler_model::{Access, CloudId, CloudInstance, CloudPhase, FailureClass, NodeId, WorkloadId};
 use ostler_provider::{ProviderError, tags};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const SCRIPT: &str = include_str!("host.sh");
+/// The operations of the script that leave a host as it was.
+const READS: [&str; 2] = ["check", "peek"];
 /// How long a host may take for one operation.
 const LIMIT: Duration = Duration::from_secs(9);
 /// How old what we know of a host may be. The workload notices first when a worker is lost.
@@ -58,13 +60,14 @@ pub(crate) struct Spot {
     pub(crate) name: String,
     pub(crate) host: Host,
     file: PathBuf,
+    access: Access,
     state: Mutex<State>,
     /// One operation at a time.
     turn: tokio::sync::Mutex<()>,
 }
 
 impl Spot {
-    pub(crate) fn open(name: &str, dir: &Path) -> Result<Self, ProviderError> {
+    pub(crate) fn open(name: &str, dir: &Path, access: Access) -> Result<Self, ProviderError> {
         let host = name.parse().map_err(|()| {
             let message = format!("`{name}` is not a valid host; write `HOST`, `USER@HOST` or `HOST:PORT`");
             ProviderError::new(FailureClass::Permanent, "OSTLER-P729", message)
@@ -74,7 +77,7 @@ impl Spot {
         // Without the file, the host says itself who uses it.
         let record = std::fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         let state = Mutex::new(State { record, ..State::default() });
-        Ok(Self { name: name.to_owned(), host, file, state, turn: tokio::sync::Mutex::default() })
+        Ok(Self { name: name.to_owned(), host, file, access, state, turn: tokio::sync::Mutex::default() })
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
@@ -130,7 +133,8 @@ impl Spot {
     /// Asks the host for its claim and its workers, and leaves the record as it is.
     pub(crate) async fn ask(&self, ssh: &Ssh) -> Result<Answer, ProviderError> {
         let id = self.state().record.as_ref().map(|record| record.claim.id.to_string()).unwrap_or_default();
-        let answer = Answer::read(&self.run(ssh, &["look", &id]).await?);
+        let operation = if self.access.may_write() { "look" } else { "peek" };
+        let answer = Answer::read(&self.run(ssh, &[operation, &id]).await?);
         let mut state = self.state();
         (state.workers, state.address) = (answer.workers.clone(), answer.address.clone());
         Ok(answer)
@@ -241,6 +245,11 @@ impl Spot {
     }
 
     async fn run(&self, ssh: &Ssh, arguments: &[&str]) -> Result<String, ProviderError> {
+        let operation = arguments.first().copied().unwrap_or_default();
+        if !self.access.may_write() && !READS.contains(&operation) {
+            return Err(ProviderError::read_only(operation));
+        }
+
         let script = format!("LIFE={LIFE}\n{}{SCRIPT}", Workers::SCRIPT);
         let answer = ssh.run(&self.host, &script, arguments, LIMIT).await;
         let mut state = self.state();
@@ -275,6 +284,10 @@ impl Spot {
 
     /// Keeps the record on disk. If that fails, the host still knows who uses it.
     fn save(&self, state: &State) {
+        if !self.access.may_write() {
+            return;
+        }
+
         let saved = match &state.record {
             Some(record) => {
                 let new = self.file.with_extension("new");

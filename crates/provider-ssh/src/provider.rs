@@ -6,7 +6,7 @@ use crate::occupants::stops_ray;
 use crate::sharing::{Owner, ask_for_one, priority};
 use async_trait::async_trait;
 use ostler_install::{Installer, Job, Login, Recipe, Ssh};
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, NodeId, PoolId, WorkloadId};
+use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis, NodeId, PoolId, WorkloadId};
 use ostler_provider::launches::{Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags, variables,
@@ -42,6 +42,8 @@ pub struct SshConfig {
     pub stop_grace: Millis,
     /// Remembers launches, and keeps logs.
     pub state_dir: PathBuf,
+    /// A read-only provider changes neither the hosts nor the records of who uses them.
+    pub access: Access,
 }
 
 /// Hosts of your own.
@@ -76,7 +78,11 @@ impl SshProvider {
             ProviderError::new(FailureClass::Permanent, "OSTLER-P401", message)
         })?;
         let left_out = left_out(&dir, &config.hosts);
-        let spots = config.hosts.iter().chain(&left_out).map(|name| Spot::open(name, &dir).map(Arc::new));
+        let spots = config
+            .hosts
+            .iter()
+            .chain(&left_out)
+            .map(|name| Spot::open(name, &dir, config.access).map(Arc::new));
         let spots = spots.collect::<Result<_, _>>()?;
         let looks = Arc::new(Semaphore::new(LOOKS));
         let (installer, pools) = (Arc::new(installer), RwLock::default());
@@ -116,7 +122,9 @@ impl Provider for SshProvider {
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        self.0.launches.forget_old();
+        if self.0.config.access.may_write() {
+            self.0.launches.forget_old();
+        }
         self.0.look(Spot::is_due).await;
         let mut listing = Listing::default();
         for machine in self.0.spots.iter().filter_map(|spot| spot.machine(&self.0.config.site)) {

@@ -48,7 +48,7 @@ impl State {
         let wanted = self.wanted.as_ref().filter(|wanted| !wanted.is_over())?;
         let (workload, pool) = &wanted.by;
         let reason = format!("pool {pool} of workload {workload} needs the host and has priority");
-        Some(EndNotice { at: Some(wanted.ends_at), reason })
+        Some(EndNotice { at: Some(wanted.ends_at), reason, is_request: false })
     }
 
     pub(crate) fn owner(&self) -> Option<Owner> {

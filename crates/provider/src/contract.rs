@@ -92,9 +92,9 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
 
     /// Asks whether such a launch would be accepted, without launching anything. `ostler check --live` asks this for each pool in which
     /// [`check`](Self::check) has found nothing.
-    async fn dry_run(&self, spec: &LaunchSpec) -> Result<(), ProviderError> {
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
         let _ = spec;
-        Ok(())
+        Ok(DryRun::Passed)
     }
 
     /// What the machine of such a launch has and costs, as far as the provider knows. This is asked at the start and every few minutes, and
@@ -200,6 +200,15 @@ impl Problem {
         }
         problems
     }
+}
+
+/// How a dry run ended that was not refused.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DryRun {
+    /// Nothing speaks against the launch.
+    Passed,
+    /// It was left out, because it might have created a machine. The text says why.
+    Skipped(String),
 }
 
 /// A machine as its provider sells it. Zero: not known.

@@ -1,5 +1,6 @@
 //! How a provider fails.
 
+use ostler_model::access::READ_ONLY;
 use ostler_model::{Failure, FailureClass, Scope};
 
 /// A call that was refused, or of which nobody knows what it did ([`FailureClass::Transient`]).
@@ -20,6 +21,11 @@ impl ProviderError {
     /// An error of this class.
     pub fn new(class: FailureClass, code: &'static str, message: impl Into<String>) -> Self {
         Self { class, message: message.into(), code, scope: None }
+    }
+
+    /// The answer of a read-only client to a `call` that would change something.
+    pub fn read_only(call: &str) -> Self {
+        Self::new(FailureClass::Permanent, "OSTLER-P004", format!("{call}: {READ_ONLY}"))
     }
 
     /// A refused launch that says what else would be refused: a zone, a capacity type, a machine type, a quota. Ostler then

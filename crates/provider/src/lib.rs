@@ -15,12 +15,16 @@ mod error;
 pub mod fake;
 #[cfg(feature = "launches")]
 pub mod launches;
+mod read_only;
 pub mod tags;
 mod text;
 pub mod variables;
 pub mod yaml;
 
 pub use clock::now;
-pub use contract::{Capabilities, LaunchSpec, Listing, Minimums, Offer, Problem, Provider, ServedPool};
+pub use contract::{
+    Capabilities, DryRun, LaunchSpec, Listing, Minimums, Offer, Problem, Provider, ServedPool,
+};
 pub use error::ProviderError;
+pub use read_only::ReadOnlyProvider;
 pub use text::{last_line, one_line, quote};

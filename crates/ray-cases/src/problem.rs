@@ -108,6 +108,7 @@ fn up(instance: &case::Instance, node: &case::RayNode) -> Up {
         idle: Millis(u64::try_from(node.idle_duration_ms).unwrap_or(0)),
         unused: Millis(u64::try_from(node.idle_duration_ms).unwrap_or(0)),
         busy: node.idle_duration_ms == 0,
+        stateful: false,
     }
 }
 

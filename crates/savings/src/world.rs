@@ -178,6 +178,7 @@ impl World {
                 address: String::new(),
                 instance_type: String::new(),
                 activity: Vec::new(),
+                is_stateful: false,
             });
         let state = WorkloadState {
             nodes: Arc::new(nodes.collect()),

@@ -140,13 +140,14 @@ impl World {
             }
             Act::Drain { node, cause, deadline } => {
                 self.turn();
-                let request = DrainRequest {
-                    cause: drain_cause(*cause),
-                    message: cause.to_string(),
-                    deadline: *deadline,
-                };
-                let site = self.sites.get_mut(workload);
-                let answer = site.map(|site| site.cluster.drain(now, node, &request, *cause));
+                let answer = self.sites.get_mut(workload).map(|site| {
+                    let request = DrainRequest {
+                        cause: DrainCause::of(*cause, &site.setup.policy, &effect.pool, Millis(0)),
+                        message: cause.to_string(),
+                        deadline: *deadline,
+                    };
+                    site.cluster.drain(now, node, &request, *cause)
+                });
                 (now, drained(answer.unwrap_or(Ok(DrainAnswer::Accepted))))
             }
             Act::Undrain { node } => {
@@ -250,16 +251,6 @@ fn trouble(what: &str) -> ProviderError {
 
 fn failed(error: ProviderError) -> EffectOutcome {
     EffectOutcome::Failed(error.into())
-}
-
-/// Only an idle machine may be kept by the workload.
-const fn drain_cause(cause: EndCause) -> DrainCause {
-    match cause {
-        EndCause::Idle => DrainCause::Idle { unused: Millis(0) },
-        EndCause::Reclaimed => DrainCause::Reclaimed,
-        EndCause::Underused | EndCause::Consolidated => DrainCause::Saving,
-        _ => DrainCause::Preemption,
-    }
 }
 
 fn drained(answer: Result<DrainAnswer, WorkloadError>) -> EffectOutcome {

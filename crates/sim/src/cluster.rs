@@ -3,7 +3,7 @@
 use crate::kube::VirtualKube;
 use crate::polars::VirtualPolars;
 use crate::ray::VirtualRay;
-use ostler_config::scenario::{Event, Habits, Scenario};
+use ostler_config::scenario::{Event, Habits, OddNodes, Scenario};
 use ostler_engine::Setup;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Pool, PoolId, Quantity, Resources,
@@ -90,6 +90,13 @@ pub(crate) fn used_share(used: &Resources, total: &Resources, count: &str) -> u6
         }
     };
     total.iter().map(share).max().unwrap_or(0)
+}
+
+/// The order that makes the next node of this pool an odd one, if there is one.
+pub(crate) fn take_oddity<'o>(orders: &'o mut [OddNodes], pool: &PoolId) -> Option<&'o OddNodes> {
+    let order = orders.iter_mut().find(|order| order.pool == pool.as_str() && order.count > 0)?;
+    order.count -= 1;
+    Some(order)
 }
 
 /// The ids of the machines that run.

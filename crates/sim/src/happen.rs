@@ -102,9 +102,10 @@ impl World {
         let Some((provider, id)) = oldest.and_then(|machine| split(&machine.id)) else { return };
         let Some(cloud) = self.clouds.get_mut(&provider) else { return };
         match announced {
-            Some(at) => {
-                cloud.announce(&id, EndNotice { at: Some(at), reason: "spot interruption".to_owned() })
-            }
+            Some(at) => cloud.announce(
+                &id,
+                EndNotice { at: Some(at), reason: "spot interruption".to_owned(), is_request: false },
+            ),
             None => cloud.kill(&id),
         }
     }

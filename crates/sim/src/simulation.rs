@@ -12,8 +12,9 @@ use crate::world::{START, Site, World, seconds};
 use ostler_config::scenario::{Clock, Event, Found, Pause, Restart, Scenario};
 use ostler_engine::{Declined, Input, Output, Source};
 use ostler_lifecycle::{Act, StateName};
-use ostler_model::{Millis, Timestamp, WorkloadId};
-use ostler_planner::{Note, Plan, Snapshot, Vocabulary};
+use ostler_model::{Millis, NodeId, Timestamp, WorkloadId};
+use ostler_packing::pods::problem::Keep;
+use ostler_planner::{Note, Plan, Reason, Snapshot, Vocabulary};
 use ostler_polars_scheduler as scheduler;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -243,7 +244,23 @@ impl Simulation {
         let waits = |site| check::neglected(&self.world, site).next().is_some();
         let starts =
             |site: &Site| site.records.values().any(|one| one.state().name() == StateName::Allocated);
-        self.world.sites.values().any(|site| site.cluster.is_busy() || starts(site) || waits(site))
+        // The wait after failed drains grows beyond every setting. A node with pods may stay for good.
+        let rests = |site: &Site| {
+            let mut nodes = site.memory.kube.failed_drains.keys();
+            let is_kept = |node: &NodeId| {
+                let mut reports =
+                    self.plans.get(&site.setup.workload).into_iter().flat_map(|plan| &plan.report.instances);
+                let rest = Some(Reason::NodeKept { why: Keep::DrainFailed });
+                reports.any(|one| one.node.as_ref() == Some(node) && one.reason == rest)
+            };
+            site.cluster
+                .kube()
+                .is_some_and(|cluster| nodes.any(|node| !cluster.has_pods(node) && is_kept(node)))
+        };
+        self.world
+            .sites
+            .values()
+            .any(|site| site.cluster.is_busy() || starts(site) || rests(site) || waits(site))
     }
 
     pub(crate) fn at(&mut self, at: Timestamp, next: Next) {
@@ -368,6 +385,11 @@ impl Simulation {
     /// Tells the engine something, and carries out what it puts out, in order, unless a crash comes between.
     pub(crate) fn tell(&mut self, input: Input) {
         let clock = self.clock();
+        for n in 0..self.checks.len() {
+            let result = self.checks[n].heard(clock, &input);
+            self.judge(n, result);
+        }
+
         let Some(shell) = &mut self.shell else { return };
         for output in shell.handle(clock, input) {
             self.outputs += 1;

@@ -4,7 +4,7 @@ use crate::counts::Counts;
 use crate::drain::plain;
 use crate::map::{Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, Shared};
 use crate::object::GROUPS;
-use crate::replicas::Apps;
+use crate::replicas::{self, Apps};
 use ostler_model::kube::Eviction;
 use ostler_model::kube::moves::Surge;
 use ostler_model::{FailureClass, NodeId};
@@ -305,19 +305,8 @@ impl Cache {
 
     /// All pods of the apps that have a pod on one of these nodes.
     pub(crate) fn apps(&self, drains: &[DrainFacts]) -> Apps {
-        let pods = drains.iter().filter(|drain| drain.node.saving).flat_map(|drain| &drain.pods);
-        let owners = pods.filter(|pod| !plain(pod).is_of_node()).filter_map(|pod| pod.owner.as_ref());
-        let mut apps: Apps = owners.map(|owner| (owner.uid.clone(), Vec::new())).collect();
-        if !apps.is_empty() {
-            for pod in self.lock().facts.pods.good.values() {
-                pod.owner
-                    .as_ref()
-                    .and_then(|owner| apps.get_mut(&owner.uid))
-                    .into_iter()
-                    .for_each(|app| app.push(pod.clone()));
-            }
-        }
-        apps
+        let pods = drains.iter().filter(|drain| !drain.node.is_reclaimed()).flat_map(|drain| &drain.pods);
+        replicas::apps(&self.lock().facts, pods.filter(|pod| !plain(pod).is_of_node()))
     }
 }
 

@@ -3,9 +3,10 @@
 
 use crate::cache::Cache;
 use crate::drain::Marks;
+use crate::retries::Retries;
 use ostler_model::{CloudId, NodeId};
 use ostler_workload::Closing;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -14,7 +15,6 @@ use tokio::sync::Mutex;
 const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(100);
 /// Each change of a node's taints makes the scheduler try pending pods again, so at most 20 are made in a second.
 const BETWEEN_CHANGES: Duration = Duration::from_millis(50);
-const RETRY: Duration = Duration::from_secs(5);
 
 /// Only nodes of Ostler's own machines are touched, and none before the first plan.
 #[derive(Debug)]
@@ -40,11 +40,10 @@ impl Closer {
 
     /// Runs until it is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
+        let mut retries = Retries::default();
         loop {
-            self.cache.for_closer.notified().await;
-            while !self.reconcile().await {
-                tokio::time::sleep(RETRY).await;
-            }
+            retries.wait(&self.cache.for_closer).await;
+            self.reconcile(&mut retries).await;
             tokio::time::sleep(PAUSE_BETWEEN_PASSES).await;
         }
     }
@@ -59,22 +58,27 @@ impl Closer {
         }
     }
 
-    /// Returns whether all changes went through. A new plan makes the remaining ones void.
-    async fn reconcile(&self) -> bool {
+    /// A new plan makes the remaining changes void.
+    async fn reconcile(&self, retries: &mut Retries<NodeId>) {
         let plan = self.wanted.subscribe();
-        for (node, taints) in self.differences(false) {
+        let mut differences = self.differences(false);
+        let nodes: BTreeSet<&NodeId> = differences.iter().map(|(node, _)| node).collect();
+        retries.retain(|node| nodes.contains(node));
+        differences.retain(|(node, _)| retries.is_due(node));
+
+        for (node, taints) in differences {
             let has_left = self.has_left.lock().await;
             if *has_left || plan.has_changed().unwrap_or(false) {
                 break;
             }
-            if let Err(error) = self.marks.close(&node, taints).await {
-                tracing::warn!(%node, %error, "cannot close or open the node, trying again");
-                return false;
+            let written = self.marks.close(&node, taints).await;
+            if let Err(error) = &written {
+                tracing::warn!(%node, %error, "cannot close or open the node, trying again later");
             }
+            retries.note(node, written.is_ok());
             drop(has_left);
             tokio::time::sleep(BETWEEN_CHANGES).await;
         }
-        true
     }
 
     fn differences(&self, open_all: bool) -> Vec<(NodeId, &'static [&'static str])> {

@@ -10,7 +10,7 @@ use crate::object::{self, Object};
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_kube_client::status;
-use ostler_model::NodeId;
+use ostler_model::{Backoff, Millis, NodeId};
 use ostler_workload::Closing;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -21,7 +21,8 @@ use std::time::Duration;
 /// So many pods are annotated in a round, and rounds are at least [`BETWEEN_ROUNDS`] apart.
 const WRITES_IN_A_ROUND: usize = 20;
 const BETWEEN_ROUNDS: Duration = Duration::from_secs(1);
-const RETRY: Duration = Duration::from_secs(10);
+/// After a round with a failure. All pods wait together, because there can be thousands and no cost is urgent.
+const BACKOFF: Backoff = Backoff { first: Millis::secs(10), most: Millis::secs(120) };
 /// An apply removes what the same manager has applied before, so no other write uses this one.
 const MANAGER: &str = "ostler-deletion-cost";
 
@@ -58,6 +59,7 @@ impl DeletionCosts {
     pub(crate) async fn run(self: Arc<Self>) {
         // A write may have no effect, or the watch may not show it yet. Neither must cause another one.
         let mut written: BTreeMap<Arc<str>, i32> = BTreeMap::new();
+        let mut failures = 0_u32;
         loop {
             self.cache.for_deletion_costs.notified().await;
             let Some(costs) = self.wanted.lock().clone() else { continue };
@@ -79,9 +81,9 @@ impl DeletionCosts {
             if !due.is_empty() {
                 self.cache.for_deletion_costs.notify_one();
             }
-            let pause = if failure.is_some() { RETRY } else { BETWEEN_ROUNDS };
+            failures = if failure.is_some() { failures.saturating_add(1) } else { 0 };
             *self.warning.lock() = failure;
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(BACKOFF.pause(failures).max(BETWEEN_ROUNDS)).await;
         }
     }
 

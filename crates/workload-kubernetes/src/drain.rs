@@ -5,8 +5,8 @@
 //! 2. The scheduler is given time to see it.
 //! 3. What is on the node is read afresh. If it may not be moved, the taint goes again, and the answer is
 //!    no.
-//! 4. The go-mark says until when pods are evicted, and a label takes the node out of external load balancers. From here on the
-//!    evictor (`evict`) does the rest, also after a restart.
+//! 4. The go-mark says until when pods are evicted. From here on the evictor (`evict`) does the rest, also after a restart.
+//!    It also takes the node out of external load balancers, unless the node is empty or will be taken away: that is done at once.
 //! 5. The node counts as drained once load balancers have had their time and its volumes are detached (`map/farewell`).
 //!
 //! Taints and cordons of others are never touched; each change holds only for the node as it was read.
@@ -15,8 +15,8 @@ use crate::cache::Cache;
 use crate::config::Config;
 use crate::error::explain;
 use crate::map::{
-    self, DRAIN_BEGAN, DRAIN_REASON, DRAIN_RECLAIMED, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL,
-    NO_LOAD_BALANCERS, OURS, PodFacts,
+    self, DRAIN_BEGAN, DRAIN_REASON, DRAIN_RECLAIMED, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL,
+    EXCLUDED_AT, GOES_FIRST, NO_LOAD_BALANCERS, OURS, PodFacts,
 };
 use crate::now;
 use crate::object::{self, Object};
@@ -29,7 +29,7 @@ use ostler_model::kube::{
     CLOSED_TAINTS, DrainRules, EvictionBlocker, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer,
     HandoverQuestion, Pod,
 };
-use ostler_model::{NodeId, Timestamp};
+use ostler_model::{Motive, NodeId, Timestamp};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -79,10 +79,15 @@ impl Marks {
     async fn taint(&self, node: &NodeId, request: &DrainRequest) -> Result<Option<Object>, kube::Error> {
         let cause = match request.cause {
             DrainCause::Idle { .. } => "idle",
-            DrainCause::Preemption | DrainCause::Saving => "preemption",
+            DrainCause::Preemption | DrainCause::Saving | DrainCause::Renewal { .. } => "preemption",
             DrainCause::Reclaimed => DRAIN_RECLAIMED,
         };
-        let (reason, saving) = (&request.message, (request.cause == DrainCause::Saving).then_some("true"));
+        let saving = (request.cause.motive() == Motive::Saving).then_some("true");
+        let renewal = match request.cause {
+            DrainCause::Renewal { goes_first } => Some(if goes_first { GOES_FIRST } else { "true" }),
+            _ => None,
+        };
+        let reason = &request.message;
         let end = (0..=REASON_MAX.min(reason.len())).rev().find(|&n| reason.is_char_boundary(n)).unwrap_or(0);
         let reason = &reason[..end];
         let change = |object: &Object| {
@@ -91,27 +96,47 @@ impl Marks {
             }
             let mut taints = taints(object);
             taints.push(json!({"key": DRAIN_TAINT, "value": cause, "effect": "NoSchedule"}));
-            let marks =
-                json!({ EVICT_UNTIL: null, DRAIN_BEGAN: null, DRAIN_REASON: reason, DRAIN_SAVING: saving });
+            let marks = json!({
+                EVICT_UNTIL: null, DRAIN_BEGAN: null, EXCLUDED_AT: null,
+                DRAIN_REASON: reason, DRAIN_SAVING: saving, DRAIN_RENEWAL: renewal,
+            });
             Some(json!({"metadata": {"annotations": marks}, "spec": {"taints": taints}}))
         };
         self.edit(node, change).await
     }
 
-    /// Sets the go-mark, and takes the node out of load balancers; `false` if the taint has gone meanwhile.
-    async fn go(&self, node: &NodeId, until: Timestamp) -> Result<Option<bool>, kube::Error> {
+    /// Sets the go-mark; `false` if the taint has gone meanwhile.
+    async fn go(
+        &self,
+        node: &NodeId,
+        until: Timestamp,
+        cause: DrainCause,
+    ) -> Result<Option<bool>, kube::Error> {
+        let leaves_at_once = matches!(cause, DrainCause::Idle { .. } | DrainCause::Reclaimed);
         let (until, began) = (written(until), written(now()));
         let change = |object: &Object| {
             let mut marks = json!({"annotations": {EVICT_UNTIL: until}});
             if annotation(object, DRAIN_BEGAN).is_none() {
                 marks["annotations"][DRAIN_BEGAN] = began.clone().into();
             }
-            if label(object, NO_LOAD_BALANCERS).is_none() {
+            if leaves_at_once && label(object, NO_LOAD_BALANCERS).is_none() {
                 marks["labels"] = json!({ NO_LOAD_BALANCERS: OURS });
+                marks["annotations"][EXCLUDED_AT] = began.clone().into();
             }
             is_tainted(object).then(|| json!({ "metadata": marks }))
         };
         Ok(self.edit(node, change).await?.map(|object| is_tainted(&object)))
+    }
+
+    /// Takes it out of load balancers, unless its drain has ended meanwhile.
+    pub(crate) async fn exclude(&self, node: &NodeId) -> Result<(), kube::Error> {
+        let change = |object: &Object| {
+            let is_drained = is_tainted(object) && annotation(object, EVICT_UNTIL).is_some();
+            let marks =
+                json!({"labels": {NO_LOAD_BALANCERS: OURS}, "annotations": {EXCLUDED_AT: written(now())}});
+            (is_drained && label(object, NO_LOAD_BALANCERS).is_none()).then(|| json!({ "metadata": marks }))
+        };
+        self.edit(node, change).await.map(drop)
     }
 
     /// Gives it exactly these of the taints of a closed node.
@@ -139,7 +164,7 @@ impl Marks {
     /// Takes all marks of a drain away.
     pub(crate) async fn clear(&self, node: &NodeId) -> Result<(), kube::Error> {
         let change = |object: &Object| {
-            let marks = [EVICT_UNTIL, DRAIN_BEGAN, DRAIN_REASON, DRAIN_SAVING];
+            let marks = [EVICT_UNTIL, DRAIN_BEGAN, DRAIN_REASON, DRAIN_SAVING, DRAIN_RENEWAL, EXCLUDED_AT];
             let marked = marks.iter().any(|mark| annotation(object, mark).is_some());
             let unbalanced = label(object, NO_LOAD_BALANCERS) == Some(OURS);
             if !marked && !unbalanced && !is_tainted(object) {
@@ -223,7 +248,7 @@ impl Drains {
         if is_tainted(&before) && annotation(&before, EVICT_UNTIL).is_some() {
             // It is on its way already; only another time may be told.
             if let Some(until) = request.deadline {
-                self.marks.go(node, until).await.map_err(failed)?;
+                self.marks.go(node, until, request.cause).await.map_err(failed)?;
             }
             return Ok(DrainAnswer::Accepted);
         }
@@ -239,7 +264,7 @@ impl Drains {
         let until = request.deadline.unwrap_or_else(|| {
             Timestamp(now().0.saturating_add(u64::try_from(self.timeout.as_millis()).unwrap_or(u64::MAX)))
         });
-        match self.marks.go(node, until).await.map_err(failed)? {
+        match self.marks.go(node, until, request.cause).await.map_err(failed)? {
             Some(false) => Ok(DrainAnswer::Rejected(format!("the drain of node {node} was cancelled"))),
             Some(true) | None => {
                 self.cache.for_evictor.notify_one();
@@ -277,9 +302,7 @@ impl Drains {
                 return Ok(Some(format!("pod {namespace}/{name} was placed on it")));
             }
             pod.eviction.surge = self.cache.read(|facts| facts.surge_of(&pod, Surge::Impossible)).flatten();
-            if let Some(blocker) =
-                self.rules.asking_workers(cause == DrainCause::Preemption).blocker(&pod, at)
-            {
+            if let Some(blocker) = self.rules.for_motive(cause.motive()).blocker(&pod, at) {
                 return Ok(Some(format!("pod {namespace}/{name} cannot be evicted: {blocker}")));
             }
         }
@@ -299,8 +322,8 @@ impl Rules {
         Self { drain: config.rules, expendable_below: config.expendable_below }
     }
 
-    pub(crate) const fn asking_workers(self, asks: bool) -> Self {
-        Self { drain: self.drain.asking_workers(asks), ..self }
+    pub(crate) const fn for_motive(self, motive: Motive) -> Self {
+        Self { drain: self.drain.for_motive(motive), ..self }
     }
 
     pub(crate) fn is_expendable(&self, pod: &PodFacts) -> bool {

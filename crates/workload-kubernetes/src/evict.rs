@@ -6,13 +6,14 @@
 //! to work and an event says why. What belongs to the node (mirror pods, DaemonSets) stays, except for pods of DaemonSets that are
 //! annotated to be evicted: they go last.
 //!
-//! A drain that only saves money leaves each app a ready replica, and its time begins anew with each eviction.
+//! A drain by choice leaves each app a ready replica (`replicas`), and its time begins anew with each eviction.
 //!
 //! Ray workers (`workers`) and lone replicas (`surge`) leave in ways of their own, and are only waited for.
 //!
 //! A machine that will be taken away does not go back to work: pods that may not be moved run there to the end. The others are
 //! evicted together, because there may be time for only one grace period.
 
+use crate::balancers::Balancers;
 use crate::cache::{Cache, DrainFacts};
 use crate::config::Config;
 use crate::drain::{Marks, Rules, plain};
@@ -20,13 +21,14 @@ use crate::map::{NodeFacts, PodFacts};
 use crate::now;
 use crate::publish::{Events, Line, On};
 use crate::replicas::Replicas;
+use crate::retries::Retries;
 use k8s_openapi::api::core::v1 as core;
 use kube::Client;
 use kube::api::Api;
 use ostler_kube_client::{evict, reason, status};
 use ostler_model::kube::EvictionBlocker;
 use ostler_model::kube::moves::Surge;
-use ostler_model::{Millis, NodeId, Timestamp};
+use ostler_model::{Backoff, Millis, Motive, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,8 +46,8 @@ const ROUNDS: usize = 16;
 const TICK: Duration = Duration::from_millis(500);
 /// Between two looks at the cluster at the least.
 const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(100);
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(10);
+/// After a refused eviction. A budget may allow it at any moment, and the drain has a deadline.
+const BACKOFF: Backoff = Backoff { first: Millis::secs(1), most: Millis::secs(10) };
 /// An eviction that was accepted is asked for again if the pod is still not leaving after this.
 const ACCEPTED: Duration = Duration::from_secs(10);
 /// A node that was given back is let alone until the cache has seen it.
@@ -81,10 +83,13 @@ struct Evictor {
     rules: Rules,
     timeout: Duration,
     replicas: Replicas,
+    balancers: Balancers,
     /// When a pod of each node was last evicted.
     progress: BTreeMap<NodeId, Instant>,
     tries: BTreeMap<Arc<str>, Try>,
     given_back: BTreeMap<NodeId, Instant>,
+    /// Nodes that could not be given back.
+    still_marked: Retries<NodeId>,
     calls: JoinSet<Done>,
 }
 
@@ -92,6 +97,7 @@ struct Evictor {
 pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, config: Config) {
     let mut evictor = Evictor {
         marks: Marks::new(client.clone()),
+        balancers: Balancers::new(Marks::new(client.clone())),
         client,
         cache,
         events,
@@ -101,6 +107,7 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, confi
         progress: BTreeMap::new(),
         tries: BTreeMap::new(),
         given_back: BTreeMap::new(),
+        still_marked: Retries::default(),
         calls: JoinSet::new(),
     };
     loop {
@@ -125,43 +132,59 @@ impl Evictor {
         let at = Instant::now();
         self.given_back.retain(|_, since| at - *since < GIVEN_BACK);
         let mut drains = self.cache.drains();
+        let draining: BTreeSet<NodeId> = drains.iter().map(|drain| drain.node.node.id.clone()).collect();
+        self.still_marked.retain(|node| drains.iter().any(|drain| drain.node.node.id == *node));
+        drains.retain(|drain| drain.node.is_reclaimed() || self.still_marked.is_due(&drain.node.node.id));
         drains.retain(|drain| !self.given_back.contains_key(&drain.node.node.id));
         drains.iter_mut().for_each(|drain| self.keep_leaving(drain));
-        drains.retain(|drain| !drain.pods.is_empty() || drain.odd.is_some());
-        drains
-            .sort_by_key(|drain| (!drain.node.reclaimed, drain.node.evict_until, drain.node.node.id.clone()));
-        let reclaimed = drains.iter().filter(|drain| drain.node.reclaimed).count();
+        let emptied = drains.extract_if(.., |drain| drain.pods.is_empty() && drain.odd.is_none());
+        let mut unserving: Vec<Arc<NodeFacts>> = emptied.map(|drain| drain.node).collect();
+        drains.sort_by_key(|drain| {
+            (!drain.node.is_reclaimed(), drain.node.evict_until, drain.node.node.id.clone())
+        });
+        let reclaimed = drains.iter().filter(|drain| drain.node.is_reclaimed()).count();
         drains.truncate(reclaimed + NODES_AT_ONCE);
         let there: BTreeSet<&Arc<str>> =
             drains.iter().flat_map(|drain| &drain.pods).map(|pod| &pod.uid).collect();
         self.tries.retain(|uid, _| there.contains(uid));
         self.progress.retain(|node, _| drains.iter().any(|drain| drain.node.node.id == *node));
-        self.replicas.observe(&self.cache.apps(&drains), |pod| {
-            self.tries.get(&pod.uid).is_some_and(Try::may_be_accepted)
-        });
+        let is_evicted = |pod: &PodFacts| self.tries.get(&pod.uid).is_some_and(Try::may_be_accepted);
+        self.replicas.observe(&self.cache.apps(&drains), &draining, is_evicted, now());
+
         let mut due = Vec::new();
         for drain in &drains {
-            match self.verdict(drain, now()) {
-                Some(why) => self.give_back(&drain.node.node.id, &why),
-                None if drain.node.reclaimed => self.due(drain).into_iter().for_each(|pod| self.evict(pod)),
-                None => due.extend(self.due(drain).into_iter().map(|pod| (pod, drain.node.saving))),
+            if let Some(why) = self.verdict(drain, now()) {
+                self.give_back(&drain.node.node.id, &why);
+                continue;
+            }
+            if drain.node.is_reclaimed() {
+                self.due(drain).into_iter().for_each(|pod| self.evict(pod));
+            } else {
+                due.extend(self.due(drain).into_iter().map(|pod| (pod, &*drain.node)));
+            }
+            if drain.node.is_reclaimed() || !drain.pods.iter().any(|pod| self.replicas.needs_traffic(pod)) {
+                unserving.push(drain.node.clone());
             }
         }
-        due.retain(|&(pod, is_saving)| !(is_saving && self.waits_for_a_replica(pod)));
+        let is_excluding = self.balancers.exclude(&unserving);
+
+        due.retain(|&(pod, node)| !self.waits_for_a_replica(node, pod));
         due.sort_by_cached_key(|(pod, _)| pod.spec.eviction_order());
         let last = due.get(due.len() / ROUNDS).map(|(pod, _)| pod.spec.eviction_order());
-        for (pod, is_saving) in due.into_iter().take_while(|(pod, _)| Some(pod.spec.eviction_order()) <= last)
-        {
+        for (pod, node) in due.into_iter().take_while(|(pod, _)| Some(pod.spec.eviction_order()) <= last) {
             // The evictions of this round count too.
-            if !(is_saving && self.waits_for_a_replica(pod)) {
+            if !self.waits_for_a_replica(node, pod) {
                 self.evict(pod);
             }
         }
-        !drains.is_empty() || !self.calls.is_empty()
+        is_excluding || !drains.is_empty() || !self.calls.is_empty() || !self.still_marked.is_empty()
     }
 
-    fn waits_for_a_replica(&self, pod: &PodFacts) -> bool {
-        !self.rules.is_expendable(pod) && self.replicas.is_last(pod)
+    fn waits_for_a_replica(&self, node: &NodeFacts, pod: &PodFacts) -> bool {
+        node.motive.is_choice()
+            && !self.rules.is_expendable(pod)
+            && self.replicas.is_last(pod)
+            && !(node.goes_first && self.replicas.others_lack_room(pod))
     }
 
     /// Keeps only the pods that must leave before anything else happens to the node.
@@ -169,27 +192,25 @@ impl Evictor {
         let (at, node) = (now(), &drain.node);
         // On a node whose kubelet may be gone, nobody ends what was to be gone by now.
         let gone = |pod: &PodFacts| node.silent && pod.gone_by.is_some_and(|until| until < at);
-        let stays = |pod: &PodFacts| node.reclaimed && self.blocker(node, pod, at).is_some();
+        let stays = |pod: &PodFacts| node.is_reclaimed() && self.blocker(node, pod, at).is_some();
         let last =
             |pod: &&Arc<PodFacts>| node.drain_began.is_some_and(|began| pod.stops_first(began)) && !gone(pod);
         let mut daemons: Vec<_> = drain.pods.iter().filter(last).cloned().collect();
         drain.pods.retain(|pod| !plain(pod).is_of_node() && !gone(pod) && !stays(pod));
         if !drain.pods.is_empty() {
-            let end = node.evict_until.filter(|_| node.reclaimed);
+            let end = node.evict_until.filter(|_| node.is_reclaimed());
             daemons.retain(|pod| end.is_some_and(|end| end <= at + pod.eviction.grace + SPARE));
         }
         drain.pods.extend(daemons);
         // A pod that cannot be read must not keep the others on a machine that ends.
-        drain.odd.take_if(|_| node.reclaimed);
+        drain.odd.take_if(|_| node.is_reclaimed());
     }
 
     /// Why the pod keeps the node, or runs to the end of its machine.
     fn blocker(&self, node: &NodeFacts, pod: &PodFacts, at: Timestamp) -> Option<EvictionBlocker> {
-        let mut rules =
-            self.rules.asking_workers(!node.reclaimed && (!node.saving || plain(pod).has_successor()));
-        // Local storage is lost with the machine in any case, and a gap is unavoidable.
-        rules.drain.evict_local_storage |= node.reclaimed;
-        rules.blocker(pod, at).filter(|&blocker| !(node.reclaimed && blocker == EvictionBlocker::NoSurge))
+        // A worker that was idle when it was asked to leave may have got a last task, which is waited for.
+        let is_leaving = node.motive == Motive::Saving && plain(pod).has_successor();
+        self.rules.for_motive(if is_leaving { Motive::Renewal } else { node.motive }).blocker(pod, at)
     }
 
     /// Is the pod waited for instead of being evicted?
@@ -199,7 +220,7 @@ impl Evictor {
             let is_early = |began| Duration::from_millis(at.since(began).0) < patience;
             return self.rules.blocker(pod, at).is_some() || node.drain_began.is_some_and(is_early);
         }
-        let end = node.evict_until.filter(|_| node.reclaimed);
+        let end = node.evict_until.filter(|_| node.is_reclaimed());
         let is_out_of_time = end.is_some_and(|end| end <= at + pod.eviction.grace + SPARE);
         matches!(pod.eviction.surge, Some(Surge::Possible | Surge::Begun)) && !is_out_of_time
     }
@@ -219,16 +240,14 @@ impl Evictor {
                 return Some(format!("pod {} cannot be evicted: {blocker}", name(pod)));
             }
         }
-        let progress = self.progress.get(&drain.node.node.id).filter(|_| drain.node.saving);
+        let progress = self.progress.get(&drain.node.node.id).filter(|_| drain.node.motive.is_choice());
         if drain.node.evict_until.is_none_or(|until| at < until)
             || progress.is_some_and(|last| last.elapsed() < self.timeout)
         {
             return None;
         }
-        if let Some(pod) = drain
-            .pods
-            .iter()
-            .find(|pod| drain.node.saving && pod.gone_by.is_none() && self.waits_for_a_replica(pod))
+        if let Some(pod) =
+            drain.pods.iter().find(|pod| pod.gone_by.is_none() && self.waits_for_a_replica(&drain.node, pod))
         {
             return Some(format!(
                 "pod {} is the last ready replica, and no other became ready in time",
@@ -270,7 +289,7 @@ impl Evictor {
     fn due<'d>(&self, drain: &'d DrainFacts) -> Vec<&'d PodFacts> {
         // Pods that are leaving hold the next wave up, those of a higher priority do not.
         let (wave, at) = (drain.pods.iter().map(|pod| pod.spec.priority).min(), Instant::now());
-        let has_turn = |pod: &PodFacts| drain.node.reclaimed || Some(pod.spec.priority) == wave;
+        let has_turn = |pod: &PodFacts| drain.node.is_reclaimed() || Some(pod.spec.priority) == wave;
         let pods = drain.pods.iter().filter(|pod| has_turn(pod) && pod.gone_by.is_none());
         let pods = pods.filter(|pod| !self.leaves_by_itself(&drain.node, pod, now()));
         pods.filter(|pod| self.tries.get(&pod.uid).is_none_or(|state| state.next <= at))
@@ -314,11 +333,13 @@ impl Evictor {
                     Err(error) => state.refused(&error),
                 }
             }
-            Done::GaveBack { node, result: Err(error) } => {
-                tracing::warn!(%node, %error, "cannot uncordon the node, trying again");
-                self.given_back.remove(&node);
+            Done::GaveBack { node, result } => {
+                if let Err(error) = &result {
+                    tracing::warn!(%node, %error, "cannot uncordon the node, trying again later");
+                    self.given_back.remove(&node);
+                }
+                self.still_marked.note(node, result.is_ok());
             }
-            Done::GaveBack { .. } => {}
         }
     }
 }
@@ -329,10 +350,8 @@ impl Try {
     }
 
     fn refused(&mut self, error: &kube::Error) {
-        let told = retry_after(error);
-        let grown = RETRY_MIN.saturating_mul(1 << self.refusals.min(4)).min(RETRY_MAX);
         self.refusals = self.refusals.saturating_add(1);
-        self.next = Instant::now() + told.unwrap_or(grown).clamp(RETRY_MIN, RETRY_MAX);
+        self.next = Instant::now() + retry_after(error).unwrap_or(BACKOFF.pause(self.refusals));
         // A pod that is gone, or another of the same name, shows in the cache soon.
         self.why = (!matches!(status(error), Some(404 | 409))).then(|| words(error));
     }
@@ -341,7 +360,7 @@ impl Try {
 fn retry_after(error: &kube::Error) -> Option<Duration> {
     let kube::Error::Api(status) = error else { return None };
     let seconds = status.details.as_ref()?.retry_after_seconds;
-    (seconds > 0).then(|| Duration::from_secs(u64::from(seconds)))
+    (seconds > 0).then(|| Duration::from_secs(u64::from(seconds).min(BACKOFF.most.0 / 1000)))
 }
 
 /// What the API server says, with the budget that it names.

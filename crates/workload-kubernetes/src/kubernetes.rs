@@ -8,6 +8,7 @@ use crate::drain::{Drains, Marks};
 use crate::error::{explain, translate};
 use crate::look::Looks;
 use crate::publish::Publisher;
+use crate::retries::Retries;
 use crate::surge::{self, Surges};
 use crate::workers::Workers;
 use crate::{evict, requests, watch};
@@ -18,6 +19,7 @@ use ostler_model::{NodeId, WorkloadState};
 use ostler_workload::{
     Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, Workload, WorkloadError,
 };
+use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
 
@@ -33,6 +35,8 @@ pub struct KubernetesWorkload {
     deletion_costs: Arc<DeletionCosts>,
     surge_warnings: surge::Warnings,
     publisher: Publisher,
+    /// ProvisioningRequests that could not be answered, by their unique ids.
+    unanswered: Mutex<Retries<Arc<str>>>,
     _tasks: watch::Tasks,
 }
 
@@ -49,7 +53,10 @@ impl KubernetesWorkload {
     /// # Errors
     /// `kubernetes.config`
     pub fn start(config: Config) -> Result<Self, WorkloadError> {
-        Ok(Self::with(config.connection.client().map_err(translate)?, config))
+        let client = config.connection.client().map_err(translate)?;
+        // The tasks that evict pods and mark nodes would only be refused.
+        let shadow = config.shadow || !config.connection.access.may_write();
+        Ok(Self::with(client, Config { shadow, ..config }))
     }
 
     /// The same with a client that is there already.
@@ -83,6 +90,7 @@ impl KubernetesWorkload {
             deletion_costs,
             surge_warnings,
             publisher,
+            unanswered: Mutex::default(),
             _tasks: tasks,
         }
     }
@@ -110,7 +118,7 @@ impl Workload for KubernetesWorkload {
         self.closer.iter().for_each(|closer| closer.want(&status.closing));
         self.deletion_costs.want(&status.closing);
         self.workers.plan(&status.pods);
-        let answered = requests::answer(&self.client, &self.cache, &status.requests).await;
+        let answered = requests::answer(&self.client, &self.cache, &status.requests, &self.unanswered).await;
         self.publisher.publish(status).await.and(answered)
     }
 

@@ -28,7 +28,7 @@ const AGAIN: Duration = Duration::from_millis(500);
 const LOOK: Duration = Duration::from_secs(1);
 
 /// The annotation that says which release a Lease belongs to.
-const RELEASE: &str = "ostler.dev/release";
+pub(crate) const RELEASE: &str = "ostler.dev/release";
 
 /// Which Lease, and for whom.
 #[derive(Debug, Clone, PartialEq, Eq)]

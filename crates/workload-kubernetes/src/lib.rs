@@ -5,6 +5,7 @@
 //! `surge`, `workers` and `deletion_costs` empty them without evictions, `publish` tells what is planned, [`lease`] makes one of
 //! several Ostlers the leader. What it may do in the cluster is in `deploy/rbac.yaml`.
 
+mod balancers;
 mod cache;
 pub mod close;
 mod config;
@@ -13,6 +14,7 @@ mod deletion_costs;
 mod drain;
 mod error;
 mod evict;
+pub mod identify;
 mod kubernetes;
 pub mod lease;
 mod look;
@@ -22,6 +24,7 @@ mod permissions;
 mod publish;
 mod replicas;
 mod requests;
+mod retries;
 mod surge;
 mod trimmed;
 mod watch;

@@ -2,6 +2,7 @@
 
 use crate::config::Config;
 use crate::error::explain;
+use crate::retries::Retries;
 use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
 use k8s_openapi::api::events::v1::Event as KubeEvent;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
@@ -132,6 +133,14 @@ fn cut(text: &str, max: usize) -> &str {
 /// What was told of a thing, by its id and the event's reason.
 type Told = BTreeMap<(Arc<str>, &'static str), (String, Instant)>;
 
+/// What a permission, a quota or a missing namespace can keep from being written.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Target {
+    Status,
+    /// The events of a namespace.
+    Events(String),
+}
+
 /// Tells.
 pub(crate) struct Publisher {
     events: Events,
@@ -141,6 +150,7 @@ pub(crate) struct Publisher {
     status: tokio::sync::Mutex<Option<String>>,
     /// The namespace of the status is not there, and that has been said.
     homeless: AtomicBool,
+    retries: Mutex<Retries<Target>>,
 }
 
 impl Publisher {
@@ -152,6 +162,7 @@ impl Publisher {
             told: Mutex::default(),
             status: tokio::sync::Mutex::default(),
             homeless: AtomicBool::new(false),
+            retries: Mutex::default(),
         }
     }
 
@@ -165,7 +176,7 @@ impl Publisher {
         }
         self.write_status(&status.status).await?;
         for (on, line, key) in self.due(status) {
-            if self.events.tell(&on, &line).await
+            if self.tell(&on, &line).await
                 && let Some(key) = key
             {
                 self.told.lock().insert(key, (line.text, Instant::now()));
@@ -174,10 +185,24 @@ impl Publisher {
         Ok(())
     }
 
+    async fn tell(&self, on: &On, line: &Line) -> bool {
+        let target = self.target(on);
+        if !self.retries.lock().is_due(&target) {
+            return false;
+        }
+        let is_told = self.events.tell(on, line).await;
+        self.retries.lock().note(target, is_told);
+        is_told
+    }
+
+    fn target(&self, on: &On) -> Target {
+        Target::Events(self.events.regarding(on).namespace.unwrap_or_default())
+    }
+
     /// Writes the ConfigMap if it is not what was written last. Nothing to say writes nothing.
     async fn write_status(&self, text: &str) -> Result<(), WorkloadError> {
         let mut last = self.status.lock().await;
-        if text.is_empty() || last.as_deref() == Some(text) {
+        if text.is_empty() || last.as_deref() == Some(text) || !self.retries.lock().is_due(&Target::Status) {
             return Ok(());
         }
         let maps: Api<ConfigMap> = Api::namespaced(self.events.client.clone(), &self.events.namespace);
@@ -187,7 +212,9 @@ impl Publisher {
             "metadata": {"name": STATUS},
             "data": {"status": cut(text, STATUS_MAX)},
         });
-        match maps.patch(STATUS, &PatchParams::apply(WE).force(), &Patch::Apply(&map)).await {
+        let written = maps.patch(STATUS, &PatchParams::apply(WE).force(), &Patch::Apply(&map)).await;
+        self.retries.lock().note(Target::Status, written.is_ok());
+        match written {
             Ok(_) => {
                 self.homeless.store(false, Ordering::Relaxed);
                 *last = Some(text.to_owned());
@@ -236,7 +263,12 @@ impl Publisher {
             };
             (On::Status, line, None)
         });
-        events.chain(new).take(EVENTS_MAX).collect()
+        let all: Vec<_> = events.chain(new).collect();
+
+        let targets: std::collections::BTreeSet<_> = all.iter().map(|(on, ..)| self.target(on)).collect();
+        let mut retries = self.retries.lock();
+        retries.retain(|target| *target == Target::Status || targets.contains(target));
+        all.into_iter().filter(|(on, ..)| retries.is_due(&self.target(on))).take(EVENTS_MAX).collect()
     }
 }
 

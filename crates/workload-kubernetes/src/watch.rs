@@ -13,7 +13,7 @@ use kube::runtime::utils::Backoff;
 use kube::runtime::watcher::{self, Event};
 use kube::runtime::{WatchStreamExt, watcher as watch};
 use ostler_kube_client::{reason, status};
-use ostler_model::{FailureClass, NodeId};
+use ostler_model::{FailureClass, Millis, NodeId};
 use ostler_workload::WorkloadError;
 use serde_json::Value;
 use std::sync::Arc;
@@ -30,8 +30,9 @@ const HEARTBEAT: Duration = Duration::from_secs(3);
 const DISCOVER: Duration = Duration::from_secs(60);
 /// What CapacityBuffers are like is read again after this, since it is not watched.
 const SCALABLES: Duration = Duration::from_secs(30);
-const BACKOFF_MIN: Duration = Duration::from_millis(200);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: ostler_model::Backoff = ostler_model::Backoff { first: Millis(200), most: Millis::secs(5) };
+const BACKOFF_MIN: Duration = Duration::from_millis(BACKOFF.first.0);
+const BACKOFF_MAX: Duration = Duration::from_millis(BACKOFF.most.0);
 
 /// Ends the tasks when it is dropped.
 pub(crate) type Tasks = JoinSet<()>;
@@ -286,9 +287,8 @@ struct Pace(u32);
 impl Iterator for Pace {
     type Item = Duration;
     fn next(&mut self) -> Option<Duration> {
-        let wait = BACKOFF_MIN.saturating_mul(1 << self.0.min(8)).min(BACKOFF_MAX);
         self.0 = self.0.saturating_add(1);
-        Some(wait)
+        Some(BACKOFF.pause(self.0))
     }
 }
 

@@ -6,13 +6,16 @@ use crate::drain::written;
 use crate::error::explain;
 use crate::map::PodFacts;
 use crate::object::{self, Object};
+use crate::retries::Retries;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_kube_client::status;
+use ostler_model::Motive;
 use ostler_model::kube::moves::{LEAVE, LEAVE_BY, NO_NODE, NODE_COMING};
 use ostler_workload::{PodNews, PodNotice};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +25,6 @@ const BETWEEN_WRITES: Duration = Duration::from_millis(50);
 const WRITES_IN_A_ROUND: usize = 40;
 /// The watch has shown a round's writes by then.
 const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(500);
-const RETRY: Duration = Duration::from_secs(5);
 /// Room for the reasons of many pools.
 const TEXT_MAX: usize = 1000;
 
@@ -56,30 +58,43 @@ impl Workers {
 
     /// Runs until it is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
+        let mut retries = Retries::default();
         loop {
-            self.cache.for_workers.notified().await;
-            while let Err(why) = self.round().await {
-                let warning = format!("Ray workers learn nothing of drains and refusals: {why}");
-                if self.warning.lock().replace(warning.clone()).is_none() {
-                    tracing::warn!("{warning}");
-                }
-                tokio::time::sleep(RETRY).await;
+            retries.wait(&self.cache.for_workers).await;
+            self.round(&mut retries).await;
+            if retries.is_empty() {
+                *self.warning.lock() = None;
             }
-            *self.warning.lock() = None;
             tokio::time::sleep(PAUSE_BETWEEN_PASSES).await;
         }
     }
 
     /// One pod that cannot be annotated does not hold up the others.
-    async fn round(&self) -> Result<(), String> {
+    async fn round(&self, retries: &mut Retries<Arc<str>>) {
         let mut messages: Vec<Message> = self.cache.drains().iter().flat_map(to_leave).collect();
         messages.extend(self.to_pending());
-        let mut outcome = Ok(());
+        let pods: BTreeSet<&Arc<str>> = messages.iter().map(|(pod, _)| &pod.uid).collect();
+        retries.retain(|uid| pods.contains(uid));
+        messages.retain(|(pod, _)| retries.is_due(&pod.uid));
+        if messages.len() > WRITES_IN_A_ROUND {
+            self.cache.for_workers.notify_one();
+        }
+
         for (pod, annotations) in messages.into_iter().take(WRITES_IN_A_ROUND) {
-            outcome = outcome.and(self.annotate(&pod, annotations).await);
+            let written = self.annotate(&pod, annotations).await;
+            retries.note(pod.uid.clone(), written.is_ok());
+            if let Err(why) = written {
+                self.warn(&why);
+            }
             tokio::time::sleep(BETWEEN_WRITES).await;
         }
-        outcome
+    }
+
+    fn warn(&self, why: &str) {
+        let warning = format!("Ray workers learn nothing of drains and refusals: {why}");
+        if self.warning.lock().replace(warning.clone()).is_none() {
+            tracing::warn!("{warning}");
+        }
     }
 
     fn to_pending(&self) -> Vec<Message> {
@@ -112,14 +127,20 @@ impl Workers {
     }
 }
 
-/// A drain that only saves money asks no busy worker to leave: it is cancelled instead.
+/// A drain by choice asks no worker whose work would suffer: it is cancelled instead.
 fn to_leave(DrainFacts { node, pods, .. }: &DrainFacts) -> Vec<Message> {
     let must_leave = |pod: &&Arc<PodFacts>| {
-        let worker = pod.eviction.worker.filter(|_| pod.gone_by.is_none());
-        worker.is_some_and(|worker| !(worker.is_leaving || worker.is_busy && node.saving))
+        let Some(worker) = pod.eviction.worker.filter(|_| pod.gone_by.is_none()) else { return false };
+        match node.motive {
+            Motive::Saving => !worker.is_leaving && !worker.is_busy,
+            Motive::Renewal => !worker.is_leaving && !worker.is_stateful,
+            Motive::Order => !worker.is_leaving,
+            // An earlier request, which had no deadline, may have been put off.
+            Motive::Notice => !pod.knows_its_end,
+        }
     };
     let why = node.drain_reason.as_deref().unwrap_or("Ostler removes the node.");
-    let by = node.evict_until.filter(|_| node.reclaimed).map(written);
+    let by = node.evict_until.filter(|_| node.is_reclaimed()).map(written);
     let annotations = json!({ LEAVE: format!("node {} is drained: {why}", node.node.id), LEAVE_BY: by });
     pods.iter().filter(must_leave).map(|pod| (pod.clone(), annotations.clone())).collect()
 }

@@ -68,7 +68,7 @@ impl Server {
             "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
             "users": [{"name": "u", "user": {"token": "t"}}]});
         std::fs::write(&kubeconfig, text.to_string()).expect("a file");
-        let connection = Connection { kubeconfig: Some(kubeconfig), context: None };
+        let connection = Connection::read_write(kubeconfig);
         let config = Config { connection, outage: Duration::from_secs(4), ..Config::default() };
         Self { script, workload: KubernetesWorkload::start(config).expect("it starts"), _dir: dir }
     }

@@ -202,5 +202,6 @@ fn node(machine: &CloudInstance, draining: &BTreeSet<NodeId>) -> Node {
         address: machine.address.clone(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }

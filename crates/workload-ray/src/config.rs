@@ -1,6 +1,7 @@
 //! Where the GCS is and how we speak to it.
 
 use crate::auth::TokenSource;
+use ostler_model::Access;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -19,9 +20,8 @@ pub struct Config {
     pub tls: Option<Tls>,
     /// A call that takes longer has failed, and gets a new connection the next time.
     pub call_timeout: Duration,
-    /// Set the key that tells Ray's own tools that autoscaler v2 is at work, if it is not set. Without it
-    /// `ray status` shows nothing of us and `request_resources` does not reach us.
-    pub enable_v2: bool,
+    /// A client that may write announces itself as the cluster's autoscaler. A read-only one leaves no trace.
+    pub access: Access,
     /// `HOST:PORT` where our Prometheus metrics are, for Ray's dashboard to find them.
     pub metrics_address: Option<String>,
     /// Scaling events are printed by drivers.
@@ -29,7 +29,7 @@ pub struct Config {
     /// Scaling events go to the session's event log, if the session's directory is on this host.
     pub events_to_log: bool,
     /// Who scales the cluster, such as `HOST (STORE)`. It is signed with this name, and other autoscalers are looked for.
-    /// `None`: we only look at it.
+    /// `None`: neither is done.
     pub owner: Option<String>,
     /// Where Ray's own autoscaler serves its metrics on the head.
     pub monitor_port: u16,
@@ -54,7 +54,7 @@ impl Config {
             token: TokenSource::default(),
             tls: None,
             call_timeout: Duration::from_secs(10),
-            enable_v2: true,
+            access: Access::ReadWrite,
             metrics_address: None,
             events_to_drivers: true,
             events_to_log: true,

@@ -44,11 +44,11 @@ pub(crate) async fn greet(config: &Config, mut caller: Caller) -> Result<(Caller
     caller.cluster = Some(cluster_id(config, &caller).await?);
     let ray_version = ray_version(config, &caller).await?;
     let layout = LogLayout::of(&ray_version);
-    if config.enable_v2 {
+    if config.access.may_write() {
         enable_v2(config, &caller).await?;
-    }
-    if let Some(address) = &config.metrics_address {
-        put(config, &caller, METRICS_KEY, b"", address.as_bytes()).await?;
+        if let Some(address) = &config.metrics_address {
+            put(config, &caller, METRICS_KEY, b"", address.as_bytes()).await?;
+        }
     }
     let head = head(config, &caller).await?;
     let session_dir = session_dir(config, &caller, &head).await?;
@@ -87,6 +87,7 @@ async fn report_floor(config: &Config, caller: &Caller) -> Result<i64, WorkloadE
     Ok(status.autoscaling_state.map_or(0, |state| state.autoscaler_state_version))
 }
 
+/// Without this key, `ray status` shows nothing of Ostler, and `request_resources` does not reach it.
 async fn enable_v2(config: &Config, caller: &Caller) -> Result<(), WorkloadError> {
     if get(config, caller, V2_KEY, V2_NAMESPACE).await? == b"1" {
         return Ok(());

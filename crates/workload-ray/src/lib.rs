@@ -4,6 +4,7 @@
 //! Ray 2.48.0 and 2.60.0 and is written down in `docs/internals/ray-wire.md`; [`map`] and [`report`] translate, and
 //! foreign types stop there.
 
+mod actors;
 pub mod auth;
 pub mod config;
 mod error;
@@ -17,6 +18,7 @@ mod others;
 pub mod proto;
 mod ray;
 pub mod report;
+mod transport;
 
 pub use auth::{Token, TokenSource};
 pub use config::{Config, Tls};

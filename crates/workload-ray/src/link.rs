@@ -6,25 +6,24 @@ use crate::error::{
     denied, explain, is_connection_trouble, is_wrong_cluster, permanent, timed_out, transient,
 };
 use crate::greeting::{self, Greeting};
+use crate::transport::Transport;
+use ostler_model::{Backoff, Millis};
 use ostler_workload::WorkloadError;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Request, Response, Status};
 
-/// A GCS that is away is tried again after this long at first, then after twice as long each time …
-const BACKOFF_MIN: Duration = Duration::from_millis(250);
-/// … up to this: a GCS that is back is noticed within it.
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// Between two attempts to reach a GCS that is away.
+const BACKOFF: Backoff = Backoff { first: Millis(250), most: Millis::secs(5) };
 
 /// What every call carries.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
-    pub(crate) channel: Channel,
+    pub(crate) channel: Transport,
     pub(crate) token: Option<MetadataValue<Ascii>>,
     pub(crate) cluster: Option<MetadataValue<Ascii>>,
 }
@@ -65,7 +64,7 @@ struct State {
 struct Away {
     error: WorkloadError,
     retry_at: Instant,
-    delay: Duration,
+    failures: u32,
 }
 
 impl Link {
@@ -151,7 +150,8 @@ impl Link {
     async fn open(&self) -> Result<Session, WorkloadError> {
         let limit = self.config.call_timeout;
         let token = self.config.token.find()?.map(|token| token.header()).transpose()?;
-        let caller = Caller { channel: channel(&self.config)?, token, cluster: None };
+        let channel = Transport::new(channel(&self.config)?, self.config.access);
+        let caller = Caller { channel, token, cluster: None };
         let greeted = timeout(limit, greeting::greet(&self.config, caller)).await;
         let (caller, greeting) =
             greeted.map_err(|_| timed_out(&self.config.address, "GetClusterId", limit))??;
@@ -177,14 +177,14 @@ impl Link {
 impl State {
     /// Remembers that the GCS is away, and says so once.
     fn fail(&mut self, address: &str, error: WorkloadError) {
-        let delay = match &self.away {
-            Some(away) => (away.delay * 2).min(BACKOFF_MAX),
+        let failures = match &self.away {
+            Some(away) => away.failures.saturating_add(1),
             None => {
                 tracing::warn!(address, %error, "Ray's GCS does not answer, trying again");
-                BACKOFF_MIN
+                1
             }
         };
-        self.away = Some(Away { error, retry_at: Instant::now() + delay, delay });
+        self.away = Some(Away { error, retry_at: Instant::now() + BACKOFF.pause(failures), failures });
     }
 }
 

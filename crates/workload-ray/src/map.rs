@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 /// The resource that only a head has.
 const HEAD: &str = "node:__internal_head__";
+/// A node has resources whose names begin like this while a placement group has a bundle on it.
+const BUNDLE: &str = "bundle_group_";
 /// Placement groups are named by this label in their constraints.
 const GROUP_LABEL: &str = "_PG_";
 /// Names of skipped records are for people: a flood of them helps nobody.
@@ -74,6 +76,7 @@ fn node(n: ray::NodeState) -> Result<Node, String> {
     Ok(Node {
         id: NodeId::new(id),
         head: total.0.contains_key(HEAD),
+        is_stateful: total.0.keys().any(|name| name.starts_with(BUNDLE)),
         status: status(n.status),
         idle: Millis(n.idle_duration_ms.try_into().unwrap_or(0)),
         total,

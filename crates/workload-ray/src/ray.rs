@@ -1,5 +1,6 @@
 //! The contract, kept by a Ray cluster.
 
+use crate::actors::Actors;
 use crate::config::{Config, MESSAGE_BYTES_MAX};
 use crate::error::permanent;
 use crate::events;
@@ -14,6 +15,7 @@ use crate::proto::autoscaler::{
     ReportAutoscalingStateRequest,
 };
 use crate::report::autoscaling_state;
+use crate::transport::Transport;
 use async_trait::async_trait;
 use ostler_model::whereabouts::Head;
 use ostler_model::{NodeId, Timestamp, WorkloadState};
@@ -25,7 +27,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tonic::transport::Channel;
 
 /// A Ray cluster, through its GCS.
 #[derive(Debug)]
@@ -40,6 +41,7 @@ pub struct RayWorkload {
     /// The raylet of an earlier head, while the plans ask about it.
     former_head: Mutex<Option<String>>,
     others: tokio::sync::Mutex<Others>,
+    actors: tokio::sync::Mutex<Actors>,
 }
 
 impl RayWorkload {
@@ -52,6 +54,7 @@ impl RayWorkload {
             session: Mutex::default(),
             former_head: Mutex::default(),
             others: Default::default(),
+            actors: Default::default(),
         }
     }
 
@@ -104,7 +107,7 @@ impl RayWorkload {
     }
 }
 
-fn client(session: &Session) -> Autoscaler<Channel> {
+fn client(session: &Session) -> Autoscaler<Transport> {
     Autoscaler::new(session.caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
@@ -122,7 +125,11 @@ impl Workload for RayWorkload {
         let reply = self.link.call("GetClusterResourceState", look).await?;
         let state = reply.cluster_resource_state.ok_or_else(|| odd(self.link.config(), "a cluster state"))?;
         let mut state = map::workload_state(state);
-        if let Some(owner) = &self.link.config().owner {
+        let caller = self.link.session().await?.caller.clone();
+        self.actors.lock().await.mark(&caller, Arc::make_mut(&mut state.nodes).as_mut_slice()).await;
+        if let Some(owner) = &self.link.config().owner
+            && self.link.config().access.may_write()
+        {
             let (session, mut others) = (self.link.session().await?, self.others.lock().await);
             state.other_autoscaler = others.look(self.link.config(), owner, &session, &state).await;
         }
@@ -184,7 +191,9 @@ fn drain_request(node: &NodeId, request: &DrainRequest) -> Result<DrainNodeReque
         || permanent("ray.node_id", format!("{node} is not the id of a Ray node: it is not hex"));
     let reason = match request.cause {
         DrainCause::Idle { .. } => DrainNodeReason::IdleTermination,
-        DrainCause::Preemption | DrainCause::Saving | DrainCause::Reclaimed => DrainNodeReason::Preemption,
+        DrainCause::Preemption | DrainCause::Saving | DrainCause::Renewal { .. } | DrainCause::Reclaimed => {
+            DrainNodeReason::Preemption
+        }
     };
     Ok(DrainNodeRequest {
         node_id: unhex(node.as_str()).filter(|bytes| !bytes.is_empty()).ok_or_else(unreadable)?,

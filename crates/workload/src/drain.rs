@@ -1,6 +1,6 @@
 //! Letting a node go, and what the workload says to it.
 
-use ostler_model::{Millis, Timestamp};
+use ostler_model::{EndCause, Millis, Motive, Policy, PoolId, Timestamp};
 
 /// Why and how a node is to go.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,13 +21,44 @@ pub enum DrainCause {
         /// For how long.
         unused: Millis,
     },
-    /// It must go whether or not it is in use (bounds, an outdated configuration, a request).
+    /// An operator has ordered it, or the node is broken.
     Preemption,
     /// It goes to save money. So the last ready replica of an app waits for another one, and the time to the deadline
     /// begins anew with each pod that is moved.
     Saving,
+    /// It is too old, outdated or above a maximum. Replicas and time are treated as for [`Self::Saving`].
+    Renewal {
+        /// Its pool has `drain_first`, so the last ready replica does not wait for others that find no room.
+        goes_first: bool,
+    },
     /// Its machine will be taken away, whatever is on it. Everything that can be moved is moved.
     Reclaimed,
+}
+
+impl DrainCause {
+    /// For a machine of this pool. `unused` is the time for which its node has been idle.
+    pub fn of(cause: EndCause, policy: &Policy, pool: &PoolId, unused: Millis) -> Self {
+        match Motive::of(cause) {
+            Motive::Saving if cause == EndCause::Idle => Self::Idle { unused },
+            Motive::Saving => Self::Saving,
+            Motive::Renewal => {
+                let rules = policy.kubernetes().and_then(|policy| policy.pools.get(pool));
+                Self::Renewal { goes_first: rules.is_some_and(|rules| rules.drain_first) }
+            }
+            Motive::Order => Self::Preemption,
+            Motive::Notice => Self::Reclaimed,
+        }
+    }
+
+    /// What the drain may disturb.
+    pub const fn motive(self) -> Motive {
+        match self {
+            Self::Idle { .. } | Self::Saving => Motive::Saving,
+            Self::Renewal { .. } => Motive::Renewal,
+            Self::Preemption => Motive::Order,
+            Self::Reclaimed => Motive::Notice,
+        }
+    }
 }
 
 /// What the workload says to a drain.

@@ -14,6 +14,7 @@ mod drain;
 mod error;
 pub mod fake;
 mod publish;
+mod read_only;
 mod scale_requests;
 
 pub use change_signal::ChangeSignal;
@@ -23,6 +24,7 @@ pub use publish::{
     Closing, Event, FailedLaunch, NodeNews, NodeNotice, PendingInstance, PendingLaunch, PodNews, PodNotice,
     Published, Severity,
 };
+pub use read_only::ReadOnlyWorkload;
 pub use scale_requests::{Asked, Inbox, Outcome, ScaleRequests};
 
 use async_trait::async_trait;

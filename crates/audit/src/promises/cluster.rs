@@ -4,7 +4,7 @@ use crate::world::World;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use ostler_lifecycle::{Event, Instance};
+use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::whereabouts::{Port, host_of, is_loopback};
 use ostler_model::{CloudPhase, WorkloadState};
 
@@ -15,8 +15,14 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         Some(_) => is_unclaimed_copy(world),
         None => !memory.session.is_empty() && memory.session != state.session && !has_restarted(world, state),
     };
-    if !is_other || world.shutdown_is_due() {
+    if !is_other {
         return Vec::new();
+    }
+    if world.snapshot.policy.shutdown.is_some() {
+        let strangers = strangers_ended(world);
+        if world.shutdown_is_due() || !strangers.is_empty() {
+            return strangers;
+        }
     }
     let is_left_behind = |record: &&&Instance| {
         let Some(cloud) = record.state().cloud().filter(|_| record.state().node().is_some()) else {
@@ -38,6 +44,26 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let message =
         || format!("the cluster would be taken for that of {}, which may be at work in another", record.id());
     (decides || accepts).then(message).into_iter().collect()
+}
+
+/// In another cluster, `ostler down` may end only the machines that the store has launched or has had at work.
+fn strangers_ended(world: &World<'_>) -> Vec<String> {
+    let memory = &world.snapshot.memory;
+    let own_name = format!("i-{:08x}-", memory.seed as u32);
+    let is_known =
+        |record: &Instance| record.launched_for().is_some() || record.state().name() != StateName::Allocated;
+    let is_stranger = |record: &&Instance| {
+        let token = world.machine(record).and_then(|machine| machine.launched_for.as_ref());
+        record.state().cloud().is_some_and(|cloud| !memory.is_adopted(cloud))
+            && token.is_none_or(|(name, _)| !name.as_str().starts_with(&own_name))
+            && !world.before.get(record.id()).is_some_and(|before| is_known(before))
+    };
+
+    let leaving = world.plan.changed.iter().filter(|record| record.state().end_cause().is_some());
+    let message = |record: &Instance| {
+        format!("{} would be ended, and may be a machine of this other cluster", record.id())
+    };
+    leaving.filter(is_stranger).map(message).collect()
 }
 
 /// The former head is gone if the new one stands in its place, or if nothing listens where it was.

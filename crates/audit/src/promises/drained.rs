@@ -52,5 +52,5 @@ fn is_given_up(world: &World<'_>, cluster: &Cluster, policy: &KubePolicy, node: 
     let unready = cluster.nodes.iter().any(|kube| kube.id == *node && !kube.ready);
     let since = world.snapshot.memory.kube.unready_since.get(node).copied();
     let now = world.snapshot.now;
-    unready && policy.too_many_unready(cluster).is_none() && now.since(since.unwrap_or(now)) >= policy.unready
+    unready && now.since(since.unwrap_or(now)) >= policy.unready
 }

@@ -15,6 +15,8 @@ mod moved;
 mod operator;
 mod owed;
 mod owned;
+mod partition;
+mod survives;
 
 use crate::Promise;
 
@@ -34,6 +36,16 @@ pub const PROMISES: &[Promise] = &[
         code: "pods_are_drained",
         says: "No machine ends while pods are on its node, unless that was seen not to be ready for `unready`.",
         judge: drained::judge,
+    },
+    Promise {
+        code: "work_survives",
+        says: "Without a deadline, no node is drained that has actors, bundles, or a pod that runs to completion.",
+        judge: survives::judge,
+    },
+    Promise {
+        code: "lost_nodes_get_their_time",
+        says: "A node that is not ready or missing is given up only after `unready`, which does not run while too many are.",
+        judge: partition::judge,
     },
     Promise {
         code: "addressed_machines_stay",

@@ -7,7 +7,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, State};
 use ostler_model::kube::{Cluster, DrainRules, KubePolicy, Pod};
-use ostler_model::{EndCause, NodeId};
+use ostler_model::{EndCause, Motive, NodeId};
 
 /// Nodes that are drained to save money although a pod may not be moved, or as empty ones although they have a pod.
 pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
@@ -21,7 +21,8 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         match cause {
             EndCause::Idle => drop(empty.insert(node)),
             EndCause::Underused | EndCause::Consolidated => _ = moved.insert(node, policy.drain),
-            EndCause::Expired | EndCause::Broken => _ = moved.insert(node, policy.drain.asking_workers(true)),
+            EndCause::Expired => _ = moved.insert(node, policy.drain.for_motive(Motive::Renewal)),
+            EndCause::Broken => _ = moved.insert(node, policy.drain.for_motive(Motive::Order)),
             _ => {}
         }
     }

@@ -108,6 +108,7 @@ pub(super) fn node(id: &str, status: NodeStatus) -> Node {
         address: String::new(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }
 

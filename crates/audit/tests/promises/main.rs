@@ -2,6 +2,7 @@
 
 mod evidence;
 mod fixture;
+mod gate;
 
 use expect_test::{Expect, expect};
 use fixture::*;
@@ -32,7 +33,7 @@ fn a_good_plan_is_clean_and_does_something() {
 
 #[test]
 fn every_promise_has_a_test_here() {
-    let source = [include_str!("main.rs"), include_str!("evidence.rs")].concat();
+    let source = [include_str!("main.rs"), include_str!("evidence.rs"), include_str!("gate.rs")].concat();
     for promise in ostler_audit::PROMISES {
         assert!(source.contains(&format!("[{}]", promise.code)), "{} is never broken", promise.code);
     }

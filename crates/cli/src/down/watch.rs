@@ -4,7 +4,7 @@ use crate::exit::say;
 use ostler_console::{MachineView, ReadModel, view};
 use ostler_daemon::{Connections, StatusStore};
 use ostler_lifecycle::StateName;
-use ostler_model::{CloudInstance, CloudPhase, Millis, NodeKind, WorkloadId};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, Millis, NodeKind, WorkloadId};
 use ostler_planner::Report;
 use ostler_wire::Status;
 use std::collections::BTreeSet;
@@ -32,8 +32,8 @@ pub(super) struct Outcome {
     /// No record is left, and a later listing of every provider has shown no machine of ours.
     pub(super) is_complete: bool,
     pub(super) terminated: usize,
-    /// Machines that stay because Ostler did not launch them.
-    pub(super) kept: usize,
+    /// Machines that stay because Ostler did not launch them, or did so for another cluster.
+    pub(super) kept: Vec<Option<CloudId>>,
     pub(super) left: Vec<MachineView>,
     /// The last reports that name machines without proof of ownership.
     pub(super) unowned: Vec<(WorkloadId, Report)>,
@@ -60,7 +60,8 @@ impl Watch {
             let reports =
                 status.workloads.iter().filter_map(|one| Some((&one.workload, one.report.as_ref()?)));
             let records = reports.clone().flat_map(|(_, report)| &report.instances);
-            outcome.kept = records.filter(|record| record.kept.is_some()).count();
+            outcome.kept =
+                records.filter(|record| record.kept.is_some()).map(|record| record.cloud.clone()).collect();
             let with_unowned = reports.filter(|(_, report)| !report.unowned.is_empty());
             outcome.unowned =
                 with_unowned.map(|(workload, report)| (workload.clone(), report.clone())).collect();
@@ -91,7 +92,8 @@ impl Watch {
         let listings = self.connections.list_all().await.map_err(|error| error.to_string())?;
         outcome.unreadable = listings.values().flat_map(|listing| listing.skipped.clone()).collect();
         let unowned = outcome.unowned.iter().flat_map(|(_, report)| &report.unowned);
-        let unowned: BTreeSet<_> = unowned.map(|machine| &machine.cloud).collect();
+        let unowned: BTreeSet<_> =
+            unowned.map(|machine| &machine.cloud).chain(outcome.kept.iter().flatten()).collect();
         let is_left = |machine: &&CloudInstance| {
             let is_worker = machine.launched_for.is_some() && machine.kind == NodeKind::Worker;
             let is_ours = self.workloads.contains(&machine.workload) && !unowned.contains(&machine.id);

@@ -73,3 +73,51 @@ fn a_service_is_left_to_systemd() {
     service.wait().expect("it ends");
     assert!(answers.iter().all(|(code, said)| *code == 3 && said.contains("[OSTLER-U013]")), "{answers:?}");
 }
+
+#[test]
+fn a_shadow_runs_beside_a_live_ostler_with_the_same_file() {
+    let cloud = Cloud::new();
+    let Started(site) = &Started(Site::on(&cloud));
+    assert_eq!(site.call("start -f ostler.yaml").0, 0);
+    site.until("the first plan", || site.report().is_object());
+    site.scale_to(2);
+
+    let (code, said) = site.call("start -f ostler.yaml --shadow");
+    assert!(code == 3 && said.contains("needs an address of its own"), "{said}");
+    let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
+    let api = free.expect("a free port");
+    let (code, said) = site.call(&format!("start -f ostler.yaml --shadow --listen {api}"));
+    assert!(
+        code == 0 && said.contains("gets no requests for workers") && !said.contains("stopped"),
+        "{said}"
+    );
+    let status = site.call(&format!("status --api http://{api}")).1;
+    assert!(status.contains("[shadow]") && status.contains("2 running"), "{status}");
+
+    assert!(site.call("stop -f ostler.yaml --shadow").1.starts_with("stopped Ostler in shadow mode"));
+    site.scale_to(3);
+    assert_eq!((cloud.calls("launch"), cloud.calls("terminate")), (3, 0));
+}
+
+#[test]
+fn a_shadow_answers_a_scheduler_and_launches_nothing() {
+    let cloud = Cloud::new();
+    let mut site = Site::on(&cloud);
+    site.start();
+    site.scale_to(2);
+    site.stop();
+    let store = std::fs::read(site.path("store/ostler.db")).expect("a store");
+
+    site.spawn("run -f ostler.yaml --shadow");
+    site.until("the workers to be counted", || site.running() == 2);
+    site.ask(5, &[]);
+    site.until("three launches", || site.report()["would_change"]["launch"]["worker"] == 3);
+    site.ask(0, &[]);
+    let removals = || site.report()["would_change"]["remove"].as_object().map(|nodes| nodes.len());
+    site.until("two removals", || removals() == Some(2));
+    site.stop();
+
+    assert_eq!((cloud.calls("launch"), cloud.calls("terminate")), (2, 0));
+    assert_eq!(std::fs::read(site.path("store/ostler.db")).expect("a store"), store);
+    assert!(site.call("journal --store store/ostler.shadow.db").1.contains("would launch 3 workers"));
+}

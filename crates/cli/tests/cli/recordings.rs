@@ -48,6 +48,7 @@ fn head() -> Node {
         address: "10.0.0.1".to_owned(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }
 

@@ -172,7 +172,7 @@ settings! {
         ok_unready: u32 = 1;
         /// How long to remove no node at all after one was added.
         delay_after_add: Millis [0..=DAY] = "0s";
-        /// How long to leave a node alone after it could not be drained.
+        /// How long to leave a node alone after it could not be drained. The wait grows with each failure in a row.
         delay_after_failure: Millis [0..=DAY] = "3min";
         /// Also replace nodes with cheaper ones.
         consolidate: bool = true;
@@ -192,7 +192,8 @@ settings! {
         local_storage: bool = false;
         /// Evict pods without a controller. Nothing creates them again.
         uncontrolled: bool = false;
-        /// Keep a node until the pods of Jobs on it have finished.
+        /// Keep a node until the pods on it that run to completion have finished: those of Jobs and RayClusters, and all whose
+        /// `restartPolicy` is not `Always`.
         let_jobs_finish: bool = true;
         /// Limits on the number of nodes that are removed at the same time, each under a name of your choice. The tightest
         /// applies.
@@ -420,7 +421,7 @@ pub(crate) fn workload(
         schedule,
         limits: settings.limits.clone(),
         auto_headroom: settings.headroom.map(|auto| auto.0),
-        ..policy(&settings, at.file.overrides.shadow)
+        ..policy(&settings)
     };
     if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
         kube.pools = rules::of_pools(&settings, &named, &pools);
@@ -440,9 +441,9 @@ pub(crate) fn workload(
     }
 }
 
-fn policy(settings: &Kubernetes, shadow: bool) -> Policy {
+fn policy(settings: &Kubernetes) -> Policy {
     Policy {
-        workload: WorkloadPolicy::Kubernetes(Box::new(kube_policy(settings, shadow))),
+        workload: WorkloadPolicy::Kubernetes(Box::new(kube_policy(settings))),
         max_workers: settings.max_nodes,
         // Pods say how many nodes are needed; growing step by step would only make them wait.
         upscaling_speed_percent: u32::MAX,
@@ -461,7 +462,7 @@ fn policy(settings: &Kubernetes, shadow: bool) -> Policy {
     }
 }
 
-fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
+fn kube_policy(settings: &Kubernetes) -> KubePolicy {
     let down = &settings.scale_down;
     let usual = KubePolicy::default();
     KubePolicy {
@@ -490,7 +491,7 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
             evict_local_storage: down.local_storage,
             evict_uncontrolled: down.uncontrolled,
             let_jobs_finish: down.let_jobs_finish,
-            ask_workers: false,
+            ..DrainRules::default()
         },
         repair: settings.repair.policy(),
         schedulers: settings.schedulers.clone().unwrap_or(usual.schedulers),
@@ -498,7 +499,7 @@ fn kube_policy(settings: &Kubernetes, shadow: bool) -> KubePolicy {
         filters_off: settings.filters_off.clone(),
         headroom: settings.pools.0.iter().filter_map(|(name, pool)| headroom(name, pool)).collect(),
         pools: BTreeMap::new(),
-        shadow: shadow || settings.shadow,
+        shadow: settings.shadow,
     }
 }
 

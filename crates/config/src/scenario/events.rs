@@ -165,6 +165,8 @@ settings! {
         min_available: Option<u32> = ("as before");
         /// They belong to a Job, and are not moved.
         job: bool = false;
+        /// They have `restartPolicy: Never` and belong to another kind of controller, such as a workflow. They are not moved either.
+        runs_once: bool = false;
         /// Labels that the node must have (`nodeSelector`).
         node_selector: Labels = ("as before");
         /// Taints that the pods tolerate, written as for `kubectl taint`.
@@ -316,6 +318,16 @@ settings! {
         lasts: Millis = "1min";
     }
 
+    /// Somebody deletes Node objects. The machines go on working, and Kubernetes deletes their pods after a minute.
+    struct DeleteNodes("event: delete_nodes") {
+        /// When.
+        when: When = flat;
+        /// How many of the nodes, as a percentage.
+        percent: u32 [1..=100] = 100;
+        /// Time until the nodes register again.
+        lasts: Millis = "1min";
+    }
+
     /// The control plane shows nodes with a status or amounts that make no sense.
     struct BadRecords("event: bad_records") {
         /// When.
@@ -330,6 +342,30 @@ settings! {
         when: When = flat;
         /// The pool. Its oldest machine hangs.
         pool: String = required;
+    }
+
+    /// Some nodes of a pool are not as it declares.
+    struct OddNodes("event: odd_nodes") {
+        /// When.
+        when: When = flat;
+        /// The pool.
+        pool: String = required;
+        /// How many nodes.
+        count: u32 = 1;
+        /// What they have in place of the declared amounts. For Ray too, write `cpu` and `nvidia.com/gpu`.
+        resources: NodeResources = ("as declared");
+        /// Taints that they have too, written as for `kubectl taint`. Only in Kubernetes.
+        taints: Vec<Taint> = ("none");
+        /// It happens to the oldest nodes that run, not to the next ones that join. Only in Kubernetes.
+        running: bool = false;
+    }
+
+    /// The API server of a Kubernetes cluster denies all of Ostler's writes and evictions.
+    struct DenyWrites("event: deny_writes") {
+        /// When.
+        when: When = flat;
+        /// For how long.
+        lasts: Millis = "1min";
     }
 
     /// The configuration is changed: other bounds of a pool.
@@ -415,6 +451,7 @@ settings! {
         /// other clusters on a copy of its store. `second_site`: the provider also lists the busy machines of a cluster with
         /// the same file. `busy_host`: a new machine is a host on which somebody has started a Ray worker. `cannot_shrink`:
         /// the provider refuses to terminate machines. `wrong_account`: it lists no machines and launches none.
+        /// `down_elsewhere`: a shutdown runs on the store, while the kubeconfig leads Ostler and its provider to a second site.
         kind: MistakeKind = required;
         /// For how long.
         lasts: Millis = "2min";
@@ -450,8 +487,11 @@ one_of! {
         RejectDrains(RejectDrains) = "reject_drains";
         Silence(Silence) = "silence";
         NotReady(NotReady) = "not_ready";
+        DeleteNodes(DeleteNodes) = "delete_nodes";
         BadRecords(BadRecords) = "bad_records";
         Hang(Hang) = "hang";
+        OddNodes(OddNodes) = "odd_nodes";
+        DenyWrites(DenyWrites) = "deny_writes";
         Bounds(Bounds) = "bounds";
         RemovePool(RemovePool) = "remove_pool";
         Outdate(Outdate) = "outdate";
@@ -491,6 +531,7 @@ pub enum MistakeKind {
     BusyHost,
     CannotShrink,
     WrongAccount,
+    DownElsewhere,
 }
 
 /// A method of a provider.
@@ -572,6 +613,7 @@ choices! {
         ("busy_host", MistakeKind::BusyHost),
         ("cannot_shrink", MistakeKind::CannotShrink),
         ("wrong_account", MistakeKind::WrongAccount),
+        ("down_elsewhere", MistakeKind::DownElsewhere),
     ];
     ProviderCall: [
         ("launch", ProviderCall::Launch),

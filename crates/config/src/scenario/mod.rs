@@ -10,10 +10,11 @@ mod write;
 
 pub use change::Change;
 pub use events::{
-    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, DaemonSet, Event, Expect, Found, Hang, Kill, Mistake,
-    MistakeKind, NeverJoin, NotReady, Operate, Operation, Outage, Outdate, Pause, PlacementGroup, Pods,
-    ProviderCall, Query, Reclaim, Refuse, RejectDrains, Rejoin, RemovePool, ReplaceHead, RequestResources,
-    Restart, Scoring, Silence, Speed, StoreFault, StoreTrouble, Tasks, When,
+    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, DaemonSet, DeleteNodes, DenyWrites, Event, Expect,
+    Found, Hang, Kill, Mistake, MistakeKind, NeverJoin, NotReady, OddNodes, Operate, Operation, Outage,
+    Outdate, Pause, PlacementGroup, Pods, ProviderCall, Query, Reclaim, Refuse, RejectDrains, Rejoin,
+    RemovePool, ReplaceHead, RequestResources, Restart, Scoring, Silence, Speed, StoreFault, StoreTrouble,
+    Tasks, When,
 };
 pub use flow::flow;
 pub use habits::Habits;
@@ -246,10 +247,16 @@ impl Targets<'_> {
             | Event::RequestResources(_)
             | Event::Mistake(Mistake { kind: MistakeKind::BusyHost, .. })
             | Event::ReplaceHead(_) => |kind| matches!(kind, WorkloadKind::Ray(_)),
-            Event::Mistake(Mistake { kind: MistakeKind::WrongCluster, .. }) => {
+            Event::DenyWrites(_) | Event::Mistake(Mistake { kind: MistakeKind::DownElsewhere, .. }) => {
+                |kind| matches!(kind, WorkloadKind::Kubernetes(_))
+            }
+            Event::OddNodes(order) if order.running || !order.taints.is_empty() => {
+                |kind| matches!(kind, WorkloadKind::Kubernetes(_))
+            }
+            Event::OddNodes(_) | Event::Mistake(Mistake { kind: MistakeKind::WrongCluster, .. }) => {
                 |kind| !matches!(kind, WorkloadKind::Polars(..))
             }
-            Event::Pods(_) | Event::DaemonSet(_) | Event::NotReady(_) => {
+            Event::Pods(_) | Event::DaemonSet(_) | Event::NotReady(_) | Event::DeleteNodes(_) => {
                 |kind| matches!(kind, WorkloadKind::Kubernetes(_))
             }
             Event::Query(_) => |kind| matches!(kind, WorkloadKind::Polars(..)),

@@ -166,6 +166,7 @@ fn rays_variables_are_honoured() {
                     reserved: {},
                     idle_stop: None,
                     headroom: [],
+                    shadow: false,
                 },
             ),
             max_workers: Some(

@@ -27,6 +27,7 @@ pub(crate) async fn launch(
 impl Cloud {
     pub(crate) fn provider(&self, site: &str) -> AwsProvider {
         let opened = AwsProvider::open(AwsConfig {
+            access: ostler_model::Access::ReadWrite,
             site: site.into(),
             region: "us-west-2".into(),
             endpoint: Some(self.url.clone()),

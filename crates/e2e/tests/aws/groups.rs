@@ -43,6 +43,7 @@ impl Place {
         );
         let (site, region, template) = ("ours".into(), "us-west-2".into(), Template::default());
         let provider = AwsProvider::open(AwsConfig {
+            access: ostler_model::Access::ReadWrite,
             site,
             region,
             endpoint,

@@ -176,7 +176,7 @@ async fn without_rights_the_look_says_what_to_grant() {
     let world = World::shared().await;
     let kubeconfig = Some(world.lab.kubeconfig_of("default", "default").await);
     let config = ostler_workload_kubernetes::Config {
-        connection: ostler_kube_client::Connection { kubeconfig, context: None },
+        connection: ostler_kube_client::Connection { kubeconfig, ..Default::default() },
         ..world.config()
     };
     let workload = ostler_workload_kubernetes::KubernetesWorkload::start(config).expect("it starts");

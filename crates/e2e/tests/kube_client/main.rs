@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, reason = "how long things took, for people")]
 
 mod drains;
+mod gate;
 mod looks;
 mod outage;
 mod store;

@@ -20,7 +20,7 @@ const RECORD: usize = 8000;
 const PAIRS: u64 = 80;
 
 fn connection(world: &World) -> Connection {
-    Connection { kubeconfig: Some(world.lab.kubeconfig().to_owned()), context: None }
+    Connection::read_write(world.lab.kubeconfig())
 }
 
 fn open(connection: &Connection, name: &str) -> KubernetesStore {

@@ -67,7 +67,7 @@ impl World {
 
     pub(crate) fn config(&self) -> Config {
         Config {
-            connection: Connection { kubeconfig: Some(self.account.clone()), context: None },
+            connection: Connection::read_write(self.account.clone()),
             settle: Duration::from_millis(500),
             farewell: Farewell { load_balancers: Millis(500), detach: Millis::secs(60) },
             batch_idle: Duration::from_millis(100),

@@ -104,7 +104,7 @@ async fn one_that_slept_over_its_term_does_nothing_more() {
 
 /// The timer of a node, as the store in the cluster has it.
 fn unneeded_since(world: &World, node: &NodeId) -> Option<Timestamp> {
-    let connection = Connection { kubeconfig: Some(world.lab.kubeconfig().to_owned()), context: None };
+    let connection = Connection::read_write(world.lab.kubeconfig());
     let store = KubernetesStore::open(&connection, &world.namespace, "ostler", 1000).expect("it opens");
     let text = store.load(&"prod".into()).expect("it can be read").memory?;
     ostler_wire::memory_from_text(&text).expect("a memory").kube.unneeded_since.get(node).copied()

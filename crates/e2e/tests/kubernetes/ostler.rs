@@ -73,8 +73,17 @@ impl Ostler {
 
     /// `ostler down` with its configuration, to its end.
     pub(crate) fn down(&self) -> Output {
+        self.down_with(&[])
+    }
+
+    /// The same with more arguments.
+    pub(crate) fn down_with(&self, arguments: &[&str]) -> Output {
         let mut command = Command::new(ostler_binary());
-        command.args(["down", "--yes", "-f"]).arg(self.path("ostler.yaml")).stdin(Stdio::null());
+        command
+            .args(["down", "--yes", "-f"])
+            .arg(self.path("ostler.yaml"))
+            .args(arguments)
+            .stdin(Stdio::null());
         command.output().expect("ostler can be started")
     }
 

@@ -6,6 +6,7 @@ use crate::ostler::Ostler;
 use crate::rights::as_the_account;
 use crate::watch::{Seen, is_marked};
 use crate::world::World;
+use ostler_provider_kwok::KwokProvider;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ async fn a_shadow_says_what_it_would_do_and_does_nothing() {
     world.start();
     world.until("the other one brings two nodes", |seen| seen.running("web") == 2).await;
     world.ostler.stop();
+    // A shadow plays no kubelet, and without one the pods would never end.
+    let kubelet = KwokProvider::with_client("sim", world.client.clone()).expect("a good site");
     world.scale("web", 0).await;
     shadow.until_said("would be removed").await;
     let untouched = |seen: &Seen| seen.nodes.len() == 2 && !seen.nodes.values().any(is_marked);
@@ -44,6 +47,7 @@ async fn a_shadow_says_what_it_would_do_and_does_nothing() {
     shadow.until_metric(r#"ostler_pod_pending_seconds_count{workload="prod"}"#, 2.0..=2.0).await;
     lab.kubectl(&["cordon", &world.see(|seen| seen.nodes.keys().next().cloned()).expect("a node")]);
     shadow.until_metric(r#"ostler_nodes_cordoned{workload="prod"}"#, 1.0..=1.0).await;
+    drop(kubelet);
     world.start();
     world.until("the other one removes them", |seen| seen.nodes.is_empty()).await;
 

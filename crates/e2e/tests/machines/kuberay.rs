@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-fn ray_cluster() -> Value {
+pub(crate) fn ray_cluster() -> Value {
     let template = json!({"spec": {"containers": [{"name": "ray", "image": "rayproject/ray:2.60.0"}]}});
     json!({
         "apiVersion": "ray.io/v1", "kind": "RayCluster", "metadata": {"name": "demo", "namespace": "default"},
@@ -50,7 +50,7 @@ async fn the_operator_deletes_only_the_workers_that_are_named() {
         String::from_utf8_lossy(&done.stdout).into_owned()
     };
 
-    let connection = Connection { kubeconfig: Some(lab.kubeconfig().to_owned()), context: None };
+    let connection = Connection::read_write(lab.kubeconfig());
     let config = KubeRayConfig {
         connection,
         namespace: "default".into(),

@@ -9,6 +9,7 @@ mod nodeclaims;
 mod ostler;
 mod pods;
 mod prices;
+mod read_only;
 mod rule;
 
 use ostler::Ostler;

@@ -68,7 +68,7 @@ impl Cluster {
     }
 
     fn provider(&self, site: &str) -> NodeClaimsProvider {
-        let connection = Connection { kubeconfig: Some(self.account.clone()), context: None };
+        let connection = Connection::read_write(self.account.clone());
         let config = NodeClaimsConfig { site: site.into(), connection, patience: Duration::from_secs(45) };
         NodeClaimsProvider::open(config).expect("a good configuration")
     }

@@ -99,7 +99,7 @@ impl Cluster {
     }
 
     fn provider(&self, site: &str, start_timeout: Millis) -> PodsProvider {
-        let connection = Connection { kubeconfig: Some(self.account.clone()), context: None };
+        let connection = Connection::read_write(self.account.clone());
         let namespace = Some(self.namespace.to_owned());
         let config = PodsConfig { site: site.into(), connection, namespace, start_timeout };
         PodsProvider::open(config).expect("a good configuration")

@@ -5,14 +5,15 @@ use crate::{launch, spec};
 use async_trait::async_trait;
 use ostler_e2e::Hosts;
 use ostler_install::{HostKeys, Login};
-use ostler_model::{CloudId, CloudPhase, FailureClass, Millis};
+use ostler_model::{Access, CloudId, CloudPhase, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
-use ostler_provider::{LaunchSpec, Provider, conformance, tags};
+use ostler_provider::{DryRun, LaunchSpec, Provider, conformance, tags};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
 use ostler_testkit::ray::environment;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -120,6 +121,7 @@ impl Account {
             appears_within: Millis(0),
             gone_within: Millis::secs(5),
             lists_rays_workers: true,
+            access: Access::ReadWrite,
         }
     }
 
@@ -173,7 +175,7 @@ async fn keeps_the_contract(account: Account, full: &str, denied: &str) {
     conformance::suite(&account).await;
     let (provider, machine) = (account.open("ours"), account.machine("one"));
     let before = account.workers();
-    provider.dry_run(&machine).await.expect("a launch would work");
+    assert_eq!(provider.dry_run(&machine).await, Ok(DryRun::Passed));
     assert_eq!(account.workers(), before, "a dry run creates nothing");
     account.fail("create", Some(denied));
     assert_eq!(provider.dry_run(&machine).await.expect_err("it is not allowed").class, FailureClass::Denied);
@@ -364,4 +366,55 @@ async fn every_host_of_a_tpu_slice_joins() {
         joined,
         [r#"{"TPU":4,"TPU-v4-16-head":1}"#, r#"{"TPU":4}"#].map(|has| format!("{id} {has}\n"))
     );
+}
+
+/// A Python whose Ray has the version `VERSION`, and deploys on Azure through the attribute `CLIENT`.
+const OTHER_RAY: &str = "
+import copy, os, runpy, sys
+import ray
+from ray.autoscaler._private._azure.node_provider import AzureNodeProvider as Azure
+
+ray.__version__, client = os.environ['VERSION'], os.environ['CLIENT']
+init, create = Azure.__init__, Azure._create_node
+
+def with_client(self, *arguments):
+    init(self, *arguments)
+    setattr(self, client, self.resource_client)
+
+def through_client(self, *arguments):
+    self = copy.copy(self)
+    self.resource_client = getattr(self, client)
+    create(self, *arguments)
+
+Azure.__init__, Azure._create_node = with_client, through_client
+sys.path.insert(0, os.path.dirname(sys.argv[1]))
+runpy.run_path(sys.argv[1])
+";
+
+#[tokio::test]
+async fn a_dry_run_that_is_not_known_to_be_dry_is_skipped() {
+    let cases = [
+        (Account::azure(), "2.61.0", "deployments_client", None),
+        (Account::azure(), "2.61.1", "another_client", Some("calls `another_client.deployments")),
+        (Account::azure(), "9.0.0", "resource_client", Some("this is Ray 9.0.0")),
+        (Account::alibaba(), "9.0.0", "resource_client", Some("this is Ray 9.0.0")),
+    ];
+    for (account, version, client, skipped_because) in cases {
+        let mut config = RayNodesConfig { access: Access::ReadOnly, ..account.config("ours") };
+        let python = account.dir.path().join("python");
+        fs::write(&python, format!("#!{}{OTHER_RAY}", config.python.expect("a Python")))
+            .expect("it is written");
+        fs::set_permissions(&python, fs::Permissions::from_mode(0o755)).expect("it is ours");
+        config.python = Some(python.display().to_string());
+        config.environment.extend([("VERSION".into(), version.into()), ("CLIENT".into(), client.into())]);
+        let (provider, machine) = (RayNodesProvider::open(config).expect("it opens"), account.machine("one"));
+
+        match (provider.dry_run(&machine).await, skipped_because) {
+            (Ok(DryRun::Passed), None) => {}
+            (Ok(DryRun::Skipped(why)), Some(expected)) if why.contains(expected) => {}
+            (answer, _) => panic!("Ray {version} with {client}: {answer:?}"),
+        }
+        assert_eq!(launch(&provider, &machine).await.expect_err("it only reads").code, "OSTLER-P004");
+        assert_eq!(account.workers(), 0, "Ray {version} with {client}");
+    }
 }

@@ -39,6 +39,7 @@ impl Place {
         let state_dir = self.dir.path().join(site);
         let hosts = self.hosts();
         SshConfig {
+            access: ostler_model::Access::ReadWrite,
             site: site.into(),
             hosts: hosts.names(),
             login: Login {

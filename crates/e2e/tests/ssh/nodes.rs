@@ -56,6 +56,7 @@ impl Place {
             appears_within: Millis(0),
             gone_within: Millis::secs(5),
             lists_rays_workers: true,
+            access: ostler_model::Access::ReadWrite,
         }
     }
 

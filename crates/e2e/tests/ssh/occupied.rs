@@ -50,6 +50,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, address: &str) -> Node {
         address: address.into(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }
 

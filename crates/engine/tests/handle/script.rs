@@ -216,6 +216,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, status: NodeStatus) -> Node {
         address: String::new(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }
 

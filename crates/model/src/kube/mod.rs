@@ -42,7 +42,7 @@ pub use zones::{ZoneLabels, is_zone_label};
 use crate::id::NodeId;
 use crate::label::Labels;
 use crate::time::{Millis, Timestamp};
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -95,6 +95,21 @@ impl Cluster {
     pub fn latest(&self) -> Timestamp {
         let nodes = self.nodes.iter().map(|node| node.created_at.max(node.ready_since));
         nodes.chain(self.pods.iter().map(|pod| pod.created_at)).max().unwrap_or_default()
+    }
+
+    /// The number of nodes that are not ready, without those that are still booting.
+    pub fn lost_nodes(&self) -> usize {
+        let unready = || self.nodes.iter().filter(|node| !node.ready);
+        let lost = unready().filter(|node| node.is_lost()).count();
+        let mut young: BTreeSet<&NodeId> =
+            unready().filter(|node| !node.is_lost()).map(|node| &node.id).collect();
+        if young.is_empty() {
+            return lost;
+        }
+
+        // However young a node is, it is not booting any more if it has been given pods.
+        let hosts = self.pods.iter().filter(|pod| pod.is_movable()).filter_map(|pod| pod.node.as_ref());
+        lost + hosts.filter(|node| young.remove(node)).count()
     }
 
     /// Takes all times for earlier by `span`, because the cluster's clock is ahead of ours.

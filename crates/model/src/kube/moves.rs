@@ -10,6 +10,8 @@ pub const WORKER: &str = "ostler.dev/worker";
 pub const BUSY: &str = "busy";
 /// It has had none for a while.
 pub const IDLE: &str = "idle";
+/// From the workers' autoscaler: `true` while a busy worker has actors or bundles of a placement group.
+pub const STATEFUL: &str = "ostler.dev/stateful";
 /// The annotations and values that keep Karpenter and Cluster Autoscaler away from a pod's node.
 pub const MARKS: [(&str, &str); 2] =
     [("karpenter.sh/do-not-disrupt", "true"), ("cluster-autoscaler.kubernetes.io/safe-to-evict", "false")];
@@ -35,6 +37,9 @@ pub struct Worker {
     pub is_busy: bool,
     /// It has been asked to leave, so it takes no new work, and its autoscaler replaces it.
     pub is_leaving: bool,
+    /// It has the annotation [`STATEFUL`].
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_stateful: bool,
 }
 
 /// Whether the successor of a Deployment's only pod can be started while that pod runs.

@@ -1,7 +1,6 @@
 //! Pods: what they request, where they run, and whether they may be moved.
 
 use super::moves::{Surge, Worker};
-use super::policy::{DrainRules, EvictionBlocker};
 use super::selector::{LabelSelector, NodeSelector, NodeSelectorTerm};
 use crate::calendar::Window;
 use crate::id::NodeId;
@@ -240,6 +239,9 @@ pub struct Eviction {
     pub window: Option<Arc<Window>>,
     /// Wait until it completes (`safe-to-evict: on-completion`).
     pub on_completion: bool,
+    /// Its `restartPolicy` is not `Always`.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub runs_once: bool,
     /// How long it may take to stop.
     pub grace: Millis,
     /// Set for a Ray worker. Its autoscaler's own marks do not count toward `safe`.
@@ -289,36 +291,5 @@ impl Pod {
     pub fn has_successor(&self) -> bool {
         self.eviction.surge == Some(Surge::Begun)
             || self.eviction.worker.is_some_and(|worker| worker.is_leaving)
-    }
-
-    /// Why this pod may not be evicted; `None` if it may.
-    pub fn eviction_blocker(&self, rules: &DrainRules, now: Timestamp) -> Option<EvictionBlocker> {
-        if !self.is_movable() {
-            return None;
-        }
-        let kind = self.owner.as_ref().map(|owner| &*owner.kind);
-        match &self.eviction {
-            Eviction { safe: Some(false), .. } => Some(EvictionBlocker::NotSafe),
-            Eviction { not_before: Some(until), .. } if now < *until => Some(EvictionBlocker::NotSafe),
-            Eviction { window: Some(window), .. } if window.lasts == Millis(0) => {
-                Some(EvictionBlocker::BadWindow)
-            }
-            Eviction { window: Some(window), .. } if !window.contains(now) => {
-                Some(EvictionBlocker::OutsideWindow)
-            }
-            Eviction { on_completion: true, .. } => Some(EvictionBlocker::MustComplete),
-            Eviction { surge: Some(Surge::Impossible), .. } => Some(EvictionBlocker::NoSurge),
-            Eviction { safe: Some(true), .. } => None,
-            Eviction { worker: Some(_), .. } if rules.ask_workers => None,
-            Eviction { worker: Some(Worker { is_busy: true, is_leaving }), .. } => {
-                Some(if *is_leaving { EvictionBlocker::Finishing } else { EvictionBlocker::Busy })
-            }
-            _ if kind.is_none() && !rules.evict_uncontrolled => Some(EvictionBlocker::Uncontrolled),
-            _ if kind == Some("Job") && rules.let_jobs_finish => Some(EvictionBlocker::MustComplete),
-            Eviction { local_storage: true, .. } if !rules.evict_local_storage => {
-                Some(EvictionBlocker::LocalStorage)
-            }
-            _ => None,
-        }
     }
 }

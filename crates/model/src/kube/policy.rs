@@ -1,6 +1,7 @@
 //! How the nodes of a Kubernetes cluster are scaled: every setting with its unit and default.
 
-use super::{Cluster, CostPolicy, DrainBudget, PodSpec, RepairPolicy};
+use super::{CostPolicy, DrainBudget, PodSpec, RepairPolicy};
+use crate::gate::Motive;
 use crate::headroom::PoolHeadroom;
 use crate::id::PoolId;
 use crate::time::Millis;
@@ -137,11 +138,11 @@ pub struct DrainRules {
     pub evict_local_storage: bool,
     /// Pods without a controller may be.
     pub evict_uncontrolled: bool,
-    /// Pods of jobs may finish first.
+    /// Pods that run to completion may finish first.
     pub let_jobs_finish: bool,
-    /// Ray workers are asked to leave, so they do not keep the node. This depends on the drain, and is no setting.
+    /// Why the node goes. This depends on the drain, and is no setting.
     #[serde(skip)]
-    pub ask_workers: bool,
+    pub motive: Motive,
 }
 
 impl DrainRules {
@@ -154,9 +155,9 @@ impl DrainRules {
         }
     }
 
-    /// The rules for a node that must go, or for one that need not.
-    pub const fn asking_workers(self, ask_workers: bool) -> Self {
-        Self { ask_workers, ..self }
+    /// The rules for a node that goes for this reason.
+    pub const fn for_motive(self, motive: Motive) -> Self {
+        Self { motive, ..self }
     }
 }
 
@@ -184,6 +185,8 @@ pub enum EvictionBlocker {
     Busy,
     /// It is a Ray worker that was asked to leave, and still has work.
     Finishing,
+    /// It is a Ray worker with actors or bundles, which would not survive being asked to leave.
+    Stateful,
     /// Its successor must start first, and cannot.
     NoSurge,
 }
@@ -279,21 +282,9 @@ impl KubePolicy {
         spec.priority < self.expendable_below
     }
 
-    /// The number of unready nodes, if there are too many to believe that all of them are broken.
-    pub fn too_many_unready(&self, cluster: &Cluster) -> Option<u32> {
-        let (lost, young): (Vec<_>, Vec<_>) =
-            cluster.nodes.iter().filter(|node| !node.ready).partition(|node| node.is_lost());
-        let mut lost = lost.len();
-        // However young a node is, it is not booting any more if it has been given pods.
-        let mut young: BTreeSet<_> = young.into_iter().map(|node| &node.id).collect();
-        if !young.is_empty() {
-            let hosts =
-                cluster.pods.iter().filter(|pod| pod.is_movable()).filter_map(|pod| pod.node.as_ref());
-            lost += hosts.filter(|node| young.remove(node)).count();
-        }
-        let too_many = lost > self.ok_unready as usize
-            && lost * 100 > self.max_unready_percent as usize * cluster.nodes.len();
-        too_many.then(|| u32::try_from(lost).unwrap_or(u32::MAX))
+    /// Are these too many of so many nodes to believe that all of them are broken?
+    pub const fn is_too_many_lost(&self, lost: usize, nodes: usize) -> bool {
+        lost > self.ok_unready as usize && lost * 100 > self.max_unready_percent as usize * nodes
     }
 }
 
@@ -349,6 +340,7 @@ impl EvictionBlocker {
             Self::Budgets => "more_than_one_budget",
             Self::Busy => "busy_worker",
             Self::Finishing => "finishing_worker",
+            Self::Stateful => "stateful_worker",
             Self::NoSurge => "no_surge",
         }
     }
@@ -372,6 +364,9 @@ impl fmt::Display for EvictionBlocker {
             Self::Busy => "it is a Ray worker that may be at work (annotation `ostler.dev/worker`)",
             Self::Finishing => {
                 "it is a Ray worker that was asked to leave and is still at work; delete the pod to end that work"
+            }
+            Self::Stateful => {
+                "it is a Ray worker with actors or a placement group; delete the pod to end that work"
             }
             Self::NoSurge => "its successor must start first (annotation `ostler.dev/surge`), and cannot",
         })

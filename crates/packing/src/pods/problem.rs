@@ -11,7 +11,7 @@ use ostler_model::kube::{
     CLOSED_TAINTS, Cluster, Disruption, DrainRules, EvictionBlocker, KubeNode, KubePolicy, Pod, PodSpec,
     PoolRules, Provisioning,
 };
-use ostler_model::{EndCause, Millis, PoolId, Price, Timestamp};
+use ostler_model::{EndCause, Millis, Motive, PoolId, Price, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Which nodes should exist for these pods, given those that do?
@@ -33,6 +33,8 @@ pub struct Problem<'a> {
     pub allowances: Vec<Allowance>,
     /// Removals wait until then, because a node was added or could not be drained recently.
     pub quiet_until: Option<Timestamp>,
+    /// So many nodes are out of touch that the fault is hardly theirs, so none of them goes.
+    pub too_many_unready: bool,
     /// Specs of pods that were moved without lowering the bill, while the load and the pools were as they are now.
     pub bounced: BTreeSet<u32>,
     /// The load and the pools have been the same since a consolidation began at this time, and no machine is leaving.
@@ -82,6 +84,7 @@ impl<'a> Problem<'a> {
             max_machines: None,
             allowances: Vec::new(),
             quiet_until: None,
+            too_many_unready: policy.is_too_many_lost(cluster.lost_nodes(), cluster.nodes.len()),
             bounced: BTreeSet::new(),
             steady_since: None,
             moves: BTreeMap::new(),
@@ -100,8 +103,13 @@ impl<'a> Problem<'a> {
 
     /// The same on this machine. If that must go, its Ray workers are asked to leave. One that has not left in time is waited for.
     pub(super) fn blocker_on(&self, machine: MachineIx, pod: &Pod) -> Option<EvictionBlocker> {
-        let asks = self.machines[machine].outdated && !pod.has_successor();
-        self.blocker_by(self.policy.drain.asking_workers(asks), pod)
+        let machine = &self.machines[machine];
+        let motive = match () {
+            () if !machine.outdated || pod.has_successor() => Motive::Saving,
+            () if machine.broken => Motive::Order,
+            () => Motive::Renewal,
+        };
+        self.blocker_by(self.policy.drain.for_motive(motive), pod)
     }
 
     fn blocker_by(&self, rules: DrainRules, pod: &Pod) -> Option<EvictionBlocker> {
@@ -284,6 +292,8 @@ pub struct Decision {
     pub waste: Vec<(MachineIx, Waste)>,
     /// Why each machine stays that does not go.
     pub kept: Vec<(MachineIx, Keep)>,
+    /// Machines that should go whatever that costs, and that a pod keeps.
+    pub overdue: Vec<Overdue>,
     /// Machines that should get no more pods, and why.
     pub closed: Vec<(MachineIx, Closed)>,
     /// What new machines are for. The next plan starts from it, because it might not find as tight a packing again.
@@ -306,6 +316,15 @@ pub struct Decision {
     pub headroom_short: Vec<(usize, u32)>,
     /// The policy's part of that, with the reason for each offering of its pool.
     pub pool_headroom_short: Vec<Unplaced>,
+}
+
+/// A machine that should have gone, and the pod that keeps it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Overdue {
+    pub machine: MachineIx,
+    pub cause: EndCause,
+    pub pod: Arc<str>,
+    pub by: EvictionBlocker,
 }
 
 /// Machines that go, and those that come in their place.

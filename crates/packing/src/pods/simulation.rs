@@ -90,7 +90,7 @@ impl<'a> Simulation<'a> {
         }
         let mut order: Vec<MachineIx> = problem.each_machine().collect();
         order.sort_by(|&a, &b| problem.machines[a].name.cmp(&problem.machines[b].name).then(a.cmp(&b)));
-        let too_many_unready = problem.policy.too_many_unready(cluster).is_some();
+        let too_many_unready = problem.too_many_unready;
         let is_lost = |machine| !too_many_unready && is_lost(problem, machine);
         let mut sim = Self {
             problem,

@@ -74,7 +74,8 @@ pub(super) fn limit(world: &World<'_>, pool: usize) -> u64 {
 
 /// May this machine be removed at all?
 pub(super) fn is_free_to_go(world: &World<'_>, n: usize) -> bool {
-    world.problem.machines[n].kind == NodeKind::Worker && !world.problem.machines[n].keep
+    let machine = &world.problem.machines[n];
+    machine.kind == NodeKind::Worker && !machine.keep && !machine.up.as_ref().is_some_and(|up| up.stateful)
 }
 
 impl Standing {

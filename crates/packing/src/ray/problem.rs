@@ -137,6 +137,8 @@ pub struct Up {
     pub unused: Millis,
     /// The workload says that it is at work.
     pub busy: bool,
+    /// It has actors or bundles, so no limit and no new configuration removes it.
+    pub stateful: bool,
 }
 
 impl Machine {

@@ -54,6 +54,7 @@ fn running(id: &str, pool: &str, has: &str, idle_s: u64) -> Machine {
         idle: Millis::secs(idle_s),
         unused: Millis::secs(idle_s),
         busy: idle_s == 0,
+        stateful: false,
     };
     Machine { up: Some(up), ..coming(id, pool, Stage::Up) }
 }

@@ -100,6 +100,7 @@ fn random(seed: u64) -> Problem {
             idle: ostler_model::Millis(0),
             unused: ostler_model::Millis(0),
             busy: true,
+            stateful: false,
         });
         problem.machines.push(Machine {
             instance: format!("i-{n}").into(),

@@ -40,6 +40,7 @@ fn idle_machine(n: usize, pool: &Pool) -> Machine {
         idle: Millis::secs(10),
         unused: Millis::secs(10),
         busy: false,
+        stateful: false,
     };
     let (instance, pool) = (format!("i-{n}").into(), pool.id.clone());
     Machine {

@@ -37,12 +37,23 @@ pub(crate) struct Dispute {
 }
 
 pub(crate) fn view(snapshot: &Snapshot) -> View {
-    // At the deadline of `ostler down` every machine ends, in whichever cluster it is.
-    let seen = snapshot.seen().filter(|_| !snapshot.policy.shutdown_is_due(snapshot.now));
-    let Some((state, _)) = seen else { return View::Same };
-    if let Some(dispute) = joined_elsewhere(snapshot) {
-        return View::Disputed(dispute);
+    let Some((state, _)) = snapshot.seen() else { return View::Same };
+    let by_session = || by_session(snapshot, state);
+    let elsewhere = || joined_elsewhere(snapshot).map(View::Disputed);
+    if snapshot.policy.shutdown.is_none() {
+        return elsewhere().unwrap_or_else(by_session);
     }
+
+    // At the deadline of `ostler down`, machines end wherever their nodes are. The store's word still counts.
+    match by_session() {
+        view @ View::Disputed(_) => view,
+        view if snapshot.policy.shutdown_is_due(snapshot.now) => view,
+        view => elsewhere().unwrap_or(view),
+    }
+}
+
+/// Compares the observed cluster with the one that the store remembers.
+fn by_session(snapshot: &Snapshot, state: &WorkloadState) -> View {
     let (memory, vantage) = (&snapshot.memory, snapshot.policy.ownership.vantage.as_ref());
     let is_same_session = memory.session.is_empty() || memory.session == state.session;
     let why = match snapshot.policy.workload {
@@ -62,6 +73,8 @@ pub(crate) fn view(snapshot: &Snapshot) -> View {
     };
     let machines = left_behind(snapshot);
     let must_wait = match why {
+        // `ostler down` never moves on to another cluster, because it would end the machines there.
+        _ if snapshot.policy.shutdown.is_some() => true,
         // The evidence for a restart is yet to come.
         HoldReason::NoHead => true,
         HoldReason::OtherCluster { former_head: Some(ref raylet), .. } => port_of(raylet, state).is_none(),

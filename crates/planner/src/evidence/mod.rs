@@ -4,18 +4,21 @@
 //! cluster's. So [`Draft::apply`] asks [`evidence`] before every such event, whichever step wants it.
 //!
 //! [`cluster`] decides whether the observed cluster is the one that the records belong to, and [`members`] whether a
-//! machine without a node belongs to it.
+//! machine without a node belongs to it. [`partition`] decides whether nodes that are out of touch say anything about
+//! their machines. A drain of a Ray node cannot be taken back either, so it is asked for here too.
 
 pub(crate) mod cluster;
 pub(crate) mod members;
+pub(crate) mod partition;
 
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::reason::Reason;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::kube::Pod;
-use ostler_model::{CloudPhase, EndCause, Node, NodeId};
+use ostler_model::{CloudPhase, EndCause, Motive, Node, NodeId};
 
 /// What a step wants to do to a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +26,7 @@ pub(crate) enum Intent {
     End(EndCause),
     /// The start commands stop whatever runs on the machine.
     SetUp,
+    Drain(EndCause),
 }
 
 impl Intent {
@@ -35,6 +39,7 @@ impl Intent {
             }
             Event::AllocationTimedOut => Some(Self::End(EndCause::NeverJoined)),
             Event::InstallStarted => Some(Self::SetUp),
+            Event::DrainRequested { cause, .. } => Some(Self::Drain(*cause)),
             _ => None,
         }
     }
@@ -59,6 +64,8 @@ pub(crate) enum Evidence {
     NotStarted,
     /// It belongs to the observed cluster, and no node there is on it.
     NotJoined,
+    /// The drain lets the work on its node finish, or has a deadline.
+    MayDrain,
 }
 
 /// Why a machine is left alone.
@@ -100,6 +107,10 @@ impl Hold {
 /// May the machine of this record be ended, or set up anew, without a drain?
 pub(crate) fn evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -> Result<Evidence, Hold> {
     let (snapshot, instance) = (draft.snapshot, &draft.instances[&serial]);
+    if let Intent::Drain(cause) = intent {
+        let may_drain = draft.node_of(instance).is_none_or(|node| Motive::of(cause).may_drain(node));
+        return if may_drain { Ok(Evidence::MayDrain) } else { Err(Hold::MayBeBusy) };
+    }
     if snapshot.policy.shutdown_is_due(snapshot.now) {
         return Ok(Evidence::Shutdown);
     }
@@ -134,11 +145,15 @@ fn with_a_node(draft: &Draft<'_>, instance: &Instance, intent: Intent) -> Result
     match (intent, draft.node_of(instance)) {
         // Polars has no drains, and the scheduler does not keep this worker.
         (Intent::End(EndCause::Shutdown), _) if snapshot.policy.polars().is_some() => Ok(Evidence::Shutdown),
+        (Intent::End(EndCause::Unready), _) if partition::is_suspected(draft) => Err(Hold::TooManyUnready),
         (Intent::End(EndCause::Unready), Some(node)) if !node.status.is_up() => Ok(Evidence::NodeUnready),
         (_, Some(_)) => Err(Hold::MayBeBusy),
         (_, None) if has_unknown_status(draft, instance) => Err(Hold::UnknownStatus),
         (_, None) => {
             let since = draft.memory.missing_since.get(instance.id()).copied().unwrap_or(snapshot.now);
+            if let Some(policy) = snapshot.policy.kubernetes() {
+                return partition::without_its_node(draft, policy, instance, since);
+            }
             let given_up_at = since + snapshot.policy.timeouts.node_missing;
             if draft.may_be_busy(instance.serial(), given_up_at) {
                 Err(Hold::MayBeBusy)
@@ -152,13 +167,14 @@ fn with_a_node(draft: &Draft<'_>, instance: &Instance, intent: Intent) -> Result
 /// No node has joined for the record, as far as Ostler has seen.
 fn without_a_node(draft: &Draft<'_>, instance: &Instance, intent: Intent) -> Result<Evidence, Hold> {
     let never_joined = intent == Intent::End(EndCause::NeverJoined);
-    let kubernetes = draft.snapshot.kubernetes();
-    if never_joined && kubernetes.is_some_and(|(policy, cluster)| policy.too_many_unready(cluster).is_some())
-    {
+    if never_joined && draft.memory.kube.partition.is_some() {
         return Err(Hold::TooManyUnready);
     }
     if has_pods(draft, instance) {
         return Err(Hold::HasPods);
+    }
+    if intent != Intent::SetUp && may_have_stray_pods(draft, instance) {
+        return Err(Hold::MayBeBusy);
     }
     // A worker may share the head's host. Only the provider knows whether its start commands would stop the head.
     if let Some(node) =
@@ -186,6 +202,20 @@ fn has_pods(draft: &Draft<'_>, instance: &Instance) -> bool {
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return false };
     let runs_on = |node: &Node, pod: &Pod| pod.node.as_ref() == Some(&node.id) && pod.is_movable();
     draft.members().node_on(instance).is_some_and(|node| cluster.pods.iter().any(|pod| runs_on(node, pod)))
+}
+
+/// Are pods bound to a deleted node that no record names? That node may have been this machine's.
+fn may_have_stray_pods(draft: &Draft<'_>, instance: &Instance) -> bool {
+    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return false };
+    let runs = draft.members().machine(instance).is_some_and(|machine| machine.phase == CloudPhase::Running);
+    if !runs || draft.members().node_on(instance).is_some() {
+        return false;
+    }
+
+    let recorded = draft.instances.values().filter_map(|record| record.state().node());
+    let known: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).chain(recorded).collect();
+    let mut hosts = cluster.pods.iter().filter(|pod| pod.is_movable()).filter_map(|pod| pod.node.as_ref());
+    hosts.any(|node| !known.contains(node))
 }
 
 fn has_unknown_status(draft: &Draft<'_>, instance: &Instance) -> bool {

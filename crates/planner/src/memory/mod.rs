@@ -7,6 +7,7 @@ pub use identity::Identity;
 pub use timers::Timers;
 
 use crate::action::Overrides;
+use crate::evidence::partition::Partition;
 use crate::headroom::Growth;
 use crate::ownership::IdParts;
 use crate::reason::Vocabulary;
@@ -18,8 +19,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec, Taint};
 use ostler_model::{
-    CloudId, ClusterMark, InstanceId, Labels, NodeId, Pool, PoolId, Price, Resources, Shape, Spending,
-    Target, Timestamp,
+    CloudId, ClusterMark, InstanceId, Labels, Millis, NodeId, Pool, PoolId, Price, Resources, Shape,
+    Spending, Target, Timestamp,
 };
 use ostler_packing::pods::problem::{Seats, Turn};
 use ostler_packing::quote::Quote;
@@ -45,6 +46,12 @@ pub struct Memory {
     pub identity: Identity,
     /// The recent failures of each pool.
     pub pools: BTreeMap<PoolId, PoolMemory>,
+    /// Pools that were tried because their nodes were worse than declared, by their names in the configuration.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub trials: BTreeMap<Arc<str>, Trials>,
+    /// The machine that is starting for such a trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_trial: Option<InstanceId>,
     /// The last configuration of pools that have machines, also after they have left the configuration.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known_pools: BTreeMap<PoolId, Pool>,
@@ -99,6 +106,28 @@ pub struct Memory {
     pub kube: KubeMemory,
 }
 
+/// The recent trials of a pool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trials {
+    /// When the last one ended.
+    pub at: Timestamp,
+    pub in_a_row: u32,
+}
+
+/// The drains of a node that have failed in a row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedDrains {
+    /// When the last one failed.
+    pub at: Timestamp,
+    pub in_a_row: u32,
+    /// How long the last one took.
+    pub lasted: Millis,
+    /// `drain.timeout` at that time.
+    pub timeout: Millis,
+    /// Pods that have to move were still on the node.
+    pub had_pods: bool,
+}
+
 /// What the machines of one plan cost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastLaunch {
@@ -129,6 +158,12 @@ pub struct KubeMemory {
     /// Since when nodes have been observed not to be ready.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub unready_since: Timers<NodeId>,
+    /// Set while too many nodes are not ready or missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition: Option<Partition>,
+    /// When that ended, until `unready` has passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub healed_at: Option<Timestamp>,
     /// Since when nodes have been observed to be broken.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub broken_since: Timers<NodeId>,
@@ -137,6 +172,9 @@ pub struct KubeMemory {
     pub devices: BTreeMap<NodeId, Resources>,
     /// When a node could not be drained.
     pub drain_failed: Timers<NodeId>,
+    /// How often that has happened. This is kept for longer than `delay_after_failure`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_drains: BTreeMap<NodeId, FailedDrains>,
     /// Recent drains that budgets still count, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disruptions: Vec<Disruption>,
@@ -231,6 +269,9 @@ pub struct Learned {
     /// The resources that their pool declared at that time.
     #[serde(default)]
     pub declared: Resources,
+    /// Since when the pool has had no such node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vacant_since: Option<Timestamp>,
 }
 
 /// Pods that the scheduler did not place on a node of a pool although they should fit. Until this is forgotten, no node

@@ -66,16 +66,18 @@ impl Memory {
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
             pools, needed_until, passed_over, fragmented_since, missing_since, spending, idle, announced, target,
-            refused, kube, growth,
+            refused, kube, growth, trials,
             seed: _, serial: _, session: _, needed: _, reported: _, overrides: _, found: _, last_launch: _,
-            mark: _, sites: _, identity: _, measured: _, known_pools: _,
+            mark: _, sites: _, identity: _, measured: _, known_pools: _, on_trial: _,
         } = self;
         let KubeMemory {
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,
-            waste_fades_at, broken_since, growth: pod_growth, devices: _, used: _, learned: _, moves: _, seats: _,
+            waste_fades_at, broken_since, growth: pod_growth, devices: _, used: _, moves: _, seats: _,
+            failed_drains, learned, healed_at, partition: _,
         } = kube;
         [unneeded_since, unready_since, broken_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
             .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))
+            .chain(healed_at.as_mut())
             .chain(passed_over.values_mut().map(|one| &mut one.since))
             .chain(replacing.iter_mut().map(|one| &mut one.since))
             .chain(consolidation.as_mut().map(|one| &mut one.since))
@@ -93,6 +95,9 @@ impl Memory {
             .chain(refused.as_mut().map(|one| &mut one.at))
             .chain(spending.as_mut().map(|one| &mut one.since))
             .chain(idle.iter_mut().flat_map(|one| one.warned_at.iter_mut().chain([&mut one.since])))
+            .chain(trials.values_mut().map(|one| &mut one.at))
+            .chain(failed_drains.values_mut().map(|one| &mut one.at))
+            .chain(learned.values_mut().filter_map(|one| one.vacant_since.as_mut()))
             .chain(not_taken.iter_mut().map(|one| &mut one.at))
             .chain(disruptions.iter_mut().map(|one| &mut one.at))
             .chain(growth.times_mut().chain(pod_growth.times_mut()))
@@ -123,6 +128,7 @@ impl Memory {
     pub fn restart_timeouts(&mut self, policy: &Policy, now: Timestamp) {
         if let Some(policy) = policy.kubernetes() {
             self.kube.unready_since.retain(|_, since| now.since(*since) < policy.unready);
+            self.missing_since.retain(|_, since| now.since(*since) < policy.unready);
         }
         if policy.polars().is_some() {
             self.announced.values_mut().for_each(|since| *since = now);

@@ -256,12 +256,26 @@ pub enum Reason {
         /// Labels that are missing.
         labels: alloc::vec::Vec<String>,
     },
+    /// One machine is launched to see whether the nodes of a pool are still worse than it declares.
+    PoolTried,
+    /// Several drains of a node have failed in a row.
+    DrainsKeepFailing {
+        times: u32,
+        /// When the next one may begin.
+        until: Timestamp,
+    },
     /// So many nodes are not ready at once that none of them is removed or replaced for it.
     TooManyUnready {
         unready: u32,
         /// Of so many.
         nodes: u32,
     },
+    /// The Node object of a running machine was deleted.
+    NodeDeleted,
+    /// A node should go, and a pod keeps it.
+    Overdue { cause: EndCause, pod: String, by: ostler_model::kube::EvictionBlocker },
+    /// A Ray node should go, and its actors or bundles keep it.
+    OverdueStateful { cause: EndCause },
     /// A node offers fewer of a device than it once did.
     DeviceLost { device: String, has: String, had: String },
     /// A node has one of the conditions that count as broken.

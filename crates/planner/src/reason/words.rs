@@ -168,10 +168,23 @@ impl Reason {
                     parts.map(|(what, list)| format!("{what}: {}", list.join(", "))).collect();
                 format!("its nodes {}", parts.join("; "))
             }
+            Self::PoolTried => "launching one machine to see whether new nodes are as configured".to_string(),
+            Self::DrainsKeepFailing { times, until } => format!(
+                "{times} drains in a row have failed; trying again in {}. If its pods need longer to move, raise \
+                 `drain.timeout`",
+                left(*until, now)
+            ),
             Self::TooManyUnready { unready, nodes } => {
                 format!(
                     "{unready} of {nodes} nodes are not ready; not removing or replacing any of them for now"
                 )
+            }
+            Self::NodeDeleted => "its Node object was deleted; keeping its machine for now".to_string(),
+            Self::Overdue { cause, pod, by } => {
+                format!("overdue: {}, but pod {pod} cannot be evicted: {by}", words.end_cause(*cause))
+            }
+            Self::OverdueStateful { cause } => {
+                format!("overdue: {}, but it has actors or a placement group", words.end_cause(*cause))
             }
             Self::DeviceLost { device, has, had } => format!("broken: it offers {has} of its {had} {device}"),
             Self::NodeCondition { condition } => format!("broken: it has the condition {condition}"),

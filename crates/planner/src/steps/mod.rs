@@ -18,6 +18,8 @@
 //!
 //! `overrides` begins the drains that operators asked for before `scale`, and reviews the other actions before `say`.
 //!
+//! In shadow mode, `shadow` follows `install`. It reports the decisions so far, and takes them back.
+//!
 //! `ostler down` replaces steps 7 to 13 by `shutdown` and `terminate`. While the observed cluster may be another one,
 //! steps 3 to 13 are left out.
 
@@ -35,6 +37,7 @@ mod reclaim;
 mod say;
 mod scale;
 mod session;
+mod shadow;
 mod shutdown;
 mod spend;
 mod terminate;
@@ -53,6 +56,7 @@ pub(crate) use reclaim::reclaim;
 pub(crate) use say::say;
 pub(crate) use scale::scale;
 pub(crate) use session::session;
+pub(crate) use shadow::{only_say, shadow};
 pub(crate) use shutdown::shutdown;
 pub(crate) use spend::spend;
 pub(crate) use terminate::{take_back, terminate};

@@ -2,7 +2,7 @@
 
 use super::scale::pods::Promises;
 use crate::draft::{Draft, Serial};
-use crate::evidence::{Hold, Intent};
+use crate::evidence::{Hold, Intent, partition};
 use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
@@ -30,6 +30,7 @@ pub(crate) fn nodes(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Times
     follow_known(draft, &not_up);
     super::scale::pods::follow_drains(draft, state, seen_at);
     join_new(draft, state);
+    partition::watch(draft);
     lose_missing(draft, &not_up, seen_at);
 }
 
@@ -239,6 +240,11 @@ fn lose_missing(draft: &mut Draft<'_>, not_up: &[Serial], seen_at: Timestamp) {
             Ok(_) if can_be_set_up_again(draft, serial) => set_up_again(draft, serial),
             Ok(_) => {
                 draft.apply(serial, Event::NodeGone { cause: EndCause::NodeLost }, Reason::NodeLost { after })
+            }
+            Err(_) if draft.snapshot.policy.kubernetes().is_some() => {
+                let node = draft.instances[&serial].state().node().cloned();
+                draft.warn(node.map_or(Subject::Instance(id.clone()), Subject::Node), Reason::NodeDeleted);
+                missing.insert(id, since);
             }
             Err(_) => {
                 draft.note(Subject::Instance(id.clone()), Severity::Warning, Reason::KeptUnready { after });

@@ -4,11 +4,11 @@ use crate::draft::{Draft, Serial};
 use crate::evidence::{Hold, Intent};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
-use crate::supply::health::backoff;
 use alloc::collections::BTreeMap;
 use ostler_lifecycle::{Event, StateName, due_effect};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Millis, PoolId, Timeouts, Timestamp,
+    Backoff, CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Millis, PoolId, Timeouts,
+    Timestamp,
 };
 
 /// Moves each overdue record on.
@@ -75,7 +75,7 @@ pub(super) fn start_limit(draft: &Draft<'_>, serial: Serial) -> Millis {
     let (policy, pool) = (&draft.snapshot.policy, draft.instances[&serial].pool());
     let limit = policy.start_timeouts.get(pool).unwrap_or(&policy.timeouts.allocate);
     let late = draft.memory.pools.get(pool).map_or(0, |memory| memory.late);
-    backoff(*limit, 1 + late.min(DOUBLINGS), Millis(u64::MAX))
+    Backoff { first: *limit, most: Millis(u64::MAX) }.after(1 + late.min(DOUBLINGS))
 }
 
 fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeouts) {

@@ -8,8 +8,9 @@ use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use crate::target_status::Names;
-use ostler_lifecycle::Instance;
-use ostler_model::{EndCause, Millis, NodeId, Timestamp};
+use ostler_lifecycle::{Event, Instance, State};
+use ostler_model::kube::Pod;
+use ostler_model::{EndCause, Millis, Motive, NodeId, Timestamp};
 
 /// A busy Polars worker runs at least this long after the announcement, in case our clock is ahead of the provider's.
 const NOTICE_MIN: Millis = Millis::secs(120);
@@ -35,6 +36,10 @@ pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
         let reason = Reason::EndAnnounced { at: notice.at, why: notice.reason.clone() };
         draft.note(Subject::Instance(id), Severity::Warning, reason.clone());
         if draft.instances[&serial].state().end_cause().is_some() {
+            let may_drain = draft.report.hold.is_none() && is_urgent(draft, serial, notice.at, since);
+            if may_drain && is_drained_by_choice(draft, serial) {
+                draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
+            }
             continue;
         }
         let may_go = draft.report.hold.is_none() && !may_come_up(draft, serial);
@@ -49,6 +54,18 @@ pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
             draft.explain(serial, None, Some(reason));
         }
     }
+}
+
+/// Does a drain that Ostler chose still have pods to evict? It may wait for replicas beyond the machine's end, so it gives way
+/// to one that knows the deadline.
+fn is_drained_by_choice(draft: &Draft<'_>, serial: Serial) -> bool {
+    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return false };
+    let State::Draining { node: Some(node), cause, .. } = draft.instances[&serial].state() else {
+        return false;
+    };
+
+    let is_left = |pod: &Pod| pod.node.as_ref() == Some(node) && pod.is_movable();
+    Motive::of(*cause).is_choice() && cluster.pods.iter().any(is_left)
 }
 
 /// A node may join and take work at any moment, and can be drained then.

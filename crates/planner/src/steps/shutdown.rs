@@ -6,7 +6,7 @@ use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{CloudId, EndCause, Node, NodeStatus, PoolId};
+use ostler_model::{CloudId, CloudInstance, EndCause, Node, NodeStatus, PoolId};
 use ostler_packing::ray::problem::Keep;
 
 const CAUSE: EndCause = EndCause::Shutdown;
@@ -57,12 +57,27 @@ pub(super) fn hold(draft: &Draft<'_>) -> Option<HoldReason> {
     (draft.snapshot.policy.head_pool().is_some() && !head_up).then_some(HoldReason::NoHead)
 }
 
-/// Machines that carry the token of a launch, and those that an operator has adopted.
+/// Machines that carry the token of a launch, and those that an operator has adopted. In what may be another cluster,
+/// the token must be this store's.
 fn launched(draft: &Draft<'_>) -> BTreeSet<(CloudId, PoolId)> {
+    let memory = &draft.memory;
+    let records = draft.instances.values().filter(|one| has_served_here(one));
+    let served: BTreeSet<&CloudId> = records.filter_map(|one| one.state().cloud()).collect();
+    let has_our_token = |machine: &CloudInstance| {
+        machine.launched_for.as_ref().is_some_and(|(name, _)| {
+            !memory.identity.disputed || memory.serial_of(name).is_some() || served.contains(&machine.id)
+        })
+    };
+
     let listed = draft.snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-    let launched =
-        listed.filter(|machine| machine.launched_for.is_some() || draft.memory.is_adopted(&machine.id));
+    let launched = listed.filter(|machine| has_our_token(machine) || memory.is_adopted(&machine.id));
     launched.map(|machine| (machine.id.clone(), machine.pool.clone())).collect()
+}
+
+/// A record is set up, gets a node or begins to end only in the store's own cluster.
+fn has_served_here(instance: &Instance) -> bool {
+    let state = instance.state();
+    state.name() == StateName::Installing || state.node().is_some() || state.end_cause().is_some()
 }
 
 fn is_ours(instance: &Instance, launched: &BTreeSet<(CloudId, PoolId)>) -> bool {

@@ -9,7 +9,7 @@
 //!
 //! Others work for a few minutes and are then taken away, as spot machines are when their type is in short supply.
 
-use super::health::{Losses, backoff};
+use super::health::Losses;
 use crate::draft::Draft;
 use crate::fleet::stays;
 use crate::steps::KEEP_FOR;
@@ -48,7 +48,7 @@ pub(crate) fn fails_until<'i>(
     let pardoned = if here.iter().any(|i| could_not_be_set_up(i)) { 0 } else { accidents(policy) };
     let last = times.get(pardoned..)?.last()?;
     let failures = 1 + times.windows(2).filter(|pair| pair[1].since(pair[0]) >= first).count();
-    Some(*last + backoff(first, failures as u32, policy.launch_backoff_max)).filter(|until| now < *until)
+    Some(*last + policy.launch_retries().after(failures as u32)).filter(|until| now < *until)
 }
 
 /// A machine that is taken away sooner than this after its launch was hardly worth starting.

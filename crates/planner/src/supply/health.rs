@@ -6,17 +6,12 @@ use super::failures::fails_until;
 use crate::draft::Draft;
 use crate::memory::{Memory, PoolMemory};
 use ostler_lifecycle::Instance;
-use ostler_model::{Failure, Millis, Policy, Pool, ProviderId, Timestamp};
+use ostler_model::{Backoff, Failure, Millis, Policy, Pool, ProviderId, Timestamp};
 use ostler_packing::ray::problem::Shortage as ForGroups;
 use serde::{Deserialize, Serialize};
 
 /// The longest wait for trouble that does not pass soon, and that costs money each time it is tried.
 const LONG_WAIT: Millis = Millis::secs(2 * 3600);
-
-/// The wait after so many failures in a row: `first`, doubled for each further one, up to `most`.
-pub(crate) fn backoff(first: Millis, failures: u32, most: Millis) -> Millis {
-    Millis(first.0.saturating_mul(1 << failures.saturating_sub(1).min(20))).min(most)
-}
 
 /// A provider may name a later time, but its clock may be wrong.
 const LONGEST: Millis = Millis::secs(24 * 3600);
@@ -39,7 +34,7 @@ impl Refusal {
     pub fn until(&self, policy: &Policy) -> Timestamp {
         match self.failure.scope.as_ref().and_then(|scope| scope.until) {
             Some(until) => until.min(self.at + LONGEST).max(self.at + policy.launch_backoff),
-            None => self.at + backoff(policy.launch_backoff, self.in_a_row, policy.launch_backoff_max),
+            None => self.at + policy.launch_retries().after(self.in_a_row.max(1)),
         }
     }
 
@@ -95,7 +90,9 @@ impl Losses {
     pub(super) fn until(&self, policy: &Policy) -> Timestamp {
         match self.in_a_row.saturating_sub(Self::TOLERATED) {
             0 => self.at,
-            failures => self.at + backoff(policy.availability_recovery, failures, LONG_WAIT),
+            failures => {
+                self.at + Backoff { first: policy.availability_recovery, most: LONG_WAIT }.after(failures)
+            }
         }
     }
 }
@@ -167,7 +164,8 @@ impl<'m> PoolHealth<'m> {
     pub(crate) fn shortage(self, staying: impl FnOnce() -> usize) -> Option<ForGroups> {
         let Shortage { had, at, attempts } = *self.own()?.shortage.as_ref()?;
         if staying() < had as usize {
-            let until = at + backoff(self.policy.launch_backoff, attempts + 1, LONG_WAIT);
+            let until =
+                at + Backoff { first: self.policy.launch_backoff, most: LONG_WAIT }.after(attempts + 1);
             return (self.now < until).then_some(ForGroups::Only(had.into()));
         }
         let retry = self.refusals().map(|one| one.until(self.policy)).max().filter(|&retry| self.now < retry);

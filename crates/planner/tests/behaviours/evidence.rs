@@ -94,6 +94,16 @@ fn down_ends_machines_whose_cluster_is_out_of_sight_at_its_deadline() {
 }
 
 #[test]
+fn down_ends_no_machine_that_another_store_has_launched_in_another_cluster() {
+    let theirs = "machine c9 a for=i-0badcafe-7.1\nnode n9 a cloud=c9";
+    for deadline in ["30", "0"] {
+        let text = format!("policy kubernetes shutdown={deadline}\n{POOL}\nsession s2\n{theirs}");
+        let plan = after(&text, &[]).expect("there are no actions");
+        assert_eq!(steps(&plan), ["machine_adopted"]);
+    }
+}
+
+#[test]
 fn the_machines_of_the_wrong_cluster_get_no_records() {
     let theirs = "machine c9 a for=i-0badcafe-7.1\nnode n9 a cloud=c9";
     let plan =

@@ -26,6 +26,7 @@ mod reclaimed;
 mod records;
 mod refusals;
 mod requests;
+mod shadow;
 mod shutdown;
 mod sizes;
 mod slices;

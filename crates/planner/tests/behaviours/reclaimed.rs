@@ -327,3 +327,27 @@ fn a_grace_period_above_the_timeout_of_drains_is_kept() {
     });
     assert_eq!(deadline, Some(plan.report.at + Millis::secs(1210)), "{:?}", plan.steps);
 }
+
+#[test]
+fn a_request_waits_for_actors_and_bundles_but_a_notice_does_not() {
+    let world = "
+        pool a CPU=4
+        inst i1 a running free:CPU=1 ends=120
+        ";
+    for (is_request, is_stateful, goes) in [(true, true, false), (true, false, true), (false, true, true)] {
+        let plan = crate::scenario::changed(world, |snapshot| {
+            let machines =
+                snapshot.listings.values_mut().flat_map(|listing| listing.result.iter_mut().flatten());
+            machines
+                .filter_map(|machine| machine.notice.as_mut())
+                .for_each(|notice| notice.is_request = is_request);
+
+            let state = snapshot.state.as_mut().and_then(|look| look.result.as_mut().ok()).expect("a state");
+            std::sync::Arc::make_mut(&mut state.nodes)
+                .iter_mut()
+                .for_each(|node| node.is_stateful = is_stateful);
+        });
+        let is_drained = plan.steps.iter().any(|step| step.reason.code() == "removed_reclaimed");
+        assert_eq!((is_drained, plan.steps.is_empty()), (goes, !goes), "{plan:?}");
+    }
+}

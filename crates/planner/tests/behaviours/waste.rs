@@ -3,15 +3,15 @@
 use super::{check, launched, then, warnings};
 use expect_test::expect;
 
-/// The GPU's driver is broken: another node of the pool would be as idle.
+/// The GPU's driver is broken. One more node shows whether it is so on all of them.
 #[test]
 fn one_task_does_not_fill_a_pool_of_smaller_nodes() {
     let text = "
         pool a CPU=4 GPU=1
         inst i1 a running idle=60 CPU=4
-        task 1 GPU=1
+        task 3 GPU=1
         ";
-    assert_eq!(launched(text), 0);
+    assert_eq!(launched(text), 1);
     assert_eq!(warnings(text), ["its nodes have less than configured: GPU 0 of 1"]);
 }
 

@@ -30,7 +30,8 @@ pub(super) fn cluster(nodes: &[Node], pods: Vec<PodLine>) -> Cluster {
             cluster.specs.push(spec);
             cluster.specs.len() - 1
         });
-        let worker = line.is_busy_worker.then_some(Worker { is_busy: true, is_leaving: false });
+        let worker =
+            line.is_busy_worker.then_some(Worker { is_busy: true, is_leaving: false, is_stateful: false });
         let eviction = Eviction { worker, ..Eviction::default() };
         cluster.pods.push(Pod { eviction, ..pod(line.name, place, line.on) });
     }

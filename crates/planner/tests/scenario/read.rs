@@ -376,6 +376,7 @@ impl Builder {
             notice: words.get("ends").map(|at| EndNotice {
                 at: (at != "soon").then(|| time(at)),
                 reason: "spot interruption".into(),
+                is_request: false,
             }),
             slice: words.get("slice").map(String::from),
             in_named_group: false,
@@ -498,6 +499,7 @@ fn node(id: &str, pool: Option<&str>, cloud: Option<&str>, words: &Words<'_>) ->
         address: words.get("address").unwrap_or_default().into(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }
 

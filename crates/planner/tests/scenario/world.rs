@@ -70,6 +70,7 @@ fn join(state: &mut WorkloadState, instances: &[Instance], pools: &[ostler_model
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),
+            is_stateful: false,
         });
     }
 }

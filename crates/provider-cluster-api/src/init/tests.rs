@@ -19,7 +19,7 @@ fn convert(api_group: &str, objects: &[Value]) -> String {
 fn config(api_group: &str) -> ClusterApiConfig {
     ClusterApiConfig {
         site: String::new(),
-        connection: Connection { kubeconfig: Some("management.kubeconfig".into()), context: None },
+        connection: Connection::read_write("management.kubeconfig"),
         namespace: Some("clusters".into()),
         cluster: Some("prod".into()),
         api_group: api_group.into(),

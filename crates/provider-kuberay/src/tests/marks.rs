@@ -15,6 +15,7 @@ struct Sidecar {
     world: World,
     marker: Marker,
     now: Instant,
+    has_actors: bool,
 }
 
 impl Sidecar {
@@ -25,8 +26,12 @@ impl Sidecar {
     }
 
     fn start(world: World, marking: Marking) -> Self {
-        let sidecar =
-            Self { marker: Marker::new(Arc::new(world.clone()), marking), world, now: Instant::now() };
+        let sidecar = Self {
+            marker: Marker::new(Arc::new(world.clone()), marking),
+            world,
+            now: Instant::now(),
+            has_actors: false,
+        };
         sidecar.list();
         sidecar
     }
@@ -50,6 +55,7 @@ impl Sidecar {
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),
+            is_stateful: self.has_actors,
         };
         self.marker.observed(
             Arc::new(self.world.pods("small").into_iter().enumerate().map(node).collect()),
@@ -89,6 +95,19 @@ async fn a_worker_is_marked_from_its_creation_until_it_has_been_idle() {
     sidecar.observe(|_| Some(0)).await;
     assert!(sidecar.is_marked(0), "a task has run between two observations");
     assert_eq!(sidecar.writes(), 3);
+}
+
+#[tokio::test]
+async fn a_worker_is_stateful_until_ray_says_that_its_actors_are_gone() {
+    let mut sidecar = Sidecar { has_actors: true, ..Sidecar::with_workers(1) };
+    sidecar.observe(|_| None).await;
+    assert!(sidecar.is_marked(0) && sidecar.annotations(0)["ostler.dev/stateful"] == "true");
+    sidecar.wait(60).await;
+    assert_eq!(sidecar.writes(), 1, "Ray has said nothing");
+
+    sidecar.has_actors = false;
+    sidecar.observe(|_| None).await;
+    assert!(sidecar.is_marked(0) && sidecar.annotations(0)["ostler.dev/stateful"].is_null());
 }
 
 #[tokio::test]

@@ -100,6 +100,24 @@ async fn a_worker_that_is_asked_to_leave_gets_a_notice() {
 }
 
 #[tokio::test]
+async fn a_notice_is_a_request_unless_the_machine_may_end() {
+    let world = running(1);
+    let is_request = async || {
+        let listing = open(&world, None, "a test").list().await.expect("a listing");
+        listing.instances.into_iter().find_map(|one| one.notice).expect("a notice").is_request
+    };
+    world.objects().annotate(0, json!({"ostler.dev/leave": "too old"}));
+    assert!(is_request().await);
+
+    world.objects().ending_nodes = Some(["host-a".to_owned()].into());
+    assert!(!is_request().await);
+
+    world.objects().ending_nodes = None;
+    world.objects().annotate(0, json!({"ostler.dev/leave-by": "1970-01-01T01:00:00Z"}));
+    assert!(!is_request().await);
+}
+
+#[tokio::test]
 async fn a_replica_leaves_only_once_all_of_its_hosts_are_idle() {
     let world = running(2);
     world.objects().annotate(0, json!({"ostler.dev/leave": "too old", "ostler.dev/worker": "idle"}));

@@ -65,7 +65,7 @@ impl conformance::Subject for Subject {
         true
     }
     async fn announce_end(&self, id: &CloudId) {
-        let notice = EndNotice { at: None, reason: "maintenance".into() };
+        let notice = EndNotice { at: None, reason: "maintenance".into(), is_request: false };
         self.0.with(|cloud| cloud.announce(id, notice));
     }
     async fn pause(&self, span: Millis) {

@@ -1,7 +1,7 @@
 //! Optional features. Each day uses a few of them, and they have their own random numbers, so that the rest of the day
 //! stays the same without them.
 
-use super::{Facts, PoolFacts, TROUBLE_S, line};
+use super::{Facts, PoolFacts, Setbacks, TROUBLE_S, line};
 use crate::random::Random;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,6 +41,7 @@ const SHARES: [(Feature, u64); 11] = [
 pub(super) struct Features {
     used: Vec<Feature>,
     random: Random,
+    pub(super) setbacks: Setbacks,
     /// Set on days with pods that take time to stop.
     grace_periods: Option<Random>,
 }
@@ -51,7 +52,7 @@ impl Features {
         let used =
             SHARES.into_iter().filter(|(_, share)| random.chance(*share)).map(|(one, _)| one).collect();
         let mut own = Random::stream(seed, "grace periods");
-        Self { used, random, grace_periods: own.chance(40).then_some(own) }
+        Self { used, random, setbacks: Setbacks::of(seed), grace_periods: own.chance(40).then_some(own) }
     }
 
     fn has(&self, feature: Feature) -> bool {

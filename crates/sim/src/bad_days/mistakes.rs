@@ -10,13 +10,15 @@ pub(super) struct Mistakes {
     random: Option<Random>,
     /// The machines are in groups that the configuration names.
     groups: bool,
+    /// In a Kubernetes cluster, the mistake is a shutdown with the wrong kubeconfig.
+    is_down: bool,
 }
 
 impl Mistakes {
     pub(super) fn of(seed: u64) -> Self {
         let mut random = Random::stream(seed, "mistakes");
         let (any, groups) = (random.chance(SHARE), random.chance(30));
-        Self { random: any.then_some(random), groups }
+        Self { random: any.then_some(random), groups, is_down: Random::stream(seed, "down").chance(25) }
     }
 
     /// Settings of a provider, each after a comma. No provider of groups sets machines up.
@@ -39,6 +41,7 @@ impl Mistakes {
         }
         let (kind, at, lasts) =
             (*random.pick(&kinds), random.between(5, TROUBLE_S - 100), random.between(20, 240));
+        let kind = if self.is_down && workload == "kubernetes" { "down_elsewhere" } else { kind };
         line(
             text,
             format_args!(

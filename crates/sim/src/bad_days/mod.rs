@@ -4,20 +4,24 @@
 mod demand;
 mod faults;
 mod features;
+mod fragile;
 mod mistakes;
 mod neighbour;
+mod setbacks;
 mod shorten;
 pub mod steady;
 mod world;
 
 pub use shorten::shorten;
 
+use crate::check::Shadow;
 use crate::random::Random;
 use crate::simulation::{Broken, Simulation};
 use features::Features;
 use mistakes::Mistakes;
 use ostler_config::scenario::load_scenario;
 use ostler_model::Millis;
+use setbacks::Setbacks;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -27,6 +31,8 @@ const TROUBLE_S: u64 = 300;
 const QUIET: Millis = Millis::secs(100);
 /// Time for that: the time limits one after the other, and the longest back-offs.
 const WITHIN: Millis = Millis::secs(3600);
+/// The percentage of days with a shadow. It plans as often as the live Ostler, so it doubles the time of a day.
+const SHADOWED: u64 = 10;
 
 /// The scenario of a seed. Each seed chooses which kinds of trouble there are at all: that finds more than days on
 /// which everything goes wrong.
@@ -39,12 +45,15 @@ pub fn scenario(seed: u64) -> String {
     text.push_str("timeline:\n");
     demand::write(&mut text, &mut Random::stream(seed, "demand"), &facts, &mut features);
     faults::write(&mut text, seed, &facts);
+    fragile::write(&mut text, seed, &facts);
     features.operators(&mut text, &facts);
+    features.setbacks.write(&mut text, &facts);
     mistakes.write(&mut text, &facts);
     text
 }
 
-/// Plays a scenario, ends its faults, and waits until all is quiet. Some seeds have a second Ostler on the same clouds.
+/// Plays a scenario, ends its faults, and waits until all is quiet. Some seeds have a second Ostler on the same clouds,
+/// and some a shadow.
 ///
 /// # Errors
 /// The first promise that did not hold.
@@ -55,8 +64,12 @@ pub fn play(text: &str, trace: bool) -> (Result<(), Broken>, Simulation) {
     let scenario =
         load_scenario(text, Path::new("scenario")).unwrap_or_else(|problems| panic!("{problems}\n{text}"));
     let has_neighbour = neighbour::has_one(&scenario);
+    let mut random = Random::stream(scenario.seed, "shadow");
     let mut simulation = Simulation::new(scenario);
     simulation.trace.wanted = trace;
+    if random.chance(SHADOWED) {
+        simulation.checks.push(Box::new(Shadow::new(random.chance(50))));
+    }
     let day = if has_neighbour { neighbour::run_beside(&mut simulation) } else { simulation.run() };
     let settled = day.and_then(|()| simulation.settle(QUIET, WITHIN));
     let result = settled.and_then(|()| neighbour::left_alone(&simulation.world));

@@ -11,7 +11,9 @@ mod minimum;
 mod neglected;
 mod owned;
 mod owner;
+mod patient;
 mod settled;
+mod shadow;
 #[cfg(test)]
 mod tests;
 mod wasted;
@@ -19,10 +21,12 @@ mod wasted;
 pub(crate) use again::again;
 pub(crate) use neglected::neglected;
 pub(crate) use settled::settled;
+pub(crate) use shadow::Shadow;
 
 use crate::world::{Site, World};
+use ostler_engine::Input;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::CloudInstance;
+use ostler_model::{CloudInstance, Timestamp};
 use ostler_planner::Plan;
 use std::fmt::Debug;
 
@@ -33,6 +37,11 @@ pub(crate) trait Check: Debug + Send {
     /// Looks at the world after something has happened.
     fn after(&mut self, world: &World) -> Result<(), String> {
         let _ = world;
+        Ok(())
+    }
+    /// Hears what Ostler hears, at this time of its clock.
+    fn heard(&mut self, now: Timestamp, input: &Input) -> Result<(), String> {
+        let _ = (now, input);
         Ok(())
     }
     /// Looks at what is told to all.
@@ -53,6 +62,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
         Box::new(minimum::Minimum::default()),
         Box::new(neglected::Neglected::default()),
         Box::new(wasted::Wasted::default()),
+        Box::new(patient::Patient),
         Box::new(legal::Legal),
     ]
 }

@@ -139,10 +139,15 @@ impl VirtualKube {
         }
         app.replicas = event.replicas as usize;
         app.min_available = event.min_available.map(|least| least as usize).or(app.min_available);
-        app.owner = Some(if event.job { "Job" } else { "ReplicaSet" });
+        app.owner = Some(match () {
+            () if event.job => "Job",
+            () if event.runs_once => "Workflow",
+            () => "ReplicaSet",
+        });
+        app.eviction.runs_once = event.runs_once;
         app.spec.requests.0.extend(event.requests.0.0.clone());
         app.spec.priority = event.priority.unwrap_or(app.spec.priority);
-        app.surges = event.surge.unwrap_or(app.surges) && !event.job;
+        app.surges = event.surge.unwrap_or(app.surges) && !event.job && !event.runs_once;
         app.startup = event.startup.unwrap_or(app.startup);
         app.grace_period = event.grace_period.unwrap_or(app.grace_period);
         app.ignored = event.gated.then_some("it has a scheduling gate");

@@ -15,7 +15,8 @@ impl VirtualKube {
         let mut cluster = self.view.clone().unwrap_or_else(|| self.pods_and_specs());
         let hosts: BTreeSet<&NodeId> = self.listed_pods().filter_map(|(_, pod)| pod.node.as_ref()).collect();
         let mut nodes = Vec::new();
-        for (id, member) in &self.members {
+        for (id, member) in self.members.iter().filter(|(_, member)| !self.deleted.contains_key(&member.node))
+        {
             let kube = self.node(now, member);
             nodes.push(Node {
                 id: kube.id.clone(),
@@ -31,6 +32,7 @@ impl VirtualKube {
                 address: String::new(),
                 instance_type: String::new(),
                 activity: Vec::new(),
+                is_stateful: false,
             });
             cluster.nodes.push(kube);
         }

@@ -5,7 +5,9 @@ mod app;
 mod bench;
 mod look;
 mod nodes;
+mod partition;
 mod scheduler;
+mod setbacks;
 mod spending;
 mod surge;
 mod terminating;
@@ -16,7 +18,7 @@ pub use spending::Spending;
 
 use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
 use nodes::{Drain, Member};
-use ostler_config::scenario::{Event, Habits, NotReady, Scoring, Silence};
+use ostler_config::scenario::{DeleteNodes, Event, Habits, NotReady, OddNodes, Scoring, Silence};
 use ostler_engine::Setup;
 use ostler_kube_sim::ClosedNodes;
 use ostler_kube_sim::nodes::template;
@@ -28,6 +30,7 @@ use ostler_model::{
 use ostler_packing::pods::{self, ledger::Ledger};
 use ostler_planner::Report;
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
+use partition::Partition;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -77,9 +80,16 @@ pub struct VirtualKube {
     policy: KubePolicy,
     /// When nodes that have lost touch are back.
     back_at: BTreeMap<NodeId, Timestamp>,
+    /// Those of them whose Node object was deleted, and when.
+    deleted: BTreeMap<NodeId, Timestamp>,
+    partition: Partition,
     silent_until: Timestamp,
     never_ready: u32,
     reject_drains: u32,
+    odd_nodes: Vec<OddNodes>,
+    denies_until: Timestamp,
+    /// When a write to each node was first denied, and how many have been since.
+    pub(crate) denied: BTreeMap<NodeId, (Timestamp, u64)>,
     killed: Vec<Killed>,
     worked: BTreeSet<CloudId>,
     made: usize,
@@ -119,7 +129,9 @@ impl Cluster for VirtualKube {
         // Whatever changes below calls for another round.
         self.idle_until = Timestamp(u64::MAX);
         self.stop_pods(now);
-        self.evict(now);
+        if now >= self.denies_until {
+            self.evict(now);
+        }
         self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
@@ -135,6 +147,7 @@ impl Cluster for VirtualKube {
         if self.view.is_none() {
             self.view = Some(self.pods_and_specs());
         }
+        self.note_observation(now);
         Ok(self.look(now))
     }
 
@@ -143,12 +156,13 @@ impl Cluster for VirtualKube {
         now: Timestamp,
         node: &NodeId,
         request: &DrainRequest,
-        _: EndCause,
+        reason: EndCause,
     ) -> Result<DrainAnswer, WorkloadError> {
         self.answers(now)?;
-        if !self.members.values().any(|member| member.node == *node) {
+        if !self.members.values().any(|member| member.node == *node) || self.deleted.contains_key(node) {
             return Ok(DrainAnswer::Accepted);
         }
+        self.admit_write(now, node)?;
         if let Some(why) =
             self.objection(now, node, request.cause).filter(|_| !self.draining.contains_key(node))
         {
@@ -161,13 +175,16 @@ impl Cluster for VirtualKube {
         let until = request.deadline.unwrap_or(now + DRAIN_TIMEOUT);
         self.draining.insert(
             node.clone(),
-            Drain { from: now + Millis(1), until, cause: request.cause, timeout: until.since(now) },
+            Drain { from: now + Millis(1), until, cause: request.cause, reason, timeout: until.since(now) },
         );
         Ok(DrainAnswer::Accepted)
     }
 
     fn undrain(&mut self, now: Timestamp, node: &NodeId) -> Result<(), WorkloadError> {
         self.answers(now)?;
+        if self.draining.contains_key(node) {
+            self.admit_write(now, node)?;
+        }
         self.draining.remove(node);
         self.touch();
         Ok(())
@@ -183,13 +200,17 @@ impl Cluster for VirtualKube {
                 return now + *lasts;
             }
             Event::NotReady(NotReady { percent, lasts, .. }) => {
-                let nodes = self.members.values().filter(|member| member.is_ready(now));
-                let nodes: Vec<NodeId> = nodes.map(|member| member.node.clone()).collect();
-                for node in nodes.iter().take((nodes.len() * *percent as usize).div_ceil(100)) {
-                    self.lost.entry(node.clone()).or_insert(now);
-                    self.back_at.insert(node.clone(), now + *lasts);
-                }
+                self.cut_off(now, *percent, *lasts);
                 return now + *lasts;
+            }
+            Event::DeleteNodes(DeleteNodes { percent, lasts, .. }) => {
+                self.delete_nodes(now, *percent, *lasts);
+                return now + *lasts;
+            }
+            Event::OddNodes(order) => self.order_odd_nodes(order),
+            Event::DenyWrites(order) => {
+                self.denies_until = self.denies_until.max(now + order.lasts);
+                return now + order.lasts;
             }
             Event::NeverJoin(order) => self.never_ready += order.count,
             Event::RejectDrains(order) => self.reject_drains += order.count,
@@ -200,8 +221,11 @@ impl Cluster for VirtualKube {
 
     fn heal(&mut self, now: Timestamp) {
         self.silent_until = now;
+        self.denies_until = now;
+        self.odd_nodes.clear();
         (self.never_ready, self.reject_drains) = (0, 0);
         self.lost.clear();
+        self.deleted.clear();
         self.back_at.clear();
         self.touch();
     }
@@ -307,7 +331,7 @@ impl VirtualKube {
 
     /// Taints exactly the nodes that the report calls closed, and sets the deletion costs of their pods.
     pub(crate) fn close(&mut self, now: Timestamp, report: &Report) {
-        if self.answers(now).is_ok() {
+        if self.answers(now).is_ok() && now >= self.denies_until {
             let closed = report
                 .instances
                 .iter()

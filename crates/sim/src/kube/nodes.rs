@@ -1,11 +1,11 @@
 //! Nodes: how they come, lose touch, are emptied, and go.
 
 use super::{PodState, VirtualKube};
-use crate::cluster::{Killed, running};
+use crate::cluster::{Killed, running, take_oddity};
 use ostler_config::scenario::Habits;
 use ostler_model::kube::{EvictionBlocker, HOSTNAME};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, NodeId, Pool, Quantity, Resources,
+    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, Motive, NodeId, Pool, Quantity, Resources,
     Timestamp,
 };
 use ostler_workload::DrainCause;
@@ -26,7 +26,7 @@ pub(super) struct Member {
     /// The DaemonSets that have their pod here.
     pub(super) daemons: Vec<usize>,
     /// The last time at which Ostler might give it up although pods are on it.
-    may_go_at: Option<Timestamp>,
+    pub(super) may_go_at: Option<Timestamp>,
 }
 
 /// A node that is emptied.
@@ -37,12 +37,17 @@ pub(super) struct Drain {
     /// Then it goes back to work.
     pub(super) until: Timestamp,
     pub(super) cause: DrainCause,
+    /// Why Ostler removes it, whatever it has made of that.
+    pub(super) reason: EndCause,
     /// The time that it was given.
     pub(super) timeout: Millis,
 }
 
 /// From the decision to give up a node to the end of its machine.
 const GIVEN_UP_FOR: Millis = Millis::secs(120);
+
+/// As in `workload-kubernetes`: a replica that has found no node in this time has no room.
+const PLACED_WITHIN: Millis = Millis::secs(10);
 
 impl Member {
     pub(super) fn is_ready(&self, now: Timestamp) -> bool {
@@ -56,7 +61,13 @@ impl VirtualKube {
         let never = Timestamp(u64::MAX);
         self.draining.insert(
             node,
-            Drain { from: never, until: never, cause: DrainCause::Preemption, timeout: Millis(0) },
+            Drain {
+                from: never,
+                until: never,
+                cause: DrainCause::Preemption,
+                reason: EndCause::Asked,
+                timeout: Millis(0),
+            },
         );
     }
 
@@ -90,9 +101,12 @@ impl VirtualKube {
             let Some(member) = self.members.remove(&id) else { continue };
             self.draining.remove(&member.node);
             self.lost.remove(&member.node);
+            let was_deleted = self.deleted.remove(&member.node).is_some();
             let work = self.lose_pods(&member.node) as u64;
             let given_up = member.may_go_at.is_some_and(|at| now.since(at) < GIVEN_UP_FOR);
-            let by_us = ended.get(&id).copied().filter(|_| !given_up);
+            // A deleted node cannot be drained, so a deadline ends its machine as it is.
+            let is_forced = |cause: EndCause| was_deleted && has_deadline(cause);
+            let by_us = ended.get(&id).copied().filter(|&cause| !given_up && !is_forced(cause));
             if work > 0 {
                 self.killed.push(Killed { at: now, node: member.node, work, by_us });
             }
@@ -101,29 +115,6 @@ impl VirtualKube {
         let members: BTreeSet<&NodeId> = self.members.values().map(|member| &member.node).collect();
         let exists = |node: &NodeId| there.contains(node) || members.contains(node);
         self.pods.retain(|_, pod| pod.node.as_ref().is_none_or(exists));
-    }
-
-    /// Nodes that have been out of touch for `unready` may be given up, unless it is the observer who sees nothing.
-    pub(super) fn watch_lost(&mut self, now: Timestamp) {
-        let back: Vec<NodeId> =
-            self.back_at.iter().filter(|(_, at)| **at <= now).map(|(node, _)| node.clone()).collect();
-        for node in back {
-            self.back_at.remove(&node);
-            self.lost.remove(&node);
-            self.touch();
-        }
-        if self.lost.values().all(|since| now.since(*since) < self.policy.unready) {
-            return;
-        }
-        let cluster = self.look(now).cluster;
-        if cluster.is_some_and(|cluster| self.policy.too_many_unready(&cluster).is_none()) {
-            for member in self.members.values_mut() {
-                let lost = self.lost.get(&member.node);
-                if lost.is_some_and(|since| now.since(*since) >= self.policy.unready) {
-                    member.may_go_at = Some(now);
-                }
-            }
-        }
     }
 
     pub(super) fn meet_nodes(&mut self, now: Timestamp, machines: &[CloudInstance]) {
@@ -140,7 +131,7 @@ impl VirtualKube {
             labels.insert(HOSTNAME.into(), node.as_str().into());
             allocatable.overwrite(&habits.allocatable);
             allocatable.drop_zeros();
-            let member = Member {
+            let mut member = Member {
                 node,
                 labels,
                 allocatable,
@@ -150,6 +141,9 @@ impl VirtualKube {
                 daemons: Vec::new(),
                 may_go_at: None,
             };
+            if let Some(order) = take_oddity(&mut self.odd_nodes, &machine.pool) {
+                member.make_odd(order);
+            }
             self.members.insert(machine.id.clone(), member);
         }
     }
@@ -165,7 +159,13 @@ impl VirtualKube {
     }
 
     pub(super) fn blocker(&self, now: Timestamp, name: &Arc<str>, pod: &PodState) -> Option<EvictionBlocker> {
-        let rules = self.policy.drain.for_priority(self.spec_of(pod).priority, self.policy.expendable_below);
+        let mut rules =
+            self.policy.drain.for_priority(self.spec_of(pod).priority, self.policy.expendable_below);
+        // No worker is ever asked to leave here, so all other motives are alike.
+        let drain = pod.node.as_ref().and_then(|node| self.draining.get(node));
+        if drain.is_some_and(|drain| drain.cause == DrainCause::Reclaimed) {
+            rules = rules.for_motive(Motive::Notice);
+        }
         self.pod(name, pod, 0).eviction_blocker(&rules, now)
     }
 
@@ -189,31 +189,63 @@ impl VirtualKube {
         }
         leaving.sort_by_key(|(name, _)| self.spec_of(&self.pods[name]).eviction_order());
         for (name, node) in leaving {
-            if self.surge(now, &name) {
-                continue;
-            }
-            let (pod, is_saving) =
-                (self.pods[&name].clone(), self.draining[&node].cause == DrainCause::Saving);
-            let app = self.apps.get(&pod.app);
-            let has_several =
-                app.is_some_and(|app| app.replicas > 1 && !self.policy.is_expendable(&app.spec));
-            let keeps_one = is_saving && has_several && pod.is_available(now);
-            let least = app.and_then(|app| app.min_available).unwrap_or(0).max(keeps_one.into());
-            let left = self.available(&pod.app, now) - usize::from(pod.is_available(now));
-            if left >= least {
-                self.terminate(now, &name);
-                self.evictions += 1;
-                self.fewest.entry(pod.app.clone()).and_modify(|fewest| *fewest = left.min(*fewest));
-                if let Some(drain) = self.draining.get_mut(&node).filter(|_| is_saving) {
-                    drain.until = now + drain.timeout;
-                }
-                // Its controller is quicker than the next eviction.
-                if pod.old_spec.is_none() && self.apps.contains_key(&pod.app) {
-                    self.create(now, &pod.app);
-                }
+            if !self.surge(now, &name) {
+                self.evict_pod(now, &name, &node);
             }
         }
     }
+
+    fn evict_pod(&mut self, now: Timestamp, name: &Arc<str>, node: &NodeId) {
+        let pod = self.pods[name].clone();
+        let drain = self.draining[node];
+        let left = self.available(&pod.app, now) - usize::from(pod.is_available(now));
+        let is_last = left == 0 && self.needs_a_replica(now, &pod, drain.cause);
+        let budget = self.apps.get(&pod.app).and_then(|app| app.min_available);
+        if is_last && drain.cause.motive().is_choice() || budget.is_some_and(|least| left < least) {
+            return;
+        }
+
+        if !has_deadline(drain.reason) && (is_last || self.loses_work(&pod)) {
+            self.killed.push(Killed { at: now, node: node.clone(), work: 1, by_us: Some(drain.reason) });
+        }
+
+        self.terminate(now, name);
+        self.evictions += 1;
+        self.fewest.entry(pod.app.clone()).and_modify(|fewest| *fewest = left.min(*fewest));
+        if drain.cause.motive().is_choice() {
+            self.draining.insert(node.clone(), Drain { until: now + drain.timeout, ..drain });
+        }
+
+        // Its controller is quicker than the next eviction.
+        if pod.old_spec.is_none() && self.apps.contains_key(&pod.app) {
+            self.create(now, &pod.app);
+        }
+    }
+
+    /// Is the pod an available one of several, of which another could become available first?
+    fn needs_a_replica(&self, now: Timestamp, pod: &PodState, cause: DrainCause) -> bool {
+        let Some(app) = self.apps.get(&pod.app) else { return false };
+        if !pod.is_available(now) || self.policy.is_expendable(&app.spec) {
+            return false;
+        }
+
+        let mut others =
+            self.pods.values().filter(|other| other.app == pod.app && other.number != pod.number).peekable();
+        let has_several = app.replicas > 1 || others.peek().is_some();
+        let lacks_room =
+            |other: &PodState| other.node.is_none() && now.since(other.created_at) >= PLACED_WITHIN;
+        has_several && !(cause == DrainCause::Renewal { goes_first: true } && others.all(lacks_room))
+    }
+
+    fn loses_work(&self, pod: &PodState) -> bool {
+        let Some(app) = self.apps.get(&pod.app) else { return false };
+        let is_given_up = app.eviction.safe == Some(true) || self.policy.is_expendable(&app.spec);
+        matches!(app.owner, Some("Job" | "Workflow")) && self.policy.drain.let_jobs_finish && !is_given_up
+    }
+}
+
+const fn has_deadline(cause: EndCause) -> bool {
+    matches!(cause, EndCause::Reclaimed | EndCause::Asked | EndCause::Broken | EndCause::Shutdown)
 }
 
 pub(super) fn name(machine: &CloudId) -> NodeId {

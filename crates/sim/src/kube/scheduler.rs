@@ -41,9 +41,10 @@ impl VirtualKube {
         }
     }
 
-    /// The members are the first nodes of the cluster, in their order.
+    /// The members that are listed are the first nodes of the cluster, in their order.
     fn place_daemons(&mut self, cluster: &Cluster, scheduler: &mut Scheduler<'_>) {
-        for (at, member) in (0..).map(NodeIx).zip(self.members.values_mut()) {
+        let listed = self.members.values_mut().filter(|member| !self.deleted.contains_key(&member.node));
+        for (at, member) in (0..).map(NodeIx).zip(listed) {
             for (n, daemon) in cluster.daemons.iter().enumerate() {
                 if !member.daemons.contains(&n) && scheduler.place_daemon(daemon.spec, at) {
                     member.daemons.push(n);

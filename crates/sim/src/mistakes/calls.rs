@@ -23,7 +23,11 @@ impl World {
             Act::Launch { .. } if is(MistakeKind::WrongAccount) => {
                 refused(FailureClass::Denied, "no such template")
             }
-            Act::Terminate { .. } if is(MistakeKind::WrongAccount) => Some(EffectOutcome::Done),
+            Act::Terminate { cloud, .. }
+                if self.mistakes.hides_machines(workload) && !cloud.as_str().ends_with(STRANGER) =>
+            {
+                Some(EffectOutcome::Done)
+            }
             Act::Terminate { .. } if is(MistakeKind::CannotShrink) => {
                 refused(FailureClass::Transient, "a rollout")
             }

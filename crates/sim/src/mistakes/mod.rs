@@ -87,7 +87,15 @@ impl Mistakes {
 
     /// Does Ostler talk to another cluster than the workload's real one?
     pub(crate) fn misdirects(&self, workload: &WorkloadId) -> bool {
-        self.is(MistakeKind::WrongCluster, workload).or(self.is(MistakeKind::CopiedStore, workload)).is_some()
+        let kinds = [MistakeKind::WrongCluster, MistakeKind::CopiedStore, MistakeKind::DownElsewhere];
+        kinds.into_iter().any(|kind| self.is(kind, workload).is_some())
+    }
+
+    /// Does Ostler talk to another cloud than that of the workload's machines?
+    fn hides_machines(&self, workload: &WorkloadId) -> bool {
+        self.is(MistakeKind::WrongAccount, workload)
+            .or(self.is(MistakeKind::DownElsewhere, workload))
+            .is_some()
     }
 
     /// Will the store be lost before the mistake is corrected?
@@ -96,11 +104,13 @@ impl Mistakes {
         self.store_losses.iter().any(|at| (now..=until).contains(at))
     }
 
-    /// What the next Ostler finds. Trouble with the original store is out of sight while a copy of it runs.
+    /// What the next Ostler finds. Trouble with the original store is out of sight while a copy of it runs, and a
+    /// shutdown keeps the store that it began with.
     pub(crate) fn found(&mut self, found: Found) -> Found {
-        let runs_a_copy = self.active.as_ref().is_some_and(|active| active.kind == MistakeKind::CopiedStore);
-        self.has_lost_track |= found != Found::All && !runs_a_copy;
-        if runs_a_copy { Found::All } else { found }
+        let kind = self.active.as_ref().map(|active| active.kind);
+        let keeps_the_store = matches!(kind, Some(MistakeKind::CopiedStore | MistakeKind::DownElsewhere));
+        self.has_lost_track |= found != Found::All && !keeps_the_store;
+        if keeps_the_store { Found::All } else { found }
     }
 
     /// Puts into a workload's settings what the daemon derives from its providers and its host.
@@ -121,6 +131,9 @@ impl Mistakes {
         if !self.can_happen {
             return;
         }
+        // The deadline comes in the middle, so that both halves of a shutdown are played.
+        let down = self.is(MistakeKind::DownElsewhere, id);
+        policy.shutdown = down.map(|active| active.since + Millis(active.until.since(active.since).0 / 2));
         policy.ownership.reachable = self.clouds.keys().cloned().collect();
         let host = ClusterMark::of(if self.is(MistakeKind::CopiedStore, id).is_some() {
             "clone"
@@ -164,12 +177,17 @@ impl Simulation {
             return;
         }
         let (kind, since, until) = (mistake.kind, self.world.now, self.world.now + mistake.lasts);
+        // With an empty store, only the operator can tell whose machines they are.
+        let is_new = self.world.sites.get(&workload).is_none_or(|site| site.memory.session.is_empty());
+        if kind == MistakeKind::DownElsewhere && is_new {
+            return;
+        }
         self.world.troubled_until = self.world.troubled_until.max(until);
         self.world.mistakes.active = Some(Active { kind, workload, number, since, until, occupied: None });
         if kind == MistakeKind::CopiedStore {
             self.world.stores.back_up(number);
         }
-        if matches!(kind, MistakeKind::WrongCluster | MistakeKind::CopiedStore) {
+        if matches!(kind, MistakeKind::WrongCluster | MistakeKind::CopiedStore | MistakeKind::DownElsewhere) {
             self.world.configure_for_mistakes();
             self.restart(number, Found::All, false);
         }
@@ -203,7 +221,9 @@ impl Simulation {
         self.world.troubled_until = self.world.troubled_until.max(self.world.now);
         self.world.configure_for_mistakes();
         match active.kind {
-            MistakeKind::WrongCluster => self.restart(active.number, Found::All, false),
+            MistakeKind::WrongCluster | MistakeKind::DownElsewhere => {
+                self.restart(active.number, Found::All, false)
+            }
             MistakeKind::CopiedStore => self.restart(active.number, Found::Old, false),
             _ => {}
         }

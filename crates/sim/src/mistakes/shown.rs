@@ -62,7 +62,7 @@ impl World {
     pub(crate) fn shown_machines(&self, provider: &ProviderId, machines: &mut Vec<CloudInstance>) {
         let (mistakes, careless) = (&self.mistakes, self.mistakes.careless);
         let Some(cloud) = mistakes.clouds.get(provider) else { return };
-        machines.retain(|machine| mistakes.is(MistakeKind::WrongAccount, &machine.workload).is_none());
+        machines.retain(|machine| !mistakes.hides_machines(&machine.workload));
         for machine in machines.iter_mut() {
             machine.in_named_group = cloud.groups;
             if cloud.knows_nodes && careless != Some(Careless::HidesNodes) {
@@ -78,7 +78,10 @@ impl World {
                 BUSY_HOST.clone_into(&mut machine.address);
             }
         }
-        let second_site = mistakes.active.as_ref().filter(|active| active.kind == MistakeKind::SecondSite);
+        let second_site = mistakes
+            .active
+            .as_ref()
+            .filter(|active| matches!(active.kind, MistakeKind::SecondSite | MistakeKind::DownElsewhere));
         let pools =
             second_site.and_then(|active| self.sites.get(&active.workload)).map(|site| &site.setup.pools);
         let pools = pools.into_iter().flatten().filter(|pool| pool.provider == *provider && pool.max > 0);
@@ -162,5 +165,6 @@ fn node(id: &str, address: &str) -> Node {
         address: address.to_owned(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }

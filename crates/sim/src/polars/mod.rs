@@ -291,5 +291,6 @@ fn node(id: &CloudId, worker: &Worker) -> Node {
         address: String::new(),
         instance_type: String::new(),
         activity: Vec::new(),
+        is_stateful: false,
     }
 }

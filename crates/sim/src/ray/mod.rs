@@ -12,13 +12,13 @@ mod work;
 pub use node::{Life, VirtualNode};
 pub use work::{Kind, Stage, Work};
 
-use crate::cluster::{Cluster, Killed, Progress, Request, running};
+use crate::cluster::{Cluster, Killed, Progress, Request, running, take_oddity};
 use ostler_config::scenario::{Event, Habits, Speed};
 use ostler_engine::Setup;
 use ostler_model::demand::is_special;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Labels, Millis, Node, NodeId, Pool,
-    PoolId, Resources, Shape, Timestamp, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Labels, Millis, Node, NodeId,
+    NodeStatus, Pool, PoolId, Resources, Shape, Timestamp, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,8 +190,18 @@ impl VirtualRay {
     fn join(&mut self, cloud: Option<CloudId>, pool: Option<PoolId>, now: Timestamp) {
         self.joined += 1;
         let id = NodeId::new(format!("node-{:04}", self.joined));
-        let (total, labels) =
+        let (mut total, labels) =
             self.made_of(if cloud.is_some() { pool.as_ref() } else { self.head_pool.as_ref() });
+        if let Some(order) = pool.as_ref().and_then(|pool| take_oddity(&mut self.trouble.odd_nodes, pool)) {
+            for (name, amount) in order.resources.0.iter() {
+                let name = match &**name {
+                    "cpu" => "CPU",
+                    "nvidia.com/gpu" => "GPU",
+                    name => name,
+                };
+                total.0.insert(name.into(), amount);
+            }
+        }
         let node = VirtualNode {
             id: id.clone(),
             cloud,
@@ -297,6 +307,10 @@ impl Cluster for VirtualRay {
         self.version += 1;
         let mut nodes: Vec<Node> = Vec::with_capacity(self.nodes.len());
         nodes.extend(self.nodes.values().filter_map(|node| node.shown(now)));
+        let hosts = work::hosts_of_gangs(&self.work);
+        for node in nodes.iter_mut().filter(|node| node.status != NodeStatus::Dead) {
+            node.is_stateful = hosts.contains(&node.id);
+        }
         let skipped = self.trouble.distort(now, &mut nodes);
         Ok(WorkloadState {
             version: self.version,

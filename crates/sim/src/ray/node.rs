@@ -166,6 +166,7 @@ impl VirtualNode {
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),
+            is_stateful: false,
         })
     }
 }

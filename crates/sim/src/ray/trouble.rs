@@ -2,7 +2,7 @@
 
 use super::{Life, VirtualRay};
 use ostler_config::scenario::{
-    BadRecords, Event, Hang, NeverJoin, RejectDrains, Rejoin, ReplaceHead, Silence,
+    BadRecords, Event, Hang, NeverJoin, OddNodes, RejectDrains, Rejoin, ReplaceHead, Silence,
 };
 use ostler_model::{Millis, Node, NodeId, NodeStatus, PoolId, Quantity, Timestamp};
 
@@ -14,6 +14,7 @@ pub(super) struct Trouble {
     bad_until: Timestamp,
     never_join: u32,
     reject_drains: u32,
+    pub(super) odd_nodes: Vec<OddNodes>,
 }
 
 impl Trouble {
@@ -56,6 +57,7 @@ impl VirtualRay {
         let trouble = &mut self.trouble;
         match event {
             Event::NeverJoin(NeverJoin { count, .. }) => trouble.never_join += count,
+            Event::OddNodes(order) => trouble.odd_nodes.push(order.clone()),
             Event::RejectDrains(RejectDrains { count, .. }) => trouble.reject_drains += count,
             Event::Silence(Silence { lasts, .. }) => {
                 trouble.silent_until = trouble.silent_until.max(now + *lasts);

@@ -6,7 +6,7 @@ use ostler_model::{
     Bundle, Demand, Floor, Gang, GangId, Labels, Millis, NodeId, Operator, Quantity, Resources, Selector,
     Shape, Strategy, Task, Term, Timestamp,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// One piece of work. A task that fails, because its node goes, is tried again from the start.
 #[derive(Debug, Clone)]
@@ -168,4 +168,15 @@ fn together(name: &str, amount: Quantity, count: u64) -> Quantity {
     }
     let on_each = Quantity::ONE.as_ten_thousandths() / amount.as_ten_thousandths();
     Quantity::ONE.times(count.div_ceil(u64::try_from(on_each).unwrap_or(1)))
+}
+
+/// The nodes that have a bundle of a placement group.
+pub(super) fn hosts_of_gangs(work: &[Work]) -> BTreeSet<&NodeId> {
+    let mut hosts = BTreeSet::new();
+    for one in work {
+        if let (Kind::Gang { .. }, Stage::Running { on, .. }) = (&one.kind, &one.stage) {
+            hosts.extend(on);
+        }
+    }
+    hosts
 }

@@ -79,6 +79,8 @@ fn event(
     }
     if pods.iter().any(|pod| pod.owner.as_ref().is_some_and(|owner| &*owner.kind == "Job")) {
         add("job", json!(true));
+    } else if pods.iter().any(|pod| pod.runs_to_completion()) {
+        add("runs_once", json!(true));
     }
     if pods.iter().all(|pod| pod.ignored.is_some()) {
         add("gated", json!(true));

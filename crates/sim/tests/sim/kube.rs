@@ -381,6 +381,8 @@ fn many_nodes_that_are_not_ready_stay() {
     assert!(world.said().iter().any(|text| text == said), "{:?}", world.said());
     // The network is back, and one node is broken indeed.
     world.cluster_mut().lost.retain(|node, _| node.as_str() == "node-cloud-fake-1");
+    world.run(minutes(1));
+    assert_eq!(world.cluster().lost.len(), 1, "its wait begins anew");
     world.scale("web", 35);
     world.until("it goes", minutes(5), |w| w.machines() == 9 && settled(w));
     assert_eq!(world.last().report.warnings, []);
@@ -433,7 +435,7 @@ fn what_nodes_are_really_like_is_learnt() {
         let pods = ostler_model::Quantity::units(110);
         [("cpu", cpu), ("memory", memory), ("pods", pods)].into_iter().collect()
     };
-    // Less than promised: pods that would fit on what was promised bring nothing.
+    // Less than promised: pods that would fit on what was promised bring one trial at once, and one after 10 minutes.
     let mut world = small(10);
     world.habits("general", Habits { allocatable: cores(3), ..KubeWorld::usual() });
     world.app("web", App::new("web", 6, 1000, 512));
@@ -442,7 +444,7 @@ fn what_nodes_are_really_like_is_learnt() {
     world.app("wide", App::new("wide", 2, 3500, 512));
     let made = world.made();
     world.run(minutes(20));
-    assert_eq!(world.made(), made, "{}", world.picture());
+    assert_eq!(world.made(), made + 2, "{}", world.picture());
     // More than promised: the second plan counts with it.
     let mut world = small(10);
     world.habits("general", Habits { allocatable: cores(6), ..KubeWorld::usual() });
@@ -502,7 +504,9 @@ fn an_undeclared_taint_is_learnt_from_one_node() {
     world.habits("cheap", Habits { taints: Some(vec![taint]), ..KubeWorld::usual() });
     world.until("it runs elsewhere", minutes(15), settled);
     world.run(minutes(180));
-    assert_eq!((world.made(), world.machines()), (2, 1), "{}", world.picture());
+    // The cheap pool may be tried again after 10, 20, 40 and 80 minutes. The pod is not disturbed for that.
+    assert!((3..=6).contains(&world.made()), "{} were made\n{}", world.made(), world.picture());
+    assert_eq!((world.count("dear"), world.cluster().evictions), (1, 0), "{}", world.picture());
     let said = "its nodes have taints that are not configured: dedicated:NoSchedule";
     assert!(world.said().iter().any(|text| text == said), "{:?}", world.said());
 }

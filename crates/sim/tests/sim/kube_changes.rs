@@ -51,9 +51,9 @@ fn changed_resources_of_a_pool_take_effect() {
     }
 }
 
-/// If the provider does not say how its machines are made, a node that lives is believed.
+/// If the provider does not say how its machines are made, a node that lives is believed until another one is tried.
 #[test]
-fn live_nodes_of_the_present_configuration_are_believed() {
+fn one_node_shows_that_a_pool_has_grown() {
     let mut world = KubeWorld::new();
     world.pool("p", 4, 16, 100, 10);
     world.app("web", App::new("web", 1, 3000, 512));
@@ -61,8 +61,8 @@ fn live_nodes_of_the_present_configuration_are_believed() {
     world.run(minutes(1));
     world.pools[0].resources.0.insert("cpu".into(), Quantity::units(8));
     world.app("wide", App::new("wide", 1, 6000, 512));
-    world.run(minutes(10));
-    assert_eq!(world.made(), 1, "{}", world.picture());
+    world.until("it runs", minutes(5), settled);
+    assert_eq!(world.made(), 2, "{}", world.picture());
 }
 
 /// Empty ones go at once, those with pods once other nodes are up for these.

@@ -17,6 +17,7 @@ mod repair;
 mod reports;
 mod requirements;
 mod scenario;
+mod setbacks;
 mod settings;
 mod waste;
 

@@ -53,6 +53,13 @@ fn another_cluster_with_a_new_store() {
 }
 
 #[test]
+fn a_shutdown_in_another_cluster() {
+    for provider in ["", "groups: true", "knows_nodes: true"] {
+        survives(&day("kubernetes", provider, &mistake("down_elsewhere")), "held_other_cluster");
+    }
+}
+
+#[test]
 fn a_second_site() {
     for workload in ["ray", "kubernetes", "polars"] {
         survives(&day(workload, "groups: true", &mistake("second_site")), "owner_unknown");

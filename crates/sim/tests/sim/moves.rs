@@ -50,7 +50,7 @@ fn a_successor_that_never_becomes_ready_is_taken_back() {
 
 fn worker(is_busy: bool, is_leaving: bool) -> App {
     let mut app = App::new("web", 1, 3000, 512);
-    app.eviction.worker = Some(Worker { is_busy, is_leaving });
+    app.eviction.worker = Some(Worker { is_busy, is_leaving, is_stateful: false });
     app
 }
 

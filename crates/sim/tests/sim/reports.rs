@@ -51,6 +51,11 @@ fn kubernetes_clusters_settle_on_cheap_nodes() {
     check("consolidation", 20);
 }
 
+#[test]
+fn no_work_ends_without_a_deadline() {
+    check("disruption", 10);
+}
+
 fn check(folder: &str, fewest: usize) {
     let (paths, next, failed) = (scenarios(folder), AtomicUsize::new(0), Mutex::new(Vec::new()));
     assert!(paths.len() > fewest, "only {} scenarios", paths.len());

@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// How long a machine is kept for them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Farewell {
-    /// From the first eviction on, so that load balancers can stop sending traffic.
+    /// After the node was taken out of load balancers, so that they can stop sending traffic.
     pub load_balancers: Millis,
     /// After the last pod has left, if volumes are attached or DaemonSet pods have to stop.
     pub detach: Millis,
@@ -46,7 +46,7 @@ impl Farewell {
         // Nobody detaches anything from a node whose kubelet is gone. To end it is what helps.
         let began = node.drain_began.filter(|_| !node.silent)?;
         let in_use = || pods.iter().any(|pod| pod.stops_first(began)) || has_volumes(facts, node, pods);
-        let balanced = began + self.load_balancers;
+        let balanced = node.excluded_at.unwrap_or(empty_since) + self.load_balancers;
         let until = if in_use() { balanced.max(empty_since + self.detach) } else { balanced };
         (now < until).then_some(until)
     }

@@ -112,6 +112,7 @@ pub(super) fn worker(
         address: facts.address.to_string(),
         instance_type: facts.instance_type().to_owned(),
         activity: load.activity(odd),
+        is_stateful: false,
     }
 }
 

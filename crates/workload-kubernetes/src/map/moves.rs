@@ -6,7 +6,7 @@ use super::names::{DELETION_COST, DRAIN_TAINT, MOVED_FROM, OWN_DELETION_COST, SU
 use super::pod::PodFacts;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::moves::{
-    BUSY, LEAVE, NO_NODE, NODE_COMING, OWN_MARKS, Surge, WORKER, Worker, is_own_mark,
+    BUSY, LEAVE, NO_NODE, NODE_COMING, OWN_MARKS, STATEFUL, Surge, WORKER, Worker, is_own_mark,
 };
 use ostler_model::kube::{AffinityTerm, HOSTNAME, Owner, TaintEffect, Toleration};
 use ostler_workload::PodNews;
@@ -22,7 +22,8 @@ pub struct SurgeFacts {
 
 pub(super) fn worker(meta: &ObjectMeta) -> Option<Worker> {
     let is_busy = annotation(meta, &[WORKER])? == BUSY;
-    Some(Worker { is_busy, is_leaving: annotation(meta, &[LEAVE]).is_some() })
+    let is_stateful = is_busy && annotation(meta, &[STATEFUL]) == Some("true");
+    Some(Worker { is_busy, is_leaving: annotation(meta, &[LEAVE]).is_some(), is_stateful })
 }
 
 /// Like [`annotation`], but without the marks of a worker's autoscaler. That removes them when the worker is asked to leave.

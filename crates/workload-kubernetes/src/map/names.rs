@@ -9,6 +9,12 @@ pub const DRAIN_RECLAIMED: &str = "reclaimed";
 pub const EVICT_UNTIL: &str = "ostler.dev/evict-until";
 /// The drain only saves money, so it leaves each app a ready replica, and goes on for as long as it makes progress.
 pub const DRAIN_SAVING: &str = "ostler.dev/drain-saving";
+/// The same for a node that is too old, outdated or above a maximum. Its value is `true` or [`GOES_FIRST`].
+pub const DRAIN_RENEWAL: &str = "ostler.dev/drain-renewal";
+/// The node's pool has `drain_first`.
+pub const GOES_FIRST: &str = "first";
+/// When Ostler took the node out of load balancers (RFC 3339).
+pub const EXCLUDED_AT: &str = "ostler.dev/excluded-at";
 /// When pods began to be evicted (RFC 3339).
 pub const DRAIN_BEGAN: &str = "ostler.dev/drain-began";
 /// Cloud load balancers send no traffic to a node with this label, whatever its value.

@@ -2,8 +2,9 @@
 
 use super::affinity::effect;
 use super::names::{
-    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_REASON, DRAIN_RECLAIMED, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL,
-    REMOVED_BY_OTHERS, SCALE_DOWN_DISABLED, STARTUP_PREFIXES, STARTUP_TAINTS,
+    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_REASON, DRAIN_RECLAIMED, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT,
+    EVICT_UNTIL, EXCLUDED_AT, GOES_FIRST, NO_LOAD_BALANCERS, REMOVED_BY_OTHERS, SCALE_DOWN_DISABLED,
+    STARTUP_PREFIXES, STARTUP_TAINTS,
 };
 use super::quantity::{amounts, counted};
 use super::{annotation, created, labels, name_of, time, typed};
@@ -15,7 +16,7 @@ use ostler_model::kube::{
     CLOSED_TAINTS, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, INSTANCE_TYPE,
     KubeNode, Taint,
 };
-use ostler_model::{CloudId, NodeId, PoolId, Timestamp};
+use ostler_model::{CloudId, Motive, NodeId, PoolId, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,10 +48,12 @@ pub struct NodeFacts {
     pub drain_reason: Option<Arc<str>>,
     /// Its conditions, as `TYPE=STATUS`. The watch keeps only those that count as broken.
     pub conditions: Vec<Arc<str>>,
-    /// It is drained because its machine will be taken away.
-    pub reclaimed: bool,
-    /// It is drained only to save money.
-    pub saving: bool,
+    /// What its drain may disturb.
+    pub motive: Motive,
+    /// Its last ready replicas do not wait for others that find no room.
+    pub goes_first: bool,
+    /// Since when it has been out of load balancers during its drain.
+    pub excluded_at: Option<Timestamp>,
     /// Which of the taints of a closed node it has. They are not among those of `node`.
     pub closed: Vec<&'static str>,
     /// What `ostler handover` asks, until it is answered.
@@ -68,8 +71,8 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     let machine = machine.map(CloudId::new);
     let all = spec.taints.into_iter().flatten().map(taint).collect::<Result<Vec<_>, _>>()?;
     let drain = all.iter().find(|taint| &*taint.key == DRAIN_TAINT);
-    let (draining, reclaimed) =
-        (drain.is_some(), drain.is_some_and(|taint| &*taint.value == DRAIN_RECLAIMED));
+    let draining = drain.is_some();
+    let motive = drain.map_or(Motive::Order, |taint| motive(&metadata, taint));
     let closed =
         CLOSED_TAINTS.into_iter().filter(|key| all.iter().any(|taint| *taint.key == **key)).collect();
     let is_ours = |taint: &Taint| &*taint.key == DRAIN_TAINT || CLOSED_TAINTS.contains(&&*taint.key);
@@ -80,8 +83,9 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     let starting = taints.iter().any(is_of_start);
     let address = status.addresses.into_iter().flatten().find(|address| address.type_ == "InternalIP");
     let mark = |name| annotation(&metadata, &[name]).and_then(moment).filter(|_| draining);
-    let saving = draining && annotation(&metadata, &[DRAIN_SAVING]).is_some();
     let (evict_until, drain_began) = (mark(EVICT_UNTIL), mark(DRAIN_BEGAN));
+    // Earlier releases set the label when the drain began, and somebody else may have set it before.
+    let excluded_at = mark(EXCLUDED_AT).or(drain_began).filter(|_| labels.contains_key(NO_LOAD_BALANCERS));
     let node = KubeNode {
         id: NodeId::new(name),
         unschedulable: spec.unschedulable == Some(true),
@@ -110,8 +114,9 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
             .collect(),
         evict_until,
         drain_began,
-        reclaimed,
-        saving,
+        motive,
+        goes_first: annotation(&metadata, &[DRAIN_RENEWAL]) == Some(GOES_FIRST),
+        excluded_at,
         closed,
         pool,
         silent,
@@ -120,7 +125,24 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     })
 }
 
+fn motive(meta: &ObjectMeta, drain: &Taint) -> Motive {
+    if &*drain.value == DRAIN_RECLAIMED {
+        Motive::Notice
+    } else if annotation(meta, &[DRAIN_SAVING]).is_some() {
+        Motive::Saving
+    } else if annotation(meta, &[DRAIN_RENEWAL]).is_some() {
+        Motive::Renewal
+    } else {
+        Motive::Order
+    }
+}
+
 impl NodeFacts {
+    /// Is it drained because its machine will be taken away?
+    pub(crate) fn is_reclaimed(&self) -> bool {
+        self.motive == Motive::Notice
+    }
+
     /// The machine's type, for people.
     pub(super) fn instance_type(&self) -> &str {
         self.node.labels.get(INSTANCE_TYPE).map_or("", |name| name)

@@ -12,6 +12,7 @@ use super::requests::effective;
 use super::{Release, annotation, created, name_of, namespace_of, time, typed};
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use ostler_model::kube::moves::LEAVE_BY;
 use ostler_model::kube::{Eviction, Owner, PodSpec, Window};
 use ostler_model::{Millis, NodeId, Timestamp};
 use ostler_workload::PodNews;
@@ -60,6 +61,8 @@ pub struct PodFacts {
     pub evict_daemon: bool,
     /// It asks for its successor to start first. Whether that is possible is not in `eviction` yet.
     pub surge: Option<Arc<SurgeFacts>>,
+    /// It is a Ray worker that has been told when its machine ends.
+    pub knows_its_end: bool,
     /// What Ostler has written on it while it was pending.
     pub told: Option<PodNews>,
     /// The `pod-deletion-cost` that Ostler has given it, or 0. `None` if that is somebody else's business.
@@ -102,6 +105,7 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
         evict_daemon: annotation(&metadata, EVICT_DAEMON) == Some("true")
             && owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet"),
         surge: moves::surge(&metadata, owner.as_ref()),
+        knows_its_end: annotation(&metadata, &[LEAVE_BY]).is_some(),
         told: moves::told(&metadata),
         deletion_cost: moves::deletion_cost(&metadata),
         owner: owner.map(Arc::new),
@@ -246,6 +250,7 @@ fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Evic
             .map(|text| Arc::new(Window::parse(text).unwrap_or_default())),
         // Evicting one pod of a group would usually restart all of them.
         on_completion: told == Some("on-completion") || spec.scheduling_group.is_some() && safe.is_none(),
+        runs_once: spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always"),
         grace: grace.map_or(GRACE, Millis::secs),
         worker: moves::worker(meta),
         surge: None,

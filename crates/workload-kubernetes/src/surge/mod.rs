@@ -10,6 +10,7 @@ use crate::cache::Cache;
 use crate::map::{Facts, MOVED_FROM, PodFacts, SurgeFacts};
 use crate::object::{self, Object};
 use crate::publish::{Events, Line, On};
+use crate::retries::Retries;
 use deployment::{Finding, examine};
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
@@ -63,11 +64,21 @@ pub(crate) struct Surges {
     known: BTreeMap<Arc<str>, Known>,
     /// Why Deployments may not be changed in a namespace, and when that was asked.
     denials: BTreeMap<Arc<str>, (Option<String>, Instant)>,
+    /// By the unique id of the pod.
+    retries: Retries<Arc<str>>,
 }
 
 impl Surges {
     pub(crate) fn new(client: Client, cache: Arc<Cache>, events: Option<Events>, warnings: Warnings) -> Self {
-        Self { client, cache, events, warnings, known: BTreeMap::new(), denials: BTreeMap::new() }
+        Self {
+            client,
+            cache,
+            events,
+            warnings,
+            known: BTreeMap::new(),
+            denials: BTreeMap::new(),
+            retries: Retries::default(),
+        }
     }
 
     /// Runs until it is dropped.
@@ -86,6 +97,7 @@ impl Surges {
 
     async fn tick(&mut self, candidates: &BTreeMap<Arc<str>, Candidate>) {
         self.known.retain(|uid, _| candidates.contains_key(uid));
+        self.retries.retain(|uid| candidates.contains_key(uid));
         self.denials.retain(|_, (_, at)| at.elapsed() < REFRESH);
         let turn = |one: &Candidate| match self.known.get(&one.pod.uid) {
             None => Some((!one.is_leaving, None)),
@@ -96,10 +108,11 @@ impl Surges {
             Some(known) => (known.read_at.elapsed() >= REFRESH).then_some((true, Some(known.read_at))),
         };
         let mut due: Vec<_> = candidates.values().filter_map(|one| Some((turn(one)?, one))).collect();
+        due.retain(|(_, one)| self.retries.is_due(&one.pod.uid));
         due.sort_by_key(|&(turn, _)| turn);
         for (_, one) in due.into_iter().take(READS_MAX) {
             match tokio::time::timeout(DEADLINE, self.reconcile(one)).await {
-                Ok(Ok(())) => {}
+                Ok(Ok(())) => self.retries.note(one.pod.uid.clone(), true),
                 Ok(Err(error)) => self.failed(one, &error),
                 Err(_) => tracing::debug!(deployment = one.facts.deployment, "the API server did not answer"),
             }
@@ -136,8 +149,10 @@ impl Surges {
         Ok(())
     }
 
-    /// After a conflict or an outage, and for a surge that has begun, the next tick tries again.
+    /// Nothing is concluded from a conflict or an outage, and a surge that has begun is not given up.
     fn failed(&mut self, one: &Candidate, error: &kube::Error) {
+        // A conflict only means that the Deployment must be read again, which the next tick does.
+        self.retries.note(one.pod.uid.clone(), status(error) == Some(409));
         let has_begun =
             self.known.get(&one.pod.uid).is_some_and(|known| matches!(known.finding, Finding::Begun { .. }));
         if has_begun || matches!(status(error), None | Some(409 | 429 | 500..)) {

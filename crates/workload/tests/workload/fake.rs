@@ -26,6 +26,7 @@ impl Fake {
                 address: String::new(),
                 instance_type: String::new(),
                 activity: vec![],
+                is_stateful: false,
             });
         }
         id

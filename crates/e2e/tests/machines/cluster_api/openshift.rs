@@ -117,7 +117,7 @@ async fn machine_sets_of_openshift_are_found_and_scaled() {
 
     let provider = ClusterApiProvider::open(ClusterApiConfig {
         site: "ours".into(),
-        connection: Connection { kubeconfig: Some(lab.kubeconfig().to_owned()), context: None },
+        connection: Connection::read_write(lab.kubeconfig()),
         namespace: Some(NAMESPACE.into()),
         cluster: Some("prod".into()),
         api_group: GROUP.into(),

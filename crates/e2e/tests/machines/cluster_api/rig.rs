@@ -159,7 +159,7 @@ impl Cluster {
     pub(super) fn provider(&self, pools: &[&str]) -> ClusterApiProvider {
         let provider = ClusterApiProvider::open(ClusterApiConfig {
             site: "ours".into(),
-            connection: Connection { kubeconfig: Some(self.account.clone()), context: None },
+            connection: Connection::read_write(self.account.clone()),
             namespace: Some(self.namespace.into()),
             cluster: Some("prod".into()),
             api_group: "cluster.x-k8s.io".into(),

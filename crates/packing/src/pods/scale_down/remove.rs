@@ -136,6 +136,16 @@ impl Search<'_, '_> {
                 supply.give_back(pool, 1);
             }
         }
+
+        // Whatever is still too much, a pod keeps it.
+        for machine in problem.each_machine() {
+            let standing = &mut self.review.machines[machine];
+            let is_pinned = matches!(standing.verdict, Verdict::Fixed(Keep::Blocked { .. }));
+            let Some(pool) = problem.machines[machine].pool.filter(|_| is_pinned) else { continue };
+            let Some(cause) = supply.exceeded(pool) else { continue };
+            standing.pinned_above = Some(cause);
+            supply.give_back(pool, 1);
+        }
     }
 
     fn unneeded(&mut self) {

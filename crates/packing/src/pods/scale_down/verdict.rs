@@ -4,12 +4,13 @@ use super::change::Stuck;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::keep::{self, Facts, Sizes, drains::Drains, used};
-use crate::pods::problem::{Decision, Keep, Place, Turn, Waste};
+use crate::pods::problem::{Decision, Keep, Overdue, Place, Turn, Waste};
 use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use crate::pods::worth::Worth;
 use alloc::vec::Vec;
+use ostler_model::kube::EvictionBlocker;
 use ostler_model::{EndCause, Millis, Price};
 
 /// Of machines that yield about the same, the one with fewer pods goes first. Each pod counts like so much more yield.
@@ -46,6 +47,8 @@ pub(super) struct Standing {
     pub(super) verdict: Verdict,
     /// It must go, whatever that costs.
     pub(super) due: Option<EndCause>,
+    /// It is above this maximum, and is not even tried because of a pod that is likely to stay.
+    pub(super) pinned_above: Option<EndCause>,
     /// A pod that may not be evicted now, but is likely to end or to be free soon.
     pub(super) blocker: Option<Keep>,
     /// A pending pod could use it.
@@ -56,6 +59,18 @@ pub(super) struct Standing {
     pub(super) costs_more_than_spares: bool,
     /// Set if a change could remove it.
     pub(super) waste: Option<Waste>,
+}
+
+impl Standing {
+    fn overdue(&self, machine: MachineIx) -> Option<Overdue> {
+        let cause = self.due.or(self.pinned_above)?;
+        match self.blocker.as_ref().or(self.verdict.reason())? {
+            // Each drain uses a budget up for a moment, so that is the normal course of a renewal.
+            Keep::Blocked { by: EvictionBlocker::Budget, .. } => None,
+            Keep::Blocked { pod, by } => Some(Overdue { machine, cause, pod: pod.clone(), by: *by }),
+            _ => None,
+        }
+    }
 }
 
 /// The verdicts so far, and what they have used up.
@@ -97,6 +112,7 @@ impl<'a> Review<'a> {
                 blocker: fixed.is_none().then(|| facts.waits(machine)).flatten(),
                 verdict: fixed.map_or(Verdict::Open, Verdict::Fixed),
                 due: None,
+                pinned_above: None,
                 wanted: wanted.remove(&machine),
                 yields: yields(sim, &worth, machine),
                 costs_more_than_spares: grown.overpriced.contains(&machine),
@@ -247,6 +263,7 @@ impl<'a> Review<'a> {
                 _ => standing.due.is_some() && standing.blocker.is_some(),
             };
             decision.unneeded.extend(is_unneeded.then_some(machine));
+            decision.overdue.extend(standing.overdue(machine));
             decision.waste.extend(standing.waste.map(|waste| (machine, waste)));
             decision.kept.extend(standing.verdict.reason().map(|keep| (machine, keep.clone())));
         }

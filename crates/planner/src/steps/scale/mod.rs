@@ -8,6 +8,7 @@ pub(super) mod carry_out;
 pub(super) mod pods;
 mod polars;
 mod ray;
+mod trials;
 
 use crate::draft::Draft;
 use crate::fleet::stays;
@@ -21,6 +22,7 @@ use ostler_model::{EndCause, Pool, Scoring, Timestamp, WorkloadPolicy, WorkloadS
 pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
     count_losses(draft);
     withdraw_hopeless(draft);
+    trials::review(draft);
     let snapshot = draft.snapshot;
     match (&snapshot.policy.workload, &state.cluster) {
         (WorkloadPolicy::Ray(policy), _) => ray::scale(draft, policy, state, seen_at),

@@ -1,6 +1,7 @@
 //! Ray workers, and pods that ask for a surge.
 
 use super::*;
+use ostler_model::Motive;
 use ostler_model::kube::{DrainRules, EvictionBlocker};
 use serde_json::json;
 
@@ -16,7 +17,8 @@ fn object(annotations: Value, mut spec: Value) -> Value {
 fn blockers(annotations: Value) -> [Option<EvictionBlocker>; 2] {
     let state = workload_state(&facts(vec![object(annotations, json!({}))]), &BTreeMap::new(), NOW);
     let pod = &state.cluster.as_ref().expect("a cluster").pods[0];
-    [false, true].map(|must_go| pod.eviction_blocker(&DrainRules::default().asking_workers(must_go), NOW))
+    [Motive::Saving, Motive::Renewal]
+        .map(|motive| pod.eviction_blocker(&DrainRules::default().for_motive(motive), NOW))
 }
 
 #[test]
@@ -34,11 +36,48 @@ fn only_the_marks_of_users_keep_a_node_that_must_go() {
         blockers(marked(&both, json!({"ostler.dev/leave": "old"}))),
         [Some(EvictionBlocker::Finishing), None]
     );
+    assert_eq!(
+        blockers(marked(&both, json!({"ostler.dev/stateful": "true"}))),
+        [Some(EvictionBlocker::Busy), Some(EvictionBlocker::Stateful)]
+    );
     assert_eq!(blockers(marked(autoscaler, json!({}))), forbidden);
     assert_eq!(blockers(marked(&both, json!({"ostler.dev/do-not-disrupt": "true"}))), forbidden);
     assert_eq!(blockers(json!({"ostler.dev/marks": karpenter, karpenter: "true"})), forbidden, "the head");
     assert_eq!(blockers(json!({"ostler.dev/worker": "idle"})), [None; 2]);
     assert_eq!(blockers(json!({"ostler.dev/worker": "busy", autoscaler: "true"})), [None; 2]);
+}
+
+#[test]
+fn a_pod_that_runs_to_completion_may_finish_whoever_owns_it() {
+    let blocker = |kind: &str, restarts: &str, annotations: Value, rules: DrainRules| {
+        let mut pod = object(annotations, json!({"restartPolicy": restarts}));
+        pod["metadata"]["ownerReferences"][0]["kind"] = kind.into();
+        let state = workload_state(&facts(vec![pod]), &BTreeMap::new(), NOW);
+        state.cluster.as_ref().expect("a cluster").pods[0].eviction_blocker(&rules, NOW)
+    };
+    let usual = DrainRules { let_jobs_finish: true, ..DrainRules::default() };
+
+    for (kind, restarts) in [
+        ("PyTorchJob", "OnFailure"),
+        ("TFJob", "Always"),
+        ("Workflow", "Never"),
+        ("Pod", "Never"),
+        ("RayCluster", "Always"),
+    ] {
+        for motive in [Motive::Saving, Motive::Renewal, Motive::Order] {
+            let found = blocker(kind, restarts, json!({}), usual.for_motive(motive));
+            assert_eq!(found, Some(EvictionBlocker::MustComplete), "{kind}");
+        }
+        assert_eq!(blocker(kind, restarts, json!({}), usual.for_motive(Motive::Notice)), None, "{kind}");
+        assert_eq!(
+            blocker(kind, restarts, json!({"ostler.dev/safe-to-evict": "true"}), usual),
+            None,
+            "{kind}"
+        );
+        assert_eq!(blocker(kind, restarts, json!({}), DrainRules::default()), None, "{kind}");
+    }
+    assert_eq!(blocker("CloneSet", "Always", json!({}), usual), None);
+    assert_eq!(blocker("RayCluster", "Never", json!({"ostler.dev/worker": "idle"}), usual), None);
 }
 
 #[test]

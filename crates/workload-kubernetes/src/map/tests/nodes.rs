@@ -257,10 +257,12 @@ fn idle_for_as_long_as_is_known() {
     assert_eq!(idle(&[("b", 90)]), Millis(0));
 }
 
-/// Whether the machine of an emptied node may end, so long after the first eviction. The last pod left after 5 s.
+/// Whether the machine of an emptied node may end, so long after it left the load balancers. The last pod left after 5 s.
 fn may_end(ready: &str, more: Vec<Value>, after: Millis) -> bool {
-    let node = json!({"kind": "Node", "metadata": {"name": "n", "annotations": {
-            "ostler.dev/evict-until": "2026-01-01T00:20:00Z", "ostler.dev/drain-began": "2026-01-01T00:10:00Z"}},
+    let node = json!({"kind": "Node", "metadata": {"name": "n",
+        "labels": {"node.kubernetes.io/exclude-from-external-load-balancers": "ostler"}, "annotations": {
+            "ostler.dev/evict-until": "2026-01-01T00:20:00Z", "ostler.dev/drain-began": "2026-01-01T00:09:00Z",
+            "ostler.dev/excluded-at": "2026-01-01T00:10:00Z"}},
         "spec": {"taints": [{"key": "ostler.dev/drain", "effect": "NoSchedule"}]},
         "status": {"conditions": [{"type": "Ready", "status": ready}]}});
     let farewell = Farewell { load_balancers: Millis::secs(10), detach: Millis::secs(60) };

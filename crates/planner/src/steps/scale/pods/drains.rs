@@ -1,5 +1,6 @@
 //! Keeps records in step with drains that were cancelled, and removes marks of drains that are not wanted.
 
+use super::failed_drains;
 use crate::draft::{Draft, Serial};
 use crate::reason::Reason;
 use alloc::collections::BTreeSet;
@@ -63,6 +64,7 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
     let node = draft.instances[&serial].state().node().cloned();
     if let (Some(node), Some(_)) = (node, draft.snapshot.policy.kubernetes()) {
         draft.memory.kube.drain_failed.insert(node, draft.snapshot.now);
+        failed_drains::count(draft, serial);
         // A drain that was cut short says nothing about whether the pods can be moved. One that ran out of time does.
         if draft.snapshot.now.since(draft.instances[&serial].since()).0
             < draft.snapshot.policy.drain_grace.0 / 2

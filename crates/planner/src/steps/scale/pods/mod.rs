@@ -5,7 +5,9 @@
 //! why.
 
 mod answer;
+mod doubts;
 mod drains;
+mod failed_drains;
 mod not_taken;
 mod outcome;
 mod overhead;
@@ -24,9 +26,10 @@ pub(crate) use pools::could_take_pods_of;
 pub(crate) use promise::Promises;
 
 use crate::draft::Draft;
+use crate::evidence::partition::Partition;
 use crate::headroom;
-use crate::plan::{Severity, Subject};
-use crate::reason::{HoldReason, Reason};
+use crate::plan::Subject;
+use crate::reason::Reason;
 use crate::steps::overrides::hold_if_paused;
 use alloc::vec::Vec;
 use ostler_lifecycle::Event;
@@ -39,10 +42,10 @@ use ostler_packing::pods::{self, problem::Decision};
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
     let broken = repair::watch(draft, policy, cluster);
     pools::learn(draft, policy, cluster);
+    failed_drains::review(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);
-    if let Some(unready) = policy.too_many_unready(cluster) {
-        let nodes = u32::try_from(cluster.nodes.len()).unwrap_or(u32::MAX);
-        draft.warn(Subject::Workload, Reason::TooManyUnready { unready, nodes });
+    if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
+        draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
     replacements::follow(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);
@@ -83,8 +86,6 @@ fn decided(
     outcome::forget(draft, &question.problem);
     if question.problem.policy.shadow {
         words::shadow(draft, question, decision);
-        draft.report.hold = Some(HoldReason::Shadow);
-        draft.note(Subject::Workload, Severity::Info, Reason::WorkloadHeld { why: HoldReason::Shadow });
         return;
     }
     if hold_if_paused(draft) {
@@ -93,6 +94,7 @@ fn decided(
     words::closed(draft, question, decision);
     broken.close(draft, question);
     answer::carry_out(draft, question, decision, seen_at);
+    doubts::try_a_pool(draft, &question.problem, decision);
 }
 
 /// Withdraws launches in a pool that has filled up since, for example with adopted machines. Returns whether there were any.

@@ -1,7 +1,7 @@
 //! Pools as options for placement: as configured, corrected by what their nodes are really like.
 
-use super::not_taken;
 use super::overhead::Overhead;
+use super::{doubts, not_taken};
 use crate::draft::Draft;
 use crate::fleet::is_outdated;
 use crate::memory::Learned;
@@ -127,11 +127,21 @@ fn gone_option(draft: &Draft<'_>, id: &PoolId, zones: &ZoneLabels) -> PoolOption
 /// A node of the pool once it takes pods: as its nodes turned out to be, else as it is declared. What is declared
 /// and never seen counts too: a device that a node shows later than the rest is waited for, not forgotten.
 fn template(draft: &Draft<'_>, id: &PoolId, pool: Option<&Pool>, zones: &ZoneLabels) -> KubeNode {
+    template_from(draft, id, pool, draft.memory.kube.learned.get(id), zones)
+}
+
+/// The same if this had been learned.
+pub(super) fn template_from(
+    draft: &Draft<'_>,
+    id: &PoolId,
+    pool: Option<&Pool>,
+    learned: Option<&Learned>,
+    zones: &ZoneLabels,
+) -> KubeNode {
     let mut allocatable = pool.map(|pool| pool.resources.clone()).unwrap_or_default();
     let mut labels = pool.map(|pool| pool.labels.clone()).unwrap_or_default();
     let node = pool.and_then(|pool| pool.node.as_deref());
     let mut taints = node.map(|node| node.taints.clone()).unwrap_or_default();
-    let learned = draft.memory.kube.learned.get(id);
     if let Some(learned) = learned {
         allocatable.overwrite(&learned.allocatable);
         for key in &learned.lacks {
@@ -170,7 +180,7 @@ fn template(draft: &Draft<'_>, id: &PoolId, pool: Option<&Pool>, zones: &ZoneLab
 }
 
 /// Takes in what ready nodes of each pool are like, of those that were made as its nodes are made now. A pool without
-/// one keeps what was learned before, unless it has been configured otherwise since.
+/// one keeps what was learned before, until it is configured otherwise or [`doubts`] says so.
 pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
     let by_id: BTreeMap<&NodeId, &KubeNode> = cluster.nodes.iter().map(|node| (&node.id, node)).collect();
     let mut ready: BTreeMap<&PoolId, (&Pool, Vec<&KubeNode>)> = BTreeMap::new();
@@ -197,7 +207,11 @@ pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     memory.learned.retain(|id, learned| {
         configured.get(id).copied().or_else(|| pools.get(id)).is_some_and(|pool| is_of(learned, pool))
     });
+    for learned in memory.learned.values_mut() {
+        learned.vacant_since.get_or_insert(draft.snapshot.now);
+    }
     memory.learned.extend(seen);
+    doubts::forget_faults(draft);
     warn(draft);
 }
 
@@ -292,10 +306,15 @@ fn learned(pool: &Pool, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
     nodes.iter().for_each(|node| *sizes.entry((&node.allocatable, overhead.on(&node.id))).or_default() += 1);
     let names: BTreeSet<&Arc<str>> = sizes.keys().flat_map(|(allocatable, _)| allocatable.0.keys()).collect();
     let usual = |name: &Arc<str>| {
-        let usable = sizes.iter().flat_map(|((allocatable, overhead), &count)| {
+        // If the newest node has all that is declared, older ones with less say nothing about the next one.
+        let declared = pool.resources.get(name);
+        let is_whole = |allocatable: &Resources| allocatable.get(name) >= declared;
+        let is_mended = nodes.last().is_some_and(|newest| is_whole(&newest.allocatable));
+        let telling = sizes.iter().filter(|((allocatable, _), _)| !is_mended || is_whole(allocatable));
+        let usable = telling.flat_map(|((allocatable, overhead), &count)| {
             core::iter::repeat_n(allocatable.get(name).saturating_sub(overhead.get(name)), count)
         });
-        let amount = usual(usable, pool.resources.get(name));
+        let amount = usual(usable, declared);
         (!amount.is_zero()).then(|| (name.clone(), amount))
     };
     let allocatable: Resources = names.into_iter().filter_map(usual).collect();

@@ -1,9 +1,10 @@
 //! Describes records, nodes and pools as a question for `packing::pods`.
 
-use super::{outcome, pools, rules};
+use super::{failed_drains, outcome, pools, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::TakenTurn;
+use crate::steps::scale::trials;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -36,6 +37,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         max_machines: snapshot.policy.max_workers.map(u64::from),
         allowances: draft.allowances(|_| true),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
+        too_many_unready: draft.memory.kube.partition.is_some(),
         moves: draft.memory.kube.moves.clone(),
         is_growing,
         disruptions: draft.memory.kube.disruptions.clone(),
@@ -96,7 +98,7 @@ fn machines(
                 .and_then(|node| draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now)),
             unready_since: node
                 .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id))
-                .map(|&since| since + unobserved),
+                .map(|&since| draft.memory.kube.wait_began(since) + unobserved),
             launched_at: instance.launched_for().and(instance.history().first()).map(|first| first.at),
             is_replacement: instance.launched_for() == Some(LaunchCause::Replacement),
             replaces: replacing.contains(instance.id()),
@@ -151,8 +153,9 @@ fn keep(
 ) -> Option<Keep> {
     let now: Timestamp = draft.snapshot.now;
     let failed = |node: &KubeNode| {
-        (draft.memory.kube.drain_failed.elapsed(&node.id, now)? < policy.delay_after_failure)
-            .then_some(Keep::DrainFailed)
+        let since = draft.memory.kube.drain_failed.elapsed(&node.id, now);
+        let is_recent = since.is_some_and(|since| since < policy.delay_after_failure);
+        (is_recent || failed_drains::must_wait(draft, policy, node)).then_some(Keep::DrainFailed)
     };
     let held = |node: &KubeNode| node.held.as_ref().map(|_| Keep::Held);
     if !draft.is_seen(instance.pool()) || !draft.has_provider(instance.pool()) {
@@ -163,6 +166,9 @@ fn keep(
     }
     if draft.notices.cannot_end(instance) {
         return Some(Keep::CannotRemove);
+    }
+    if trials::is_on_trial(draft, instance) {
+        return Some(Keep::Coming);
     }
     // It cannot be drained before the next observation, so its pods must not take the room of others.
     if is_outdated(draft, instance)

@@ -85,7 +85,7 @@ fn examine<'c, 'd: 'c>(
 }
 
 /// Kubernetes requires a domain in the name of every extended resource.
-fn is_device(name: &str) -> bool {
+pub(super) fn is_device(name: &str) -> bool {
     name.contains('/')
 }
 

@@ -14,7 +14,7 @@ use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{LaunchCause, NodeId, Pool};
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::MachineIx;
-use ostler_packing::pods::problem::{Decision, Keep, Place, Problem, Unplaced};
+use ostler_packing::pods::problem::{Decision, Keep, Overdue, Place, Problem, Unplaced};
 
 /// The most pods that a report names. The others are only counted.
 const PODS_NAMED: usize = 500;
@@ -26,6 +26,10 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
         if let Some(serial) = question.serials[*machine] {
             draft.explain(serial, None, Some(Reason::NodeKept { why: why.clone() }));
         }
+    }
+    for Overdue { machine, cause, pod, by } in &decision.overdue {
+        let node = NodeId::new(&*question.problem.machines[*machine].name);
+        draft.warn(Subject::Node(node), Reason::Overdue { cause: *cause, pod: pod.to_string(), by: *by });
     }
     for &(machine, waste) in &decision.waste {
         question.serials[machine].into_iter().for_each(|serial| draft.wastes(serial, waste));
@@ -154,14 +158,14 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
         let Some(pool) = question.problem.pools.get(launch.pool) else { continue };
         let nodes = Vocabulary::Kubernetes.nodes(launch.count);
         let what = format!("would launch {nodes} {}", Vocabulary::Kubernetes.launch_cause(launch.cause));
-        would(draft, Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
+        draft.would(Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
     }
     for removal in &decision.removals {
         let machine = &question.problem.machines[removal.machine];
         let why = Vocabulary::Kubernetes.end_cause(removal.cause);
         let what = format!("would be removed: {why}");
         let name = format!("node {}", machine.name);
-        would(draft, Subject::Node(NodeId::new(&*machine.name)), &name, what);
+        draft.would(Subject::Node(NodeId::new(&*machine.name)), &name, what);
     }
     for replacement in &decision.replacements {
         let name = |&machine: &MachineIx| question.problem.machines[machine].name.to_string();
@@ -170,7 +174,7 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
             let Some(pool) = question.problem.pools.get(*pool) else { continue };
             let nodes = Vocabulary::Kubernetes.nodes(*count);
             let what = format!("would launch {nodes} to replace {}", old.join(", "));
-            would(draft, Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
+            draft.would(Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
         }
     }
 }
@@ -188,10 +192,4 @@ fn count_shadow(report: &mut PodsReport, problem: &Problem<'_>, decision: &Decis
         Some((NodeId::new(&*machine.name), problem.pools[machine.pool?].id.clone()))
     };
     report.would_remove = gone.filter_map(named).collect();
-}
-
-/// Written once to the log, and into each report while it applies.
-fn would(draft: &mut Draft<'_>, about: Subject, name: &str, what: String) {
-    draft.report.would.push(format!("{name}: {what}"));
-    draft.note(about, Severity::Info, Reason::Would { what });
 }

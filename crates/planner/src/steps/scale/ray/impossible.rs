@@ -18,6 +18,10 @@ impl<'a> Hosts<'a> {
         Self(types.chain(up.map(|node| (&node.total, &node.labels))).collect())
     }
 
+    pub(super) fn one(resources: &'a Resources, labels: &'a Labels) -> Self {
+        Self(alloc::vec![(resources, labels)])
+    }
+
     pub(super) fn can_run(&self, want: Want<'_>) -> bool {
         want.versions().any(|bundles| match want.strategy() {
             Some(Strategy::StrictPack) => self.take(bundles),

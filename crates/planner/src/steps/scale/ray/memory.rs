@@ -1,15 +1,19 @@
 //! What the planner remembers about the nodes of a Ray cluster: which ones pending demand needs, and how large they
 //! really are.
 
+use super::impossible::Hosts;
 use super::problem::Question;
 use crate::draft::Draft;
 use crate::memory::Smaller;
 use crate::plan::Subject;
 use crate::reason::Reason;
+use crate::steps::scale::trials;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{Millis, Node, NodeId, Pool, PoolId, Resources, WorkloadState};
+use ostler_model::{
+    LaunchCause, Millis, Node, NodeId, Pool, PoolId, RayPolicy, Resources, Want, WorkloadState,
+};
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::ray::problem::{Decision, Keep};
 
@@ -125,4 +129,37 @@ pub(super) fn real_resources(draft: &Draft<'_>, pool: &Pool) -> Resources {
         resources.overwrite(&smaller.has);
     }
     resources
+}
+
+/// Tries a pool if work without a place would fit on one of its nodes, were they as declared.
+pub(super) fn try_a_pool(
+    draft: &mut Draft<'_>,
+    policy: &RayPolicy,
+    question: &Question,
+    decision: &Decision,
+) {
+    let lists = [
+        (LaunchCause::Demand, &decision.unplaced_tasks),
+        (LaunchCause::Gang, &decision.unplaced_gangs),
+        (LaunchCause::Floor, &decision.unmet_floors),
+    ];
+    let mut waiting: Vec<Want<'_>> = Vec::new();
+    for (cause, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
+        let wants: Vec<Want<'_>> = question.problem.wants().filter(|want| want.cause == cause).collect();
+        waiting.extend(list.iter().filter_map(|left| wants.get(left.index)));
+    }
+    if waiting.is_empty() {
+        return;
+    }
+
+    trials::launch_one(draft, |draft, pool| {
+        let Some(mut hoped) = smaller(draft, pool).map(|_| pool.resources.clone()) else { return false };
+        let real = real_resources(draft, pool);
+        // Work that only needs more CPUs or memory has no claim on a reserved pool.
+        if policy.reserved.contains(&pool.id) {
+            hoped.0.extend(["CPU", "memory"].map(|name| (name.into(), real.get(name))));
+        }
+        let fits = |resources, want| Hosts::one(resources, &pool.labels).can_run(want);
+        waiting.iter().any(|&want| fits(&hoped, want) && !fits(&real, want))
+    });
 }

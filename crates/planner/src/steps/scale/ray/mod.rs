@@ -6,6 +6,7 @@ mod fractions;
 mod impossible;
 mod memory;
 mod not_taken;
+mod overdue;
 mod problem;
 mod removals;
 mod slices;
@@ -76,10 +77,14 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
         return;
     }
     removals(draft, &question, &decision, seen_at);
+    overdue::warn(draft, &question);
     for launch in &decision.launches {
         carry_out::launch(draft, launch);
     }
     carry_out::quote(draft, decision.quote);
+    if policy.scoring == Scoring::Ray {
+        memory::try_a_pool(draft, policy, &question, &decision);
+    }
 }
 
 /// Why nothing may be launched or removed.

@@ -6,6 +6,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
 use crate::former_pools::{self, FormerPool};
 use crate::steps::nodes::awaits_setup;
+use crate::steps::scale::trials;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
@@ -86,7 +87,9 @@ pub(crate) fn problem(
         .retain(|&n| state.demand.gangs[n].bundles.iter().all(|bundle| not_taken.left(bundle).is_some()));
     let marked = marked(draft, state);
     for (machine, serial) in machines.iter_mut().zip(&serials) {
-        machine.keep |= serial.is_some_and(|serial| marked.contains(&serial));
+        machine.keep |= serial.is_some_and(|serial| {
+            marked.contains(&serial) || trials::is_on_trial(draft, &draft.instances[&serial])
+        });
     }
     let with_head = |pool: &Pool| {
         let mut option = option(draft, policy, pool);
@@ -357,5 +360,6 @@ fn up(node: &Node) -> Up {
         idle: node.idle,
         unused: node.idle,
         busy: node.status == NodeStatus::Running,
+        stateful: node.is_stateful,
     }
 }

@@ -1,0 +1,220 @@
+//! Which clusters `ostler down` is about to empty, and what speaks against that. Nothing here changes a cluster.
+
+use crate::connections::Connections;
+use crate::error::DaemonError;
+use crate::inventory::Inventory;
+use crate::kubernetes;
+use crate::sources::within;
+use crate::store_writer::decode;
+use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
+use ostler_model::{Millis, WorkloadId, WorkloadState};
+use ostler_planner::{HoldReason, Vocabulary, plan};
+use ostler_store::Store;
+use ostler_workload::Workload;
+use ostler_workload_kubernetes::{Config, identify};
+use ostler_workload_ray::ask_former_head;
+use std::time::{Duration, Instant};
+
+/// The signature of an Ostler that has died counts in Ray's GCS for up to 20 seconds.
+const SIGNATURE_FADES: Duration = Duration::from_secs(25);
+const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+/// For finding the Leases and waiting until those of dead Ostlers have run out.
+const LEASES_WITHIN: Millis = Millis::secs(60);
+
+/// Why `ostler down` should not go on.
+#[derive(Debug)]
+pub enum Objection {
+    /// The store knows another cluster.
+    OtherCluster(String),
+    /// The provider says that its machines have joined another cluster.
+    NodesElsewhere(String),
+    /// Who is at work in the cluster.
+    OtherOstler(String),
+}
+
+/// The Ray and Kubernetes clusters of a configuration. Polars has no cluster that could be asked.
+#[derive(Debug)]
+pub struct Targets {
+    clusters: Vec<Target>,
+    observe_within: Millis,
+}
+
+#[derive(Debug)]
+struct Target {
+    workload: WorkloadId,
+    /// For example `the Ray cluster at head:6379`.
+    name: String,
+    kubernetes: Option<Kubernetes>,
+}
+
+#[derive(Debug)]
+struct Kubernetes {
+    config: Config,
+    /// The Lease that the configuration names.
+    lease: Option<String>,
+    /// `None` if the cluster does not answer.
+    id: Option<String>,
+}
+
+impl Targets {
+    /// Asks each Kubernetes cluster for its id.
+    pub async fn find(configuration: &Configuration) -> Self {
+        let observe_within = configuration.deadlines.observe;
+        let mut clusters = Vec::new();
+        for workload in &configuration.workloads {
+            clusters.extend(Target::find(workload, observe_within).await);
+        }
+        Self { clusters, observe_within }
+    }
+
+    /// One line for each cluster.
+    pub fn names(&self) -> impl Iterator<Item = String> {
+        self.clusters.iter().map(|target| format!("Workload {} is {}.", target.workload, target.name))
+    }
+
+    /// Does the store have machines in another Kubernetes cluster?
+    pub fn against_store(&self, store: &dyn Store) -> Option<Objection> {
+        self.clusters.iter().find_map(|target| {
+            let id = target.kubernetes.as_ref()?.id.as_ref()?;
+            let (records, memory) = decode(&target.workload, &store.load(&target.workload).ok()?);
+            let has_machines = records.iter().any(|record| record.state().cloud().is_some());
+            let is_other = !memory.session.is_empty() && memory.session != *id;
+            (has_machines && is_other).then(|| target.is_not(&memory.session))
+        })
+    }
+
+    /// Does an Ostler lead in a Kubernetes cluster by a Lease that the configuration does not name?
+    ///
+    /// # Errors
+    /// [`DaemonError::Unusable`] if a cluster that has just answered cannot be asked.
+    pub async fn against_leases(&self) -> Result<Option<Objection>, DaemonError> {
+        for target in &self.clusters {
+            let Some(Kubernetes { config, lease, id: Some(_) }) = &target.kubernetes else { continue };
+            let found = within(LEASES_WITHIN, identify::live_ostler(config, lease.as_deref())).await;
+            let failed = |failure| DaemonError::Unusable(format!("workload {}: {failure}", target.workload));
+            if let Some(holder) = found.map_err(failed)? {
+                return Ok(Some(target.is_taken(&holder)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Observes each cluster that has machines at stake, and asks the planner whether they belong to it.
+    pub async fn against_machines(
+        &self,
+        inventory: &Inventory,
+        connections: &Connections,
+    ) -> Option<Objection> {
+        let mut objections = Vec::new();
+        for target in self.clusters.iter().filter(|target| target.answers() && target.has_machines(inventory))
+        {
+            let Some(connected) = connections.workload(&target.workload) else { continue };
+            // The machines of a cluster that is gone must still be able to end.
+            let Some(state) = self.observe(&*connected.workload).await else { continue };
+            if let Some(other) = other_ostler(&state) {
+                return Some(target.is_taken(other));
+            }
+            objections.extend(target.disputes(inventory, state).await);
+        }
+        objections.into_iter().next()
+    }
+
+    /// Waits until the signature of an Ostler that has died has faded.
+    async fn observe(&self, workload: &dyn Workload) -> Option<WorkloadState> {
+        let begun = Instant::now();
+        loop {
+            let state = within(self.observe_within, workload.observe()).await.ok()?;
+            if other_ostler(&state).is_none() || begun.elapsed() > SIGNATURE_FADES {
+                return Some(state);
+            }
+            tokio::time::sleep(BETWEEN_LOOKS).await;
+        }
+    }
+}
+
+fn other_ostler(state: &WorkloadState) -> Option<&str> {
+    state
+        .other_autoscaler
+        .as_ref()
+        .map(|other| other.name.as_str())
+        .filter(|name| name.starts_with("Ostler "))
+}
+
+impl Target {
+    async fn find(workload: &WorkloadConfig, limit: Millis) -> Option<Self> {
+        let (name, kubernetes) = match &workload.kind {
+            WorkloadKind::Polars(..) => return None,
+            WorkloadKind::Ray(ray) => (format!("the Ray cluster at {}", ray.address), None),
+            WorkloadKind::Kubernetes(kind) => {
+                let config = kubernetes::client(workload, kind);
+                // A kubeconfig that cannot be used is reported when the workload is connected.
+                let address = identify::address(&config).ok()?;
+                let id = within(limit, identify::cluster_id(&config)).await.ok();
+                let context = config.connection.context_name().map(|name| format!("context {name}, "));
+                let answer = id.as_ref().map_or("no answer".to_owned(), |id| format!("id {id}"));
+                let name =
+                    format!("the Kubernetes cluster at {address} ({}{answer})", context.unwrap_or_default());
+                let lease = kind.lease.as_ref().map(|lease| lease.name.clone());
+                (name, Some(Kubernetes { config, lease, id }))
+            }
+        };
+        Some(Self { workload: workload.id.clone(), name, kubernetes })
+    }
+
+    fn answers(&self) -> bool {
+        self.kubernetes.as_ref().is_none_or(|cluster| cluster.id.is_some())
+    }
+
+    fn has_machines(&self, inventory: &Inventory) -> bool {
+        inventory.launched().any(|machine| machine.workload == self.workload)
+            || inventory
+                .records()
+                .any(|(workload, one)| *workload == self.workload && one.state().cloud().is_some())
+    }
+
+    /// Plans a shutdown whose deadline is far away, and throws the plan away.
+    async fn disputes(&self, inventory: &Inventory, state: WorkloadState) -> Option<Objection> {
+        let mut snapshot = inventory.snapshot(&self.workload, state)?;
+        snapshot.policy.shutdown = Some(snapshot.now + Millis::NEVER);
+        if let Some(Ok(state)) = snapshot.state.as_mut().map(|observed| &mut observed.result)
+            && let Some(head) = &snapshot.memory.identity.head
+            && snapshot.memory.session != state.session
+        {
+            state.former_head = Some(ask_former_head(&head.raylet).await);
+        }
+
+        match plan(&snapshot).report.hold? {
+            HoldReason::OtherCluster { former, .. } => Some(self.is_not(&former)),
+            why @ HoldReason::NodesElsewhere { .. } => {
+                let why = why.text(Vocabulary::of(&snapshot.policy), snapshot.now);
+                Some(Objection::NodesElsewhere(format!(
+                    "workload {}: {why}. {}",
+                    self.workload,
+                    self.remedy()
+                )))
+            }
+            _ => None,
+        }
+    }
+
+    fn is_not(&self, former: &str) -> Objection {
+        let Self { workload, name, .. } = self;
+        let remedy = self.remedy();
+        Objection::OtherCluster(format!(
+            "workload {workload} leads to {name}, but the store belongs to another cluster ({former}). {remedy}, or pass \
+             this cluster's store with --store"
+        ))
+    }
+
+    fn is_taken(&self, holder: &str) -> Objection {
+        let remedy = self.remedy();
+        Objection::OtherOstler(format!("{holder}, in {}. Is that the wrong cluster? {remedy}", self.name))
+    }
+
+    const fn remedy(&self) -> &'static str {
+        match self.kubernetes {
+            Some(_) => "Switch with `kubectl config use-context NAME` or the workload's `context`",
+            None => "Correct the workload's `address`",
+        }
+    }
+}

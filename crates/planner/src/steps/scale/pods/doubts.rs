@@ -1,0 +1,93 @@
+//! Doubts what was learned about the nodes of a pool, since they may have been odd ones.
+
+use super::pools;
+use crate::draft::Draft;
+use crate::memory::Learned;
+use crate::steps::scale::trials;
+use alloc::vec::Vec;
+use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
+use ostler_model::{Pool, Resources};
+use ostler_packing::pods::ledger::Ledger;
+use ostler_packing::pods::problem::{Decision, Problem};
+
+/// Tries a pool if a pod without a place would fit on one of its nodes, were they as declared.
+pub(super) fn try_a_pool(draft: &mut Draft<'_>, problem: &Problem<'_>, decision: &Decision) {
+    let (cluster, policy) = (problem.cluster, problem.policy);
+    if decision.unplaced.is_empty() || draft.memory.kube.partition.is_some() {
+        return;
+    }
+
+    let spec = |spec: u32| cluster.specs.get(spec as usize).cloned();
+    let mut specs: Vec<PodSpec> = cluster.daemons.iter().filter_map(|daemon| spec(daemon.spec)).collect();
+    let daemons = specs.len();
+    specs.extend(decision.unplaced.iter().filter_map(|left| spec(left.spec)));
+    let waiting = Waiting { policy, zones: ZoneLabels::of(cluster), specs, daemons };
+
+    trials::launch_one(draft, |draft, pool| waiting.fits_only_as_declared(draft, pool));
+}
+
+/// The pods without a place.
+struct Waiting<'a> {
+    policy: &'a KubePolicy,
+    zones: ZoneLabels,
+    /// Those of the DaemonSets come first.
+    specs: Vec<PodSpec>,
+    daemons: usize,
+}
+
+impl Waiting<'_> {
+    fn fits_only_as_declared(&self, draft: &Draft<'_>, pool: &Pool) -> bool {
+        let Some(learned) = draft.memory.kube.learned.get(&pool.id) else { return false };
+        let fitting = |learned: Option<&Learned>| {
+            self.fitting(&pools::template_from(draft, &pool.id, Some(pool), learned, &self.zones))
+        };
+
+        // A pod may need a label that was learned, or be kept away by one.
+        let hopes = [fitting(Some(&at_its_best(learned, pool))), fitting(None)];
+        let as_learned = fitting(Some(learned));
+        hopes.iter().flatten().any(|spec| !as_learned.contains(spec))
+    }
+
+    /// The pods of which one would fit on this node beside those of the DaemonSets.
+    fn fitting(&self, node: &KubeNode) -> Vec<usize> {
+        let alone = Cluster::default();
+        let mut ledger = Ledger::with(&alone, self.policy, &self.specs);
+        let place = ledger.add_node(node);
+        let is_allowed = |spec: &usize| ledger.static_fit(*spec as u32, place);
+
+        let mut taken = Resources::default();
+        for daemon in (0..self.daemons).filter(is_allowed) {
+            taken.add(&self.specs[daemon].requests);
+        }
+        let has_room = |spec: &usize| {
+            let mut requests = self.specs[*spec].requests.iter();
+            requests.all(|(name, asked)| asked <= node.allocatable.get(name).saturating_sub(taken.get(name)))
+        };
+        (self.daemons..self.specs.len()).filter(is_allowed).filter(has_room).collect()
+    }
+}
+
+/// What was learned, without anything in which the nodes fell short of their pool.
+fn at_its_best(learned: &Learned, pool: &Pool) -> Learned {
+    let mut best = Learned { taints: Vec::new(), lacks: Default::default(), ..learned.clone() };
+    best.allocatable.0.retain(|name, amount| *amount >= pool.resources.get(name));
+    best
+}
+
+/// Forgets the faults of nodes that have long been gone. Less CPU or memory is no fault: the kubelet reserves a part.
+pub(super) fn forget_faults(draft: &mut Draft<'_>) {
+    for pool in &draft.snapshot.pools {
+        let Some(learned) = draft.memory.kube.learned.get(&pool.id) else { continue };
+        if !learned.vacant_since.is_some_and(|since| trials::is_stale(draft, pool, since)) {
+            continue;
+        }
+
+        let mut sound = at_its_best(learned, pool);
+        let reserved = learned.allocatable.iter().filter(|(name, _)| !super::repair::is_device(name));
+        sound.allocatable.0.extend(reserved.map(|(name, amount)| (name.clone(), amount)));
+        if sound != *learned {
+            draft.memory.kube.learned.insert(pool.id.clone(), sound);
+            trials::count(draft, pool);
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Reports the nodes that should go, and stay because they have actors or bundles.
+
+use super::problem::Question;
+use crate::draft::Draft;
+use crate::plan::Subject;
+use crate::reason::Reason;
+use alloc::collections::BTreeMap;
+use ostler_model::{EndCause, PoolId};
+use ostler_packing::fleet::Stage;
+
+/// Runs after the removals, so that only what is still too much counts.
+pub(super) fn warn(draft: &mut Draft<'_>, question: &Question) {
+    let machines = question.problem.machines.iter().zip(&question.serials);
+    let mut stateful =
+        machines.filter(|(machine, _)| machine.up.as_ref().is_some_and(|up| up.stateful)).peekable();
+    if stateful.peek().is_none() {
+        return;
+    }
+
+    let mut staying: BTreeMap<PoolId, u32> = BTreeMap::new();
+    for record in draft.instances.values().filter(|record| draft.stage(record) == Stage::Up) {
+        *staying.entry(record.pool().clone()).or_default() += 1;
+    }
+    let mut total: u32 = staying.values().sum();
+
+    let policy = &draft.snapshot.policy;
+    for (machine, serial) in stateful {
+        let Some(serial) = serial.filter(|serial| draft.stage(&draft.instances[serial]) == Stage::Up) else {
+            continue;
+        };
+        let Some(in_pool) = staying.get_mut(&machine.pool).filter(|_| !machine.keep) else { continue };
+        let cause = if machine.outdated && policy.replace_outdated {
+            EndCause::Outdated
+        } else if draft.pool(&machine.pool).is_some_and(|pool| *in_pool > pool.max) {
+            EndCause::MaxPerPool
+        } else if policy.max_workers.is_some_and(|max| total > max) {
+            EndCause::MaxTotal
+        } else {
+            continue;
+        };
+
+        *in_pool -= 1;
+        total -= 1;
+        let instance = draft.instances[&serial].id().clone();
+        draft.warn(Subject::Instance(instance), Reason::OverdueStateful { cause });
+    }
+}

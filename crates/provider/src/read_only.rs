@@ -1,0 +1,79 @@
+//! A provider for commands that promise to change nothing.
+
+use crate::contract::{Capabilities, DryRun, LaunchSpec, Listing, Offer, Problem, Provider, ServedPool};
+use crate::error::ProviderError;
+use async_trait::async_trait;
+use ostler_model::{CloudId, CloudInstance, InstanceId, LaunchToken};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Passes on only the calls that ask. A method that is added to [`Provider`] does not reach the inner provider until it
+/// is added here, and neither does a downcast.
+#[derive(Debug)]
+pub struct ReadOnlyProvider(Arc<dyn Provider>);
+
+impl ReadOnlyProvider {
+    /// Some providers tidy up while they list, so the clients of `inner` must be read-only too.
+    pub fn new(inner: Arc<dyn Provider>) -> Self {
+        Self(inner)
+    }
+}
+
+#[async_trait]
+impl Provider for ReadOnlyProvider {
+    async fn launch(&self, _: &LaunchSpec, _: &LaunchToken) -> Result<CloudId, ProviderError> {
+        Err(ProviderError::read_only("launch"))
+    }
+
+    async fn terminate(&self, _: &CloudId) -> Result<(), ProviderError> {
+        Err(ProviderError::read_only("terminate"))
+    }
+
+    async fn install(&self, _: &CloudId, _: &LaunchSpec) -> Result<(), ProviderError> {
+        Err(ProviderError::read_only("install"))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        self.0.capabilities()
+    }
+
+    fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
+        self.0.configure(pools)
+    }
+
+    async fn list(&self) -> Result<Listing, ProviderError> {
+        self.0.list().await
+    }
+
+    async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
+        self.0.check(pools).await
+    }
+
+    async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
+        self.0.check_warnings(pool).await
+    }
+
+    async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
+        self.0.peek(pools).await
+    }
+
+    async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
+        self.0.dry_run(spec).await
+    }
+
+    async fn offer(&self, spec: &LaunchSpec) -> Result<Offer, ProviderError> {
+        self.0.offer(spec).await
+    }
+
+    fn details(&self, id: &CloudId) -> Option<String> {
+        self.0.details(id)
+    }
+
+    fn launch_details(&self, instance: &InstanceId) -> Option<String> {
+        self.0.launch_details(instance)
+    }
+
+    fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
+        self.0.log_file(id)
+    }
+}

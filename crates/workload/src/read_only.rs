@@ -1,0 +1,73 @@
+//! A workload for commands that promise to change nothing.
+
+use crate::{
+    Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, ScaleRequests, Workload, WorkloadError,
+};
+use async_trait::async_trait;
+use ostler_model::access::READ_ONLY;
+use ostler_model::kube::PodCounts;
+use ostler_model::{CloudInstance, NodeId, ProviderId, WorkloadState};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Passes on only the calls that observe. A method that is added to [`Workload`] does not reach the inner workload until
+/// it is added here.
+#[derive(Debug)]
+pub struct ReadOnlyWorkload {
+    inner: Arc<dyn Workload>,
+    warning: Option<String>,
+}
+
+impl ReadOnlyWorkload {
+    /// `warning` says what cannot be observed, if anything.
+    pub fn new(inner: Arc<dyn Workload>, warning: Option<String>) -> Self {
+        Self { inner, warning }
+    }
+}
+
+#[async_trait]
+impl Workload for ReadOnlyWorkload {
+    async fn drain(&self, node: &NodeId, _: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
+        Err(WorkloadError::unsupported(format!("drain node {node}: {READ_ONLY}")))
+    }
+
+    async fn publish(&self, _: &Published) -> Result<(), WorkloadError> {
+        Err(WorkloadError::unsupported(format!("publish the plan: {READ_ONLY}")))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        self.inner.capabilities()
+    }
+
+    async fn observe(&self) -> Result<WorkloadState, WorkloadError> {
+        self.inner.observe().await
+    }
+
+    fn machines(&self, provider: &ProviderId, listed: Option<&[CloudInstance]>) {
+        self.inner.machines(provider, listed);
+    }
+
+    fn variables(&self) -> BTreeMap<String, String> {
+        self.inner.variables()
+    }
+
+    fn session(&self) -> Option<String> {
+        self.inner.session()
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.inner.warnings().into_iter().chain(self.warning.clone()).collect()
+    }
+
+    fn pod_counts(&self) -> Option<PodCounts> {
+        self.inner.pod_counts()
+    }
+
+    fn scale_requests(&self) -> Option<&ScaleRequests> {
+        self.inner.scale_requests()
+    }
+
+    fn changes(&self) -> Option<Arc<ChangeSignal>> {
+        self.inner.changes()
+    }
+}
