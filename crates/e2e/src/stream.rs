@@ -17,7 +17,7 @@ const STEP: Duration = Duration::from_millis(50);
 /// Two to six queries arrive in each such period, in milliseconds at the usual speed.
 const PERIOD: u64 = 300_000;
 /// Most workers that one query asks for.
-const QUERY_WORKERS_MAX: u64 = 12;
+const QUERY_WORKERS_MAX: u64 = 15;
 
 /// What the scheduler hears.
 enum News {
