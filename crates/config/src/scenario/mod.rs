@@ -1,6 +1,7 @@
 //! Scenario files: a world, and what happens in it over time. `ostler-sim` plays them; `docs/guides/scenarios.md` explains them.
 
 mod change;
+mod choices;
 mod events;
 mod flow;
 mod habits;
@@ -9,12 +10,12 @@ mod timeline;
 mod write;
 
 pub use change::Change;
+pub use choices::{CallFault, Found, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault};
 pub use events::{
-    BadRecords, Bounds, CallFault, Calls, Clock, Cloud, DaemonSet, DeleteNodes, DenyWrites, Event, Expect,
-    Found, Hang, Kill, Mistake, MistakeKind, NeverJoin, NotReady, OddNodes, Operate, Operation, Outage,
-    Outdate, Pause, PlacementGroup, Pods, ProviderCall, Query, Reclaim, Refuse, RejectDrains, Rejoin,
-    RemovePool, ReplaceHead, RequestResources, Restart, Scoring, Silence, Speed, StoreFault, StoreTrouble,
-    Tasks, When,
+    BadRecords, Bounds, Calls, Clock, Cloud, DaemonSet, DeleteNodes, DenyWrites, Event, Expect, Hang, Kill,
+    Mistake, NeverJoin, NotReady, OddNodes, Operate, Outage, Outdate, Pause, PlacementGroup, Pods, Query,
+    Reclaim, Refuse, RejectDrains, RemovePool, ReplaceHead, RequestResources, Restart, Silence, Speed,
+    StoreTrouble, Tasks, When,
 };
 pub use flow::flow;
 pub use habits::Habits;
