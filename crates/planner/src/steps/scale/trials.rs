@@ -62,7 +62,11 @@ pub(super) fn is_stale(draft: &Draft<'_>, pool: &Pool, vacant_since: Timestamp) 
 }
 
 /// Launches a machine of the most promising pool for which `could_help` holds, unless one is being tried.
-pub(super) fn launch_one(draft: &mut Draft<'_>, could_help: impl Fn(&Draft<'_>, &Pool) -> bool) {
+pub(super) fn launch_one(
+    draft: &mut Draft<'_>,
+    cause: LaunchCause,
+    could_help: impl Fn(&Draft<'_>, &Pool) -> bool,
+) {
     if draft.memory.on_trial.is_some() {
         return;
     }
@@ -76,7 +80,7 @@ pub(super) fn launch_one(draft: &mut Draft<'_>, could_help: impl Fn(&Draft<'_>, 
     drop(supply);
     let Some((place, pool)) = best else { return };
 
-    let launched = carry_out::launch(draft, &Launch { pool: place, count: 1, cause: LaunchCause::Demand });
+    let launched = carry_out::launch(draft, &Launch { pool: place, count: 1, cause });
     draft.memory.on_trial = launched.first().map(|serial| draft.instances[serial].id().clone());
     draft.announce(Subject::Pool(pool.id.clone()), Severity::Info, Reason::PoolTried);
 }

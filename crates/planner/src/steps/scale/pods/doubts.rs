@@ -6,7 +6,7 @@ use crate::memory::Learned;
 use crate::steps::scale::trials;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
-use ostler_model::{Pool, Resources};
+use ostler_model::{LaunchCause, Pool, Resources};
 use ostler_packing::pods::ledger::Ledger;
 use ostler_packing::pods::problem::{Decision, Problem};
 
@@ -23,7 +23,7 @@ pub(super) fn try_a_pool(draft: &mut Draft<'_>, problem: &Problem<'_>, decision:
     specs.extend(decision.unplaced.iter().filter_map(|left| spec(left.spec)));
     let waiting = Waiting { policy, zones: ZoneLabels::of(cluster), specs, daemons };
 
-    trials::launch_one(draft, |draft, pool| waiting.fits_only_as_declared(draft, pool));
+    trials::launch_one(draft, LaunchCause::Demand, |draft, pool| waiting.fits_only_as_declared(draft, pool));
 }
 
 /// The pods without a place.

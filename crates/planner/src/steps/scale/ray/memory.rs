@@ -143,23 +143,21 @@ pub(super) fn try_a_pool(
         (LaunchCause::Gang, &decision.unplaced_gangs),
         (LaunchCause::Floor, &decision.unmet_floors),
     ];
-    let mut waiting: Vec<Want<'_>> = Vec::new();
     for (cause, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
         let wants: Vec<Want<'_>> = question.problem.wants().filter(|want| want.cause == cause).collect();
-        waiting.extend(list.iter().filter_map(|left| wants.get(left.index)));
+        let waiting: Vec<Want<'_>> = list.iter().filter_map(|left| wants.get(left.index)).copied().collect();
+        trials::launch_one(draft, cause, |draft, pool| fits_only_as_declared(draft, policy, pool, &waiting));
     }
-    if waiting.is_empty() {
-        return;
+}
+
+fn fits_only_as_declared(draft: &Draft<'_>, policy: &RayPolicy, pool: &Pool, waiting: &[Want<'_>]) -> bool {
+    let Some(mut hoped) = smaller(draft, pool).map(|_| pool.resources.clone()) else { return false };
+    let real = real_resources(draft, pool);
+    // Work that only needs more CPUs or memory has no claim on a reserved pool.
+    if policy.reserved.contains(&pool.id) {
+        hoped.0.extend(["CPU", "memory"].map(|name| (name.into(), real.get(name))));
     }
 
-    trials::launch_one(draft, |draft, pool| {
-        let Some(mut hoped) = smaller(draft, pool).map(|_| pool.resources.clone()) else { return false };
-        let real = real_resources(draft, pool);
-        // Work that only needs more CPUs or memory has no claim on a reserved pool.
-        if policy.reserved.contains(&pool.id) {
-            hoped.0.extend(["CPU", "memory"].map(|name| (name.into(), real.get(name))));
-        }
-        let fits = |resources, want| Hosts::one(resources, &pool.labels).can_run(want);
-        waiting.iter().any(|&want| fits(&hoped, want) && !fits(&real, want))
-    });
+    let fits = |resources, want| Hosts::one(resources, &pool.labels).can_run(want);
+    waiting.iter().any(|&want| fits(&hoped, want) && !fits(&real, want))
 }
