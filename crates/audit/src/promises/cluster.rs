@@ -40,7 +40,11 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         use Event::{DrainRequested, InstallStarted, LaunchRequested, NodeGone};
         matches!(event, LaunchRequested { .. } | InstallStarted | DrainRequested { .. } | NodeGone { .. })
     });
-    let accepts = !world.memory().identity.disputed;
+    // A shadow records no dispute. It takes nothing over as long as the store remembers the same cluster.
+    let remembers_the_same =
+        world.memory().session == memory.session && world.memory().identity == memory.identity;
+    let only_watches = world.snapshot.policy.is_shadow() && remembers_the_same;
+    let accepts = !world.memory().identity.disputed && !only_watches;
     let message =
         || format!("the cluster would be taken for that of {}, which may be at work in another", record.id());
     (decides || accepts).then(message).into_iter().collect()

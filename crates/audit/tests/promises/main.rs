@@ -375,6 +375,7 @@ fn the_end_of_a_machine_with_pods_is_found() {
         forged,
         expect![[r#"
         i1 would be ended with pods on node busy [pods_are_drained]
+        i1 would be given up before `unready` is over [lost_nodes_get_their_time]
     "#]],
     );
 }
