@@ -207,7 +207,9 @@ pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     memory.learned.retain(|id, learned| {
         configured.get(id).copied().or_else(|| pools.get(id)).is_some_and(|pool| is_of(learned, pool))
     });
-    for learned in memory.learned.values_mut() {
+    let with_machines = draft.instances.values().filter(|record| record.state().cloud().is_some());
+    let occupied: BTreeSet<&PoolId> = with_machines.map(|record| record.pool()).collect();
+    for (_, learned) in memory.learned.iter_mut().filter(|(id, _)| !occupied.contains(id)) {
         learned.vacant_since.get_or_insert(draft.snapshot.now);
     }
     memory.learned.extend(seen);
