@@ -1,9 +1,11 @@
 //! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
 
 mod identity;
+mod retries;
 mod timers;
 
 pub use identity::Identity;
+use retries::Retries;
 pub use timers::Timers;
 
 use crate::action::Overrides;
@@ -67,6 +69,9 @@ pub struct Memory {
     /// Free nodes on which pending tasks should run and do not. Ray only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub passed_over: BTreeMap<NodeId, PassedOver>,
+    /// How often such tasks have been tried again.
+    #[serde(default, skip_serializing_if = "Retries::is_empty")]
+    pub task_retries: Retries,
     /// Since when pending tasks have seemed to fit on the partly used accelerators of a node. Ray only.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub fragmented_since: Timers<NodeId>,
@@ -269,7 +274,7 @@ pub struct Learned {
     /// The resources that their pool declared at that time.
     #[serde(default)]
     pub declared: Resources,
-    /// Since when the pool has had no such node.
+    /// Since when the pool has had no machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vacant_since: Option<Timestamp>,
 }

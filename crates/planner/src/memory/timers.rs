@@ -68,7 +68,7 @@ impl Memory {
             pools, needed_until, passed_over, fragmented_since, missing_since, spending, idle, announced, target,
             refused, kube, growth, trials,
             seed: _, serial: _, session: _, needed: _, reported: _, overrides: _, found: _, last_launch: _,
-            mark: _, sites: _, identity: _, measured: _, known_pools: _, on_trial: _,
+            mark: _, sites: _, identity: _, measured: _, known_pools: _, on_trial: _, task_retries: _,
         } = self;
         let KubeMemory {
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,

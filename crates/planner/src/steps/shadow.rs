@@ -87,6 +87,7 @@ pub(crate) fn only_say(plan: Plan, before: &Memory) -> Plan {
         needed: after.needed,
         needed_until: after.needed_until,
         passed_over: after.passed_over,
+        task_retries: after.task_retries,
         fragmented_since: after.fragmented_since,
         growth: after.growth,
         reported: after.reported,

@@ -2,6 +2,7 @@
 
 use super::{check, launched, then, warnings};
 use expect_test::expect;
+use ostler_planner::Plan;
 
 /// The GPU's driver is broken. One more node shows whether it is so on all of them.
 #[test]
@@ -125,6 +126,23 @@ fn tasks_that_no_node_takes_launch_no_more_nodes() {
     let said = "fits on n-i1 and n-i2, but was not started there; no more nodes will be launched for it";
     assert_eq!((launched(&text(1)), warnings(&text(1))), (0, vec![said.to_owned()]));
     assert_eq!(launched(&text(4)), 1, "the other three have places on two nodes and a new one");
+}
+
+#[test]
+fn such_tasks_are_tried_again_after_a_wait_that_grows() {
+    // The two nodes that did not take the task are gone.
+    let after = |seconds: u32, earlier: Option<&Plan>| {
+        let memory = format!("passed_over=n1:-{}:1 passed_over=n2:-{seconds}:1", seconds + 350);
+        crate::scenario::changed(&format!("pool a CPU=1\ntask 1 CPU=1\nmemory {memory}"), |snapshot| {
+            if let Some(memory) = earlier.and_then(|plan| plan.memory.clone()) {
+                snapshot.memory.task_retries = memory.task_retries;
+            }
+        })
+    };
+
+    let first = after(3600, None);
+    let tries = [&after(3000, None), &first, &after(3600, Some(&first)), &after(7200, Some(&first))];
+    assert_eq!(tries.map(|plan| plan.changed.len()), [0, 1, 0, 1]);
 }
 
 #[test]

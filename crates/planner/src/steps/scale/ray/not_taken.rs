@@ -8,30 +8,42 @@ use crate::draft::Draft;
 use crate::memory::{Memory, PassedOver};
 use crate::plan::Subject;
 use crate::reason::{Reason, Vocabulary};
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{Bundle, Millis, Node, NodeId, NodeStatus, RayPolicy, Shape, Timestamp, WorkloadState};
 
-/// Tasks that no node took are tried again after this time.
-const TRY_AGAIN: Millis = Millis::secs(3600);
 /// Ray tells how long nodes have been idle a little late.
 const TOLERANCE: Millis = Millis::secs(10);
 
 /// Forgets nodes that have taken something, and tasks that are no longer pending.
 pub(super) fn review(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadState) {
-    if draft.memory.passed_over.is_empty() {
+    let Memory { passed_over, task_retries, .. } = &mut draft.memory;
+    if passed_over.is_empty() && task_retries.is_empty() {
         return;
     }
     let (now, pending) = (draft.snapshot.now, state.demand.pending(|_| true));
     let up = state.nodes.iter().filter(|node| node.status.is_up());
     let nodes: BTreeMap<&NodeId, &Node> = up.map(|node| (&node.id, node)).collect();
-    draft.memory.passed_over.retain(|id, one| {
+
+    let mut retried = BTreeSet::new();
+    passed_over.retain(|id, one| {
         one.count = one.count.min(count(&pending, &one.shape));
         let (after, is_over) = (now.since(one.since), is_over(policy, one, now));
-        let Some(node) = nodes.get(id) else { return is_over && one.count > 0 && after < TRY_AGAIN };
+        let Some(node) = nodes.get(id) else {
+            if after >= task_retries.wait(&one.shape) {
+                retried.insert(one.shape.clone());
+                return false;
+            }
+            return is_over && one.count > 0;
+        };
         let is_free = node.status == NodeStatus::Idle && node.idle.0 + TOLERANCE.0 >= after.0;
         is_free && (is_over || one.count > 0 && fits(&one.shape, node))
     });
+
+    for shape in retried {
+        task_retries.count(shape);
+    }
+    task_retries.retain(|shape| count(&pending, shape) > 0);
 }
 
 /// Remembers free nodes that are needed for `startable`: Ray should use them at once.
