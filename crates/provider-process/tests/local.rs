@@ -260,7 +260,7 @@ async fn a_reader_lists_the_machines_of_the_owner_and_of_nobody() {
     launch(&owner, "i").await;
     assert_eq!(listed().await, list(&owner).await.instances);
     drop(owner);
-    kill("KILL", place.first_process().await.0);
+    kill("-KILL", place.first_process().await.0);
     until("the machine to be gone", async || listed().await.is_empty()).await;
 
     let nowhere = LocalConfig { state_dir: "/dev/null/nothing".into(), ..place.config.clone() };

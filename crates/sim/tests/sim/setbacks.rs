@@ -90,4 +90,8 @@ fn a_node_that_empties_or_dies_does_not_wait_for_its_next_drain() {
     world.cluster_mut().lost.insert(node, now);
     assert!(world.picture().contains("its last drain failed"), "{}", world.picture());
     world.until("its wait is over", MINUTE, |world| !world.picture().contains("its last drain failed"));
+
+    // Kubernetes gives up the pods of a node that stays unreachable.
+    world.cluster_mut().pods.clear();
+    world.until("the dead node is replaced", Millis::secs(600), is_renewed);
 }
