@@ -52,6 +52,13 @@ pub(crate) fn view(snapshot: &Snapshot) -> View {
     }
 }
 
+/// Could the listed machines be those of another cluster? Providers follow the same kubeconfig, so a Kubernetes cluster that
+/// does not answer may not be the store's either.
+pub(crate) fn may_be_another(draft: &crate::draft::Draft<'_>) -> bool {
+    let is_silent = draft.snapshot.policy.kubernetes().is_some() && draft.snapshot.seen().is_none();
+    draft.memory.identity.disputed || is_silent && !draft.memory.session.is_empty()
+}
+
 /// Compares the observed cluster with the one that the store remembers.
 fn by_session(snapshot: &Snapshot, state: &WorkloadState) -> View {
     let (memory, vantage) = (&snapshot.memory, snapshot.policy.ownership.vantage.as_ref());

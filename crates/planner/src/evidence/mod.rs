@@ -112,7 +112,9 @@ pub(crate) fn evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -> Res
         return if may_drain { Ok(Evidence::MayDrain) } else { Err(Hold::MayBeBusy) };
     }
     if snapshot.policy.shutdown_is_due(snapshot.now) {
-        return Ok(Evidence::Shutdown);
+        // A machine of another cluster looks as if it had never joined.
+        let may_have_joined = intent == Intent::End(EndCause::NeverJoined) && cluster::may_be_another(draft);
+        return if may_have_joined { Err(Hold::MayBeBusy) } else { Ok(Evidence::Shutdown) };
     }
     if intent == Intent::End(EndCause::Reclaimed) && fleet::stays(instance.state().name()) {
         return Ok(Evidence::Announced);

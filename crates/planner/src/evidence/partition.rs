@@ -8,7 +8,7 @@ use crate::draft::Draft;
 use crate::memory::KubeMemory;
 use ostler_lifecycle::Instance;
 use ostler_model::kube::{Cluster, KubePolicy};
-use ostler_model::{CloudPhase, Motive, Timestamp};
+use ostler_model::{CloudPhase, EndCause, Motive, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Too many nodes are out of touch.
@@ -81,7 +81,10 @@ pub(super) fn without_its_node(
     record: &Instance,
     missing_since: Timestamp,
 ) -> Result<Evidence, Hold> {
-    if is_ending(draft, record) {
+    // After a notice, the pods may run until the provider ends the machine.
+    let is_announced = record.state().end_cause() == Some(EndCause::Reclaimed)
+        && draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Running);
+    if is_ending(draft, record) && !is_announced {
         return Ok(Evidence::NodeLeft);
     }
 

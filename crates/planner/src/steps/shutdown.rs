@@ -1,6 +1,7 @@
 //! `ostler down`: every machine that Ostler launched ends, whatever asks for it.
 
 use crate::draft::{Draft, Serial};
+use crate::evidence::cluster::may_be_another;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
@@ -65,7 +66,7 @@ fn launched(draft: &Draft<'_>) -> BTreeSet<(CloudId, PoolId)> {
     let served: BTreeSet<&CloudId> = records.filter_map(|one| one.state().cloud()).collect();
     let has_our_token = |machine: &CloudInstance| {
         machine.launched_for.as_ref().is_some_and(|(name, _)| {
-            !memory.identity.disputed || memory.serial_of(name).is_some() || served.contains(&machine.id)
+            !may_be_another(draft) || memory.serial_of(name).is_some() || served.contains(&machine.id)
         })
     };
 
