@@ -178,8 +178,12 @@ impl Moved {
     }
 }
 
-/// Its end can be taken back, and was not asked for by a bound or a change of the configuration.
+/// Its node is ready. Its end can be taken back, and was not asked for by a bound or a change of the configuration.
 fn can_stay(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    if sim.problem.node(machine).is_some_and(|node| !node.ready) {
+        return false;
+    }
+
     let record = sim.machine(machine);
     let drains_first = sim.problem.rules(machine).is_some_and(|rules| rules.drain_first);
     let makes_room = drains_first && record.pool.is_some_and(|pool| sim.supply.left(pool) == 0);
