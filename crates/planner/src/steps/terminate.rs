@@ -15,7 +15,7 @@ pub(crate) fn terminate(draft: &mut Draft<'_>) {
 }
 
 /// Puts machines back to work that their provider did not terminate. The evidence for that termination no longer holds
-/// if the node has work again or the Polars scheduler wants its worker again, and a drained Kubernetes node would only
+/// if the node has work again, or if a Polars worker answers or is wanted again. A drained Kubernetes node would only
 /// stand empty.
 pub(crate) fn take_back(draft: &mut Draft<'_>) {
     let policy = &draft.snapshot.policy;
@@ -28,8 +28,12 @@ pub(crate) fn take_back(draft: &mut Draft<'_>) {
     for old in draft.serials(has_failed) {
         let (instance, members) = (&draft.instances[&old], draft.members());
         let runs = members.machine(instance).is_some_and(|machine| machine.phase == CloudPhase::Running);
+        let was_silent =
+            matches!(instance.state().end_cause(), Some(EndCause::NeverJoined | EndCause::NodeLost));
         let is_of_use = |node: &&Node| match node.status {
-            status if policy.polars().is_some() => status.is_up() && draft.is_wanted_again(old),
+            status if policy.polars().is_some() => {
+                status.is_up() && (was_silent || draft.is_wanted_again(old))
+            }
             NodeStatus::Running => true,
             NodeStatus::Drained => draft.notices.cannot_end(instance),
             _ => false,
