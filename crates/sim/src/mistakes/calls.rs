@@ -6,7 +6,7 @@ use crate::world::World;
 use ostler_config::scenario::MistakeKind;
 use ostler_lifecycle::{Act, Effect, Event};
 use ostler_model::{CloudId, EffectOutcome, EndCause, Failure, FailureClass, Millis, WorkloadId};
-use ostler_planner::Plan;
+use ostler_planner::{Plan, Step};
 
 /// No observation that a plan rests on is older, whatever the faults of a random day.
 const KNOWN_AFTER: Millis = Millis::secs(110);
@@ -91,14 +91,21 @@ impl World {
         }
     }
 
-    /// A drain is in vain if the provider has long been unable to remove any machine.
+    /// A drain is in vain if its machine exists, and the provider has long been unable to remove any.
     pub(crate) fn judge_drains(&mut self, workload: &WorkloadId, plan: &Plan) {
         let stuck = self.mistakes.is(MistakeKind::CannotShrink, workload);
         if stuck.is_none_or(|active| self.now.since(active.since) < KNOWN_AFTER) {
             return;
         }
         let drains = |event: &Event| matches!(event, Event::DrainRequested { cause, .. } if *cause != EndCause::Reclaimed);
-        if let Some(step) = plan.steps.iter().find(|step| step.event.as_ref().is_some_and(drains)) {
+        let exists = |step: &&Step| {
+            let record = plan.changed.iter().find(|record| *record.id() == step.instance);
+            let cloud = record.and_then(|record| record.state().cloud());
+            self.machines().any(|machine| Some(&machine.id) == cloud)
+        };
+        if let Some(step) =
+            plan.steps.iter().filter(exists).find(|step| step.event.as_ref().is_some_and(drains))
+        {
             self.mistakes.harm =
                 Some(format!("{} was drained, and its provider cannot remove it", step.instance));
         }
