@@ -63,6 +63,41 @@ fn a_drain_is_rejected_since_work_came_back() {
     world.settle("");
 }
 
+/// On a drained node, the second task would never start.
+const IN_A_GROUP: &str = "
+group = placement_group([{'CPU': 1}])
+@ray.remote(num_cpus=1, max_retries=0, scheduling_strategy=ray.util.scheduling_strategies.PlacementGroupSchedulingStrategy(group))
+def work(): return 1
+ray.get(work.remote())
+print('at work', flush=True)
+gate()
+ray.get(work.remote())";
+
+#[test]
+fn a_placement_group_keeps_a_node_above_the_maximum() {
+    let _alone = alone();
+    let cluster = Cluster::start(Options::of(NEWEST));
+    let at_most = |max: u32| {
+        let small = format!("small: {{resources: {{CPU: 1}}, max_workers: {max}}}");
+        pools(&cluster, "max_workers: 1", &[&small])
+    };
+    let mut world = World::start(&cluster, &at_most(1));
+    let working = Gate::new(&cluster, "working");
+    let mut work = cluster.start_driver(&working.script(IN_A_GROUP));
+    work.wait_until_said("at work");
+
+    step("an Ostler with a lower maximum finds the group");
+    world.ostler.kill();
+    world.ostler.configure(&at_most(0));
+    world.ostler.start();
+    step(&world.ostler.wait_for_entry("overdue_stateful").message);
+
+    step("the job goes on, and then the node goes");
+    working.open();
+    world.finish(work);
+    world.settle("");
+}
+
 /// Passes connections on to the GCS, and holds back the first request for a drain.
 struct Proxy {
     address: String,
