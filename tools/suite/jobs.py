@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import os
 import re
+import resource
 import signal
 import tempfile
 import time
@@ -84,6 +85,7 @@ class Runner:
         self._running: list[Job] = []
         self._waiting: list[Job] = []
         self._changed = asyncio.Condition()
+        self._cpu_s = 0.0
 
     def skip(self, job: Job, reason: str) -> None:
         self.skipped[job] = reason
@@ -96,8 +98,16 @@ class Runner:
         result = Result(job, log, problem, began, time.monotonic())
         self.results.append(result)
         verdict = "FAILED" if problem else "ok"
-        print(f"{verdict:6} {result.ended - began:5.0f} s  {job.part}: {job.name}", flush=True)
+        times = f"{result.ended - began:5.0f} s {self._take_cpu_s():5.0f} s of CPU"
+        print(f"{verdict:6} {times}  {job.part}: {job.name}", flush=True)
         return result
+
+    def _take_cpu_s(self) -> float:
+        """The kernel adds the time of a child when it ends, so what is new belongs to the job that has just ended."""
+        usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+        before = self._cpu_s
+        self._cpu_s = usage.ru_utime + usage.ru_stime
+        return self._cpu_s - before
 
     @contextlib.asynccontextmanager
     async def _turn(self, job: Job) -> AsyncIterator[None]:
