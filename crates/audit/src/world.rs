@@ -161,6 +161,11 @@ fn kept(
     }
 }
 
+fn is_listed(snapshot: &Snapshot, cloud: &CloudId, pool: &PoolId) -> bool {
+    let mut machines = snapshot.listings.values().flat_map(|look| look.result.iter().flatten());
+    machines.any(|machine| machine.id == *cloud && machine.pool == *pool)
+}
+
 fn replay_step(
     snapshot: &Snapshot,
     changed: &BTreeMap<&InstanceId, &Instance>,
@@ -171,6 +176,13 @@ fn replay_step(
     match &step.event {
         Some(event) => {
             let instance = after.get_mut(id).ok_or_else(|| format!("{id} has no record for {event}"))?;
+            if let Event::Allocated { cloud } = event
+                && step.pool != *instance.pool()
+                && step.pool.group() == instance.pool().group()
+                && is_listed(snapshot, cloud, &step.pool)
+            {
+                instance.correct_offering(step.pool.clone());
+            }
             instance.transition(event, snapshot.now).map_err(|error| error.to_string())
         }
         None if after.contains_key(id) => Err(format!("{id} is made twice")),

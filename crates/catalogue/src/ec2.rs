@@ -42,6 +42,9 @@ pub(crate) struct Facts {
     encryption: &'static str,
     enclaves: &'static str,
     pub(crate) has_spot: bool,
+    pub(crate) branch_interfaces: u32,
+    pub(crate) efas: u32,
+    pub(crate) neuron_cores: u32,
     pub(crate) devices: Option<Devices>,
 }
 
@@ -95,6 +98,9 @@ impl Facts {
             encryption: next()?,
             enclaves: next()?,
             has_spot: next()? == "true",
+            branch_interfaces: next()?.parse().ok()?,
+            efas: next()?.parse().ok()?,
+            neuron_cores: next()?.parse().ok()?,
             devices: match next() {
                 Some(kind) => Some(Devices {
                     kind,

@@ -3,7 +3,6 @@
 use crate::catalogue::{Catalogue, Priced, Source};
 use crate::machine::{Label, MachineType, Shape, describes_type};
 use crate::prices::{CAPACITY_TYPE, Capacity};
-use crate::prune::prune;
 use crate::requirement::{Operator, Requirement, allow, listed};
 use ostler_model::Resources;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, ZONE};
@@ -24,8 +23,6 @@ pub struct Wish {
     pub shape: Shape,
     /// A machine that has more than this of a resource could never be launched.
     pub limits: Resources,
-    /// The offering that provides the minimum and the headroom should have this much.
-    pub base_holds: Resources,
     /// Each zone gets offerings of its own, even if no requirement names one.
     pub by_zone: bool,
     /// The zones that the pool can reach, if that is known.
@@ -53,8 +50,6 @@ pub struct Offering {
     pub is_chosen: bool,
     /// If not, the provider has none at the moment.
     pub is_sold: bool,
-    /// It provides the pool's minimum. Spot prices have no say in which one that is.
-    pub is_base: bool,
 }
 
 /// Why a pool has no offering.
@@ -71,22 +66,19 @@ pub enum Excluded {
 }
 
 impl Catalogue {
-    /// The offerings that are worth planning with, cheapest first. Those in `keep` are among them if they meet the
-    /// requirements, even if they are beaten or no longer sold.
+    /// All offerings of a pool, cheapest first. Those in `keep` are among them if they meet the
+    /// requirements, even if they are no longer sold.
     ///
     /// # Errors
     /// Nothing is left.
     pub fn offerings(&self, wish: &Wish, keep: &BTreeSet<Identity>) -> Result<Vec<Offering>, Excluded> {
-        let chosen = self.candidates(wish).map(|candidates| self.choose(wish, candidates));
+        let chosen = self.candidates(wish);
         let is_there: BTreeSet<&Identity> = chosen.iter().flatten().map(|one| &one.identity).collect();
         let kept = keep.iter().filter(|identity| !is_there.contains(identity));
         let kept: Vec<Offering> = kept.filter_map(|identity| self.kept(wish, identity)).collect();
         let mut all = if kept.is_empty() { chosen? } else { chosen.unwrap_or_default() };
         all.extend(kept);
         all.sort_by(|a, b| a.order().cmp(&b.order()));
-        if !all.iter().any(|one| one.is_base) {
-            all[0].is_base = true;
-        }
         Ok(all)
     }
 
@@ -98,16 +90,19 @@ impl Catalogue {
         wish.on_types().filter(is_unknown).filter(|_| !machines.is_empty()).collect()
     }
 
-    fn choose(&self, wish: &Wish, mut candidates: Vec<Offering>) -> Vec<Offering> {
-        let steady_price = |one: &Offering| {
-            let Identity { capacity, zone, .. } = &one.identity;
-            let is_too_small = wish.base_holds.iter().any(|(name, amount)| one.resources.get(name) < amount);
-            (is_too_small, self.list_price(&one.machine, Capacity::OnDemand, zone).price, *capacity)
+    /// Every value that some machine has for this label, if the catalogue knows any.
+    pub fn values(&self, key: &str) -> Option<BTreeSet<String>> {
+        let value = |machine: &MachineType| match machine.label(key) {
+            Label::Is(value) => Some(value),
+            _ => None,
         };
-        if let Some(base) = candidates.iter_mut().min_by_key(|one| steady_price(one)) {
-            base.is_base = true;
-        }
-        prune(candidates, &wish.requirements)
+        let values: BTreeSet<String> = match key {
+            CAPACITY_TYPE => Capacity::ALL.map(|capacity| capacity.name().to_owned()).into(),
+            ARCH => ["amd64", "arm64"].map(str::to_owned).into(),
+            _ if describes_type(key) => self.machines().iter().filter_map(value).collect(),
+            _ => BTreeSet::new(),
+        };
+        Some(values).filter(|values| !values.is_empty())
     }
 
     /// Everything that meets the requirements and is sold.
@@ -214,7 +209,7 @@ impl Catalogue {
     fn offering(&self, identity: Identity, machine: Arc<MachineType>, resources: Resources) -> Offering {
         let priced = self.price(&machine, identity.capacity, &identity.zone);
         let is_sold = self.sells(&machine, identity.capacity, &identity.zone);
-        Offering { identity, machine, resources, priced, is_chosen: true, is_sold, is_base: false }
+        Offering { identity, machine, resources, priced, is_chosen: true, is_sold }
     }
 }
 

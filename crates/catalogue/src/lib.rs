@@ -11,14 +11,15 @@ mod live;
 mod machine;
 mod metrics;
 mod prices;
-mod prune;
+mod quota;
 mod requirement;
 mod table;
 
 pub use catalogue::{Catalogue, Discount, Priced, Source};
 pub use ec2::{PRICES_OF as BUILT_IN_PRICES, machine as ec2_type};
 pub use expand::{Excluded, Identity, Offering, Wish};
-pub use live::Live;
+pub use live::{Live, NodeClass};
 pub use machine::{AWS, DISK, Label, MachineType, Shape, describes_type, ray_resources};
 pub use prices::{CAPACITY_TYPE, Capacity, Prices};
+pub use quota::quota_scope;
 pub use requirement::{Operator, Requirement, VARIANTS_MAX, allow, listed};

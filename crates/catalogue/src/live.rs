@@ -4,6 +4,7 @@ use crate::average::Average;
 use crate::ec2;
 use crate::prices::{Capacity, Entry, Prices, Quote};
 use ostler_model::{Price, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// No cloud asks so many times more or less than its list price.
@@ -20,6 +21,17 @@ pub struct Live {
     pub at: Option<Timestamp>,
     /// What was wrong with its last answer.
     pub problem: Option<String>,
+    /// By the `node_class` of a pool's template, as JSON.
+    pub node_classes: BTreeMap<String, NodeClass>,
+}
+
+/// What Karpenter has found out about a node class.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct NodeClass {
+    /// Those that it has an image for. It is empty if the class does not say.
+    pub architectures: BTreeSet<String>,
+    /// By the name of the zone, which differs from one account to the next.
+    pub zone_ids: BTreeMap<String, String>,
 }
 
 impl Live {

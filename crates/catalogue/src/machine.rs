@@ -1,7 +1,7 @@
 //! One type of machine: its labels, and what it offers to work.
 
 use crate::ec2::{self, Facts};
-use ostler_model::kube::{ARCH, INSTANCE_TYPE, PODS, architecture};
+use ostler_model::kube::{ARCH, INSTANCE_TYPE, NEURON_CORE, POD_ENI, PODS, architecture};
 use ostler_model::{Labels, Price, Quantity, Resources};
 
 /// The domains of AWS's labels: for Karpenter, and for EKS Auto Mode.
@@ -111,6 +111,11 @@ impl MachineType {
         self.facts.map(|facts| facts.pods)
     }
 
+    /// How many Elastic Fabric Adapters it can have.
+    pub fn efas(&self) -> u32 {
+        self.facts.map_or(0, |facts| facts.efas)
+    }
+
     /// A table comes before the built-in facts, and these before the name.
     pub fn label(&self, key: &str) -> Label {
         let known = match key.split_once('/').unwrap_or_default() {
@@ -203,6 +208,11 @@ impl MachineType {
         resources.0.insert(PODS.into(), units(self.pod_limit().unwrap_or(USUAL_PODS).into()));
         if self.facts.is_some() || architecture(&self.name).is_some() {
             resources.0.insert(DISK.into(), units(USUAL_DISK));
+        }
+        if let Some(facts) = self.facts {
+            let add_ons = [(POD_ENI, facts.branch_interfaces), (NEURON_CORE, facts.neuron_cores)];
+            let add_ons = add_ons.into_iter().filter(|(_, count)| *count > 0);
+            resources.0.extend(add_ons.map(|(name, count)| (name.into(), units(count.into()))));
         }
         resources.overwrite(&self.resources);
         resources.overwrite(fixed);

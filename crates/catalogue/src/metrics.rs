@@ -44,7 +44,7 @@ pub(crate) fn read(text: &str) -> Result<Prices, String> {
     }
     if prices.is_empty() {
         return Err("these metrics have no prices. Only some of Karpenter's providers export them, such as AWS's, and only \
-                    from the replica that leads"
+                    from the replica that leads, for the node classes of existing NodePools"
             .to_owned());
     }
     Ok(prices)

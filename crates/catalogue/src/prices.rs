@@ -7,8 +7,7 @@ use ostler_model::{Price, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// The label that says how a node is paid for.
-pub const CAPACITY_TYPE: &str = "karpenter.sh/capacity-type";
+pub use ostler_model::kube::CAPACITY_TYPE;
 /// AWS has about 1,400 types, in up to 6 zones and 3 capacity types.
 const LINES_MAX: usize = 200_000;
 /// No machine costs this much for an hour, in any currency.

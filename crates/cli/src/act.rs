@@ -218,7 +218,9 @@ impl PoolArgs {
         let status = leader_status(&api)?;
         let mut workloads = searched(&status, self.workload.as_deref())?;
         workloads.retain(|of| {
-            let is_it = |id: &PoolId| id.as_str() == self.pool || id.group() == self.pool;
+            // An offering that is not in use has no row, but its pool has.
+            let name = PoolId::from(self.pool.as_str());
+            let is_it = |id: &PoolId| id.is_part_of(&name) || name.is_part_of(id);
             of.report.iter().flat_map(|report| &report.pools).any(|one| is_it(&one.pool))
         });
         let of = only("pool", &self.pool, workloads, |of| format!("{} of {}", self.pool, of.workload))?;

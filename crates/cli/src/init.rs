@@ -12,6 +12,7 @@ use ostler_kube_client::convert::{Converted, Invalid};
 use ostler_model::Access;
 use ostler_provider_cluster_api::{ClusterApiConfig, init as cluster_api};
 use ostler_provider_nodeclaims::init::{InstanceTypes, configuration, objects};
+use ostler_provider_nodeclaims::tied_to_a_node_pool;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -166,8 +167,12 @@ fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, Tr
     let objects = match manifests.objects() {
         Some(objects) => objects,
         None => {
-            let pools = runtime()?.block_on(objects(&args.connection.into()));
-            pools.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?
+            let runtime = runtime()?;
+            let connection = args.connection.into();
+            let pools = runtime.block_on(objects(&connection));
+            let pools = pools.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?;
+            warn("workloads", runtime.block_on(tied_to_a_node_pool(&connection)).as_slice());
+            pools
         }
     };
     let converted = configuration(&objects, types.as_ref()).map_err(|invalid| manifests.refusal(&invalid))?;

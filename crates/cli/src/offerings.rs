@@ -10,7 +10,7 @@ use crate::table::table;
 use clap::Args;
 use ostler_catalogue::{BUILT_IN_PRICES, Offering, Source};
 use ostler_config::{Overrides, WorkloadConfig};
-use ostler_model::{Millis, Pool, Resources, Timestamp};
+use ostler_model::{Labels, Millis, Pool, Resources, Timestamp};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -44,6 +44,8 @@ struct Listed<'c> {
     capacity_type: &'static str,
     zone: Option<&'c str>,
     resources: &'c Resources,
+    /// What work can select.
+    labels: Labels,
     price: f64,
     /// In percent.
     discount: u32,
@@ -79,7 +81,10 @@ pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Out) -> Result<Exit, Tro
             let heads = [
                 "POOL", "TYPE", "CAPACITY", "ZONE", "CPU", "GiB", "GPU", "PODS", "PER HOUR", "SOURCE", "AGE",
             ];
-            out.lines(table(0, &heads, &all.iter().copied().map(row).collect::<Vec<_>>()))?;
+            // The variants of an offering differ in nothing that the table shows.
+            let mut rows = all.clone();
+            rows.dedup_by_key(|(pool, offering)| (&pool.workload, pool.group(), &offering.identity));
+            out.lines(table(0, &heads, &rows.into_iter().map(row).collect::<Vec<_>>()))?;
             let sources: BTreeSet<Source> = all.iter().map(|(_, offering)| offering.priced.source).collect();
             out.line("")?;
             out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), meaning(source))))?;
@@ -112,6 +117,12 @@ fn listed<'c>((pool, offering): (&'c Pool, &'c Offering)) -> Listed<'c> {
         capacity_type: offering.identity.capacity.name(),
         zone: Some(offering.identity.zone.as_str()).filter(|zone| !zone.is_empty()),
         resources: &pool.resources,
+        labels: pool
+            .node
+            .iter()
+            .flat_map(|node| node.provider_labels.clone())
+            .chain(pool.labels.clone())
+            .collect(),
         price: pool.price.0 as f64 / 1e6,
         discount: offering.priced.discount,
         source: offering.priced.source.name(),

@@ -150,7 +150,10 @@ fn workload_text(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut
     out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
     let (pool, nodes) =
         (workload.pool_term.to_uppercase(), format!("{}S", workload.node_term.to_uppercase()));
-    let pools = workload.pools.iter().map(|one| (one.states.is_empty(), pool_row(one)));
+    let pools = workload.pools.iter().map(|one| match pool_of(one, &workload.pools) {
+        Some(pool) => (pool.states.is_empty(), offering_row(one)),
+        None => (one.states.is_empty(), pool_row(one)),
+    });
     part(out, &[&pool, "MIN", "MAX", &nodes], pools, limit)?;
     let heads: &[&str] = if verbose {
         &["ID", &pool, "STATE", "FOR", "LAUNCHED FOR", "MACHINE", "NODE", "REASON"]
@@ -202,6 +205,23 @@ fn left_off(count: usize, limit: usize) -> Option<String> {
 
 fn indented(line: impl AsRef<str>) -> String {
     format!("  {}", line.as_ref()).trim_end().to_owned()
+}
+
+/// The row under which this one stands, if it is an offering of a pool with `requirements`.
+fn pool_of<'p>(offering: &PoolView, pools: &'p [PoolView]) -> Option<&'p PoolView> {
+    let (name, _) = offering.name.split_once('/')?;
+    pools.iter().find(|pool| pool.name == name)
+}
+
+/// The bounds are those of its pool, unless an operator has capped it.
+fn offering_row(offering: &PoolView) -> Vec<String> {
+    let mut row = pool_row(offering);
+    row[0].insert_str(0, "  ");
+    row[1].clear();
+    if !offering.capped {
+        row[2].clear();
+    }
+    row
 }
 
 fn pool_row(pool: &PoolView) -> Vec<String> {

@@ -86,12 +86,18 @@ fn check_minimums(
     pools: &[&Pool],
 ) {
     let takes = |pool: &Pool, count: u32| each(pool) * i128::from(count);
-    let usual: i128 = pools.iter().map(|pool| takes(pool, pool.min)).sum();
+    let min = |pool: &Pool| pool.min.max(pool.group_min());
+    // The minimum of a pool with `requirements` can be had of the offering that takes the least.
+    let by_pool = pools.chunk_by(|a, b| a.is_from_catalogue() && a.group() == b.group());
+    let pools: Vec<&Pool> =
+        by_pool.filter_map(|all| all.iter().copied().min_by_key(|pool| each(pool))).collect();
+
+    let usual: i128 = pools.iter().map(|pool| takes(pool, min(pool))).sum();
     let scheduled = || {
         policy.schedule.iter().find_map(|one| {
-            let pool = pools.iter().find(|pool| pool.id == one.pool)?;
-            (usual + takes(pool, one.min.saturating_sub(pool.min)) > most)
-                .then(|| format!("`schedule.{}.min` of pool `{}`", one.name, pool.id))
+            let pool = pools.iter().find(|pool| pool.is_called(&one.pool))?;
+            (usual + takes(pool, one.min.saturating_sub(min(pool))) > most)
+                .then(|| format!("`schedule.{}.min` of pool `{}`", one.name, one.pool))
         })
     };
     if let Some(minimum) = (usual > most).then(|| "the `min` of the pools".to_owned()).or_else(scheduled) {

@@ -195,7 +195,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
         capped: report
             .and_then(|report| report.overrides.caps.get(&pool.pool))
             .is_some_and(|cap| *cap <= pool.max),
-        states: pool.states.iter().map(|(&state, &count)| (state, count)).collect(),
+        states: report.iter().flat_map(|report| report.states_of(pool)).collect(),
         trouble: pool_trouble(pool, words, now, language),
     };
     let machine = |one| machine_view(one, words, now, language);

@@ -358,7 +358,7 @@ async fn metrics_for_a_scraper() {
         ostler_pool_min{workload="demo",pool="head"} 0.0
         ostler_pool_min{workload="demo",pool="cpu"} 1.0
         ostler_pool_min{workload="demo",pool="gpu"} 0.0
-        # HELP ostler_pool_max Configured maximum of the pool.
+        # HELP ostler_pool_max Configured maximum of the pool. While a pool with `requirements` is full, each offering is at its maximum.
         # TYPE ostler_pool_max gauge
         ostler_pool_max{workload="batch",pool="cpu"} 3.0
         ostler_pool_max{workload="demo",pool="head"} 0.0

@@ -51,7 +51,10 @@ impl Admin for StatusStore {
         let Action::Cap { pool, max: cap } = action else { return None };
         let setups = self.connections.setups();
         let setup = setups.iter().find(|setup| setup.workload == *workload)?;
-        let max = setup.pools.iter().filter(|one| one.is_called(pool)).map(|one| one.max).max()?;
+        let max = setup.pools.iter().filter(|one| one.is_called(pool)).map(|one| one.max).max();
+        let Some(max) = max else {
+            return Some("the cap has no effect, because the pool has no such offering".to_owned());
+        };
         (*cap > max).then(|| format!("the cap has no effect, because the configured maximum is {max}"))
     }
 

@@ -10,7 +10,7 @@ use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect};
 use ostler_model::{
     CloudId, ClusterMark, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, LaunchToken, Millis,
-    NodeId, Timestamp, WorkloadId,
+    NodeId, Pool, Timestamp, WorkloadId,
 };
 use ostler_provider::variables::SESSION;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
@@ -45,13 +45,13 @@ impl Executor {
         }
     }
 
-    /// Begins an effect. `idle_since`: for a drain of an idle node, since when it has been idle.
-    pub(crate) fn run(&self, workload: WorkloadId, effect: Effect, idle: ostler_model::Millis) {
+    /// Begins an effect. `idle` is how long the node of a drain has been idle, and `alternatives` would do for a launch too.
+    pub(crate) fn run(&self, workload: WorkloadId, effect: Effect, idle: Millis, alternatives: Vec<Pool>) {
         let this = self.clone();
         tokio::spawn(async move {
             let of_workload = matches!(effect.act, Act::Drain { .. } | Act::Undrain { .. });
             let _slot = if of_workload { this.slots.acquire().await.ok() } else { None };
-            let outcome = this.act(&workload, &effect, idle).await;
+            let outcome = this.act(&workload, &effect, idle, &alternatives).await;
             tracing::debug!(%workload, instance = %effect.instance, act = ?effect.act, ?outcome, "effect ended");
             let report = EffectReport { instance: effect.instance, epoch: effect.epoch, at: now(), outcome };
             // Nobody listens any more when the daemon stops; the effect is run again after the next start.
@@ -59,7 +59,13 @@ impl Executor {
         });
     }
 
-    async fn act(&self, workload: &WorkloadId, effect: &Effect, idle: ostler_model::Millis) -> EffectOutcome {
+    async fn act(
+        &self,
+        workload: &WorkloadId,
+        effect: &Effect,
+        idle: Millis,
+        alternatives: &[Pool],
+    ) -> EffectOutcome {
         if !self.claims.hold() {
             return failed("another Ostler may lead now [OSTLER-D014]");
         }
@@ -67,7 +73,9 @@ impl Executor {
             return failed("there is no configuration [OSTLER-D004]");
         };
         let result = match &effect.act {
-            Act::Launch { token, attempt } => self.launch(workload, effect, token, *attempt).await,
+            Act::Launch { token, attempt } => {
+                self.launch(workload, effect, token, *attempt, alternatives).await
+            }
             Act::Install { cloud, attempt } => {
                 self.install(workload, effect, cloud, *attempt).await.map(|()| EffectOutcome::Done)
             }
@@ -94,13 +102,22 @@ impl Executor {
         effect: &Effect,
         token: &LaunchToken,
         attempt: u32,
+        alternatives: &[Pool],
     ) -> Result<EffectOutcome, Failure> {
         let context = self.connections.launch_context(workload, &effect.pool);
         let found = context.and_then(|one| Some((self.connections.provider(&one.pool.pool.provider)?, one)));
         let Some((provider, context)) = found else {
             return Err(not_configured(effect));
         };
-        let spec = context.spec(effect.instance.clone(), attempt);
+
+        let mut spec = context.spec(effect.instance.clone(), attempt);
+        if let Some(config) = self.connections.config()
+            && let Some(ostler_config::ProviderConfig::NodeClaims(_)) =
+                config.providers.get(&context.pool.pool.provider)
+        {
+            ostler_provider_nodeclaims::allow_alternatives(&mut spec, alternatives);
+        }
+
         let mut again = LAUNCH_AGAIN.iter();
         loop {
             let answer = provider.launch(&spec, token).await;

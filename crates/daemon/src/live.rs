@@ -60,6 +60,14 @@ pub async fn check(config: &Configuration, store: Option<&dyn Store>) -> LiveRep
             Err(message) => vec![(None, message)],
         };
         problems.extend(found.into_iter().map(|(pool, message)| of_provider(id, pool, message)));
+        if let ostler_config::ProviderConfig::NodeClaims(karpenter) = &config.providers[id] {
+            let connection = crate::kubernetes::connection(&karpenter.connection);
+            let tied = async {
+                Ok::<_, Failure>(ostler_provider_nodeclaims::tied_to_a_node_pool(&connection).await)
+            };
+            let tied = within(config.deadlines.observe, tied).await.unwrap_or_default();
+            warnings.extend(tied.map(|message| of_provider(id, None, message)));
+        }
         let skipped = crate::takeover::skipped_hosts(config, id).await;
         warnings.extend(skipped.into_iter().map(|message| of_provider(id, None, message)));
     }
@@ -125,8 +133,10 @@ pub async fn try_launches(config: &Configuration, scratch: &Path) -> Vec<LivePro
 /// One offering stands for all of a pool with `requirements`, because each trial takes several calls.
 fn sample(config: &Configuration) -> Configuration {
     let mut config = config.clone();
-    for WorkloadConfig { pools, expansion, .. } in &mut config.workloads {
-        pools.retain(|pool| expansion.offerings.get(&pool.pool.id).is_none_or(|offering| offering.is_base));
+    for WorkloadConfig { pools, .. } in &mut config.workloads {
+        pools.dedup_by(|next, first| {
+            first.pool.is_from_catalogue() && first.pool.group() == next.pool.group()
+        });
     }
     config
 }

@@ -33,7 +33,7 @@ pub async fn look(configuration: &Configuration) -> Result<Snapshot, DaemonError
         reports: Vec::new(),
         instances: Vec::new(),
     };
-    Ok(snapshot.with_all_workers_as_ours())
+    Ok(snapshot.shortlisted().into_owned().with_all_workers_as_ours())
 }
 
 /// Observes a Ray cluster once, over a read-only connection of its own.

@@ -2,7 +2,7 @@
 
 use crate::clock::now;
 use crate::connections::Connections;
-use ostler_catalogue::{Live, Prices};
+use ostler_catalogue::{Live, NodeClass, Prices};
 use ostler_config::{Configuration, ProviderConfig};
 use ostler_http::Client;
 use ostler_model::{Access, Backoff, Millis, PoolId, ProviderId, Timestamp, WorkloadId};
@@ -21,8 +21,15 @@ const BYTES_MAX: u64 = 64 << 20;
 /// Karpenter's Service also leads to replicas that stand by, and these have no prices.
 const ATTEMPTS: u32 = 6;
 
-/// What each source has answered, or why it has not.
-pub(crate) type Answers = BTreeMap<ProviderId, Result<Prices, String>>;
+pub(crate) type Answers = BTreeMap<ProviderId, Answer>;
+
+/// What one provider's sources have answered.
+pub(crate) struct Answer {
+    /// `None` if it has no source of prices.
+    prices: Option<Result<Prices, String>>,
+    /// Those that could be read.
+    node_classes: BTreeMap<String, NodeClass>,
+}
 
 /// What decides the offerings, apart from the configuration.
 #[derive(Debug, Default)]
@@ -49,7 +56,11 @@ impl Market {
 
     pub(crate) fn update(&mut self, answers: Answers) {
         for (provider, answer) in answers {
-            self.live.entry(provider).or_default().update(answer, now());
+            let live = self.live.entry(provider).or_default();
+            live.node_classes.extend(answer.node_classes);
+            if let Some(prices) = answer.prices {
+                live.update(prices, now());
+            }
         }
     }
 
@@ -76,7 +87,7 @@ impl Market {
         let origin = |config: &Configuration, id: &ProviderId| match sources(config).get(id)? {
             // Another address usually leads to the same prices, and these are better than none until it answers.
             ProviderConfig::Aws(aws) => Some(aws.region.clone()),
-            _ => Some(String::new()),
+            other => has_prices(other).then(String::new),
         };
         self.live.retain(|id, _| origin(old, id) == origin(new, id));
     }
@@ -96,28 +107,60 @@ impl Market {
     }
 }
 
-/// The providers that have pools with `requirements`, and can be asked for prices.
+/// The providers that have pools with `requirements`, and can be asked for prices or node classes.
 fn sources(config: &Configuration) -> BTreeMap<&ProviderId, &ProviderConfig> {
     let pools = config.workloads.iter().flat_map(|workload| workload.expansion.pools());
     let used = pools.filter_map(|pool| config.providers.get_key_value(&pool.provider));
-    let can_be_asked = |provider: &ProviderConfig| {
-        matches!(provider, ProviderConfig::Aws(_))
-            || provider.prices().is_some_and(|prices| prices.prices_url.is_some())
-    };
-    used.filter(|(_, provider)| can_be_asked(provider)).collect()
+    used.filter(|(_, provider)| has_prices(provider) || matches!(provider, ProviderConfig::NodeClaims(_)))
+        .collect()
+}
+
+fn has_prices(provider: &ProviderConfig) -> bool {
+    matches!(provider, ProviderConfig::Aws(_))
+        || provider.prices().is_some_and(|prices| prices.prices_url.is_some())
 }
 
 async fn ask(config: &Configuration, is_due: impl Fn(&ProviderId) -> bool) -> Answers {
     let mut calls = JoinSet::new();
     for (id, provider) in sources(config).into_iter().filter(|(id, _)| is_due(id)) {
         let pools = config.workloads.iter().flat_map(|workload| workload.expansion.subnets(id));
-        let (id, provider, subnets) = (id.clone(), provider.clone(), pools.cloned().collect());
+        let subnets = pools.cloned().collect();
+        let classes = config.workloads.iter().flat_map(|workload| workload.expansion.node_classes(id));
+        let classes = classes.map(|class| (class.to_string(), class.clone())).collect();
+
+        let (id, provider) = (id.clone(), provider.clone());
         calls.spawn(async move {
-            let answer = tokio::time::timeout(LIMIT, ask_one(&provider, &subnets)).await;
-            (id, answer.unwrap_or_else(|_| Err(format!("there was no answer within {} s", LIMIT.as_secs()))))
+            let prices = tokio::time::timeout(LIMIT, ask_one(&provider, &subnets));
+            let classes = tokio::time::timeout(LIMIT / 6, node_classes(&provider, classes));
+            let (prices, classes) = tokio::join!(prices, classes);
+            let prices =
+                prices.unwrap_or_else(|_| Err(format!("there was no answer within {} s", LIMIT.as_secs())));
+            (
+                id,
+                Answer {
+                    prices: has_prices(&provider).then_some(prices),
+                    node_classes: classes.unwrap_or_default(),
+                },
+            )
         });
     }
     calls.join_all().await.into_iter().collect()
+}
+
+async fn node_classes(
+    provider: &ProviderConfig,
+    named: BTreeMap<String, serde_json::Value>,
+) -> BTreeMap<String, NodeClass> {
+    let mut classes = BTreeMap::new();
+    let ProviderConfig::NodeClaims(config) = provider else { return classes };
+
+    let connection = crate::kubernetes::connection(&config.connection);
+    for (key, reference) in named {
+        if let Some(class) = ostler_provider_nodeclaims::read_node_class(&connection, &reference).await {
+            classes.insert(key, class);
+        }
+    }
+    classes
 }
 
 async fn ask_one(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> Result<Prices, String> {
@@ -170,11 +213,12 @@ pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<bool> {
             for (id, answer) in &answers {
                 let every = config.providers[id].prices().map_or(AGAIN, |prices| prices.prices_every);
                 let in_a_row = failures.entry(id.clone()).or_default();
-                *in_a_row = if answer.is_ok() { 0 } else { in_a_row.saturating_add(1) };
+                let failure = answer.prices.as_ref().and_then(|prices| prices.as_ref().err());
+                *in_a_row = if failure.is_none() { 0 } else { in_a_row.saturating_add(1) };
                 let backoff = Backoff { first: AGAIN, most: every };
-                let pause = if answer.is_ok() { every } else { backoff.after(*in_a_row) };
+                let pause = if failure.is_none() { every } else { backoff.after(*in_a_row) };
                 due.insert(id.clone(), Instant::now() + Duration::from_millis(pause.0));
-                if let Err(why) = answer {
+                if let Some(why) = failure {
                     tracing::warn!(provider = %id, why, "cannot refresh prices");
                 }
             }
@@ -183,13 +227,13 @@ pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<bool> {
             }
             let next = due.values().min().copied().unwrap_or_else(|| Instant::now() + LIMIT);
             tokio::select! {
-                           () = tokio::time::sleep_until(next.into()) => {}
-                           () = connections.prices_reloaded.notified() => {
-            due.clear();
-            failures.clear();
+                () = tokio::time::sleep_until(next.into()) => {}
+                () = connections.prices_reloaded.notified() => {
+                    due.clear();
+                    failures.clear();
+                }
+                () = sender.closed() => return,
             }
-                           () = sender.closed() => return,
-                       }
         }
     });
     rounds

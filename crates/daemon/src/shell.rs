@@ -277,7 +277,11 @@ impl Shell {
         self.keep_offerings(&input);
         self.status.seen(&input);
         self.request_broker.tell(&self.connections, &input);
+        let begun = std::time::Instant::now();
         let outputs = self.engine.handle(now(), input);
+        if outputs.iter().any(|output| matches!(output, Output::Plan { .. })) {
+            tracing::debug!(micros = crate::clock::micros(begun), "took a snapshot");
+        }
         // Before the answers: whoever has been told that a target is accepted must not be shown the one before.
         self.request_broker.show(now(), &self.engine);
         for output in outputs {
@@ -323,7 +327,12 @@ impl Shell {
             }
             Output::Run { workload, effect } => {
                 let idle = self.idle(&workload, &effect);
-                self.executor.run(workload, effect, idle);
+                let snapshot = self
+                    .snapshots
+                    .get(&workload)
+                    .filter(|_| matches!(effect.act, ostler_lifecycle::Act::Launch { .. }));
+                let alternatives = snapshot.map(|snapshot| snapshot.alternatives_to(&effect.pool));
+                self.executor.run(workload, effect, idle, alternatives.unwrap_or_default());
             }
             Output::Publish { workload, plan } => self.publish(&workload, &plan),
             Output::Reply { id, answer } => self.request_broker.reply(id, answer),
@@ -364,8 +373,8 @@ impl Shell {
         if let Some(snapshot) = self.snapshots.get(workload) {
             self.handovers.follow(&self.connections, snapshot);
         }
-        let pools: Vec<_> = config.into_iter().flat_map(|w| &w.pools).map(|p| p.pool.clone()).collect();
-        let letter = published(state, &plan.report, &pools, records.into_values(), events);
+        let pools = self.snapshots.get(workload).map_or(&[][..], |snapshot| &snapshot.pools);
+        let letter = published(state, &plan.report, pools, records.into_values(), events);
         self.publisher.publish(workload, letter);
     }
 

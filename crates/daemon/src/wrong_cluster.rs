@@ -56,7 +56,7 @@ pub(crate) async fn find(
         instances,
         memory,
     };
-    verdict(&plan(&snapshot).report, Vocabulary::of(&snapshot.policy))
+    verdict(&plan(&snapshot.shortlisted()).report, Vocabulary::of(&snapshot.policy))
         .map(|text| Sign::Held(format!("{text} [OSTLER-D019]")))
         .or(switched.map(Sign::Switched))
 }

@@ -13,7 +13,7 @@ use ostler_model::{
     CloudInstance, EffectOutcome, EffectReport, InstanceId, Millis, Observed, Pool, ProviderId, Timestamp,
     WorkloadState,
 };
-use ostler_planner::{Listings, Memory, Plan, Snapshot, TargetStatus};
+use ostler_planner::{Listings, Memory, Plan, Shortlist, Snapshot, TargetStatus};
 
 /// One workload: its records, the freshest look at it, and what is under way.
 #[derive(Debug)]
@@ -22,6 +22,8 @@ pub(crate) struct WorkloadSession {
     pub(crate) setup: Setup,
     /// The pools without those caps.
     configured: Vec<Pool>,
+    /// What the pools of `setup` have been narrowed for.
+    shortlist: Shortlist,
     pub(crate) version: u64,
     pub(crate) records: BTreeMap<InstanceId, Instance>,
     pub(crate) memory: Memory,
@@ -85,6 +87,7 @@ impl WorkloadSession {
     pub(crate) fn new(setup: Setup) -> Self {
         Self {
             configured: setup.pools.clone(),
+            shortlist: Shortlist::default(),
             setup,
             version: 0,
             records: BTreeMap::new(),
@@ -123,6 +126,7 @@ impl WorkloadSession {
     }
 
     fn cap_pools(&mut self) {
+        self.shortlist = Shortlist::default();
         self.setup.pools = self.configured.iter().map(|pool| self.memory.overrides.capped(pool)).collect();
     }
 
@@ -141,7 +145,8 @@ impl WorkloadSession {
         for record in self.records.values_mut().filter(|record| record.state().name() == StateName::Allocated)
         {
             let waited = now.since(record.since());
-            if waited > *policy.start_timeouts.get(record.pool()).unwrap_or(&policy.timeouts.allocate) {
+            if waited > *record.pool().setting_in(&policy.start_timeouts).unwrap_or(&policy.timeouts.allocate)
+            {
                 record.skip(waited, now);
             }
         }
@@ -310,7 +315,7 @@ impl WorkloadSession {
     }
 
     pub(crate) fn snapshot(
-        &self,
+        &mut self,
         now: Timestamp,
         listings: &BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>,
     ) -> Snapshot {
@@ -329,13 +334,18 @@ impl WorkloadSession {
             now,
             workload: workload.clone(),
             policy: self.setup.policy.clone(),
-            pools: self.setup.policy.pools_at(&self.setup.pools, now),
+            pools: Vec::new(),
             state: self.state.clone(),
             listings: listings.iter().map(|(provider, look)| (provider.clone(), ours(look))).collect(),
             reports: self.reports.clone(),
             instances,
             memory: self.memory.clone(),
         };
+        if let Some(pools) = self.shortlist.update(&self.configured, &snapshot) {
+            self.setup.pools = pools.iter().map(|pool| self.memory.overrides.capped(pool)).collect();
+        }
+        snapshot.pools = self.setup.policy.pools_at(&self.setup.pools, now);
+
         // A request from before that time may have been stored and yet answered with an error. Then the scheduler puts the
         // workers back to use without another request.
         if self.memory.target.as_ref().is_some_and(|target| target.accepted_at <= self.deaf_until) {

@@ -79,6 +79,11 @@ impl Instance {
         self
     }
 
+    /// The provider has launched another offering of the pool than the one that was asked for.
+    pub fn correct_offering(&mut self, offering: PoolId) {
+        Arc::make_mut(&mut self.0).pool = offering;
+    }
+
     /// The same for a machine that goes on under a new record, and is outdated when it would have been under the old one.
     #[must_use]
     pub fn launched_with(mut self, launch_hash: &str) -> Self {

@@ -78,6 +78,16 @@ impl PoolId {
     pub fn group(&self) -> &str {
         self.as_str().split_once('/').map_or(self.as_str(), |(pool, _)| pool)
     }
+
+    /// Does what is set for this name apply to it? An offering has the settings of its pool.
+    pub fn is_part_of(&self, name: &Self) -> bool {
+        self == name || self.group() == name.as_str()
+    }
+
+    /// Its own entry, or else that of the pool that it is an offering of.
+    pub fn setting_in<'s, V>(&self, settings: &'s alloc::collections::BTreeMap<Self, V>) -> Option<&'s V> {
+        settings.get(self).or_else(|| settings.get(self.group()))
+    }
 }
 
 impl LaunchToken {

@@ -2,10 +2,11 @@
 
 use crate::demand::Demand;
 use crate::id::InstanceId;
-use crate::kube::{Cluster, INSTANCE_TYPE};
+use crate::kube::{CAPACITY_TYPE, Cluster, INSTANCE_TYPE};
 use crate::label::Labels;
 use crate::node::Node;
 use crate::pool::Pool;
+use crate::quantity::Quantity;
 use crate::time::Timestamp;
 use crate::whereabouts::{FormerHead, Head};
 use alloc::boxed::Box;
@@ -79,6 +80,12 @@ pub struct Scope {
     /// All pools of the provider with these labels, such as a zone, a capacity type or an
     /// [instance type](crate::kube::INSTANCE_TYPE).
     pub labels: Labels,
+    /// If there are any, only the instance types of these [categories](Self::category).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub categories: Vec<String>,
+    /// Only machines with at least so many CPUs, since smaller ones may still fit into the quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_cpus: Option<Quantity>,
     /// The quota that is used up. Without labels, it concerns all pools of the provider.
     pub quota: Option<String>,
     /// When it is worth asking again, if the provider knows. Otherwise the waits grow.
@@ -89,9 +96,23 @@ impl Scope {
     /// Is this pool, which must be of the same provider, one of those?
     pub fn covers(&self, pool: &Pool) -> bool {
         let has = |(key, value): (&Arc<str>, &Arc<str>)| {
-            pool.labels.get(key) == Some(value) || &**key == INSTANCE_TYPE && pool.instance_type == **value
+            pool.labels.get(key) == Some(value)
+                || &**key == INSTANCE_TYPE && pool.instance_type == **value
+                || &**key == CAPACITY_TYPE && pool.capacity_type() == Some(value)
         };
-        !(self.labels.is_empty() && self.quota.is_none()) && self.labels.iter().all(has)
+        let is_its_category = |name: &String| {
+            name == Self::category(pool.labels.get(INSTANCE_TYPE).map_or(&pool.instance_type, |label| label))
+        };
+
+        !(self.labels.is_empty() && self.quota.is_none())
+            && self.labels.iter().all(has)
+            && (self.categories.is_empty() || self.categories.iter().any(is_its_category))
+            && self.from_cpus.is_none_or(|cpus| pool.resources.cpus() >= cpus)
+    }
+
+    /// The letters with which the name of an instance type begins: `inf` for `inf2.xlarge`.
+    pub fn category(instance_type: &str) -> &str {
+        instance_type.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default()
     }
 }
 

@@ -225,18 +225,28 @@ impl Policy {
     pub fn scheduled(&self, pool: &PoolId, now: Timestamp) -> Option<&ScheduledMin> {
         self.schedule
             .iter()
-            .filter(|one| one.pool == *pool && one.window.contains(now))
+            .filter(|one| pool.is_part_of(&one.pool) && one.window.contains(now))
             .max_by_key(|one| one.min)
     }
 
-    /// The minimum of the pool at this time.
+    /// The minimum of the pool at this time. For an offering from the catalogue, it is that of its whole pool.
     pub fn min_at(&self, pool: &Pool, now: Timestamp) -> u32 {
-        self.scheduled(&pool.id, now).map_or(0, |one| one.min.min(pool.max)).max(pool.min)
+        let max = pool.group_max().filter(|_| pool.is_from_catalogue()).unwrap_or(pool.max);
+        let scheduled = self.scheduled(&pool.id, now).map_or(0, |one| one.min.min(max));
+        scheduled.max(pool.min).max(pool.group_min())
     }
 
     /// The pools with their minimums at this time, as a snapshot has them.
     pub fn pools_at(&self, pools: &[Pool], now: Timestamp) -> Vec<Pool> {
-        pools.iter().map(|pool| Pool { min: self.min_at(pool, now), ..pool.clone() }).collect()
+        let mut pools = pools.to_vec();
+        for pool in &mut pools {
+            let min = self.min_at(pool, now);
+            match &mut pool.node {
+                Some(node) if node.capacity_type.is_some() => node.group_min = min,
+                _ => pool.min = min,
+            }
+        }
+        pools
     }
 
     /// How long a pool rests after failed launches.
@@ -275,6 +285,13 @@ impl Policy {
     /// Is everything to end, and has work had its time?
     pub fn shutdown_is_due(&self, now: Timestamp) -> bool {
         self.shutdown.is_some_and(|deadline| now >= deadline)
+    }
+}
+
+impl RayPolicy {
+    /// Does the pool launch only for work that asks for its accelerators or custom resources?
+    pub fn is_reserved(&self, pool: &PoolId) -> bool {
+        self.reserved.iter().any(|name| pool.is_part_of(name))
     }
 }
 

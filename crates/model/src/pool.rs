@@ -6,6 +6,7 @@ use crate::label::Labels;
 use crate::price::Price;
 use crate::quantity::{Quantity, Resources};
 use crate::time::Millis;
+use crate::totals::MACHINES;
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -56,6 +57,33 @@ impl Pool {
     /// Is this its id, or the name of the pool that it is an offering of?
     pub fn is_called(&self, name: &PoolId) -> bool {
         self.id == *name || self.group() == name.as_str()
+    }
+
+    /// Is it an offering of a pool with `requirements`?
+    pub fn is_from_catalogue(&self) -> bool {
+        self.capacity_type().is_some()
+    }
+
+    /// Known only for such an offering.
+    pub fn capacity_type(&self) -> Option<&str> {
+        self.node.as_ref()?.capacity_type.as_deref()
+    }
+
+    pub fn is_spot(&self) -> bool {
+        self.capacity_type() == Some("spot")
+    }
+
+    /// The maximum that it shares with the other offerings of its pool.
+    pub fn group_max(&self) -> Option<u32> {
+        let node = self.node.as_ref()?;
+        let as_a_limit =
+            || node.limits.0.get(MACHINES)?.as_ten_thousandths().div_euclid(10_000).try_into().ok();
+        node.group_max.or_else(as_a_limit)
+    }
+
+    /// The minimum that it shares with them.
+    pub fn group_min(&self) -> u32 {
+        self.node.as_ref().map_or(0, |node| node.group_min)
     }
 
     /// Does its provider say that it has no such machines?

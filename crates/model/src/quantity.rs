@@ -162,6 +162,11 @@ impl<'de> Deserialize<'de> for Quantity {
 pub struct Resources(pub SharedMap<Quantity>);
 
 impl Resources {
+    /// By the name of Kubernetes or of Ray.
+    pub fn cpus(&self) -> Quantity {
+        self.get("cpu").max(self.get("CPU"))
+    }
+
     /// The amount under a name, zero if absent.
     pub fn get(&self, name: &str) -> Quantity {
         self.0.get(name).copied().unwrap_or_default()

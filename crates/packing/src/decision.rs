@@ -94,6 +94,9 @@ pub enum Unfit {
     NodeSelector {
         /// A label that is asked for and that the node does not have so; empty if there is no single one.
         label: String,
+        /// What the pod asks of it: `fast`, or `NotIn a, b`.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        wanted: String,
     },
     /// A port of the host is taken.
     Port { port: u16 },

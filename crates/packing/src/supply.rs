@@ -215,6 +215,11 @@ impl Supply {
             && self.weighs_no_more(other, pool)
     }
 
+    /// Does `other` have room whenever `pool` has, because they are in one group whose maximum comes first?
+    pub(crate) fn shares_room(&self, pool: usize, other: usize) -> bool {
+        self.group(pool).is_some_and(|group| self.can_replace(pool, other, self.groups[group].left()))
+    }
+
     /// Every maximum: the pools that count toward it, and how many more machines it allows.
     pub(crate) fn maximums<P: FromIterator<usize>>(&self) -> Vec<(P, u64)> {
         let all = || 0..self.pools.len();

@@ -65,7 +65,7 @@ impl Overrides {
     pub fn capped(&self, pool: &Pool) -> Pool {
         let mut capped = pool.clone();
         for (name, &cap) in self.caps.iter().filter(|(name, _)| pool.is_called(name)) {
-            let cap = cap.max(pool.min);
+            let cap = cap.max(if *name == pool.id { pool.min } else { pool.min.max(pool.group_min()) });
             capped.max = capped.max.min(cap);
             if let Some(shared) = capped.node.as_mut().filter(|_| *name != pool.id) {
                 shared.group_max = shared.group_max.map(|max| max.min(cap));
@@ -144,6 +144,13 @@ impl TargetStatus<'_> {
 
     /// Of a pool, over all of its offerings.
     fn minimum(&self, name: &PoolId) -> Result<u32, &'static str> {
+        // An offering from the catalogue has no minimum of its own, and need not be on the shortlist.
+        if let Some(pool) =
+            self.pools.iter().find(|pool| pool.is_from_catalogue() && pool.group() == name.group())
+        {
+            return Ok(if pool.group() == name.as_str() { pool.group_min() } else { 0 });
+        }
+
         let minimums = self.pools.iter().filter(|pool| pool.is_called(name)).map(|pool| pool.min);
         minimums.reduce(u32::saturating_add).ok_or("there is no such pool")
     }

@@ -22,6 +22,7 @@ mod memory;
 mod notices;
 mod ownership;
 mod plan;
+mod pool_rows;
 mod reason;
 mod report;
 mod scale_request;
@@ -47,6 +48,7 @@ pub use report::{
     DemandReport, HeldMachine, InstanceReport, PodsReport, PoolReport, Report, TargetReport, WouldChange,
 };
 pub use scale_request::{Refusal as ScaleRefusal, Verdict};
+pub use shortlist::Shortlist;
 pub use sizes::Measured;
 pub use snapshot::Snapshot;
 pub use supply::health::{Losses, Refusal, Shortage};

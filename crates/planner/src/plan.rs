@@ -6,6 +6,7 @@ use crate::evidence::cluster::{self, View};
 use crate::former_pools;
 use crate::memory::{KubeMemory, Memory};
 use crate::ownership;
+use crate::pool_rows;
 use crate::reason::Reason;
 use crate::report::Report;
 use crate::shortlist;
@@ -118,6 +119,7 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
     if shortlisted.pools.len() < snapshot.pools.len() {
         shortlist::complete(&mut plan.report, &snapshot.pools);
     }
+    pool_rows::gather(&mut plan.report, &snapshot.pools, plan.memory.as_ref().unwrap_or(&snapshot.memory));
     plan
 }
 

@@ -66,6 +66,7 @@ impl TargetStatus<'_> {
     pub(crate) fn question(&self) -> (Question, Vec<&Instance>) {
         let (names, notices) = (self.names(), self.notices());
         let request = self.memory.target.as_ref().map(|target| &target.request);
+        let may_have_begun = self.waiting_query_may_have_begun();
         let (mut workers, mut records) = (Vec::new(), Vec::new());
         for instance in &self.instances {
             let stage = match notices.stage(instance) {
@@ -87,7 +88,7 @@ impl TargetStatus<'_> {
                 pool: self.pools.iter().position(|pool| pool.id == *instance.pool()),
                 stage,
                 keep,
-                may_be_busy: stays.is_some(),
+                may_be_busy: stays.is_some() || may_have_begun,
                 listed: !keep && request.is_some_and(|request| request.delete.contains(name)),
                 unseen: !self.is_seen(instance) || notices.cannot_end(instance),
             });
@@ -166,7 +167,10 @@ impl TargetStatus<'_> {
         let refusal = unavailable.as_ref().and_then(|one| one.refusal);
         let quota = refusal.is_some_and(|refusal| refusal.class == FailureClass::Quota);
         let there = self.instances.iter().filter(|i| *i.pool() == pool.id && !i.state().name().is_final());
-        let min = self.policy.min_at(pool, self.now);
+        // The minimums of Polars hold for all pools together, so it is enough that one offering carries its pool's.
+        let is_further_offering = pool.is_from_catalogue()
+            && self.pools[..n].last().is_some_and(|before| before.group() == pool.group());
+        let min = if is_further_offering { 0 } else { self.policy.min_at(pool, self.now) };
         // Other pools may stand in for this minimum, so the limits that they use up must not lower it.
         let max = max_within(allowances, n, pool, || there.clone().count() + self.above_maximums())
             .max(min.min(pool.max));

@@ -2,6 +2,7 @@
 
 use crate::launch::{CapacityType, Offer};
 use http::StatusCode;
+use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
 use ostler_model::{FailureClass, Labels, Scope};
 use ostler_provider::{LaunchSpec, ProviderError};
@@ -161,26 +162,28 @@ impl Refusal {
     }
 
     /// What else this refusal covers, in the words of the pool: its labels say which of the others are like it.
-    fn scope(&self, offer: &Offer, labels: &Labels) -> Option<Scope> {
+    fn scope(&self, offer: &Offer, spec: &LaunchSpec) -> Option<Scope> {
         let of_pool = |keys: &[&str]| -> Labels {
             let has =
-                |key: &&str| labels.get_key_value(*key).map(|(key, value)| (key.clone(), value.clone()));
+                |key: &&str| spec.labels.get_key_value(*key).map(|(key, value)| (key.clone(), value.clone()));
             keys.iter().filter_map(has).collect()
         };
-        let (zone, capacity_type) = (of_pool(&ZONES), of_pool(&CAPACITY_TYPES));
-        let mut scope = Scope::default();
-        scope.labels.insert(INSTANCE_TYPE.into(), offer.instance_type.as_deref()?.into());
+        let instance_type = offer.instance_type.as_deref()?;
+        let mut capacity_type = of_pool(&CAPACITY_TYPES);
         let is_spot = offer.capacity_type == CapacityType::Spot;
-        if self.class() == FailureClass::Quota {
-            let quota = if is_spot { "spot instances" } else { "vCPUs of on-demand instances" };
-            scope.quota = Some(quota.to_owned());
-        } else if zone.is_empty() || is_spot && capacity_type.is_empty() {
-            return None;
-        } else {
-            scope.labels.extend(zone);
+        // The offerings of a pool with `requirements` know their capacity type, although their nodes have no label for it.
+        let is_offering = spec.pool.group() != spec.pool.as_str();
+        if capacity_type.is_empty() && (is_spot || is_offering || self.class() == FailureClass::Quota) {
+            capacity_type.insert(CAPACITY_TYPE.into(), if is_spot { "spot" } else { "on-demand" }.into());
         }
-        scope.labels.extend(capacity_type);
-        Some(scope)
+        if self.class() == FailureClass::Quota {
+            return Some(quota_scope(instance_type, &spec.resources, capacity_type));
+        }
+
+        let mut labels = Some(of_pool(&ZONES)).filter(|zone| !zone.is_empty())?;
+        labels.insert(INSTANCE_TYPE.into(), instance_type.into());
+        labels.extend(capacity_type);
+        Some(Scope { labels, ..Scope::default() })
     }
 }
 
@@ -195,7 +198,7 @@ pub(crate) fn nothing_left(spec: &LaunchSpec, refused: &[(Offer, Refusal)]) -> P
     match refused {
         [(offer, refusal)] => {
             let error = error(format!("{offer}: {} ({})", refusal.message, refusal.code));
-            refusal.scope(offer, &spec.labels).map_or(error.clone(), |scope| error.covering(scope))
+            refusal.scope(offer, spec).map_or(error.clone(), |scope| error.covering(scope))
         }
         _ => {
             let named: Vec<_> = refused.iter().take(NAMED_MAX).map(describe).collect();
@@ -307,13 +310,13 @@ mod tests {
         ];
         expect![[r#"
             OutOfCapacity pool p: on-demand m5.large in subnet-a: We currently do not have sufficient m5.large capacity (InsufficientInstanceCapacity) [OSTLER-P822]
-            Some(Scope { labels: {"node.kubernetes.io/instance-type": "m5.large", "topology.kubernetes.io/zone": "eu-central-1a"}, quota: None, until: None })
+            Some(Scope { labels: {"node.kubernetes.io/instance-type": "m5.large", "topology.kubernetes.io/zone": "eu-central-1a"}, categories: [], from_cpus: None, quota: None, until: None })
             OutOfCapacity pool p: on-demand m5.large in subnet-a: We currently do not have sufficient m5.large capacity (InsufficientInstanceCapacity) [OSTLER-P822]
             None
             OutOfCapacity pool p: spot m5.large in subnet-b: We currently do not have sufficient m5.large capacity (InsufficientInstanceCapacity) [OSTLER-P822]
-            None
+            Some(Scope { labels: {"karpenter.sh/capacity-type": "spot", "node.kubernetes.io/instance-type": "m5.large", "topology.kubernetes.io/zone": "eu-central-1a"}, categories: [], from_cpus: None, quota: None, until: None })
             Quota pool p: on-demand m5.large in subnet-a: You have requested more vCPU capacity than 32 (VcpuLimitExceeded) [OSTLER-P822]
-            Some(Scope { labels: {"karpenter.sh/capacity-type": "on-demand", "node.kubernetes.io/instance-type": "m5.large"}, quota: Some("vCPUs of on-demand instances"), until: None })
+            Some(Scope { labels: {"karpenter.sh/capacity-type": "on-demand"}, categories: ["a", "c", "d", "h", "i", "im", "is", "m", "r", "t", "z"], from_cpus: Some(0), quota: Some("vCPUs of on-demand instances"), until: None })
             OutOfCapacity pool p: AWS has no capacity for any instance that the pool allows (on-demand m5.large in subnet-a: InsufficientInstanceCapacity, spot m5.large in subnet-b: InsufficientInstanceCapacity) [OSTLER-P822]
             None"#]].assert_eq(&text.join("\n"));
     }

@@ -4,8 +4,8 @@ use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value, taint};
-use ostler_model::kube::{ARCH, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, ZONE};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken};
+use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, ZONE};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Pool, PoolId};
 use ostler_provider::{LaunchSpec, ProviderError, tags};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 pub(crate) const POOL: &str = ostler_model::kube::OWN_POOL;
 pub(crate) const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 pub(crate) const AZURE: &str = "karpenter.azure.com";
+/// The instance type of the offering in the tags. The machine may be of another.
+const ASKED_FOR: &str = "ostler.dev/asked-for";
 /// When Karpenter ends the machine at the latest, whatever still runs on it.
 const ENDS_AT: &str = "karpenter.sh/nodeclaim-termination-timestamp";
 
@@ -52,6 +54,9 @@ pub(crate) struct Template {
     taints: Vec<String>,
     #[serde(default)]
     startup_taints: Vec<String>,
+    /// Set by [`allow_alternatives`], not by the user.
+    #[serde(default)]
+    alternatives: Vec<String>,
 }
 
 /// The object with the cloud's own settings: images, networks, roles.
@@ -71,6 +76,15 @@ impl Template {
 
 fn invalid(pool: &str, why: &str) -> ProviderError {
     ProviderError::new(FailureClass::Permanent, "OSTLER-P620", format!("pool {pool}: template: {why}"))
+}
+
+/// Lets the cloud take one of these offerings instead, if it has more capacity there.
+pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Pool]) {
+    if alternatives.is_empty() {
+        return;
+    }
+    spec.labels.retain(|key, value| alternatives.iter().all(|other| other.labels.get(key) == Some(&*value)));
+    spec.template["alternatives"] = alternatives.iter().map(|other| other.instance_type.as_str()).collect();
 }
 
 /// The claim of a launch. Karpenter copies its labels, annotations and taints to the node.
@@ -99,11 +113,16 @@ pub(crate) fn claim(
     annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
     annotations.insert(DO_NOT_DISRUPT.to_owned(), "true".to_owned());
 
+    if spec.pool.group() != pool && !spec.instance_type.is_empty() && !chosen.contains_key(INSTANCE_TYPE) {
+        annotations.insert(ASKED_FOR.to_owned(), spec.instance_type.clone());
+    }
+
     let mut requirements = template.requirements;
     let one_of = |(key, value): (&str, &str)| json!({ "key": key, "operator": "In", "values": [value] });
     requirements.extend(chosen.iter().map(|(key, value)| one_of((key, value))));
     if !spec.instance_type.is_empty() && !chosen.contains_key(INSTANCE_TYPE) {
-        requirements.push(one_of((INSTANCE_TYPE, &spec.instance_type)));
+        let types: Vec<&String> = [&spec.instance_type].into_iter().chain(&template.alternatives).collect();
+        requirements.push(json!({ "key": INSTANCE_TYPE, "operator": "In", "values": types }));
     }
     let taints = |texts: &[String]| -> Result<Vec<Value>, ProviderError> {
         let read =
@@ -118,6 +137,9 @@ pub(crate) fn claim(
     });
     if !requirements.iter().any(|one| one["key"] == INSTANCE_TYPE && one["operator"] == "In") {
         claim["resources"] = json!({ "requests": requests(spec) });
+    } else if !spec.resources.get(EFA).is_zero() {
+        // Karpenter attaches all adapters of the type if any is requested, and otherwise none.
+        claim["resources"] = json!({ "requests": { EFA: "1" } });
     }
     claim["requirements"] = requirements.into();
     if let Some(period) = template.termination_grace_period {
@@ -188,7 +210,7 @@ pub(crate) fn machine(
     Some(Ok(CloudInstance {
         id: CloudId::new(claim.name_any()),
         workload: tagged.workload,
-        pool: tagged.pool,
+        pool: chosen_offering(claim, &tagged.pool).unwrap_or(tagged.pool),
         launched_for: Some(tagged.launched_for),
         kind: tagged.kind,
         phase,
@@ -200,6 +222,16 @@ pub(crate) fn machine(
         created_at: created_at(claim),
         address: node.unwrap_or_default().to_owned(),
     }))
+}
+
+/// The offering that the machine really is, if the claim was for another type.
+fn chosen_offering(claim: &DynamicObject, asked: &PoolId) -> Option<PoolId> {
+    let launched = claim.labels().get(INSTANCE_TYPE)?;
+    let first_choice = claim.annotations().get(ASKED_FOR)?;
+
+    let pool = asked.group();
+    let place = asked.as_str().strip_prefix(&format!("{pool}/{first_choice}-"))?;
+    Some(PoolId::new(format!("{pool}/{launched}-{place}")))
 }
 
 /// Karpenter, or a person, has deleted the claim: after a spot interruption, for example. Its node is being drained.

@@ -2,8 +2,10 @@
 
 use crate::claim::is_launched;
 use kube::api::DynamicObject;
+use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
 use ostler_kube_client::{Machines, condition};
-use ostler_model::FailureClass;
+use ostler_model::{FailureClass, Labels, Scope};
+use ostler_provider::LaunchSpec;
 use std::time::{Duration, Instant};
 
 /// Between two looks at a claim.
@@ -75,6 +77,15 @@ async fn why(
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// What else a refusal covers. Karpenter also reports a lack of capacity if a claim does not suit its node class, so only a
+/// quota says something about other offerings.
+pub(crate) fn scope(class: FailureClass, spec: &LaunchSpec) -> Option<Scope> {
+    let capacity_type = spec.labels.get(CAPACITY_TYPE)?;
+    let labels = Labels::from_iter([(CAPACITY_TYPE.into(), capacity_type.clone())]);
+    let is_known = class == FailureClass::Quota && !spec.instance_type.is_empty();
+    is_known.then(|| quota_scope(&spec.instance_type, &spec.resources, labels))
 }
 
 fn refusal(reason: &str, message: &str) -> Option<(FailureClass, String)> {

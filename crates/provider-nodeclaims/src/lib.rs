@@ -8,7 +8,12 @@ mod claim;
 pub mod handover;
 pub mod init;
 mod launch;
+mod node_class;
 mod node_pool;
 mod provider;
+mod tied_pods;
 
+pub use claim::allow_alternatives;
+pub use node_class::read_node_class;
 pub use provider::{NodeClaimsConfig, NodeClaimsProvider};
+pub use tied_pods::tied_to_a_node_pool;

@@ -1,7 +1,7 @@
 //! The provider contract on top of NodeClaims.
 
 use crate::claim::{NodeClass, Template, claim, is_launched, kind, machine, unlisted_on_azure};
-use crate::launch::{Outcome, follow};
+use crate::launch::{Outcome, follow, scope};
 use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
 use kube::{ResourceExt, discovery};
@@ -161,7 +161,11 @@ impl Provider for NodeClaimsProvider {
             Outcome::Launched => Ok(CloudId::new(name)),
             Outcome::Refused(class, reason) => {
                 let message = format!("pool {}: Karpenter cannot launch a machine: {reason}", spec.pool);
-                Err(ProviderError::new(class, "OSTLER-P625", message))
+                let error = ProviderError::new(class, "OSTLER-P625", message);
+                Err(match scope(class, spec) {
+                    Some(scope) => error.covering(scope),
+                    None => error,
+                })
             }
             Outcome::Deleted => {
                 self.check_node_class(

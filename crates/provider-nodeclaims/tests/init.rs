@@ -235,7 +235,7 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
         let (_, workload) = convert(&[node_pool(spec.clone()), other], TABLE);
         let policy = workload.policy.kubernetes().expect("Kubernetes");
         for pool in workload.pools.iter().map(|pool| &pool.pool) {
-            let rules = &policy.pools[&pool.id];
+            let rules = pool.id.setting_in(&policy.pools).expect("its rules");
             let found = (
                 rules.keep,
                 rules.consolidate == Some(false) && rules.utilization_threshold_percent == Some(0),

@@ -108,7 +108,7 @@ impl Found {
         let group = like.map_or(group(node), Pool::group);
         let instance_type = label(node, INSTANCE_TYPE);
         let id = PoolId::new(format!("{group}/{instance_type}~{n}"));
-        let rules = like.and_then(|like| question.policy.kubernetes()?.pools.get(&like.id));
+        let rules = like.and_then(|like| like.id.setting_in(&question.policy.kubernetes()?.pools));
         self.rules.extend(rules.map(|rules| (id.clone(), rules.clone())));
         let template = NodeTemplate {
             taints: permanent_taints(node),

@@ -119,7 +119,7 @@ impl World {
             kube.scale_down = self.may_remove && self.pending == 0;
         }
         self.observe();
-        let plan = ostler_planner::plan(&self.snapshot);
+        let plan = ostler_planner::plan(&self.snapshot.shortlisted());
         // Nothing else may hold the cluster, or changing it would copy it.
         self.snapshot.state = None;
         if let Some(memory) = plan.memory {

@@ -2,6 +2,7 @@
 
 use crate::cluster::AnyCluster;
 use crate::world::{World, named_all, named_id, split};
+use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
 use ostler_engine::Source;
 use ostler_lifecycle::{Act, Effect, Instance};
 use ostler_model::{
@@ -206,6 +207,10 @@ impl World {
         let mut answer = cloud.launch(&spec, token);
         if let (Some(class), Err(error)) = (refused, &mut answer.result) {
             *error = ProviderError::new(class, "OSTLER-P002", "refused, as the scenario says");
+            if let Some(capacity_type) = pool.capacity_type().filter(|_| class == FailureClass::Quota) {
+                let label = [(CAPACITY_TYPE.into(), capacity_type.into())].into();
+                *error = error.clone().covering(quota_scope(&pool.instance_type, &pool.resources, label));
+            }
         }
         self.tally.machines += (cloud.launched() - before) as u64;
         if let (Ok(id), true) = (&answer.result, habits.fleeting > 0) {

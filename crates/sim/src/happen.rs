@@ -5,10 +5,13 @@ use ostler_config::scenario::{
     BadRecords, Bounds, CallFault, Calls, Event, Outage, ProviderCall, Refuse, RemovePool, Silence,
     StoreTrouble,
 };
+use ostler_model::kube::node_labels;
 use ostler_model::{
-    CloudInstance, CloudPhase, EndNotice, FailureClass, Millis, PoolId, ProviderId, Timestamp, WorkloadId,
+    CloudInstance, CloudPhase, EndNotice, FailureClass, Labels, Millis, Pool, PoolId, ProviderId, Timestamp,
+    WorkloadId,
 };
 use ostler_provider::fake::{Call, Fault, Trouble};
+use std::collections::BTreeSet;
 
 impl World {
     /// Lets an event happen, except to Ostler itself. Does the configuration change?
@@ -38,14 +41,15 @@ impl World {
     fn happen_to(&mut self, workload: &WorkloadId, event: &Event) -> Timestamp {
         let now = self.now;
         match event {
-            Event::Refuse(Refuse { pool, error, lasts, .. }) => {
-                let key = (workload.clone(), PoolId::from(pool.as_str()));
-                self.refusing.insert(key, (now + *lasts, *error));
+            Event::Refuse(Refuse { pool, labels, error, lasts, .. }) => {
+                for offering in self.offerings(workload, pool, labels) {
+                    self.refusing.insert((workload.clone(), offering), (now + *lasts, *error));
+                }
                 return now + *lasts;
             }
-            Event::Kill(kill) => self.end_oldest(workload, &kill.pool, None),
+            Event::Kill(kill) => self.end_oldest(workload, &kill.pool, &kill.labels, None),
             Event::Reclaim(reclaim) => {
-                self.end_oldest(workload, &reclaim.pool, Some(now + reclaim.notice));
+                self.end_oldest(workload, &reclaim.pool, &reclaim.labels, Some(now + reclaim.notice));
                 return now + reclaim.notice;
             }
             Event::BadRecords(BadRecords { lasts, .. }) | Event::Silence(Silence { lasts, .. }) => {
@@ -93,10 +97,29 @@ impl World {
         self.now + order.by
     }
 
+    /// What an event means by a pool and labels. A pool that has left the configuration may still have machines.
+    fn offerings(&self, workload: &WorkloadId, name: &str, labels: &Labels) -> BTreeSet<PoolId> {
+        let name = PoolId::from(name);
+        let pools = self.sites.get(workload).into_iter().flat_map(|site| &site.setup.pools);
+        let has_labels = |pool: &Pool| {
+            let own = node_labels(pool);
+            labels.iter().all(|(key, value)| own.get(key) == Some(value))
+        };
+        let meant = pools.filter(|pool| pool.is_called(&name) && has_labels(pool));
+        meant.map(|pool| pool.id.clone()).chain(labels.is_empty().then(|| name.clone())).collect()
+    }
+
     /// The oldest running machine of a pool ends, now or at an announced time.
-    fn end_oldest(&mut self, workload: &WorkloadId, pool: &str, announced: Option<Timestamp>) {
+    fn end_oldest(
+        &mut self,
+        workload: &WorkloadId,
+        pool: &str,
+        labels: &Labels,
+        announced: Option<Timestamp>,
+    ) {
         self.look_around();
-        let running = |m: &&CloudInstance| m.pool.as_str() == pool && m.phase == CloudPhase::Running;
+        let offerings = self.offerings(workload, pool, labels);
+        let running = |m: &&CloudInstance| offerings.contains(&m.pool) && m.phase == CloudPhase::Running;
         let machines = self.sites.get(workload).into_iter().flat_map(|site| &site.machines);
         let oldest = machines.filter(running).min_by_key(|m| (m.created_at, m.id.clone()));
         let Some((provider, id)) = oldest.and_then(|machine| split(&machine.id)) else { return };

@@ -15,6 +15,18 @@ const HOURS: u64 = 6;
 /// Cores, and GiB for each core. The first type holds every pod, and is the only one on days with one type.
 const TYPES: [(u64, u64); 8] = [(8, 4), (2, 4), (4, 2), (4, 4), (8, 8), (16, 2), (16, 4), (32, 4)];
 
+/// The same sizes in EC2's catalogue.
+const EC2_TYPES: [&str; 8] = [
+    "m6i.2xlarge",
+    "m6i.large",
+    "c6i.xlarge",
+    "m6i.xlarge",
+    "r6i.2xlarge",
+    "c6i.4xlarge",
+    "m6i.4xlarge",
+    "m6i.8xlarge",
+];
+
 /// What must hold between the two days of a pair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Law {
@@ -72,13 +84,19 @@ struct Day {
 #[derive(Debug)]
 pub struct Days {
     seed: u64,
+    has_requirements: bool,
     played: BTreeMap<Choices, Result<Day, String>>,
 }
 
 impl Days {
-    /// None has been played yet.
+    /// The pool of every other seed has `requirements`.
     pub const fn new(seed: u64) -> Self {
-        Self { seed, played: BTreeMap::new() }
+        Self { seed, has_requirements: seed % 2 == 1, played: BTreeMap::new() }
+    }
+
+    /// The pool lists its offerings, whatever the seed.
+    pub fn with_offerings(seed: u64) -> Self {
+        Self { has_requirements: false, ..Self::new(seed) }
     }
 
     /// Plays the pair of a law.
@@ -109,7 +127,10 @@ impl Days {
     }
 
     fn day(&mut self, choices: Choices) -> Result<Day, String> {
-        self.played.entry(choices).or_insert_with(|| play(scenario(self.seed, choices))).clone()
+        self.played
+            .entry(choices)
+            .or_insert_with(|| play(scenario(self.seed, self.has_requirements, choices)))
+            .clone()
     }
 }
 
@@ -158,19 +179,57 @@ fn price((cores, gib): (u64, u64)) -> Price {
     Price(cores * (36_000 + 3_000 * gib))
 }
 
-fn scenario(seed: u64, choices: Choices) -> String {
+fn scenario(seed: u64, has_requirements: bool, choices: Choices) -> String {
     let random = &mut Random::stream(seed, "pairs");
     // A demand that never changes has settled long before the end of a day.
     let hours = if choices.max.is_some() { 1 } else { HOURS };
     let mut text = format!(
         "seed: {seed}\nend: {hours}h\nspeed: {{poll: 60s}}\nproviders: {{cloud: {{boots: 60s}}}}\nworkloads:\n  prod:\n    \
          kind: kubernetes\n    scale_down: {{consolidate: {}}}\n    pools:\n      nodes:\n        provider: cloud\n        \
-         max: {}\n        offerings:\n",
+         max: {}\n",
         choices.consolidate,
         choices.max.unwrap_or(100)
     );
     let zones = if choices.max.is_some() { 1 } else { random.between(1, 3) };
-    for &(cores, gib) in &TYPES[..if choices.has_all_types { TYPES.len() } else { 1 }] {
+    let types = if choices.has_all_types { TYPES.len() } else { 1 };
+    let mut events = timeline(random, choices);
+    text += &if has_requirements {
+        requirements(seed, types, zones, &mut events)
+    } else {
+        offerings(types, zones)
+    };
+
+    text += "timeline:\n";
+    for event in events {
+        _ = writeln!(text, "  - {{{event}}}");
+    }
+    text
+}
+
+/// The pool may have a minimum, the quota for spot is used up for an hour, and one pod selects a family.
+fn requirements(seed: u64, types: usize, zones: u64, events: &mut Vec<String>) -> String {
+    let random = &mut Random::stream(seed, "requirements");
+    let spot = "labels: {karpenter.sh/capacity-type: spot}";
+    events.push(format!(
+        "at: {}min, event: refuse, pool: nodes, {spot}, error: quota, lasts: 1h",
+        random.between(0, 50)
+    ));
+    let selector = "node_selector: {karpenter.k8s.aws/instance-family: m6i}";
+    events
+        .push(format!("at: 0s, event: pods, app: choosy, replicas: 1, requests: {{cpu: 250m}}, {selector}"));
+
+    let allowed = [
+        ("node.kubernetes.io/instance-type", EC2_TYPES[..types].join(", ")),
+        ("topology.kubernetes.io/zone", ["z0", "z1", "z2"][..zones as usize].join(", ")),
+        ("karpenter.sh/capacity-type", (*random.pick(&["on-demand", "spot, on-demand"])).to_owned()),
+    ];
+    let rules = allowed.map(|(key, values)| format!("{{key: {key}, operator: In, values: [{values}]}}"));
+    format!("        min: {}\n        requirements: [{}]\n", random.between(0, 1), rules.join(", "))
+}
+
+fn offerings(types: usize, zones: u64) -> String {
+    let mut text = "        offerings:\n".to_owned();
+    for &(cores, gib) in &TYPES[..types] {
         let (cpu, memory, price) =
             (cores * 1000 - 200, cores * gib * 960 - 300, price((cores, gib)).0 as f64 / 1e6);
         for zone in 0..zones {
@@ -178,10 +237,6 @@ fn scenario(seed: u64, choices: Choices) -> String {
             let size = format!("resources: {{cpu: {cpu}m, memory: {memory}Mi}}, price: {price}");
             _ = writeln!(text, "          t{cores}-{gib}-z{zone}: {{{size}, {labels}}}");
         }
-    }
-    text += "timeline:\n";
-    for event in timeline(random, choices) {
-        _ = writeln!(text, "  - {{{event}}}");
     }
     text
 }

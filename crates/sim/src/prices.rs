@@ -5,7 +5,7 @@ use ostler_catalogue::{Live, Prices};
 use ostler_config::WorkloadConfig;
 use ostler_config::scenario::{Quotes, Scenario};
 use ostler_kube_sim::random::Random;
-use ostler_model::{Pool, PoolId, ProviderId, WorkloadPolicy};
+use ostler_model::{Pool, PoolId, ProviderId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What providers answer, and what has come of it.
@@ -77,13 +77,6 @@ impl Site {
                     self.setup.pools.push(new.clone());
                 }
             }
-        }
-        let (policy, head) = (&workload.policy, self.setup.policy.head_pool().cloned());
-        self.setup.policy.workload = policy.workload.clone();
-        self.setup.policy.schedule.clone_from(&policy.schedule);
-        self.setup.policy.start_timeouts.clone_from(&policy.start_timeouts);
-        if let WorkloadPolicy::Ray(ray) = &mut self.setup.policy.workload {
-            ray.head_pool = head;
         }
     }
 }

@@ -73,6 +73,8 @@ pub struct Site {
     pub memory: Memory,
     /// The truth: its machines, listed or not.
     pub machines: Vec<CloudInstance>,
+    /// Where each pool was in `setup` when it was last configured. There may be thousands.
+    places: BTreeMap<PoolId, usize>,
     /// Launches that were asked for, refused ones too.
     pub asked: BTreeMap<PoolId, u32>,
     /// When its configuration last changed.
@@ -105,7 +107,8 @@ pub struct Tally {
 impl Site {
     /// A pool of the present configuration.
     pub fn pool(&self, id: &PoolId) -> Option<&Pool> {
-        self.setup.pools.iter().find(|pool| pool.id == *id)
+        let expected = self.places.get(id).and_then(|&place| self.setup.pools.get(place));
+        expected.into_iter().chain(&self.setup.pools).find(|pool| pool.id == *id)
     }
 
     /// Machines that exist and do not stop.
@@ -115,14 +118,16 @@ impl Site {
 
     /// The cluster gets to know the present configuration.
     pub(crate) fn configured(&mut self) {
+        self.places =
+            self.setup.pools.iter().enumerate().rev().map(|(n, pool)| (pool.id.clone(), n)).collect();
         self.cluster.configure(&self.setup, &self.habits);
         self.add_prices();
     }
 
     fn add_prices(&mut self) {
-        let pools = || self.setup.pools.iter().chain(&self.removed_pools);
-        let price =
-            |m: &CloudInstance| pools().find(|pool| pool.id == m.pool).map_or(Price::ZERO, |pool| pool.price);
+        let pool =
+            |id: &PoolId| self.pool(id).or_else(|| self.removed_pools.iter().find(|pool| pool.id == *id));
+        let price = |machine: &CloudInstance| pool(&machine.pool).map_or(Price::ZERO, |pool| pool.price);
         self.price = self.machines.iter().map(price).sum();
     }
 }
@@ -260,6 +265,7 @@ fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
     let habits = scenario.habits.iter().filter(|((workload, _), _)| *workload == config.id);
     let setup = Setup { workload: config.id.clone(), policy, pools };
     Site {
+        places: BTreeMap::new(),
         cluster: AnyCluster::new(&setup, scenario),
         setup,
         removed_pools: Vec::new(),

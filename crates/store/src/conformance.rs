@@ -28,7 +28,7 @@ const TTL: Millis = Millis::secs(15);
 
 /// Runs every check, each on a store of its own.
 pub fn check(death: Death, mut fresh: impl FnMut() -> World) {
-    let checks: [fn(World); 8] = [
+    let checks: [fn(World); 9] = [
         an_unknown_workload_is_empty_at_version_zero,
         a_commit_is_there_afterwards_whole_and_for_other_handles,
         a_stale_commit_changes_nothing,
@@ -37,6 +37,7 @@ pub fn check(death: Death, mut fresh: impl FnMut() -> World) {
         an_old_term_is_refused_for_ever,
         a_released_store_is_free_and_its_term_is_over,
         the_journal_is_bounded_ordered_and_found_by_what_it_is_about,
+        the_journal_of_a_pool_has_its_offerings_and_machines,
     ];
     for check in checks {
         check(fresh());
@@ -170,6 +171,21 @@ fn a_released_store_is_free_and_its_term_is_over(mut open: World) {
     assert!(matches!(first.renew(term, NOW), Err(LeaderError::TermLost { .. })));
     let next = second.acquire("second", NOW, TTL).expect("free");
     assert!(next > term);
+}
+
+fn the_journal_of_a_pool_has_its_offerings_and_machines(mut open: World) {
+    let mut store = open();
+    let term = acquire(&mut *store);
+    let of_machine =
+        |pool: &str| JournalEntry { data: format!(r#"{{"pool":"{pool}"}}"#), ..entry("instance", "i", 0) };
+    let journal =
+        ["p", "p/a", "pq"].into_iter().flat_map(|pool| [entry("pool", pool, 0), of_machine(pool)]).collect();
+    store.commit(&Commit { journal, ..commit(term, 0) }).expect("commit");
+
+    let subject = Some(Subject { kind: "pool".into(), id: "p".into() });
+    let found =
+        store.journal(&JournalQuery { subject, order: Order::OldestFirst, ..JournalQuery::default() });
+    assert_eq!(found.expect("journal").iter().map(|record| record.seq).collect::<Vec<_>>(), [1, 2, 3, 4]);
 }
 
 fn the_journal_is_bounded_ordered_and_found_by_what_it_is_about(mut open: World) {

@@ -103,8 +103,21 @@ fn has_text(entry: &JournalEntry, text: &str) -> bool {
 fn matches(query: &JournalQuery, record: &JournalRecord) -> bool {
     record.seq > query.after_seq
         && query.workload.as_ref().is_none_or(|workload| *workload == record.workload)
-        && query.subject.as_ref().is_none_or(|subject| *subject == record.entry.subject)
+        && query.subject.as_ref().is_none_or(|subject| is_about(&record.entry, subject))
         && query.since.is_none_or(|since| record.entry.at >= since)
         && query.before_seq.is_none_or(|before| record.seq < before)
         && query.text.as_ref().is_none_or(|text| has_text(&record.entry, text))
+}
+
+/// What happens to the offerings and the machines of a pool concerns the pool too.
+fn is_about(entry: &crate::JournalEntry, subject: &crate::Subject) -> bool {
+    let id = &subject.id;
+    match (&*subject.kind, &*entry.subject.kind) {
+        _ if entry.subject == *subject => true,
+        ("pool", "pool") => entry.subject.id.starts_with(&format!("{id}/")),
+        ("pool", "instance") => {
+            ['"', '/'].iter().any(|end| entry.data.contains(&format!("\"pool\":\"{id}{end}")))
+        }
+        _ => false,
+    }
 }

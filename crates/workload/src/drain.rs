@@ -42,7 +42,7 @@ impl DrainCause {
             Motive::Saving if cause == EndCause::Idle => Self::Idle { unused },
             Motive::Saving => Self::Saving,
             Motive::Renewal => {
-                let rules = policy.kubernetes().and_then(|policy| policy.pools.get(pool));
+                let rules = policy.kubernetes().and_then(|policy| pool.setting_in(&policy.pools));
                 Self::Renewal { goes_first: rules.is_some_and(|rules| rules.drain_first) }
             }
             Motive::Order => Self::Preemption,

@@ -184,6 +184,7 @@ fn pool(kind: &Type, template: &KubeNode) -> PoolOption {
         priority: 0,
         group: None,
         group_max: None,
+        group_min: 0,
         unavailable: false,
         gone: false,
         recently_failed: false,

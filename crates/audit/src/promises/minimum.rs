@@ -27,7 +27,26 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         let left = left.get(&pool.id).copied().unwrap_or(0);
         format!("pool {} would be left with {left}, its minimum is {}", pool.id, pool.min)
     };
-    world.snapshot.pools.iter().filter(below).map(words).collect()
+    world.snapshot.pools.iter().filter(below).map(words).chain(below_a_shared_minimum(world, &left)).collect()
+}
+
+/// A pool with `requirements` whose minimum is its maximum may give up one node, to make way for another offering.
+fn below_a_shared_minimum(world: &World<'_>, left: &BTreeMap<&PoolId, u64>) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for (step, event, from) in world.moves() {
+        if !is_idle_removal(event, from) || from.name() != StateName::Running {
+            continue;
+        }
+        let Some(pool) = world.snapshot.pools.iter().find(|pool| pool.id == step.pool) else { continue };
+
+        let min = pool.group_min();
+        let left: u64 =
+            left.iter().filter(|(id, _)| id.group() == pool.group()).map(|(_, count)| count).sum();
+        if left + u64::from(pool.group_max() == Some(min)) < u64::from(min) {
+            found.insert(format!("pool {} would be left with {left}, its minimum is {min}", pool.group()));
+        }
+    }
+    found
 }
 
 /// A machine that was decided on earlier and goes its way now takes nothing away any more.

@@ -47,7 +47,7 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
             Some(LaunchCause::Replacement) => world.snapshot.policy.kubernetes().is_some(),
             // The minimum of a pool that cannot be asked is given by another one.
             Some(LaunchCause::Target) => {
-                let has_min = world.snapshot.pools.iter().any(|pool| pool.min > 0);
+                let has_min = world.snapshot.pools.iter().any(|pool| pool.min.max(pool.group_min()) > 0);
                 let memory = &world.snapshot.memory;
                 has_min || memory.target.is_some() || memory.found.is_some()
             }
@@ -59,8 +59,9 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     for pool in &world.snapshot.pools {
         let for_min = |i: &&Instance| i.pool() == &pool.id && i.launched_for() == Some(LaunchCause::Min);
         let count = world.births().filter(for_min).count();
-        if count as u64 > u64::from(pool.min) {
-            found.push(format!("{count} machines of pool {} for a minimum of {}", pool.id, pool.min));
+        let min = pool.min.max(pool.group_min());
+        if count as u64 > u64::from(min) {
+            found.push(format!("{count} machines of pool {} for a minimum of {min}", pool.id));
         }
     }
     found

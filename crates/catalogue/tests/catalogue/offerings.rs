@@ -3,9 +3,7 @@
 use crate::{metrics, price, with_table};
 use ostler_catalogue::Capacity::{OnDemand, Spot};
 use ostler_catalogue::Operator::{self, Gt, In};
-use ostler_catalogue::{
-    CAPACITY_TYPE, Catalogue, Discount, Identity, Offering, Requirement, Shape, Wish, ec2_type,
-};
+use ostler_catalogue::{CAPACITY_TYPE, Catalogue, Discount, Identity, Requirement, Shape, Wish, ec2_type};
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
 use ostler_model::{Quantity, Resources};
 use std::collections::BTreeSet;
@@ -37,13 +35,13 @@ fn a_node_offers_what_the_kubelet_leaves() {
     let offers = |name: &str, shape: &Shape| ec2_type(name).expect("a type").offers(shape).to_string();
     assert_eq!(
         offers("m7i.large", &node()),
-        "cpu 1.93, ephemeral-storage 18253611008, memory 7238320128, pods 29"
+        "cpu 1.93, ephemeral-storage 18253611008, memory 7238320128, pods 29, vpc.amazonaws.com/pod-eni 9"
     );
     let own =
         Shape::Node { fixed: [("pods", Quantity::units(110))].into_iter().collect(), local_disks: true };
     assert_eq!(
         offers("g6.xlarge", &own),
-        "cpu 3.92, ephemeral-storage 223925501952, memory 14250147840, nvidia.com/gpu 1, pods 110"
+        "cpu 3.92, ephemeral-storage 223925501952, memory 14250147840, nvidia.com/gpu 1, pods 110, vpc.amazonaws.com/pod-eni 18"
     );
     assert_eq!(
         offers("g6.xlarge", &Shape::Worker),
@@ -52,32 +50,14 @@ fn a_node_offers_what_the_kubelet_leaves() {
 }
 
 #[test]
-fn only_beaten_offerings_are_pruned() {
+fn no_offering_is_left_out() {
     let everything = wish(&[
         Requirement::new(ZONE, In, ["a", "b", "c"]),
         Requirement::new(CAPACITY_TYPE, In, ["spot", "on-demand"]),
     ]);
     let all = ec2().candidates(&everything).expect("candidates");
     let left = ec2().offerings(&everything, &BTreeSet::new()).expect("offerings");
-    assert!(all.len() > 7500 && left.len() < all.len() / 3, "{} of {}", left.len(), all.len());
-    let is_as_good = |one: &Offering, other: &Offering| {
-        (&one.identity.zone, one.identity.capacity) == (&other.identity.zone, other.identity.capacity)
-            && one.priced.price <= other.priced.price
-            && other.resources.iter().all(|(name, has)| one.resources.get(name) >= has)
-            && one.machine.label("kubernetes.io/arch") == other.machine.label("kubernetes.io/arch")
-    };
-    for other in all.iter().filter(|one| one.identity.zone == "b") {
-        assert!(left.iter().any(|one| is_as_good(one, other)), "{}", other.identity);
-    }
-}
-
-#[test]
-fn listed_values_and_a_few_spares_stay() {
-    let families = ["m5", "m5a", "m6a", "m6i", "m7a", "m7i", "c5", "c6a", "c6i", "r5", "r6i"];
-    let found = names(&ec2(), &wish(&[aws("family", In, &families)]), &[]);
-    assert!(families.iter().all(|family| found.contains(&format!("{family}.large-on-demand"))), "{found:?}");
-    let one_size = names(&ec2(), &wish(&[aws("cpu", In, &["8"]), aws("memory", In, &["32768"])]), &[]);
-    assert!(one_size.contains(&"m7i.2xlarge-on-demand".to_owned()), "{one_size:?}");
+    assert!(all.len() > 7500 && left.len() == all.len(), "{} of {}", left.len(), all.len());
 }
 
 #[test]

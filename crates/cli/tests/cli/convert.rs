@@ -36,6 +36,7 @@ fn node_pools_are_read_from_a_file() {
         # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
         # Not converted, or not exactly:
+        # - NodePool general: its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To remove nodes at once, set `scale_down.unneeded: 0s`
         # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
         # - Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
         # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
@@ -51,7 +52,6 @@ fn node_pools_are_read_from_a_file() {
                 max_age: "168h"
                 provider: karpenter
                 requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [m7i.large]}]
-                scale_down: {unneeded: "0s"}
                 template: {node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}}
             scale_down:
               budgets: {general-1: {labels: {ostler.dev/nodepool: general}, nodes: "10%"}}
@@ -62,6 +62,7 @@ fn node_pools_are_read_from_a_file() {
             prices: |
               m7i.large 2 8Gi 0.1 a
         --- stderr
+        note: NodePool general: its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To remove nodes at once, set `scale_down.unneeded: 0s`
         note: Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
         note: Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
         note: Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`

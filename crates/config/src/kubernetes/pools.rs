@@ -134,7 +134,7 @@ impl Source<'_> {
             limits: settings.limits.resources.0,
             capacity: settings.capacity.0,
             provider_labels: provider_labels(&id, &settings.template),
-            is_sold_out: false,
+            ..NodeTemplate::default()
         };
         let mut template = settings.template;
         let mut pool = Pool {

@@ -2,8 +2,8 @@
 
 use super::wanted::Wanted;
 use crate::configuration::{PoolConfig, WorkloadConfig};
-use ostler_catalogue::{Catalogue, Identity, Live, Offering, Wish};
-use ostler_model::{Policy, Pool, PoolId, ProviderId, WorkloadPolicy};
+use ostler_catalogue::{Catalogue, Identity, Live, Offering};
+use ostler_model::{Pool, PoolId, ProviderId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -21,13 +21,12 @@ pub struct Expansion {
 /// The workload as it was read.
 #[derive(Debug, PartialEq, Eq)]
 struct Written {
-    policy: Policy,
     pools: Vec<PoolConfig>,
     wanted: BTreeMap<PoolId, Wanted>,
 }
 
 pub(super) fn first(mut workload: WorkloadConfig, wanted: BTreeMap<PoolId, Wanted>) -> WorkloadConfig {
-    let written = Written { policy: workload.policy.clone(), pools: workload.pools.clone(), wanted };
+    let written = Written { pools: workload.pools.clone(), wanted };
     workload.expansion.written = Some(Arc::new(written));
     workload.expanded(&BTreeMap::new(), &BTreeSet::new())
 }
@@ -54,6 +53,17 @@ impl Expansion {
             .flat_map(|(_, wanted)| wanted.subnets())
     }
 
+    /// The node classes of a provider's pools, as their templates name them.
+    pub fn node_classes<'e>(
+        &'e self,
+        provider: &'e ProviderId,
+    ) -> impl Iterator<Item = &'e serde_json::Value> {
+        let pools = self.written.iter().flat_map(|written| &written.pools);
+        pools
+            .filter(move |one| one.pool.provider == *provider)
+            .filter_map(|one| one.template.get("node_class"))
+    }
+
     /// The catalogue from which the first of the pools has its offerings.
     pub const fn catalogue(&self) -> Option<&Catalogue> {
         self.catalogue.as_ref()
@@ -61,8 +71,8 @@ impl Expansion {
 
     /// Whether this id is, or could become, that of an offering.
     pub fn may_offer(&self, id: &PoolId) -> bool {
-        let name = id.as_str().split_once('/').map(|(name, _)| name);
-        self.written.as_ref().zip(name).is_some_and(|(written, name)| written.wanted.contains_key(name))
+        let is_offering = id.group() != id.as_str();
+        is_offering && self.written.as_ref().is_some_and(|written| written.wanted.contains_key(id.group()))
     }
 
     /// The offerings that are not there only for the sake of their machines.
@@ -80,7 +90,7 @@ impl WorkloadConfig {
         let mut workload = Self {
             id: self.id.clone(),
             kind: self.kind.clone(),
-            policy: written.policy.clone(),
+            policy: self.policy.clone(),
             pools: Vec::new(),
             expansion: Expansion { written: Some(written.clone()), ..Expansion::default() },
         };
@@ -101,67 +111,41 @@ impl WorkloadConfig {
         keep: &BTreeSet<PoolId>,
     ) {
         let name = &written.pool.id;
+        let class = live.and_then(|live| live.node_classes.get(&written.template["node_class"].to_string()));
+        let class = class.cloned().unwrap_or_default();
         let live = live.map(|live| live.prices.clone()).unwrap_or_default();
-        let wish = Wish { reach: wanted.reach(&live), ..wanted.wish.clone() };
+        let wish = wanted.wish_within(&live, &class);
+
         let identity = |id: &PoolId| {
             let own = id.as_str().strip_prefix(name.as_str())?.strip_prefix('/')?;
             Identity::read(own.split('+').next()?)
         };
         let catalogue = Catalogue { live, ..wanted.catalogue.clone() };
         let offerings = catalogue.offerings(&wish, &keep.iter().filter_map(identity).collect());
-        let (first, mut base) = (self.pools.len(), None);
+
+        // A type has an offering for each zone and capacity type, and these share the text of its labels.
+        let mut types: BTreeMap<&str, PoolConfig> = BTreeMap::new();
         for offering in offerings.iter().flatten() {
+            let of_type =
+                types.entry(&offering.machine.name).or_insert_with(|| wanted.of_type(written, offering));
             for (variant, labels) in &wanted.variants {
                 let id = PoolId::new(format!("{name}/{}{variant}", offering.identity));
-                base = base.or(offering.is_base.then_some(self.pools.len()));
-                self.pools.push(wanted.pool(written, id.clone(), offering, labels, &catalogue.live));
-                self.expansion.offerings.insert(id, offering.clone());
+                let plain = wanted.pool(of_type, id, offering, labels, &catalogue.live, &class);
+                let with_efa = wanted.with_efa(&plain, offering);
+                for config in [plain].into_iter().chain(with_efa) {
+                    self.expansion.offerings.insert(config.pool.id.clone(), offering.clone());
+                    self.pools.push(config);
+                }
             }
         }
-        match (&offerings, base) {
-            (Ok(_), Some(base)) => self.pools[base].pool.min = written.pool.min,
+
+        if let Err(excluded) = &offerings {
             // This keeps the provider listed, and shows that the pool exists.
-            (offerings, _) => {
-                let pool =
-                    Pool { id: PoolId::new(format!("{name}/none")), min: 0, max: 0, ..written.pool.clone() };
-                self.pools.push(PoolConfig { pool, ..written.clone() });
-                let problem = offerings
-                    .as_ref()
-                    .err()
-                    .map(|excluded| format!("pool {name} has no offering: {excluded}"));
-                self.expansion.problems.extend(problem);
-            }
+            let pool =
+                Pool { id: PoolId::new(format!("{name}/none")), min: 0, max: 0, ..written.pool.clone() };
+            self.pools.push(PoolConfig { pool, ..written.clone() });
+            self.expansion.problems.push(format!("pool {name} has no offering: {excluded}"));
         }
         self.expansion.catalogue.get_or_insert(catalogue);
-        let ids: Vec<&PoolId> = self.pools[first..].iter().map(|pool| &pool.pool.id).collect();
-        hand_down(&mut self.policy, name, &ids, &self.pools[base.unwrap_or(first)].pool.id);
     }
-}
-
-/// Gives the settings of a pool to its offerings. What the pool has only once goes to `base`.
-fn hand_down(policy: &mut Policy, name: &PoolId, offerings: &[&PoolId], base: &PoolId) {
-    fn to_all<V: Clone>(settings: &mut BTreeMap<PoolId, V>, name: &PoolId, offerings: &[&PoolId]) {
-        if let Some(setting) = settings.remove(name) {
-            settings.extend(offerings.iter().map(|&id| (id.clone(), setting.clone())));
-        }
-    }
-    to_all(&mut policy.start_timeouts, name, offerings);
-    let headroom = match &mut policy.workload {
-        WorkloadPolicy::Kubernetes(kube) => {
-            to_all(&mut kube.pools, name, offerings);
-            &mut kube.headroom[..]
-        }
-        WorkloadPolicy::Ray(ray) => {
-            if ray.reserved.remove(name) {
-                ray.reserved.extend(offerings.iter().map(|&id| id.clone()));
-            }
-            &mut ray.headroom[..]
-        }
-        WorkloadPolicy::Polars(_) => &mut [],
-    };
-    let once = headroom
-        .iter_mut()
-        .map(|one| &mut one.pool)
-        .chain(policy.schedule.iter_mut().map(|one| &mut one.pool));
-    once.filter(|pool| *pool == name).for_each(|pool| pool.clone_from(base));
 }

@@ -4,6 +4,7 @@
 //! the file is read, and again whenever prices change.
 
 mod expand;
+mod labels;
 mod prices;
 mod value;
 mod wanted;
@@ -19,7 +20,9 @@ use crate::limits;
 use crate::ostler::ReadFile;
 use crate::providers::{ProviderConfig, Providers};
 use crate::settings::{Settings, settings};
-use ostler_catalogue::{AWS, CAPACITY_TYPE, Excluded, Label, Requirement, describes_type, ec2_type};
+use ostler_catalogue::{
+    AWS, CAPACITY_TYPE, Excluded, Label, Operator, Requirement, describes_type, ec2_type,
+};
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, ZONE};
 use std::collections::{BTreeMap, BTreeSet};
 use wanted::Wanted;
@@ -137,7 +140,9 @@ fn check_wish(wanted: &Wanted, at: &Cursor<'_>, provider: &ProviderConfig) {
             format!("{at}: {requirement} has no effect, because it says nothing about the machines");
         item(at, requirement, |at| at.warning(Code::NoEffect, message, suggest_label(&requirement.key)));
     }
-    let Err(excluded) = wanted.catalogue.offerings(&wanted.wish, &BTreeSet::new()) else { return };
+    let Err(excluded) = wanted.catalogue.offerings(&wanted.wish, &BTreeSet::new()) else {
+        return check_values(wanted, at);
+    };
     let message = format!("{at}: {excluded}");
     let may_come = provider.prices().is_some_and(|prices| prices.prices_url.is_some());
     let report = |at: &Cursor<'_>| match &excluded {
@@ -159,6 +164,19 @@ fn check_wish(wanted: &Wanted, at: &Cursor<'_>, provider: &ProviderConfig) {
     match &excluded {
         Excluded::By(requirement, _) => item(at, requirement, report),
         _ => report(at),
+    }
+}
+
+/// A misspelled value silently allows fewer machines than was meant, or more.
+fn check_values(wanted: &Wanted, at: &Cursor<'_>) {
+    let lists = |one: &&Requirement| matches!(one.operator, Operator::In | Operator::NotIn);
+    for requirement in wanted.wish.requirements.iter().filter(lists) {
+        let Some(known) = wanted.catalogue.values(&requirement.key) else { continue };
+        for value in requirement.values.iter().filter(|value| !known.contains(*value)) {
+            let message = format!("{at}: no known machine has `{value}` as its {}", requirement.key);
+            let hint = suggest(value, known.iter().map(String::as_str));
+            item(at, requirement, |at| at.warning(Code::NoEffect, message, hint));
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! What one pool wants, and one of its offerings as a pool.
 
+use super::labels::{TypeLabels, ZONE_ID};
 use crate::aws::{AwsTemplate, CapacityType};
 use crate::configuration::{PoolConfig, WorkloadConfig};
 use crate::cursor::Cursor;
@@ -8,10 +9,10 @@ use crate::providers::ProviderConfig;
 use crate::settings::Settings;
 use crate::value::{NodeResources, Value};
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, Identity, Label, Offering, Operator, Prices, Requirement, Shape,
-    VARIANTS_MAX, Wish, describes_type, listed,
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, Identity, NodeClass, Offering, Operator, Prices, Requirement,
+    Shape, VARIANTS_MAX, Wish, describes_type, listed,
 };
-use ostler_model::kube::{ARCH, INSTANCE_TYPE, OS, OWN_POOL, ZONE, label_value};
+use ostler_model::kube::{ARCH, EFA, INSTANCE_TYPE, OS, OWN_POOL, ZONE, label_value};
 use ostler_model::totals::MACHINES;
 use ostler_model::{Labels, PoolId, Quantity, Resources};
 use serde_json::{Value as Json, json};
@@ -27,20 +28,6 @@ const CLOUD_LABELS: [&str; 5] = [
     "topology.kubernetes.io/",
     "karpenter.",
 ];
-/// Labels of AWS that every offering gets if it has them, because pods often select them.
-const AWS_LABELS: [&str; 11] = [
-    "category",
-    "family",
-    "generation",
-    "size",
-    "cpu",
-    "local-nvme",
-    "gpu-name",
-    "gpu-manufacturer",
-    "gpu-count",
-    "accelerator-name",
-    "accelerator-manufacturer",
-];
 
 /// A pool with `requirements`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,8 +41,7 @@ pub(super) struct Wanted {
     pub(super) passed_on: Vec<Requirement>,
     /// The combinations of the user's own labels. Each has its offerings, and adds this to their names.
     pub(super) variants: Vec<(String, Labels)>,
-    /// The labels of a type that its nodes have.
-    shown: BTreeSet<String>,
+    labels: TypeLabels,
     launcher: Launcher,
 }
 
@@ -78,26 +64,18 @@ impl Wanted {
         let chosen = pool.pool.labels.iter().filter(|(key, _)| is_chosen(key));
         requirements.extend(chosen.map(|(key, value)| Requirement::new(key, Operator::In, [&**value])));
         let is_kubernetes = workload.policy.kubernetes().is_some();
-        let headroom = workload.policy.pool_headroom().iter().find(|headroom| headroom.pool == pool.pool.id);
         let launcher = Launcher::of(provider, &at.key("template"), &mut requirements);
         let class = pool.template["node_class"]["group"].as_str();
         let catalogue =
             Catalogue { is_ec2: class.is_none_or(|group| EC2_CLASSES.contains(&group)), ..catalogue };
         let (variants, passed_on) = variants(&requirements, &pool.pool.labels);
-        let mut shown = BTreeSet::from_iter(is_kubernetes.then(|| ARCH.to_owned()));
-        if is_kubernetes && !matches!(launcher, Launcher::Ec2 { .. }) {
-            let domain = class.filter(|group| AWS.contains(group)).unwrap_or(AWS[0]);
-            shown.extend(
-                AWS_LABELS
-                    .iter()
-                    .filter(|_| catalogue.is_ec2)
-                    .map(|name| format!("{domain}/instance-{name}")),
-            );
-            let named = requirements.iter().map(|one| one.key.clone());
-            // A label becomes a requirement of the claim, and Karpenter has other figures for the speeds of some types.
-            let is_speed = |key: &str| key.ends_with("-bandwidth") || key.ends_with("-mhz");
-            shown.extend(named.filter(|key| describes_type(key) && key != INSTANCE_TYPE && !is_speed(key)));
-        }
+        let domain = class.filter(|group| AWS.contains(group)).unwrap_or(AWS[0]);
+        let labels = match launcher {
+            _ if !is_kubernetes => TypeLabels::default(),
+            Launcher::Ec2 { .. } => TypeLabels::of_a_kubelet(),
+            _ => TypeLabels::of_karpenter(catalogue.is_ec2.then_some(domain), &requirements)
+                .with_class(&pool.template["node_class"]),
+        };
         let wish = Wish {
             preferences: preferences(&requirements, &launcher, is_kubernetes),
             requirements,
@@ -105,69 +83,113 @@ impl Wanted {
             limits: pool.pool.node.as_ref().map(|node| node.limits.clone()).unwrap_or_default(),
             // Without subnets, the launch template decides the zone.
             by_zone: is_kubernetes && launcher != Launcher::Ec2 { subnets: Vec::new() },
-            base_holds: headroom.map(|headroom| headroom.shape.clone()).unwrap_or_default(),
             reach: None,
         };
         let undecided = catalogue.undecided(&wish).into_iter().cloned().collect();
-        Self { wish, catalogue, undecided, passed_on, variants, shown, launcher }
+        Self { wish, catalogue, undecided, passed_on, variants, labels, launcher }
     }
 
     pub(super) fn subnets(&self) -> &[String] {
         if let Launcher::Ec2 { subnets } = &self.launcher { subnets } else { &[] }
     }
 
+    /// What the pool wants, as far as its subnets and the images of its node class allow it.
+    pub(super) fn wish_within(&self, live: &Prices, class: &NodeClass) -> Wish {
+        let mut wish = Wish { reach: self.reach(live), ..self.wish.clone() };
+        // As a requirement, this would also remove the nodes whose image has left the class.
+        if !class.architectures.is_empty() {
+            wish.preferences.push(Requirement::new(
+                ARCH,
+                Operator::In,
+                class.architectures.iter().map(String::as_str),
+            ));
+        }
+        wish
+    }
+
     /// The zones of its subnets, once the provider has told them.
-    pub(super) fn reach(&self, live: &Prices) -> Option<BTreeSet<String>> {
+    fn reach(&self, live: &Prices) -> Option<BTreeSet<String>> {
         let zones: BTreeSet<String> =
             self.subnets().iter().filter_map(|subnet| live.subnets.get(subnet).cloned()).collect();
         Some(zones).filter(|zones| !zones.is_empty())
     }
 
-    /// `written` is the pool as it was read, and `own` are the labels of a variant.
-    pub(super) fn pool(
-        &self,
-        written: &PoolConfig,
-        id: PoolId,
-        offering: &Offering,
-        own: &Labels,
-        live: &Prices,
-    ) -> PoolConfig {
+    /// What all offerings of one instance type have in common. `written` is the pool as it was read.
+    pub(super) fn of_type(&self, written: &PoolConfig, offering: &Offering) -> PoolConfig {
         let mut config = written.clone();
-        self.instruct(&mut config.template, &offering.identity, live);
         let pool = &mut config.pool;
-        // What the catalogue says may change, and must make no machine outdated.
-        pool.launch_hash = launch_hash(&json!([pool.launch_hash, own]));
-        pool.labels.extend(own.clone().into_iter().chain(self.labels(offering)));
         pool.instance_type.clone_from(&offering.identity.instance_type);
-        (pool.price, pool.min) = (offering.priced.price, 0);
-        let node = pool.node.get_or_insert_default();
-        (node.group, node.is_sold_out) = (Some(written.pool.id.as_str().into()), !offering.is_sold);
         pool.resources = offering.resources.clone();
+        pool.labels.extend(self.labels.required(&offering.machine));
+
+        let node = pool.node.get_or_insert_default();
+        // A simulated node has only the labels that its launch asks for.
+        let expected =
+            if self.launcher == Launcher::Simulated { &mut pool.labels } else { &mut node.provider_labels };
+        expected.extend(self.labels.expected(&offering.machine));
+        node.group = Some(written.pool.id.as_str().into());
+        node.group_min = std::mem::take(&mut pool.min);
         if self.wish.shape == Shape::Worker {
             node.limits = [(MACHINES, Quantity::units(pool.max.into()))].into_iter().collect();
             node.capacity = [(MACHINES, Quantity::ONE)].into_iter().collect();
             pool.resources.overwrite(&written.pool.resources);
         } else {
-            (node.group_max, node.capacity) = (Some(pool.max), offering.machine.capacity());
+            node.group_max = Some(pool.max);
+            node.capacity = offering.machine.capacity();
         }
-        if offering.identity.capacity != Capacity::Spot {
-            node.terms.interruption_rate = 0;
-        }
-        if node.provider_labels.contains_key(OWN_POOL) {
-            node.provider_labels.insert(OWN_POOL.into(), label_value(id.as_str()).into());
-        }
-        pool.id = id;
         config
     }
 
-    fn labels(&self, offering: &Offering) -> Labels {
-        let Identity { capacity, zone, .. } = &offering.identity;
-        let known = |key: &String| match offering.machine.label(key) {
-            Label::Is(value) => Some((key.as_str().into(), value.into())),
-            _ => None,
-        };
-        let mut labels: Labels = self.shown.iter().filter_map(known).collect();
-        labels.extend(offering.machine.labels.clone());
+    /// `own` are the labels of a variant.
+    pub(super) fn pool(
+        &self,
+        of_type: &PoolConfig,
+        id: PoolId,
+        offering: &Offering,
+        own: &Labels,
+        live: &Prices,
+        class: &NodeClass,
+    ) -> PoolConfig {
+        let mut config = of_type.clone();
+        self.instruct(&mut config.template, &offering.identity, live);
+        let pool = &mut config.pool;
+        // What the catalogue says may change, and must make no machine outdated.
+        pool.launch_hash = launch_hash(&json!([pool.launch_hash, own]));
+        pool.labels.extend(own.clone().into_iter().chain(self.place(&offering.identity)));
+        pool.price = offering.priced.price;
+
+        let node = pool.node.get_or_insert_default();
+        node.is_sold_out = !offering.is_sold;
+        node.capacity_type = Some(offering.identity.capacity.name().into());
+        if offering.identity.capacity != Capacity::Spot {
+            node.terms.interruption_rate = 0;
+        }
+        if let Some(zone_id) = class.zone_ids.get(&offering.identity.zone) {
+            node.provider_labels.insert(ZONE_ID.into(), zone_id.as_str().into());
+        }
+        named(config, id)
+    }
+
+    /// The same offering with Elastic Fabric Adapters, if its type can have some. It counts as a millionth dearer, so only pods
+    /// that request them get it.
+    pub(super) fn with_efa(&self, plain: &PoolConfig, offering: &Offering) -> Option<PoolConfig> {
+        let efas = Quantity::units(offering.machine.efas().into());
+        let can_be_asked_for =
+            self.wish.shape != Shape::Worker && !matches!(self.launcher, Launcher::Ec2 { .. });
+        if efas.is_zero() || !can_be_asked_for || plain.pool.resources.0.contains_key(EFA) {
+            return None;
+        }
+
+        let mut config = plain.clone();
+        config.pool.price.0 = plain.pool.price.0.saturating_add(1);
+        config.pool.resources.0.insert(EFA.into(), efas);
+        config.pool.node.get_or_insert_default().capacity.0.insert(EFA.into(), efas);
+        Some(named(config, PoolId::new(format!("{}+efa", plain.pool.id))))
+    }
+
+    /// The labels for the zone and the capacity type.
+    fn place(&self, Identity { capacity, zone, .. }: &Identity) -> Labels {
+        let mut labels = Labels::new();
         labels.insert(ZONE.into(), zone.as_str().into());
         // Nobody gives this label to the nodes of plain instances.
         if !matches!(self.launcher, Launcher::Ec2 { .. }) {
@@ -232,6 +254,15 @@ impl Launcher {
         }
         Self::Ec2 { subnets: if own.subnets.is_empty() { general.subnets.clone() } else { own.subnets } }
     }
+}
+
+fn named(mut config: PoolConfig, id: PoolId) -> PoolConfig {
+    let node = config.pool.node.get_or_insert_default();
+    if node.provider_labels.contains_key(OWN_POOL) {
+        node.provider_labels.insert(OWN_POOL.into(), label_value(id.as_str()).into());
+    }
+    config.pool.id = id;
+    config
 }
 
 /// Whether each offering has its own value of this label.

@@ -223,7 +223,9 @@ settings! {
         when: When = flat;
         /// The pool.
         pool: String = required;
-        /// What it says.
+        /// Only those of its offerings that have these labels.
+        labels: Labels = ("all offerings");
+        /// What it says. With `requirements`, a `quota` is said to cover the offerings that share it on EC2.
         error: FailureClass = "out_of_capacity";
         /// For how long.
         lasts: Millis = "1min";
@@ -261,6 +263,8 @@ settings! {
         when: When = flat;
         /// The pool. Its oldest machine goes.
         pool: String = required;
+        /// Only those of its offerings that have these labels.
+        labels: Labels = ("all offerings");
     }
 
     /// The provider announces that it takes a machine away, and does so, as with spot instances.
@@ -269,6 +273,8 @@ settings! {
         when: When = flat;
         /// The pool. Its oldest machine goes.
         pool: String = required;
+        /// Only those of its offerings that have these labels.
+        labels: Labels = ("all offerings");
         /// Time between the announcement and the end.
         notice: Millis [0..=DAY] = "2min";
     }

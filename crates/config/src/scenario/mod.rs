@@ -269,8 +269,16 @@ impl Targets<'_> {
         let named = |w: &&WorkloadConfig| name_is.as_ref().is_none_or(|name| w.id.as_str() == name);
         let has_pool = |w: &&WorkloadConfig| {
             let is_it = |name: &String| {
-                let is_cap = matches!(event, Event::Operate(Operate { action: Operation::Cap, .. }));
-                w.pools.iter().any(|one| one.pool.id.as_str() == name || is_cap && one.pool.group() == name)
+                let takes_offerings = matches!(
+                    event,
+                    Event::Operate(Operate { action: Operation::Cap, .. })
+                        | Event::Refuse(_)
+                        | Event::Kill(_)
+                        | Event::Reclaim(_)
+                );
+                w.pools
+                    .iter()
+                    .any(|one| one.pool.id.as_str() == name || takes_offerings && one.pool.group() == name)
             };
             pool_is.as_ref().is_none_or(|name| is_it(name) || self.renamed.contains(name))
         };

@@ -222,7 +222,7 @@ fn pool(policy: &Policy, pool: &Pool, boot: Millis) -> Json {
     if !pool.price.is_zero() || policy.limits.is_some() {
         text["price"] = number(&pool.price.to_string());
     }
-    if let Some(rules) = policy.kubernetes().and_then(|kube| kube.pools.get(&pool.id)) {
+    if let Some(rules) = policy.kubernetes().and_then(|kube| pool.id.setting_in(&kube.pools)) {
         add_rules(&mut text, rules);
     }
     if policy.polars().is_none() {

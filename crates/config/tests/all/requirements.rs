@@ -46,21 +46,53 @@ fn offerings_share_the_settings_of_their_pool() {
     assert_eq!((&*first.labels["team"], &*first.labels["karpenter.k8s.aws/instance-cpu"]), ("red", "2"));
     assert!(pools(&workload).all(|pool| pool.group() == "p" && pool.resources.get("pods").to_f64() == 110.0));
     let kube = workload.policy.kubernetes().expect("Kubernetes");
-    assert_eq!([kube.pools.len(), workload.policy.start_timeouts.len()], [workload.pools.len(); 2]);
-    let minimums: Vec<_> =
-        pools(&workload).filter(|pool| pool.min > 0).map(|pool| (&pool.id, pool.min)).collect();
-    assert_eq!(minimums, [(&kube.headroom[0].pool, 2)]);
-    assert_eq!(minimums[0].0.as_str(), "p/m7i.xlarge-on-demand+red");
+    for pool in pools(&workload) {
+        assert!(pool.id.setting_in(&kube.pools).is_some_and(|rules| rules.max_age.is_some()));
+        assert!(pool.id.setting_in(&workload.policy.start_timeouts).is_some());
+        assert!(pool.is_called(&kube.headroom[0].pool));
+        assert_eq!((pool.min, pool.group_min()), (0, 2));
+    }
+}
+
+/// Machines carry both in their records and tags. With others, an upgrade would replace every node.
+#[test]
+fn ids_and_launch_hashes_are_those_of_release_0_3() {
+    let workload =
+        workload("kubernetes", &format!("min: 1, requirements: [{M7I}], {CLASS}"), "type: nodeclaims");
+    let first = pools(&workload).next().expect("an offering");
+    assert_eq!(
+        (first.id.as_str(), &*first.launch_hash),
+        ("p/m7i.large-on-demand", "ce564a8c50cd2caeef202674ccb240da")
+    );
 }
 
 #[test]
-fn a_new_price_changes_neither_the_hash_nor_who_has_the_minimum() {
+fn a_misspelled_value_gets_a_warning() {
+    for (key, operator, values, hint) in [
+        ("karpenter.sh/capacity-type", "In", "spot, ondemand", "did you mean `on-demand`?"),
+        ("karpenter.sh/capacity-type", "NotIn", "Spot", "did you mean `spot`?"),
+        ("kubernetes.io/arch", "In", "arm64, x86_64", "use `amd64` or `arm64`"),
+        ("karpenter.k8s.aws/instance-family", "In", "m6i, m7ii", "did you mean `m7i`?"),
+    ] {
+        let pool = format!("requirements: [{{key: {key}, operator: {operator}, values: [{values}]}}]");
+        let said = general(&text("kubernetes", &pool, "type: kwok"))
+            .expect("it is accepted")
+            .warnings
+            .iter()
+            .map(ToString::to_string)
+            .collect::<String>();
+        assert!(said.contains(hint), "{values}: {said}");
+    }
+}
+
+#[test]
+fn a_new_price_changes_neither_the_hash_nor_the_minimum() {
     let both = "{key: karpenter.sh/capacity-type, operator: In, values: [spot, on-demand]}";
     let before = workload("kubernetes", &format!("min: 1, requirements: [{M7I}, {both}]"), "type: kwok");
     let after = at_prices(&before, Prices::read("m7i.xlarge 4 15Gi 0.02 spot").expect("a table"), &[]);
     assert_eq!(after.pools[0].pool.id.as_str(), "p/m7i.xlarge-spot");
     let identities = |workload: &WorkloadConfig| -> BTreeMap<_, _> {
-        pools(workload).map(|pool| (pool.id.clone(), (pool.launch_hash.clone(), pool.min))).collect()
+        pools(workload).map(|pool| (pool.id.clone(), (pool.launch_hash.clone(), pool.group_min()))).collect()
     };
     assert_eq!(identities(&before), identities(&after));
 }

@@ -90,11 +90,16 @@ fn about_pool(
         facts.add(["cap", "制限"], &tr!(language, "{cap}, set by an operator", "{cap} 台(管理者が設定)"));
     }
     target_facts(status, &mut facts);
-    let ours = workload.machines.iter().filter(|machine| machine.pool == name);
+    let is_ours = |id: &str| ostler_model::PoolId::from(id).is_part_of(&pool.pool);
+    let offerings = workload.pools.iter().filter(|one| one.name != name && is_ours(&one.name));
+    facts.list(offerings.map(|one| {
+        (one.name.clone(), one.trouble.clone().unwrap_or_else(|| states(Some(one), words, language)))
+    }));
+    let ours = workload.machines.iter().filter(|machine| is_ours(&machine.pool));
     facts.list(ours.map(|machine| (machine.instance.clone(), state(machine, language))));
     let unplaced = status.report.iter().flat_map(|report| &report.unplaced);
     facts.list(unplaced.flat_map(|demand| {
-        let ours = demand.why.iter().filter(|(of, _)| *of == pool.pool);
+        let ours = demand.why.iter().rfind(|(of, _)| of.is_part_of(&pool.pool));
         ours.map(move |(_, why)| {
             let text = format!("{} × {}: {}", demand.count, demand.demand, language.unfit(why, words));
             (tr!(language, "cannot run", "動かせない"), text)

@@ -115,7 +115,7 @@ metrics! {
         });
     };
     "ostler_pool_min" Gauge ["workload", "pool"] "Configured minimum of the pool." => |f, s| pools(f, s, |s, names, pool| s.add(&names, f64::from(pool.min)));
-    "ostler_pool_max" Gauge ["workload", "pool"] "Configured maximum of the pool." => |f, s| pools(f, s, |s, names, pool| s.add(&names, f64::from(pool.max)));
+    "ostler_pool_max" Gauge ["workload", "pool"] "Configured maximum of the pool. While a pool with `requirements` is full, each offering is at its maximum." => maximums;
     "ostler_pool_backing_off" Gauge ["workload", "pool"] "1 while the pool is backing off after a failure." => |f, s| {
         pools(f, s, |s, names, pool| s.add(&names, f64::from(pool.backing_off_until.is_some())));
     };
@@ -292,6 +292,15 @@ fn pools(
     for workload in &facts.status.workloads {
         for pool in workload.report.iter().flat_map(|report| &report.pools) {
             add(samples, [workload.workload.as_str(), pool.pool.as_str()], pool);
+        }
+    }
+}
+
+fn maximums(facts: &Facts, samples: &mut Samples) {
+    for workload in &facts.status.workloads {
+        let Some(report) = &workload.report else { continue };
+        for pool in &report.pools {
+            samples.add(&[workload.workload.as_str(), pool.pool.as_str()], report.max_of(pool).into());
         }
     }
 }

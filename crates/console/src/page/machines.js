@@ -31,8 +31,10 @@ export function drawMachines(place, { head, machines }, ask) {
     section.parts ??= [el("header"), el("p", { className: "none" }), el("ul", { className: "machines" }), el("div", { className: "map" })];
     if (!section.firstChild) section.append(...section.parts);
     const [header, none, bars, map] = section.parts;
-    renew(header, [pool, t.language], () => poolTitle(pool, ask));
-    none.textContent = members.length ? "" : t.noMachines;
+    const isOffering = pool.name.includes("/") && groups.has(`${pool.workload}/${pool.name.split("/")[0]}`);
+    section.classList.toggle("offering", isOffering);
+    renew(header, [pool, t.language], () => poolTitle(isOffering ? { ...pool, max: 0 } : pool, ask));
+    none.textContent = members.length || pool.machines ? "" : t.noMachines;
     [bars.hidden, map.hidden] = [view !== "bars", view !== "map" || !members.length];
     // Polars does not say how busy a worker is.
     const hasLoad = !head.workloads.some(({ name, kind }) => name === pool.workload && kind === "polars");

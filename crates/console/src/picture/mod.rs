@@ -221,12 +221,15 @@ fn pools(workload: &WorkloadStatus, counters: &Counters, now: Timestamp) -> Vec<
     };
     let launches =
         |pool: &PoolReport| counters.launches.get(&(workload.workload.to_string(), pool.pool.to_string()));
+    let states = |pool: &PoolReport| {
+        workload.report.as_ref().map(|report| report.states_of(pool)).into_iter().flatten()
+    };
     let pool = |pool: &PoolReport| Pool {
         workload: workload.workload.to_string(),
         name: pool.pool.to_string(),
         min: pool.min,
         max: pool.max,
-        machines: pool.states.iter().filter(|(state, _)| **state != StateName::Queued).map(|(_, n)| n).sum(),
+        machines: states(pool).filter(|(state, _)| *state != StateName::Queued).map(|(_, n)| n).sum(),
         each: each(pool),
         price: pool.price.0,
         trouble: Some(Text::new(|language| pool_trouble(pool, words, now, language).unwrap_or_default()))

@@ -254,6 +254,7 @@ fn option(pool: &Pool, size: Size) -> PoolOption {
         priority: 0,
         group: None,
         group_max: None,
+        group_min: 0,
         unavailable: false,
         recently_failed: false,
         gone: false,

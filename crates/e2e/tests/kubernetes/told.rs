@@ -72,7 +72,7 @@ async fn pods_nodes_and_the_status_are_told() {
             special: taint dedicated=special:NoSchedule is not tolerated;
             thin: not enough memory (128Mi requested, 64Mi per node)
         picky-POD: does not fit any node pool;
-            general, thin: label disk does not match;
+            general, thin: label disk does not match `fast`;
             special: taint dedicated=special:NoSchedule is not tolerated"#]]
     .assert_eq(&world.told("NotTriggerScaleUp", 3).await);
     expect!["web-POD: adding a node to pool general"].assert_eq(&world.told("TriggeredScaleUp", 1).await);
@@ -90,7 +90,7 @@ async fn pods_nodes_and_the_status_are_told() {
             special: taint dedicated=special:NoSchedule is not tolerated;
             thin: not enough memory (128Mi requested, 64Mi per node)
           pods like NS/picky-POD {cpu: 1, memory: 128Mi} (1): does not fit any node pool;
-            general, thin: label disk does not match;
+            general, thin: label disk does not match `fast`;
             special: taint dedicated=special:NoSchedule is not tolerated
     "#]]
     .assert_eq(&world.plain(&status));

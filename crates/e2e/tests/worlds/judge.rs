@@ -88,6 +88,7 @@ fn option(pool: &crate::random::Pool) -> PoolOption {
         priority: 0,
         group: pool.group_max.map(|_| "together".into()),
         group_max: pool.group_max,
+        group_min: 0,
         unavailable: false,
         recently_failed: false,
         gone: false,

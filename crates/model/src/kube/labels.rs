@@ -29,11 +29,14 @@ pub fn label_value(text: &str) -> String {
 /// Unless the pool says otherwise, that is Linux, on the architecture of its instance type or else on amd64.
 pub fn node_labels(pool: &Pool) -> Labels {
     let mut labels = pool.labels.clone();
+    // The labels are copied only if one is missing.
     for (key, value) in pool.node.iter().flat_map(|node| &node.provider_labels) {
-        labels.entry(key.clone()).or_insert_with(|| value.clone());
+        if !labels.contains_key(key) {
+            labels.insert(key.clone(), value.clone());
+        }
     }
     let mut assume = |key: &str, value: &str| -> Arc<str> {
-        labels.entry(key.into()).or_insert_with(|| value.into()).clone()
+        labels.get(key).cloned().unwrap_or_else(|| labels.entry(key.into()).or_insert(value.into()).clone())
     };
     let instance_type = match pool.instance_type.as_str() {
         "" => pool.labels.get(INSTANCE_TYPE).cloned().unwrap_or_default(),

@@ -53,6 +53,14 @@ pub const PODS: &str = "pods";
 pub const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The label of a node's machine type.
 pub const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";
+/// The label that says how a node is paid for.
+pub const CAPACITY_TYPE: &str = "karpenter.sh/capacity-type";
+/// Branch interfaces. A node offers them only in a cluster with security groups for pods.
+pub const POD_ENI: &str = "vpc.amazonaws.com/pod-eni";
+/// Older versions of the device plug-in offer only whole Neuron devices.
+pub const NEURON_CORE: &str = "aws.amazon.com/neuroncore";
+/// Elastic Fabric Adapters, which a machine has only if its launch asks for them.
+pub const EFA: &str = "vpc.amazonaws.com/efa";
 /// The label of a node's zone.
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 

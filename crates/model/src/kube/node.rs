@@ -79,6 +79,12 @@ pub struct NodeTemplate {
     pub group: Option<Arc<str>>,
     /// The maximum number of nodes over all offerings.
     pub group_max: Option<u32>,
+    /// The minimum over all offerings of a pool with `requirements`. Any of them serves it.
+    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    pub group_min: u32,
+    /// `spot`, `on-demand` or `reserved`. Only the offerings of a pool with `requirements` have this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity_type: Option<Arc<str>>,
     /// Limits on the resources of the pool's machines, over all offerings.
     #[serde(default, skip_serializing_if = "super::cost::is_default")]
     pub limits: Resources,

@@ -3,7 +3,7 @@
 use super::problem::{Decision, Problem};
 use super::scale_down;
 use super::scale_up;
-use super::simulation::Simulation;
+use super::simulation::{Simulation, What};
 use crate::decision::{Launch, Removal};
 use alloc::collections::BTreeMap;
 use ostler_model::LaunchCause;
@@ -34,6 +34,11 @@ pub fn decide_and_count(problem: &Problem<'_>) -> (Decision, u64) {
         ..Decision::default()
     };
     decision.placed.sort_unstable();
+    for kept in &grown.headroom {
+        if let What::Machine(machine) = sim.what(kept.node) {
+            decision.with_headroom.insert(machine);
+        }
+    }
     scale_down::shrink(&mut sim, &grown, &mut decision);
     refill(&mut sim, &mut decision);
     if let Some(purchase) = grown.purchase {

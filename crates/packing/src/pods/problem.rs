@@ -129,7 +129,7 @@ impl<'a> Problem<'a> {
 
     /// The settings of the machine's pool, if it has its own.
     pub fn rules(&self, machine: MachineIx) -> Option<&'a PoolRules> {
-        self.policy.pools.get(&self.pools.get(self.machines[machine].pool?)?.id)
+        self.pools.get(self.machines[machine].pool?)?.id.setting_in(&self.policy.pools)
     }
 
     /// Has its node reached the maximum age of its pool? It is no older than its launch, whatever the cluster's clock says.
@@ -188,9 +188,11 @@ pub struct PoolOption {
     pub group: Option<Arc<str>>,
     /// Nodes of the group at most.
     pub group_max: Option<u32>,
+    /// No node goes that the group needs for this minimum. The caller launches what it lacks.
+    pub group_min: u32,
     /// Launch nothing of it now: the provider refused it or cannot be reached.
     pub unavailable: bool,
-    /// Its machines failed recently, so other pools come first.
+    /// Its machines failed recently, or are too small for the places that are left, so other pools come first.
     pub recently_failed: bool,
     /// It is no longer configured. Its machines go, and none are launched.
     pub gone: bool,
@@ -294,6 +296,8 @@ pub struct Decision {
     pub kept: Vec<(MachineIx, Keep)>,
     /// Machines that should go whatever that costs, and that a pod keeps.
     pub overdue: Vec<Overdue>,
+    /// Machines on which room is kept free.
+    pub with_headroom: BTreeSet<MachineIx>,
     /// Machines that should get no more pods, and why.
     pub closed: Vec<(MachineIx, Closed)>,
     /// What new machines are for. The next plan starts from it, because it might not find as tight a packing again.

@@ -221,6 +221,14 @@ impl<'a> Simulation<'a> {
         (self.there_of[pool] + self.new_of[pool]) as u64
     }
 
+    /// Would the pool and its group have their minimums at these sizes?
+    pub(super) fn has_minimum(&self, pool: usize, size_of: impl Fn(usize) -> u64) -> bool {
+        let option = &self.problem.pools[pool];
+        let group = (0..self.problem.pools.len()).filter(|&other| self.is_of(Some(other), Some(pool)));
+        size_of(pool) >= option.min.into()
+            && (option.group_min == 0 || group.map(size_of).sum::<u64>() >= option.group_min.into())
+    }
+
     /// The place that this node is.
     pub(super) fn place(&self, node: NodeIx) -> Option<Place> {
         match self.what(node) {

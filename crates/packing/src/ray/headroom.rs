@@ -126,13 +126,18 @@ fn hosts(world: &World<'_>, plan: &Plan) -> Vec<Host> {
     hosts
 }
 
+/// Will this pool do where `only` is asked for? It will if it is the same, or another offering of it.
+fn is_of(world: &World<'_>, pool: Option<usize>, only: Option<usize>) -> bool {
+    let name = |pool: usize| world.problem.pools[pool].pool.group();
+    only.is_none() || pool.map(name) == only.map(name)
+}
+
 impl Lack {
     /// Each kind of place goes first to the machines that stay anyway, or for an earlier place.
     fn place(&mut self, world: &World<'_>, plan: &mut Plan, hosts: &mut [Host], on_coming: bool) {
         let pool = self.pool;
-        let may_hold = |host: &&mut Host| {
-            host.is_coming == on_coming && pool.is_none_or(|pool| world.pool_of[host.machine] == Some(pool))
-        };
+        let may_hold =
+            |host: &&mut Host| host.is_coming == on_coming && is_of(world, world.pool_of[host.machine], pool);
         for (position, item) in self.ask.items.iter_mut().enumerate() {
             for keeps_another in [false, true] {
                 for host in hosts.iter_mut().filter(may_hold) {
@@ -151,7 +156,7 @@ impl Lack {
     fn supply(&self, world: &World<'_>, plan: &Plan) -> Supply {
         let whole = &plan.standing.supply;
         let mut supply = whole.preferred().unwrap_or_else(|| whole.clone());
-        for other in (0..world.fresh.len()).filter(|&other| self.pool.is_some_and(|pool| pool != other)) {
+        for other in (0..world.fresh.len()).filter(|&other| !is_of(world, Some(other), self.pool)) {
             supply.cap(other, 0);
         }
         supply
@@ -163,8 +168,15 @@ impl Lack {
         let item = self.ask.items.iter().find(|item| item.left > 0)?;
         let mut supply = plan.standing.whole_supply();
         plan.launches.iter().for_each(|(&(pool, _), &count)| supply.take(pool, count));
-        let why = Some(unfit(world, &supply, pool, item.request)).filter(|why| *why != Unfit::Strategy)?;
-        let why = alloc::vec![(world.problem.pools[pool].pool.id.clone(), why)];
+
+        let mut why = Vec::new();
+        for (n, option) in world.problem.configured().iter().enumerate() {
+            if is_of(world, Some(n), Some(pool)) {
+                let unfit =
+                    Some(unfit(world, &supply, n, item.request)).filter(|why| *why != Unfit::Strategy)?;
+                why.push((option.pool.id.clone(), unfit));
+            }
+        }
         Some(Unplaced { index, count: item.left, why })
     }
 }

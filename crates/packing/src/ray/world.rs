@@ -174,7 +174,7 @@ impl<'a> World<'a> {
 
     /// The resources, of those that a machine `has`, of which work must ask for one.
     fn reserved(&self, pool: &PoolId, has: u128) -> u128 {
-        if self.problem.reserved.contains(pool) {
+        if self.problem.reserved.iter().any(|name| pool.is_part_of(name)) {
             has & (self.names.custom | self.names.accelerators())
         } else {
             0

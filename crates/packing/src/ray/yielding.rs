@@ -8,9 +8,10 @@ use super::victims::{self, is_busy};
 use super::world::World;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
+use alloc::collections::BTreeMap;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, LaunchCause};
+use ostler_model::{EndCause, LaunchCause, Pool};
 
 /// How many prices are tried in one plan, the highest first. Each costs a plan of its own.
 const PRICES: usize = 3;
@@ -78,18 +79,33 @@ fn is_better(world: &World<'_>, other: &Plan, plan: &Plan) -> bool {
 pub(super) fn spare(world: &World<'_>, plan: &Plan, wanted: impl Fn(usize) -> bool) -> Vec<usize> {
     let is_up = |&n: &usize| plan.standing.stays[n] && world.problem.machines[n].stage == Stage::Up;
     let up: Vec<usize> = world.canonical.iter().copied().filter(is_up).collect();
-    let mut above: Vec<i64> = world.problem.pools.iter().map(|option| -i64::from(option.pool.min)).collect();
     let is_of_use = |n: usize| !world.problem.machines[n].takes_no_work();
-    up.iter().filter(|&&n| is_of_use(n)).filter_map(|&n| world.pool_of[n]).for_each(|pool| above[pool] += 1);
+    let pool_of = |n: usize| Some(&world.problem.pools[world.pool_of[n]?].pool);
+    let mut above: BTreeMap<&str, i64> = BTreeMap::new();
+    for (n, pool) in up.iter().filter_map(|&n| Some((n, pool_of(n)?))) {
+        *above.entry(holder_of_minimum(pool)).or_insert(-must_keep(pool)) += i64::from(is_of_use(n));
+    }
+
     let mut spare = victims::ranked(world, &up.into_iter().filter(|&n| wanted(n)).collect::<Vec<_>>());
     spare.retain(|&n| {
         world.pool_of[n].is_none_or(|pool| {
-            above[pool] -= i64::from(is_of_use(n));
+            let above = above.entry(holder_of_minimum(&world.problem.pools[pool].pool)).or_default();
+            *above -= i64::from(is_of_use(n));
             // A node that takes no work can be spared if its replacement can be launched.
-            above[pool] >= 0 || !is_of_use(n) && !plan.standing.lacks.contains_key(&pool)
+            *above >= 0 || !is_of_use(n) && !plan.standing.lacks.contains_key(&pool)
         })
     });
     spare
+}
+
+fn holder_of_minimum(pool: &Pool) -> &str {
+    if pool.group_min() > 0 { pool.group() } else { pool.id.as_str() }
+}
+
+/// A shared minimum that is also the maximum gives up one node, or work could never get another offering.
+fn must_keep(pool: &Pool) -> i64 {
+    let shared = i64::from(pool.group_min()) - i64::from(pool.group_max() == Some(pool.group_min()));
+    shared.max(pool.min.into())
 }
 
 /// The best plan if these machines were leaving; `None` if there are none.

@@ -162,32 +162,32 @@ fn node_selector_and_affinity() {
          ask noterm or",
         expect![[r#"
             want a: yes
-            want b: {node_selector:{label:zone}}
-            in a: {node_selector:{label:zone}}
+            want b: {node_selector:{label:zone,wanted:a}}
+            in a: {node_selector:{label:zone,wanted:In b, c}}
             in b: yes
-            notin a: {node_selector:{label:zone}}
+            notin a: {node_selector:{label:zone,wanted:NotIn a}}
             notin b: yes
             gt a: yes
-            gt b: {node_selector:{label:gen}}
-            lt a: {node_selector:{label:gen}}
-            lt b: {node_selector:{label:gen}}
-            nonsense a: {node_selector:{label:gen}}
-            nonsense b: {node_selector:{label:gen}}
-            negative a: {node_selector:{label:gen}}
-            negative b: {node_selector:{label:gen}}
-            two a: {node_selector:{label:gen}}
-            two b: {node_selector:{label:gen}}
-            empty a: {node_selector:{label:zone}}
-            empty b: {node_selector:{label:zone}}
+            gt b: {node_selector:{label:gen,wanted:Gt 4}}
+            lt a: {node_selector:{label:gen,wanted:Lt 5}}
+            lt b: {node_selector:{label:gen,wanted:Lt 5}}
+            nonsense a: {node_selector:{label:gen,wanted:Gt four}}
+            nonsense b: {node_selector:{label:gen,wanted:Gt four}}
+            negative a: {node_selector:{label:gen,wanted:Gt -1}}
+            negative b: {node_selector:{label:gen,wanted:Gt -1}}
+            two a: {node_selector:{label:gen,wanted:Gt 1, 2}}
+            two b: {node_selector:{label:gen,wanted:Gt 1, 2}}
+            empty a: {node_selector:{label:zone,wanted:In}}
+            empty b: {node_selector:{label:zone,wanted:In}}
             exists a: yes
             exists b: yes
             either a: yes
             either b: yes
-            name a: {node_selector:{label:metadata.name}}
+            name a: {node_selector:{label:metadata.name,wanted:In b}}
             name b: yes
-            names a: {node_selector:{label:metadata.name}}
-            names b: {node_selector:{label:metadata.name}}
-            noname a: {node_selector:{label:metadata.name}}
+            names a: {node_selector:{label:metadata.name,wanted:In a, b}}
+            names b: {node_selector:{label:metadata.name,wanted:In a, b}}
+            noname a: {node_selector:{label:metadata.name,wanted:NotIn a}}
             noname b: yes
             noterm a: {node_selector:{label:}}
             noterm b: {node_selector:{label:}}
@@ -279,12 +279,12 @@ fn spread() {
             only a2: yes
             only b1: {taint:{taint:dedicated=db:NoSchedule}}
             only c1: yes
-            only none: {node_selector:{label:zone}}
+            only none: {node_selector:{label:zone,wanted:In a, c}}
             anywhere a1: {spread:{topology:zone}}
             anywhere a2: {spread:{topology:zone}}
             anywhere b1: {taint:{taint:dedicated=db:NoSchedule}}
             anywhere c1: {spread:{topology:zone}}
-            anywhere none: {node_selector:{label:zone}}
+            anywhere none: {node_selector:{label:zone,wanted:In a, c}}
             both a1: {spread:{topology:rack}}
             both a2: {spread:{topology:rack}}
             both b1: {taint:{taint:dedicated=db:NoSchedule}}

@@ -57,6 +57,10 @@ impl<R> Growth<R> {
         self.sample.is_none()
     }
 
+    pub(crate) fn shapes(&self) -> &[R] {
+        &self.shapes
+    }
+
     pub(crate) fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
         let periods = self.periods.iter_mut().map(|period| &mut period.since);
         self.sample.iter_mut().map(|(at, _)| at).chain(periods)

@@ -38,7 +38,7 @@ pub(crate) fn wanted(
     let found = follow(draft, state, seen_at);
     report::begin(draft, found.iter().map(|(shape, count)| (Vocabulary::Ray.shape(shape), *count)));
     let of_pool = |headroom: &PoolHeadroom| {
-        let pool = draft.snapshot.pools.iter().position(|pool| pool.id == headroom.pool)?;
+        let pool = draft.snapshot.pools.iter().position(|pool| pool.is_called(&headroom.pool))?;
         let shape = Shape { resources: headroom.shape.clone(), selectors: Vec::new() };
         Some(Headroom { places: Task { shape, count: headroom.count.into() }, pool: Some(pool) })
     };

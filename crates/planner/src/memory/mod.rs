@@ -345,6 +345,9 @@ pub struct PoolMemory {
     /// Its machines were taken away soon after their launch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub losses: Option<Losses>,
+    /// When this spot market last took a machine back, while that is recent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reclaimed_at: Option<Timestamp>,
     /// How often in a row its machines took too long to start. Each time the limit is doubled.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub late: u32,

@@ -83,8 +83,8 @@ impl Memory {
             .chain(consolidation.as_mut().map(|one| &mut one.since))
             .for_each(|time| visit(Counts::Observed, time));
         let pools = pools.values_mut().flat_map(|pool| {
-            let PoolMemory { refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, late: _ } = pool;
-            timed_out_at.iter_mut().chain(pending_unneeded_since)
+            let PoolMemory { refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, reclaimed_at, late: _ } = pool;
+            timed_out_at.iter_mut().chain(pending_unneeded_since).chain(reclaimed_at)
                 .chain(refusal.as_mut().map(|one| &mut one.at))
                 .chain(shortage.as_mut().map(|one| &mut one.at))
                 .chain(losses.as_mut().map(|one| &mut one.at))

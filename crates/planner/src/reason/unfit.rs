@@ -119,10 +119,13 @@ impl Vocabulary {
             }
             Unfit::Unschedulable => "cordoned".to_string(),
             Unfit::Taint { taint } => format!("taint {taint} is not tolerated"),
-            Unfit::NodeSelector { label } if label.is_empty() => {
+            Unfit::NodeSelector { label, .. } if label.is_empty() => {
                 "does not match the node affinity".to_string()
             }
-            Unfit::NodeSelector { label } => format!("label {label} does not match"),
+            Unfit::NodeSelector { label, wanted } if wanted.is_empty() => {
+                format!("label {label} does not match")
+            }
+            Unfit::NodeSelector { label, wanted } => format!("label {label} does not match `{wanted}`"),
             Unfit::Port { port } => format!("host port {port} is in use"),
             Unfit::Affinity { topology } => format!("does not meet the pod affinity ({topology})"),
             Unfit::AntiAffinity { topology } => format!("does not meet the pod anti-affinity ({topology})"),

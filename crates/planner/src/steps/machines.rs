@@ -135,6 +135,10 @@ fn claim(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
         }
         let on_time = attempt_of(machine) == instance.attempt();
         let reason = if on_time { Reason::MachineAppeared } else { Reason::MachineAppearedLate };
+        if let Some(record) = draft.instances.get_mut(&serial).filter(|record| *record.pool() != machine.pool)
+        {
+            record.correct_offering(machine.pool.clone());
+        }
         end_refusal(draft, serial);
         draft.apply(serial, Event::Allocated { cloud: machine.id.clone() }, reason);
     }
@@ -169,9 +173,14 @@ fn best_claim<'m>(
     instance: &Instance,
     machines: Option<&Vec<&'m CloudInstance>>,
 ) -> Option<&'m CloudInstance> {
+    // A provider may answer a launch with another offering of the same pool.
+    let is_of_its_pool = |machine: &CloudInstance| match instance.state().cloud() {
+        Some(_) => machine.pool == *instance.pool(),
+        None => machine.pool.group() == instance.pool().group(),
+    };
     let claimable = machines?
         .iter()
-        .filter(|machine| machine.pool == *instance.pool() && attempt_of(machine) <= instance.attempt());
+        .filter(|machine| is_of_its_pool(machine) && attempt_of(machine) <= instance.attempt());
     claimable.max_by_key(|machine| attempt_of(machine)).copied()
 }
 

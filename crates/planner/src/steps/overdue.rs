@@ -73,7 +73,7 @@ const DOUBLINGS: u32 = 3;
 /// would be replaced for ever.
 pub(super) fn start_limit(draft: &Draft<'_>, serial: Serial) -> Millis {
     let (policy, pool) = (&draft.snapshot.policy, draft.instances[&serial].pool());
-    let limit = policy.start_timeouts.get(pool).unwrap_or(&policy.timeouts.allocate);
+    let limit = pool.setting_in(&policy.start_timeouts).unwrap_or(&policy.timeouts.allocate);
     let late = draft.memory.pools.get(pool).map_or(0, |memory| memory.late);
     Backoff { first: *limit, most: Millis(u64::MAX) }.after(1 + late.min(DOUBLINGS))
 }

@@ -19,7 +19,8 @@ pub(crate) fn say(draft: &mut Draft<'_>) {
 fn say_bounds(draft: &mut Draft<'_>) {
     let (snapshot, supply) = (draft.snapshot, draft.supply(|_| true));
     for (n, pool) in snapshot.pools.iter().enumerate() {
-        let scheduled = snapshot.policy.scheduled(&pool.id, snapshot.now).filter(|one| one.min == pool.min);
+        let scheduled = snapshot.policy.scheduled(&pool.id, snapshot.now);
+        let scheduled = scheduled.filter(|one| one.min == pool.min.max(pool.group_min()));
         let scheduled =
             scheduled.map(|one| (Severity::Info, Reason::Scheduled { name: one.name.clone(), min: one.min }));
         let reached = supply.reached(n).filter(|_| pool.max > 0);
@@ -28,7 +29,12 @@ fn say_bounds(draft: &mut Draft<'_>) {
         let loses = loses.map(|until| (Severity::Warning, Reason::PoolLosesMachines { until }));
         for (severity, reason) in scheduled.into_iter().chain(reached).chain(loses) {
             draft.report.pools[n].reasons.push(reason.clone());
-            draft.note(Subject::Pool(pool.id.clone()), severity, reason);
+            if !pool.is_from_catalogue() || matches!(reason, Reason::PoolLosesMachines { .. }) {
+                draft.note(Subject::Pool(pool.id.clone()), severity, reason);
+            } else if snapshot.pools[..n].last().is_none_or(|before| before.group() != pool.group()) {
+                // The cheapest offering speaks for the pool.
+                draft.note(Subject::Pool(pool.group().into()), severity, reason);
+            }
         }
     }
 }

@@ -56,6 +56,8 @@ const SHORT_LIFE: Millis = Millis::secs(30 * 60);
 
 /// Counts a loss for each pool of which a young machine was taken away, unless most of its machines still run.
 pub(crate) fn count_losses(draft: &mut Draft<'_>) {
+    remember_reclaims(draft);
+
     let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
     let is_lost = |i: &&Instance| {
         let taken = ended_by_itself(i) || i.state().end_cause() == Some(EndCause::Reclaimed);
@@ -82,6 +84,35 @@ pub(crate) fn count_losses(draft: &mut Draft<'_>) {
             let losses = Losses { at: now, in_a_row, serial: draft.memory.serial };
             draft.memory.pools.entry(pool.clone()).or_default().losses = Some(losses);
         }
+    }
+}
+
+/// A spot market that has just taken one machine back is likely to take its replacement too, and its pool has others.
+fn remember_reclaims(draft: &mut Draft<'_>) {
+    let now = draft.snapshot.now;
+    let is_recent = |at: &Timestamp| now.since(*at) < draft.snapshot.policy.availability_recovery;
+    let reclaimed_at = |record: &Instance| match record.state().end_cause() {
+        Some(EndCause::Reclaimed | EndCause::Vanished) => left(record),
+        _ => {
+            draft.notices.get(record).map(|_| draft.memory.announced.get(record.id()).copied().unwrap_or(now))
+        }
+    };
+
+    let mut markets = Vec::new();
+    for record in draft.instances.values() {
+        if let Some(at) = reclaimed_at(record).filter(is_recent)
+            && draft.pool(record.pool()).is_some_and(ostler_model::Pool::is_spot)
+        {
+            markets.push((record.pool().clone(), at));
+        }
+    }
+
+    for memory in draft.memory.pools.values_mut() {
+        memory.reclaimed_at = memory.reclaimed_at.filter(is_recent);
+    }
+    for (market, at) in markets {
+        let memory = draft.memory.pools.entry(market).or_default();
+        memory.reclaimed_at = memory.reclaimed_at.max(Some(at));
     }
 }
 

@@ -156,8 +156,20 @@ impl<'m> PoolHealth<'m> {
     /// Is the pool used only if no other will do?
     pub(crate) fn is_last_resort(self) -> bool {
         self.since_timeout().is_some_and(|since| since < self.policy.availability_recovery)
+            || self.is_scarce()
+    }
+
+    /// Does its provider lack such machines, or take them back?
+    pub(crate) fn is_scarce(self) -> bool {
+        self.pool.is_sold_out()
             || self.loses_machines().is_some()
-            || self.pool.is_sold_out()
+            || self.own().is_some_and(|memory| memory.reclaimed_at.is_some())
+    }
+
+    /// Does nothing speak against it?
+    pub(crate) fn is_sound(self) -> bool {
+        let is_recent = |refusal: &Refusal| self.now.since(refusal.at) < self.policy.availability_recovery;
+        !self.is_last_resort() && !self.refusals().any(is_recent)
     }
 
     /// What placement groups may expect of the pool, given how many of its machines stay.

@@ -2,6 +2,9 @@
 
 mod failures;
 pub(crate) mod health;
+pub(crate) mod markets;
+pub(crate) mod minimum;
+pub(crate) mod places;
 
 pub(crate) use failures::count_losses;
 
@@ -12,6 +15,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::{Policy, Pool, PoolId, Timestamp, Total};
+use ostler_packing::fleet::Stage;
 use ostler_packing::supply::{Allowance, PoolLimit, Supply};
 
 /// What these records leave of each of the `limits`. A new kind of limit is added here and in [`share`].
@@ -67,6 +71,14 @@ pub(crate) fn max_within(allowances: &[Allowance], n: usize, pool: &Pool, there:
     most.map_or(pool.max, |most| most.min(pool.max.into()) as u32)
 }
 
+pub(crate) fn limit_of(pool: &Pool) -> PoolLimit<'_> {
+    PoolLimit {
+        max: pool.max.into(),
+        group: pool.node.as_ref().and_then(|node| node.group.as_deref()),
+        group_max: pool.node.as_ref().and_then(|node| node.group_max),
+    }
+}
+
 impl<'a> Draft<'a> {
     /// What the `limits` allow beside the records that count.
     pub(crate) fn allowances(&self, counts: impl Fn(&Instance) -> bool) -> Vec<Allowance> {
@@ -83,11 +95,7 @@ impl<'a> Draft<'a> {
 
     /// What may be launched beside the records that count. Its pools are those of the configuration, then the former ones.
     pub(crate) fn supply(&self, counts: impl Fn(&Instance) -> bool) -> Supply {
-        let limits = self.snapshot.pools.iter().map(|pool| PoolLimit {
-            max: pool.max.into(),
-            group: pool.node.as_ref().and_then(|node| node.group.as_deref()),
-            group_max: pool.node.as_ref().and_then(|node| node.group_max),
-        });
+        let limits = self.snapshot.pools.iter().map(limit_of);
         let former = self.former_pools();
         // A former pool still fills its group, but the configured ones say how large that may be.
         let closed = former.iter().map(|FormerPool { pool, .. }| PoolLimit {
@@ -101,6 +109,29 @@ impl<'a> Draft<'a> {
             supply.take(places.get(instance.pool()).copied(), 1);
         }
         supply.within(&self.allowances(counts))
+    }
+
+    /// May the pool be asked for a machine?
+    pub(crate) fn is_open(&self, pool: &Pool) -> bool {
+        self.is_seen(&pool.id) && self.health(pool).closed(self.instances.values()).is_none()
+    }
+
+    /// Is the machine up or on its way, with no end in sight?
+    fn stays(&self, record: &Instance) -> bool {
+        let stage = self.stage(record);
+        stage == Stage::Up || stage.is_coming()
+    }
+
+    /// How many such machines each pool of the snapshot has.
+    fn staying_by_pool(&self) -> Vec<u64> {
+        let places = self.pool_places();
+        let mut counts = alloc::vec![0; self.snapshot.pools.len()];
+        for record in self.instances.values().filter(|record| self.stays(record)) {
+            if let Some(&place) = places.get(record.pool()) {
+                counts[place] += 1;
+            }
+        }
+        counts
     }
 
     /// The place of each pool in the configuration. Of two pools with one name the first counts.

@@ -126,7 +126,7 @@ fn failure(class: &str) -> Failure {
 fn scope(words: &Words<'_>) -> Option<Box<Scope>> {
     let (labels, quota) = (words.labels(), words.get("quota").map(String::from));
     let until = words.get("until").map(time);
-    let scope = Scope { labels, quota, until };
+    let scope = Scope { labels, quota, until, ..Scope::default() };
     (scope != Scope::default()).then(|| Box::new(scope))
 }
 

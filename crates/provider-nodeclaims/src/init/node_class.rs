@@ -9,12 +9,21 @@ const GIB: f64 = (1 << 30) as f64;
 /// Settings of the kubelet that change what a node offers in ways that a pool cannot say.
 const UNSAID: [&str; 4] = ["podsPerCore", "kubeReserved", "systemReserved", "evictionHard"];
 
+fn spec<'o>(source: &Source<'_>, objects: &'o [Value]) -> Option<&'o Value> {
+    let wanted = source.at("/spec/template/spec/nodeClassRef");
+    let is_it = |object: &&Value| object["kind"] == wanted["kind"] && wanted["name"] == name(object);
+    objects.iter().find(is_it).map(|object| &object["spec"])
+}
+
+pub(super) fn has_reservations(source: &Source<'_>, objects: &[Value]) -> bool {
+    spec(source, objects).is_some_and(|spec| !spec["capacityReservationSelectorTerms"][0].is_null())
+}
+
 /// Sets `resources` and `local_disks` of a pool from its node class, if that is among the objects.
 pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value) {
     let wanted = source.at("/spec/template/spec/nodeClassRef");
-    let is_it = |object: &&Value| object["kind"] == wanted["kind"] && wanted["name"] == name(object);
     let (kind, class) = (text(&wanted["kind"]), text(&wanted["name"]));
-    let Some(spec) = objects.iter().find(is_it).map(|object| &object["spec"]) else {
+    let Some(spec) = spec(source, objects) else {
         return source.note(&format!(
             "{kind} {class} was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool"
         ));

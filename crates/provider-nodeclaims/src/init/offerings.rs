@@ -18,13 +18,16 @@ pub(super) fn is_on_aws(node_pool: &serde_json::Value) -> bool {
 pub(super) fn offerings(
     source: &mut Source<'_>,
     types: Option<&InstanceTypes>,
+    has_reservations: bool,
     requirements: &mut Vec<Requirement>,
 ) -> Vec<Offering> {
     let table = types.filter(|types| types.is_choice());
     let mut all = requirements.clone();
-    // Karpenter prefers spot machines if nothing is said, while Ostler takes none.
-    if all.iter().all(|one| one.key != CAPACITY_TYPE) && table.is_none_or(|table| table.prices.has_spot()) {
-        all.push(Requirement::new(CAPACITY_TYPE, Operator::In, ["on-demand", "spot"]));
+    // If nothing is said, Karpenter prefers reserved and then spot machines, while Ostler takes neither.
+    let spot = table.is_none_or(|table| table.prices.has_spot()).then_some("spot");
+    let preferred: Vec<&str> = spot.into_iter().chain(has_reservations.then_some("reserved")).collect();
+    if all.iter().all(|one| one.key != CAPACITY_TYPE) && !preferred.is_empty() {
+        all.push(Requirement::new(CAPACITY_TYPE, Operator::In, ["on-demand"].into_iter().chain(preferred)));
     }
     let own = types.map(|types| types.prices.clone()).unwrap_or_default();
     let catalogue =

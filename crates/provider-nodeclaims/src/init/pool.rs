@@ -29,7 +29,8 @@ pub(super) fn pool(
 ) -> Result<Value, Invalid> {
     let mut requirements = requirement::read(source)?;
     let mut pool = json!({ "provider": "karpenter", "template": template(source)? });
-    let mut found = offerings(source, types, &mut requirements);
+    let has_reservations = node_class::has_reservations(source, objects);
+    let mut found = offerings(source, types, has_reservations, &mut requirements);
     size(source, &mut found, &mut pool)?;
     if found.is_empty() {
         source.note("it has no offerings, so Ostler cannot launch its nodes. Pass --instance-types with types that it allows, or add `resources`");
@@ -175,8 +176,13 @@ fn removal(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
         }
         return Ok(());
     }
-    if !is_static {
-        pool["scale_down"]["unneeded"] = duration(after.unwrap_or_default());
+    match after.unwrap_or_default() {
+        _ if is_static => {}
+        0 => source.note(
+            "its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To \
+             remove nodes at once, set `scale_down.unneeded: 0s`",
+        ),
+        seconds => pool["scale_down"]["unneeded"] = duration(seconds),
     }
     if keeps_used {
         pool["scale_down"]["utilization_threshold"] = 0.into();

@@ -1,6 +1,7 @@
 //! Optional features. Each day uses a few of them, and they have their own random numbers, so that the rest of the day
 //! stays the same without them.
 
+use super::requirements::Requirements;
 use super::{Facts, PoolFacts, Setbacks, TROUBLE_S, line};
 use crate::random::Random;
 
@@ -42,6 +43,7 @@ pub(super) struct Features {
     used: Vec<Feature>,
     random: Random,
     pub(super) setbacks: Setbacks,
+    pub(super) requirements: Requirements,
     /// Set on days with pods that take time to stop.
     grace_periods: Option<Random>,
 }
@@ -52,7 +54,13 @@ impl Features {
         let used =
             SHARES.into_iter().filter(|(_, share)| random.chance(*share)).map(|(one, _)| one).collect();
         let mut own = Random::stream(seed, "grace periods");
-        Self { used, random, setbacks: Setbacks::of(seed), grace_periods: own.chance(40).then_some(own) }
+        Self {
+            used,
+            random,
+            setbacks: Setbacks::of(seed),
+            requirements: Requirements::of(seed),
+            grace_periods: own.chance(40).then_some(own),
+        }
     }
 
     fn has(&self, feature: Feature) -> bool {

@@ -7,6 +7,7 @@ mod features;
 mod fragile;
 mod mistakes;
 mod neighbour;
+mod requirements;
 mod setbacks;
 mod shorten;
 pub mod steady;
@@ -48,6 +49,7 @@ pub fn scenario(seed: u64) -> String {
     fragile::write(&mut text, seed, &facts);
     features.operators(&mut text, &facts);
     features.setbacks.write(&mut text, &facts);
+    features.requirements.write(&mut text);
     mistakes.write(&mut text, &facts);
     text
 }

@@ -38,8 +38,8 @@ pub(super) fn write(
         let count = random.between(1, 3);
         let pools: Vec<String> =
             (1..=count).map(|m| pool(random, features, &mut facts, kind, n, m)).collect();
-        let (settings, pools) =
-            (settings(random, features) + &features.limits(&facts.of(kind)), pools.join(", "));
+        let settings = settings(random, features) + &features.limits(&facts.of(kind));
+        let pools = pools.join(", ") + &features.requirements.pool(kind, &settings, &facts.providers);
         line(text, format_args!("  {kind}: {{kind: {kind}, {settings}, pools: {{{pools}}}}}"));
     }
     facts

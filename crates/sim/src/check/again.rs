@@ -54,8 +54,9 @@ fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
                 | Reason::Wanted { cause: LaunchCause::Min }
         )
     };
-    let is_full =
-        |pool: &PoolReport| pool.states.values().sum::<u32>() >= pool.max.max(1) || !pool.reasons.is_empty();
+    let is_full = |pool: &PoolReport| {
+        plan.report.states_of(pool).values().sum::<u32>() >= pool.max.max(1) || !pool.reasons.is_empty()
+    };
     plan.steps.iter().any(is_forced)
         || plan.report.pools.iter().any(is_full)
         || plan.report.unplaced.iter().any(|left| !left.impossible)

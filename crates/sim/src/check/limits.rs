@@ -1,7 +1,9 @@
 //! The limits that pools share, worked out independently of the planner.
 
 use crate::world::Site;
-use ostler_model::{Pool, Resources, Timestamp};
+use ostler_model::{Pool, PoolId, Resources, Timestamp};
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
 
 /// The limit of its group, or the one of the `limits`, that a pool helps to exceed if each pool has `count` machines.
 pub(super) fn exceeded(
@@ -11,16 +13,14 @@ pub(super) fn exceeded(
     removed: &[Pool],
     count: impl Fn(&Pool) -> u64,
 ) -> Option<String> {
+    let machines = site.machines.iter().map(|machine| &machine.pool);
+    let in_use: BTreeSet<&PoolId> = machines.chain([&pool.id]).collect();
+    let counts = LazyCell::new(|| {
+        let pools = in_use.iter().filter_map(|id| site.pool(id)).chain(removed);
+        pools.map(|one| (one, i128::from(count(one)))).collect::<Vec<_>>()
+    });
     let exceeds = |most: i128, each: &dyn Fn(&Pool) -> i128| {
-        each(pool) > 0
-            && site
-                .setup
-                .pools
-                .iter()
-                .chain(removed)
-                .map(|one| each(one) * i128::from(count(one)))
-                .sum::<i128>()
-                > most
+        each(pool) > 0 && counts.iter().map(|(one, count)| each(one) * count).sum::<i128>() > most
     };
     let group = |pool: &Pool| pool.node.as_ref().and_then(|node| node.group.clone());
     let group_max = pool.node.as_ref().and_then(|node| node.group_max).filter(|_| group(pool).is_some());

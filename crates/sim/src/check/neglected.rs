@@ -68,7 +68,7 @@ fn within(site: &Site) -> Millis {
 fn starts_slowly(site: &Site, now: Timestamp) -> bool {
     let policy = &site.setup.policy;
     let is_slow = |record: &Instance| {
-        let start = policy.start_timeouts.get(record.pool()).unwrap_or(&policy.timeouts.allocate);
+        let start = record.pool().setting_in(&policy.start_timeouts).unwrap_or(&policy.timeouts.allocate);
         let limit = match record.state().name() {
             StateName::Requested => policy.timeouts.request,
             StateName::Allocated => Millis(start.0.saturating_mul(8)),

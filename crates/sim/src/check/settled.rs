@@ -1,7 +1,7 @@
 //! `settled`: when nobody asks for anything and no plan changes anything any more, what the clouds run, what the
 //! clusters see and what the store holds are the same, and it is what the minimums say.
 
-use super::minimum::{is_by_number, is_possible};
+use super::minimum::{is_by_number, is_possible, least, name, with_own_bounds};
 use super::record_of;
 use crate::simulation::Broken;
 use crate::world::{Site, World};
@@ -38,7 +38,7 @@ fn at_rest(world: &World, site: &Site, clock: Timestamp) -> Result<(), String> {
         |pool: &Pool| policy.min_at(pool, clock).max(policy.min_at(pool, clock - JUST_NOW)).min(pool.max);
     if is_by_number(site) {
         let count: u64 = workers.values().sum();
-        let min: u64 = site.setup.pools.iter().map(|pool| u64::from(pool.min.min(pool.max))).sum();
+        let min: u64 = with_own_bounds(site).map(|offerings| least(&offerings[0])).sum();
         let wrong = || Err(format!("there are {count} workers, the minimum is {min}"));
         // Nobody tells Ostler when the workers of a schedule are free, so they stay until the next request.
         let most = min + policy.schedule.iter().map(|one| u64::from(one.min)).sum::<u64>();
@@ -48,18 +48,21 @@ fn at_rest(world: &World, site: &Site, clock: Timestamp) -> Result<(), String> {
     if let Some(pool) = workers.keys().find(|pool| site.pool(pool).is_none()) {
         return Err(format!("pool {pool} is no longer configured, and still has workers"));
     }
-    for pool in &site.setup.pools {
-        let count = workers.get(&pool.id).copied().unwrap_or(0);
-        let min = u64::from(pool.min.min(pool.max));
+    for pool in with_own_bounds(site).map(|offerings| &offerings[0]) {
+        let name = name(pool);
+        let count: u64 = workers.iter().filter(|(id, _)| id.is_part_of(&name)).map(|(_, count)| count).sum();
+        let min = least(pool);
         let headroom = policy.pool_headroom().iter();
         let group = |pool: &Pool| pool.node.as_ref().and_then(|node| node.group.clone());
         let is_here = |one: &Pool| one.id == pool.id || group(one).is_some() && group(one) == group(pool);
-        let headroom: u32 =
-            headroom.filter(|one| site.pool(&one.pool).is_some_and(is_here)).map(|one| one.count).sum();
+        let headroom: u32 = headroom
+            .filter(|one| one.pool == name || site.pool(&one.pool).is_some_and(is_here))
+            .map(|one| one.count)
+            .sum();
         if (count < min && is_possible(site, pool, world.now))
             || count > u64::from(scheduled(pool).max(headroom))
         {
-            return Err(format!("pool {} has {count} workers, its minimum is {min}", pool.id));
+            return Err(format!("pool {name} has {count} workers, its minimum is {min}"));
         }
     }
     Ok(())

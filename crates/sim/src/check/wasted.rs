@@ -46,10 +46,10 @@ impl Check for Wasted {
             };
             // Schedules, `max_age` and `headroom: auto` ask for machines to come and go without work.
             let policy = &site.setup.policy;
-            let max_age = policy.kubernetes().and_then(|kube| kube.pools.get(&pool)?.max_age);
+            let max_age = policy.kubernetes().and_then(|kube| pool.setting_in(&kube.pools)?.max_age);
             if max_age.is_some()
                 || policy.auto_headroom.is_some()
-                || policy.schedule.iter().any(|one| one.pool == pool)
+                || policy.schedule.iter().any(|one| pool.is_part_of(&one.pool))
             {
                 continue;
             }

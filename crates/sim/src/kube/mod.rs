@@ -77,6 +77,8 @@ pub struct VirtualKube {
     draining: BTreeMap<NodeId, Drain>,
     members: BTreeMap<CloudId, Member>,
     pools: BTreeMap<PoolId, (Pool, Habits)>,
+    /// The cheapest pool of each size. The others cannot lower the floor.
+    cheapest: Vec<Pool>,
     policy: KubePolicy,
     /// When nodes that have lost touch are back.
     back_at: BTreeMap<NodeId, Timestamp>,
@@ -113,6 +115,11 @@ impl Cluster for VirtualKube {
             let habits = habits.get(&pool.id).cloned().unwrap_or_default();
             self.pools.insert(pool.id.clone(), (pool.clone(), habits));
         }
+
+        let mut by_price: Vec<&Pool> = self.pools.values().map(|(pool, _)| pool).collect();
+        by_price.sort_by_key(|pool| pool.price);
+        let mut sizes = BTreeSet::new();
+        self.cheapest = by_price.into_iter().filter(|pool| sizes.insert(&pool.resources)).cloned().collect();
         self.touch();
     }
 
@@ -248,18 +255,21 @@ impl Cluster for VirtualKube {
         let pools = self.pools.values().map(|(pool, _)| pool);
         let waits = self.pods.values().any(|pod| pod.node.is_none());
         // A pool may have hundreds of offerings, and one of the first usually does.
-        let node_of = |pool| LazyCell::new(move || has_room(pool, 1).then(|| template(pool)));
+        let node_of =
+            |pool| (LazyCell::new(move || template(pool)), LazyCell::new(move || has_room(pool, 1)));
         let new: Vec<_> = pools.filter(|_| waits).map(node_of).collect();
-        let new = || new.iter().filter_map(|node| node.as_ref());
-        let Some(cluster) = new().next().and_then(|_| self.look(now).cluster) else { return Vec::new() };
+        let Some(cluster) = new.first().and_then(|_| self.look(now).cluster) else { return Vec::new() };
         let mut ledger = Ledger::new(&cluster, &self.policy);
+        let mut known = BTreeMap::new();
         let mut could_run = |spec: u32| {
-            new().any(|node| {
-                let mark = ledger.mark();
-                let node = ledger.add_node(node);
-                let fits = ledger.fits(spec, node);
-                ledger.back_to(mark);
-                fits
+            *known.entry(spec).or_insert_with(|| {
+                new.iter().any(|(node, has_room)| {
+                    let mark = ledger.mark();
+                    let node = ledger.add_node(node);
+                    let fits = ledger.fits(spec, node);
+                    ledger.back_to(mark);
+                    fits && **has_room
+                })
             })
         };
         let waiting = cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none());
@@ -331,6 +341,10 @@ impl VirtualKube {
 
     /// Taints exactly the nodes that the report calls closed, and sets the deletion costs of their pods.
     pub(crate) fn close(&mut self, now: Timestamp, report: &Report) {
+        // A node that Ostler has given up goes on counting for as long as it is missing.
+        self.partition.recorded.retain(|node| self.deleted.contains_key(node));
+        self.partition.recorded.extend(report.instances.iter().filter_map(|record| record.node.clone()));
+
         if self.answers(now).is_ok() && now >= self.denies_until {
             let closed = report
                 .instances
@@ -370,7 +384,7 @@ impl VirtualKube {
             in_use += used_share(used, &member.made_of.resources, PODS);
             total.add(used);
         }
-        self.floor = pods::floor(self.pools.values().map(|(pool, _)| pool), &total);
+        self.floor = pods::floor(self.cheapest.iter(), &total);
         self.spending = self.divide_prices(now, &requested);
         self.in_use = in_use;
     }

@@ -3,6 +3,7 @@
 use super::VirtualKube;
 use crate::cluster::Killed;
 use ostler_model::{Millis, NodeId, Timestamp};
+use std::collections::BTreeSet;
 
 /// Kubernetes deletes the pods of a missing node after 40 to 60 seconds.
 const PODS_COLLECTED_AFTER: Millis = Millis::secs(60);
@@ -10,12 +11,14 @@ const PODS_COLLECTED_AFTER: Millis = Millis::secs(60);
 const NOTICED_AFTER: Millis = Millis::secs(45);
 
 /// The last time in which too many nodes were out of touch.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Partition {
     /// Since when Ostler has observed it, if it lasts.
     observed_since: Option<Timestamp>,
     /// When Ostler last observed one that it must know of.
     known_at: Timestamp,
+    /// The nodes that Ostler has reported. It cannot miss one that was deleted before it had seen it ready.
+    pub(super) recorded: BTreeSet<NodeId>,
 }
 
 impl VirtualKube {
@@ -81,7 +84,7 @@ impl VirtualKube {
 
     fn is_partitioned(&self, now: Timestamp) -> bool {
         let Some(cluster) = self.look(now).cluster else { return false };
-        let deleted = self.deleted.len();
+        let deleted = self.deleted.keys().filter(|node| self.partition.recorded.contains(*node)).count();
         self.policy.is_too_many_lost(cluster.lost_nodes() + deleted, cluster.nodes.len() + deleted)
     }
 

@@ -388,7 +388,7 @@ impl Cluster for VirtualRay {
         let could_run = |work: &Work| {
             let (shape, nodes) = work.hosts();
             let is_meant = |pool: &Pool| {
-                !self.reserved.contains(&pool.id) || shape.resources.0.keys().any(|name| is_special(name))
+                !self.reserved.contains(pool.group()) || shape.resources.0.keys().any(|name| is_special(name))
             };
             pools().any(|pool| takes(pool, &shape) && is_meant(pool) && has_room(pool, nodes))
         };

@@ -52,7 +52,7 @@ pub fn scenario(snapshots: &[Snapshot], names: &mut Names) -> String {
         let name = names.of(kind(last), id.as_str());
         let pools = pools::pools(snapshots, names);
         providers.extend(pools.iter().map(|(pool, _)| pool.provider.to_string()));
-        sections += &write_workload(&name, &names.policy(&last.policy), &pools);
+        sections += &write_workload(&name, &names.policy(&pools::policy(last)), &pools);
         let mut found = Found { start, names: &mut *names, events: Vec::new(), left_out: &mut left_out };
         match &last.policy.workload {
             WorkloadPolicy::Ray(_) => ray::demand(snapshots, &mut found),

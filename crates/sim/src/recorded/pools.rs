@@ -2,7 +2,7 @@
 
 use super::{Names, whole};
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{InstanceId, Millis, Pool, PoolId};
+use ostler_model::{InstanceId, Millis, Policy, Pool, PoolId, WorkloadPolicy};
 use ostler_planner::Snapshot;
 use std::collections::BTreeMap;
 
@@ -22,12 +22,42 @@ pub(super) fn pools(snapshots: &[&Snapshot], names: &mut Names) -> Vec<(Pool, Mi
             .map_or(pool.max, |one| one.max.max(pool.min))
     };
     let each = |pool: &Pool| {
+        // Each offering becomes a pool of its own, so only the cheapest gets the minimum that they share.
+        let is_first =
+            last.pools.iter().find(|one| one.group() == pool.group()).is_some_and(|one| one.id == pool.id);
+        let min = if is_first { pool.min.max(pool.group_min()) } else { pool.min };
         (
-            Pool { max: uncapped(pool), ..renamed(pool, last, names) },
+            Pool { min, max: uncapped(pool), ..renamed(pool, last, names) },
             boots.get(&pool.id).copied().unwrap_or(BOOTS),
         )
     };
     workers.map(each).collect()
+}
+
+/// The policy for offerings that each become a pool. They get the rules of their pool, and one of them its headroom.
+pub(super) fn policy(snapshot: &Snapshot) -> Policy {
+    let offerings = || snapshot.pools.iter().filter(|pool| pool.is_from_catalogue());
+    let mut policy = snapshot.policy.clone();
+    let headroom: &mut [_] = match &mut policy.workload {
+        WorkloadPolicy::Ray(ray) => &mut ray.headroom,
+        WorkloadPolicy::Polars(_) => &mut [],
+        WorkloadPolicy::Kubernetes(kube) => {
+            for offering in offerings() {
+                let rules = offering.id.setting_in(&kube.pools).cloned();
+                kube.pools.extend(rules.map(|rules| (offering.id.clone(), rules)));
+            }
+            &mut kube.headroom
+        }
+    };
+
+    for headroom in headroom {
+        let holds =
+            |pool: &Pool| headroom.shape.iter().all(|(name, amount)| pool.resources.get(name) >= amount);
+        if let Some(offering) = offerings().find(|pool| pool.is_called(&headroom.pool) && holds(pool)) {
+            headroom.pool = offering.id.clone();
+        }
+    }
+    policy
 }
 
 fn renamed(pool: &Pool, snapshot: &Snapshot, names: &mut Names) -> Pool {

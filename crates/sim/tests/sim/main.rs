@@ -1,6 +1,7 @@
 //! Scenarios, crashes and bad days, played around the real engine.
 
 mod bad_days;
+mod cheapest;
 mod cost;
 mod crash;
 mod former_pools;

@@ -22,13 +22,13 @@ fn consolidation_more_types_and_a_cron_job_do_not_raise_the_mean_bill() {
 /// The first needs a margin for the scheduler, the others a model of evictions that wait for a budget.
 #[test]
 fn a_steady_pod_is_not_moved_by_changes_that_only_work_by_luck() {
-    pairs(&mut [60, 121, 129, 192].map(Days::new), Law::Moves);
+    pairs(&mut [60, 121, 129, 192].map(Days::with_offerings), Law::Moves);
 }
 
 /// The first drained a node whose pods fit only after a replacement. The second took a drain back in the next plan.
 #[test]
 fn drains_hold_when_the_order_of_moves_matters_to_a_topology_spread() {
-    pairs(&mut [1168, 2033].map(Days::new), Law::Consolidation);
+    pairs(&mut [1168, 2033].map(Days::with_offerings), Law::Consolidation);
 }
 
 #[test]

@@ -56,6 +56,11 @@ fn no_work_ends_without_a_deadline() {
     check("disruption", 10);
 }
 
+#[test]
+fn any_offering_serves_its_pool() {
+    check("pools", 20);
+}
+
 fn check(folder: &str, fewest: usize) {
     let (paths, next, failed) = (scenarios(folder), AtomicUsize::new(0), Mutex::new(Vec::new()));
     assert!(paths.len() > fewest, "only {} scenarios", paths.len());

@@ -142,3 +142,26 @@ expect: {machines: {p: 3}, waiting: 0}
     let types = ["c6a.4xlarge", "g6.xlarge", "x2gd.16xlarge"];
     assert!(types.iter().all(|name| machines.contains(name)), "{machines}");
 }
+
+#[test]
+fn a_report_has_one_row_for_the_pool_and_explains_a_selector() {
+    let text = "
+end: 5min
+providers: {cloud: {}}
+workloads: {web: {kind: kubernetes, pools: {p: {provider: cloud, max: 2, requirements: []}}}}
+timeline:
+  - {at: 0s, event: pods, app: a, replicas: 1, node_selector: {node.kubernetes.io/instance-type: c6i.large}}
+  - {at: 0s, event: pods, app: b, replicas: 1, node_selector: {node.kubernetes.io/instance-type: m7i.large}}
+  - {at: 0s, event: pods, app: c, replicas: 1, node_selector: {karpenter.k8s.aws/instance-family: m7ii}}
+";
+    let mut simulation = Simulation::new(load_scenario(text, Path::new("day.yaml")).expect("a scenario"));
+    simulation.run().expect("no broken promise");
+    let report = &simulation.plans.values().next().expect("a plan").report;
+
+    let rows: Vec<_> = report.pools.iter().map(|row| (row.pool.as_str(), report.max_of(row))).collect();
+    assert_eq!(rows, [("p", 2), ("p/c6i.large-on-demand", 1), ("p/m7i.large-on-demand", 1)]);
+    assert_eq!(report.states_of(&report.pools[0]).into_values().sum::<u32>(), 2);
+
+    let why = format!("{:?}", report.unplaced[0].why[0]);
+    assert!(why.contains("instance-family") && why.contains("m7ii"), "{why}");
+}

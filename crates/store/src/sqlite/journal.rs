@@ -36,8 +36,11 @@ pub(super) fn select(connection: &Connection, query: &JournalQuery) -> rusqlite:
     };
     let mut statement = connection.prepare_cached(&format!(
         "SELECT seq, workload, at_ms, subject_kind, subject_id, code, message, data FROM journal
-         WHERE seq > ?1 AND (?2 IS NULL OR workload = ?2) AND (?3 IS NULL OR subject_kind = ?3)
-           AND (?4 IS NULL OR subject_id = ?4) AND at_ms >= ?5 AND (?6 IS NULL OR seq < ?6)
+         WHERE seq > ?1 AND (?2 IS NULL OR workload = ?2) AND (?3 IS NULL OR subject_kind = ?3 AND subject_id = ?4
+                OR ?3 = 'pool' AND subject_kind = 'pool' AND instr(subject_id, ?4 || '/') = 1
+                OR ?3 = 'pool' AND subject_kind = 'instance'
+                   AND (instr(data, '\"pool\":\"' || ?4 || '\"') OR instr(data, '\"pool\":\"' || ?4 || '/')))
+           AND at_ms >= ?5 AND (?6 IS NULL OR seq < ?6)
            AND (?7 IS NULL OR instr(lower(message), lower(?7)) OR instr(lower(code), lower(?7))
                 OR instr(lower(subject_id), lower(?7)))
          ORDER BY seq {direction} LIMIT ?8"

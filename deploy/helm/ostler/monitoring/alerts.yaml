@@ -40,7 +40,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Launches in pool {{ $labels.pool }} of workload {{ $labels.workload }} keep failing."}
       - alert: OstlerPoolAtMaximum
-        expr: sum by (workload, pool) (ostler_pool_machines) >= on (workload, pool) ostler_pool_max > 0
+        expr: sum by (workload, pool) (label_replace(label_replace(sum by (workload, pool) (ostler_pool_machines) >= on (workload, pool) ostler_pool_max > 0, "offering", "$1", "pool", "(.*)"), "pool", "$1", "pool", "([^/]*)/.*"))
         for: 1h
         labels: {severity: info}
         annotations: {summary: "Pool {{ $labels.pool }} of workload {{ $labels.workload }} has been at its maximum for an hour."}

@@ -147,11 +147,27 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// A type has an offering in each zone. One of them is enough for the search, since balancing spreads its machines afterwards.
+    fn close_twins(&mut self) {
+        for k in 0..self.kinds.len() {
+            let own = &self.kinds[k];
+            let is_twin = |&first: &usize| {
+                let other = &self.kinds[first];
+                first < k && other.open && other.alike == own.alike && self.ask.supply.shares_room(k, first)
+            };
+            if own.alike.iter().any(is_twin) {
+                self.kinds[k].open = false;
+            }
+        }
+    }
+
     /// Lets only these kinds take part, and prices the groups by them.
     pub(super) fn only(&mut self, ask: &Ask<'_>, takes_part: impl Fn(&Kind) -> bool) {
         for (sort, kind) in self.kinds.iter_mut().zip(ask.kinds) {
             sort.open = takes_part(kind) && kind.room > 0;
         }
+        self.close_twins();
+
         let groups = ask.groups.len();
         let mut served: Vec<Vec<usize>> = alloc::vec![Vec::new(); groups];
         for (k, sort) in self.kinds.iter().enumerate().filter(|(_, sort)| sort.open) {

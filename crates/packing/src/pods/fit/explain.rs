@@ -19,8 +19,9 @@ pub(super) fn unfit(ledger: &Ledger<'_>, number: u32, node: NodeIx, no: No) -> U
         No::Unschedulable => Unfit::Unschedulable,
         No::Taint => Unfit::Taint { taint: taint(ledger, spec, node) },
         No::NodeAffinity => {
-            let label = ledger.at(node).map_or("", |node| node_affinity::wanted_label(spec, node));
-            Unfit::NodeSelector { label: label.into() }
+            let unmet = ledger.at(node).and_then(|node| node_affinity::wanted_label(spec, node));
+            let (label, wanted) = unmet.unwrap_or_default();
+            Unfit::NodeSelector { label: label.into(), wanted }
         }
         No::Port(port) => Unfit::Port { port },
         No::Resource(column) => resource(ledger, number, node, column),

@@ -1,8 +1,14 @@
 //! NodeAffinity: the pod's node selector and its required node affinity.
 
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 use ostler_model::kube::{
     Field, KubeNode, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, PodSpec,
 };
+
+/// A requirement may list hundreds of instance types.
+const VALUES_NAMED: usize = 5;
 
 /// What a selector can see of a node.
 pub trait Place {
@@ -33,23 +39,23 @@ pub fn matches(selector: &NodeSelector, node: &impl Place) -> bool {
     selector.0.iter().any(|term| term_holds(term, node))
 }
 
-/// The label that keeps the pod away, if there is a single one to name; empty otherwise.
-pub fn wanted_label<'s>(spec: &'s PodSpec, node: &impl Place) -> &'s str {
+/// The label that keeps the pod away and what the pod asks of it, if there is a single one to name.
+pub fn wanted_label<'s>(spec: &'s PodSpec, node: &impl Place) -> Option<(&'s str, String)> {
     let selector = spec.node_selector.iter().find(|(key, value)| node.label(key) != Some(value));
-    if let Some((key, _)) = selector {
-        return key;
+    if let Some((key, value)) = selector {
+        return Some((key, String::from(&**value)));
     }
-    match spec.node_affinity.as_ref().map(|selector| &selector.0[..]) {
-        Some([term]) => term
-            .requirements
-            .iter()
-            .find(|requirement| !holds(requirement, node).unwrap_or(false))
-            .map_or("", |requirement| match &requirement.field {
-                Field::Label(key) => key,
-                Field::Name => "metadata.name",
-            }),
-        _ => "",
-    }
+
+    let [term] = &spec.node_affinity.as_ref()?.0[..] else { return None };
+    let unmet = term.requirements.iter().find(|requirement| !holds(requirement, node).unwrap_or(false))?;
+    let key = match &unmet.field {
+        Field::Label(key) => key,
+        Field::Name => "metadata.name",
+    };
+    let values: Vec<&str> = unmet.values.iter().take(VALUES_NAMED).map(|value| &**value).collect();
+    let more = if unmet.values.len() > VALUES_NAMED { ", …" } else { "" };
+    let wanted = format!("{:?} {}{more}", unmet.operator, values.join(", "));
+    Some((key, wanted.trim_end().into()))
 }
 
 /// A term without requirements holds nowhere, nor does one with a requirement that makes no sense.

@@ -306,7 +306,7 @@ impl Change {
         old().for_each(|pool| after[pool] = after[pool].saturating_sub(1));
         saving > 0
             && saving * 100 >= wanted
-            && old().all(|pool| after[pool] >= sim.problem.pools[pool].min.into())
+            && old().all(|pool| sim.has_minimum(pool, |pool| after[pool]))
             && max_share::excess(sim, &after) <= max_share::excess(sim, &before)
     }
 }

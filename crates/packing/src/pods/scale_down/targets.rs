@@ -215,9 +215,9 @@ fn has_space(sim: &Simulation<'_>, spec: u32, node: NodeIx) -> bool {
 
 /// Do only new Jobs keep the machine?
 fn is_passing(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let problem = sim.problem;
-    let has_minimum =
-        sim.machine(machine).pool.is_some_and(|pool| sim.size_of(pool) <= problem.pools[pool].min.into());
+    let has_minimum = sim.machine(machine).pool.is_some_and(|own| {
+        !sim.has_minimum(own, |pool| sim.size_of(pool).saturating_sub((pool == own).into()))
+    });
     let mut pods = sim.movable(machine).peekable();
     pods.peek().is_some()
         && pods.all(BoundPod::must_complete)

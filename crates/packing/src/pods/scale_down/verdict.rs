@@ -126,7 +126,7 @@ impl<'a> Review<'a> {
             is_replacing: sim.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming()),
             awaits_the_scheduler: awaits_a_domain(sim, decision) || keep::has_backlog(sim, &decision.placed),
             awaits_a_launch: awaits_a_launch(sim),
-            sizes: Sizes::of(sim),
+            sizes: Sizes::of(sim).make_way(sim, &grown.unplaced),
             drains: Drains::of(sim, facts.budgets),
             removals: Vec::new(),
             turn: Turn::default(),

@@ -59,7 +59,9 @@ pub(super) fn keep(
     let mut pending: Vec<(Option<usize>, PendingGroup)> = Vec::new();
     // That of a pool has less choice, so it comes first.
     for (n, headroom) in problem.policy.headroom.iter().enumerate() {
-        let Some(pool) = problem.pools.iter().position(|pool| pool.id == headroom.pool && !pool.gone) else {
+        let Some(pool) =
+            problem.pools.iter().position(|pool| pool.id.is_part_of(&headroom.pool) && !pool.gone)
+        else {
             continue;
         };
         let mut group = PendingGroup::of_others((cluster.specs.len() + n) as u32, headroom.count.into());
@@ -109,7 +111,7 @@ pub(in crate::pods) fn explain_headroom(sim: &mut Simulation<'_>, short: &[(usiz
     let problem = sim.problem;
     let explain = |&(place, count): &(usize, u32)| {
         let n = place.checked_sub(problem.cluster.headroom.len())?;
-        let own = problem.pools.iter().position(|pool| pool.id == problem.policy.headroom[n].pool);
+        let own = problem.pools.iter().position(|pool| pool.id.is_part_of(&problem.policy.headroom[n].pool));
         let is_offering = |&pool: &usize| !problem.pools[pool].gone && sim.is_of(Some(pool), own);
         let offerings: Vec<usize> = (0..problem.pools.len()).filter(is_offering).collect();
         let spec = (problem.cluster.specs.len() + n) as u32;

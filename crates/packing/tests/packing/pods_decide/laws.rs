@@ -221,6 +221,9 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.stays = expected.stays.iter().map(|&n| machine(n)).collect();
     expected.unneeded = expected.unneeded.iter().map(|&n| machine(n)).collect();
     expected.used = expected.used.iter().map(|&n| machine(n)).collect();
+    expected.with_headroom = expected.with_headroom.iter().map(|&n| machine(n)).collect();
+    expected.overdue.iter_mut().for_each(|one| one.machine = machine(one.machine));
+    expected.overdue.sort_by_key(|one| one.machine);
     expected.waste.iter_mut().for_each(|one| one.0 = machine(one.0));
     expected.kept.iter_mut().for_each(|one| one.0 = machine(one.0));
     let place = |place: Place| match place {

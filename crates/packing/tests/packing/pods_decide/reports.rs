@@ -308,7 +308,7 @@ fn an_empty_pool_has_the_labels_that_are_declared() {
             launch n x1 for demand
             1 pods to new n 0
             no place for 1 of odd
-              n: node_selector label disk
+              n: node_selector label disk,wanted tape
         "#]],
     );
 }

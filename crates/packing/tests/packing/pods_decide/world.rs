@@ -92,6 +92,7 @@ impl World {
             priority: words.number("priority").unwrap_or(0),
             group: words.text("group").map(Into::into),
             group_max: words.number("groupmax"),
+            group_min: 0,
             unavailable: words.has("closed") || words.has("gone"),
             recently_failed: words.has("doubtful"),
             gone: words.has("gone"),

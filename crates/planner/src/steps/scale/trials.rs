@@ -75,7 +75,7 @@ pub(super) fn launch_one(
     let supply = core::cell::LazyCell::new(|| draft.supply(|_| true));
     let best = pools
         .filter(|(_, pool)| is_due(draft, pool) && could_help(draft, pool))
-        .filter(|(place, pool)| is_open(draft, pool) && supply.left(*place) > 0)
+        .filter(|(place, pool)| draft.is_open(pool) && supply.left(*place) > 0)
         .min_by_key(|(_, pool)| (draft.health(pool).is_last_resort(), in_a_row(draft, pool), pool.price));
     drop(supply);
     let Some((place, pool)) = best else { return };
@@ -88,8 +88,4 @@ pub(super) fn launch_one(
 fn is_due(draft: &Draft<'_>, pool: &Pool) -> bool {
     let trials = draft.memory.trials.get(pool.group());
     trials.is_none_or(|trials| draft.snapshot.now.since(trials.at) >= BACKOFF.after(trials.in_a_row))
-}
-
-fn is_open(draft: &Draft<'_>, pool: &Pool) -> bool {
-    draft.is_seen(&pool.id) && draft.unavailable(&pool.id).is_none()
 }

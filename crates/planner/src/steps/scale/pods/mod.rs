@@ -25,18 +25,23 @@ pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_dr
 pub(crate) use pools::could_take_pods_of;
 pub(crate) use promise::Promises;
 
-use crate::draft::Draft;
+use crate::draft::{Draft, Serial};
 use crate::evidence::partition::Partition;
 use crate::headroom;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use crate::steps::overrides::hold_if_paused;
+use crate::supply::{limit_of, minimum};
 use alloc::vec::Vec;
 use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{EndCause, Timestamp};
 use ostler_packing::fleet::Stage;
-use ostler_packing::pods::{self, problem::Decision};
+use ostler_packing::pods::{
+    self,
+    problem::{Decision, Keep},
+};
+use ostler_packing::supply::Supply;
 
 /// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
@@ -85,7 +90,9 @@ fn decided(
     problem::remember(draft, question, decision);
     outcome::forget(draft, &question.problem);
     if question.problem.policy.shadow {
-        words::shadow(draft, question, decision);
+        let mut decision = decision.clone();
+        decision.launches.extend(minimum::lacking(draft, &decision.launches, &[]));
+        words::shadow(draft, question, &decision);
         return;
     }
     if hold_if_paused(draft) {
@@ -94,26 +101,44 @@ fn decided(
     words::closed(draft, question, decision);
     broken.close(draft, question);
     answer::carry_out(draft, question, decision, seen_at);
+    for launch in minimum::lacking(draft, &[], &kept_for_a_minimum(question, decision)) {
+        super::carry_out::launch(draft, &launch);
+    }
     doubts::try_a_pool(draft, &question.problem, decision);
+}
+
+fn kept_for_a_minimum(question: &problem::Question<'_>, decision: &Decision) -> Vec<Serial> {
+    let kept = decision
+        .kept
+        .iter()
+        .filter(|(machine, why)| *why == Keep::Min && !decision.with_headroom.contains(machine));
+    kept.filter_map(|&(machine, _)| question.serials[machine]).collect()
 }
 
 /// Withdraws launches in a pool that has filled up since, for example with adopted machines. Returns whether there were any.
 fn withdraw_surplus(draft: &mut Draft<'_>, question: &problem::Question<'_>) -> bool {
-    let problem = &question.problem;
-    let mut room: Vec<i64> = draft.snapshot.pools.iter().map(|pool| pool.max.into()).collect();
-    let mut queued = Vec::new();
-    for (machine, serial) in problem.machines.iter().zip(&question.serials) {
-        let Some(pool) = machine.pool.filter(|&pool| pool < room.len()) else { continue };
-        let is_ready = machine.stage == Stage::Up && machine.unready_since.is_none();
-        room[pool] -= i64::from(is_ready || machine.stage.is_coming());
-        queued.extend(serial.filter(|_| machine.stage == Stage::Queued).map(|serial| (pool, serial)));
+    let pools = &draft.snapshot.pools;
+    let machines = || question.problem.machines.iter().zip(&question.serials);
+    if machines().all(|(machine, _)| machine.stage != Stage::Queued) {
+        return false;
     }
+
+    let mut supply = Supply::new(pools.iter().map(limit_of), None);
+    let mut queued = Vec::new();
+    for (machine, serial) in machines() {
+        let Some(pool) = machine.pool.filter(|&pool| pool < pools.len()) else { continue };
+        let is_ready = machine.stage == Stage::Up && machine.unready_since.is_none();
+        match serial {
+            Some(serial) if machine.stage == Stage::Queued => queued.push((pool, *serial)),
+            _ => supply.take(pool, (is_ready || machine.stage.is_coming()).into()),
+        }
+    }
+
     let mut any = false;
-    for (pool, serial) in queued.into_iter().rev() {
-        if room[pool] < 0 {
+    for (pool, serial) in queued {
+        if supply.take_up_to(pool, 1) == 0 {
             let cause = EndCause::MaxPerPool;
             draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
-            room[pool] += 1;
             any = true;
         }
     }

@@ -61,7 +61,11 @@ impl Offerings {
             let Some(group) = pool.node.as_ref().and_then(|node| node.group.clone()) else { continue };
             let (all, refused) = groups.entry(group).or_default();
             *all += 1;
-            *refused += usize::from(since_refused(draft, pool).is_some_and(|since| since < recovery));
+            // One refusal may cover half of the catalogue, and says nothing about the other half.
+            let was_asked = !pool.is_from_catalogue()
+                || draft.memory.pools.get(&pool.id).is_some_and(|memory| memory.refusal.is_some());
+            *refused +=
+                usize::from(was_asked && since_refused(draft, pool).is_some_and(|since| since < recovery));
         }
         groups.retain(|_, (all, _)| *all > SOLD_OUT);
         Self { groups }
@@ -72,7 +76,8 @@ impl Offerings {
     fn is_doubtful(&self, draft: &Draft<'_>, pool: &Pool) -> bool {
         let group = pool.node.as_ref().and_then(|node| node.group.as_ref());
         let Some(&(all, refused)) = group.and_then(|group| self.groups.get(group)) else { return false };
-        let turns = all.div_ceil(SOLD_OUT) as u64;
+        // The catalogue has too many offerings for each to have its turn.
+        let turns = if pool.is_from_catalogue() { 1 } else { all.div_ceil(SOLD_OUT) as u64 };
         let aside = Millis(draft.snapshot.policy.availability_recovery.0.saturating_mul(turns));
         refused >= SOLD_OUT || since_refused(draft, pool).is_some_and(|since| since < aside)
     }
@@ -95,6 +100,7 @@ fn option(draft: &Draft<'_>, pool: &Pool, offerings: &Offerings, zones: &ZoneLab
         priority: pool.priority,
         group: node.group,
         group_max: node.group_max,
+        group_min: node.group_min,
         unavailable: draft.unavailable(&pool.id).is_some() || !draft.is_seen(&pool.id),
         recently_failed: draft.health(pool).is_last_resort() || offerings.is_doubtful(draft, pool),
         gone: false,
@@ -118,6 +124,7 @@ fn gone_option(draft: &Draft<'_>, id: &PoolId, zones: &ZoneLabels) -> PoolOption
         group: known.and_then(|pool| pool.node.as_deref()?.group.clone()),
         // What the others of its group may be is for them to say.
         group_max: None,
+        group_min: 0,
         unavailable: true,
         recently_failed: false,
         gone: true,
@@ -241,7 +248,7 @@ fn learn_nature(
         return;
     };
     let declared = pool.node.as_deref().cloned().unwrap_or_default();
-    let rules = policy.pools.get(&pool.id);
+    let rules = pool.id.setting_in(&policy.pools);
     let is_new = |taint: &&Taint| {
         !is_temporary(taint)
             && !rules.is_some_and(|rules| rules.rollout_taints.contains(&taint.key))

@@ -5,6 +5,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::TakenTurn;
 use crate::steps::scale::trials;
+use crate::supply::{markets, minimum, places};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -24,7 +25,14 @@ pub(super) struct Question<'a> {
 /// Asks what should be.
 pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &'q Cluster) -> Question<'q> {
     let snapshot = draft.snapshot;
-    let pools = pools::options(draft, cluster);
+    let mut pools = pools::options(draft, cluster);
+    markets::level_prices(&snapshot.pools, &mut pools);
+    if cluster.pods.iter().any(|pod| pod.waits()) {
+        for pool in places::too_small(draft) {
+            pools[pool].recently_failed = true;
+        }
+    }
+
     let (machines, serials) = machines(draft, policy, cluster, &pools);
     let ours = machines.iter().filter(|machine| machine.pool.is_some()).filter_map(|machine| machine.node);
     let newest = ours.filter_map(|node| cluster.nodes.get(node)).map(|node| node.created_at).max();
@@ -167,7 +175,7 @@ fn keep(
     if draft.notices.cannot_end(instance) {
         return Some(Keep::CannotRemove);
     }
-    if trials::is_on_trial(draft, instance) {
+    if trials::is_on_trial(draft, instance) || minimum::is_coming_for(draft, instance) {
         return Some(Keep::Coming);
     }
     // It cannot be drained before the next observation, so its pods must not take the room of others.

@@ -4,7 +4,7 @@
 
 use crate::draft::{Draft, Serial};
 use alloc::collections::BTreeMap;
-use ostler_model::kube::{KubeNode, PODS};
+use ostler_model::kube::{KubeNode, NEURON_CORE, POD_ENI, PODS};
 use ostler_model::{Node, NodeId, Pool, WorkloadState};
 
 /// The nodes of a Kubernetes cluster; empty for other workloads.
@@ -25,14 +25,22 @@ impl<'a> Promises<'a> {
     pub(crate) fn are_kept(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
         let pool = draft.instances.get(&serial).and_then(|instance| draft.pool(instance.pool()));
         let (Some(pool), Some(node)) = (pool, self.0.get(&node.id)) else { return true };
-        is_complete(pool, node)
+        is_complete(pool, node, |name| !pool.is_from_catalogue() || is_awaited(draft, name))
     }
 }
 
+/// Many clusters never offer these two resources, so a node waits for them only while a pod does.
+fn is_awaited(draft: &Draft<'_>, resource: &str) -> bool {
+    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return true };
+    let pending = cluster.pods.iter().filter(|pod| pod.waits());
+    let mut specs = pending.filter_map(|pod| cluster.specs.get(pod.spec as usize));
+    ![POD_ENI, NEURON_CORE].contains(&resource) || specs.any(|spec| !spec.requests.get(resource).is_zero())
+}
+
 /// Amounts do not matter, since the kubelet reserves a part. This is about devices that appear later than the rest.
-fn is_complete(pool: &Pool, node: &KubeNode) -> bool {
+fn is_complete(pool: &Pool, node: &KubeNode, is_awaited: impl Fn(&str) -> bool) -> bool {
     let mut promised = pool.resources.iter().filter(|(name, amount)| &***name != PODS && !amount.is_zero());
     let starts = pool.node.as_deref().map_or(&[][..], |template| &template.startup_taints);
-    promised.all(|(name, _)| !node.allocatable.get(name).is_zero())
+    promised.all(|(name, _)| !node.allocatable.get(name).is_zero() || !is_awaited(name))
         && !node.taints.iter().any(|taint| starts.contains(taint))
 }

@@ -68,7 +68,7 @@ pub(super) fn closed(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
 
 fn in_our_words(mut left: Unplaced) -> Unplaced {
     for (_, why) in &mut left.why {
-        if matches!(why, Unfit::NodeSelector { label } if is_not_taken(label)) {
+        if matches!(why, Unfit::NodeSelector { label, .. } if is_not_taken(label)) {
             *why = Unfit::NotTaken;
         }
     }

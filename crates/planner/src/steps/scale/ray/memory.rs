@@ -154,7 +154,7 @@ fn fits_only_as_declared(draft: &Draft<'_>, policy: &RayPolicy, pool: &Pool, wai
     let Some(mut hoped) = smaller(draft, pool).map(|_| pool.resources.clone()) else { return false };
     let real = real_resources(draft, pool);
     // Work that only needs more CPUs or memory has no claim on a reserved pool.
-    if policy.reserved.contains(&pool.id) {
+    if policy.is_reserved(&pool.id) {
         hoped.0.extend(["CPU", "memory"].map(|name| (name.into(), real.get(name))));
     }
 

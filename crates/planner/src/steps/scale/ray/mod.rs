@@ -18,6 +18,7 @@ use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason, Vocabulary};
 use crate::report::DemandReport;
 use crate::steps::overrides::hold_if_paused;
+use crate::supply::{markets, minimum};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use impossible::Hosts;
@@ -76,15 +77,25 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     if hold_if_paused(draft) {
         return;
     }
-    removals(draft, &question, &decision, seen_at);
+    let kept = removals(draft, &question, &decision, seen_at);
     overdue::warn(draft, &question);
-    for launch in &decision.launches {
-        carry_out::launch(draft, launch);
+
+    let mut launches = decision.launches.clone();
+    launches.extend(minimum::lacking(draft, &decision.launches, &kept));
+    for launch in markets::spread(draft, &launches, selects_labels(&question.problem)) {
+        carry_out::launch(draft, &launch);
     }
     carry_out::quote(draft, decision.quote);
     if policy.scoring == Scoring::Ray {
         memory::try_a_pool(draft, policy, &question, &decision);
     }
+}
+
+/// Could the labels of a new machine matter? A placement group may ask for its bundles to be near each other.
+fn selects_labels(problem: &ray::problem::Problem) -> bool {
+    let wanted = problem.wants().flat_map(|want| want.bundles);
+    let mut places = wanted.chain(problem.headroom.iter().map(|headroom| &headroom.places));
+    !problem.gangs.is_empty() || places.any(|one| !one.shape.selectors.is_empty())
 }
 
 /// Why nothing may be launched or removed.

@@ -7,6 +7,7 @@ use crate::fleet::{is_outdated, stays};
 use crate::former_pools::{self, FormerPool};
 use crate::steps::nodes::awaits_setup;
 use crate::steps::scale::trials;
+use crate::supply::{minimum, places};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
@@ -88,7 +89,10 @@ pub(crate) fn problem(
     let marked = marked(draft, state);
     for (machine, serial) in machines.iter_mut().zip(&serials) {
         machine.keep |= serial.is_some_and(|serial| {
-            marked.contains(&serial) || trials::is_on_trial(draft, &draft.instances[&serial])
+            let record = &draft.instances[&serial];
+            marked.contains(&serial)
+                || trials::is_on_trial(draft, record)
+                || minimum::is_coming_for(draft, record)
         });
     }
     let with_head = |pool: &Pool| {
@@ -106,8 +110,8 @@ pub(crate) fn problem(
         Some((n, draft.health(pool).shortage(|| here.count())?))
     };
     let refused = pools().filter(|(_, pool)| draft.health(pool).refusals().next().is_some());
-    let loses =
-        pools().filter(|(_, pool)| pool.is_sold_out() || draft.health(pool).loses_machines().is_some());
+    let scarce = pools().filter(|(_, pool)| draft.health(pool).is_scarce());
+    let too_small = if tasks.is_empty() { BTreeSet::new() } else { places::too_small(draft) };
     // Ray's own policy knows only the node types of the configuration.
     let former = if policy.scoring == Scoring::Ray { draft.former_pools() } else { Vec::new() };
     let problem = Problem {
@@ -119,7 +123,7 @@ pub(crate) fn problem(
         allowances: draft.allowances(|_| true),
         shortages: pools().filter_map(shortage).collect(),
         probed: refused.map(|(n, _)| n).collect(),
-        last_resort: loses.map(|(n, _)| n).collect(),
+        last_resort: scarce.map(|(n, _)| n).chain(too_small).collect(),
         reserved: policy.reserved.clone(),
         head_pool: policy.head_pool.clone(),
         max_machines: all.max_workers.map(|workers| u64::from(workers) + heads(policy, state)),
@@ -187,7 +191,10 @@ fn former_option(draft: &Draft<'_>, policy: &RayPolicy, former: FormerPool) -> P
     // Work must not wait for a starting machine that may be too small for it.
     let resources = if is_unknown { Resources::default() } else { pool.resources };
     let idle_timeout = former_pools::idle_timeout_of(None, policy);
-    let pool = Pool { resources, min: 0, max: u32::MAX, idle_timeout, ..pool };
+    let mut pool = Pool { resources, min: 0, max: u32::MAX, idle_timeout, ..pool };
+    if let Some(node) = &mut pool.node {
+        node.group_min = 0;
+    }
     PoolOption { backing_off: true, ..option(draft, policy, &pool) }
 }
 

@@ -7,19 +7,26 @@ use crate::fleet::stays;
 use crate::steps::scale::carry_out::remove;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Pool, PoolId, Timestamp};
 use ostler_packing::decision::Removal;
 use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Machine};
+use ostler_packing::ray::problem::{Decision, Keep, Machine};
 
-/// Removes machines above a limit first, then idle ones down to the minimum.
-pub(crate) fn removals(draft: &mut Draft<'_>, question: &Question, decision: &Decision, seen_at: Timestamp) {
+/// Removes machines above a limit first, then idle ones down to the minimum. Returns those that stay for the minimum of a pool
+/// with `requirements`.
+pub(crate) fn removals(
+    draft: &mut Draft<'_>,
+    question: &Question,
+    decision: &Decision,
+    seen_at: Timestamp,
+) -> Vec<Serial> {
     if decision.removals.is_empty() {
-        return;
+        return Vec::new();
     }
     let is_idle = |removal: &&Removal| matches!(removal.cause, EndCause::Idle | EndCause::PendingIdle);
-    let (idle, bound): (Vec<&Removal>, Vec<&Removal>) = decision.removals.iter().partition(is_idle);
+    let (mut idle, bound): (Vec<&Removal>, Vec<&Removal>) = decision.removals.iter().partition(is_idle);
     let slices = Slices::of(draft);
     for removal in bound {
         for serial in candidate(question, removal).into_iter().flat_map(|(serial, _)| slices.with(serial)) {
@@ -29,17 +36,69 @@ pub(crate) fn removals(draft: &mut Draft<'_>, question: &Question, decision: &De
     let go = idle.iter().filter_map(|removal| Some(candidate(question, removal)?.0));
     let needed = slices.split_by(&go.collect::<BTreeSet<_>>());
     let mut spare = Spare::of(draft, question);
+    let mut shared = above_shared_minimums(draft, question, decision);
+    // The cheapest machines of such a pool are the ones that stay.
+    idle.sort_by_cached_key(|removal| {
+        let pool = draft.pool(&question.problem.machines[removal.machine].pool);
+        Reverse(pool.filter(|pool| pool.group_min() > 0).map(|pool| pool.price))
+    });
+
+    let mut kept = Vec::new();
     for removal in idle {
-        if let Some((serial, machine)) = candidate(question, removal)
-            && !needed.contains(&serial)
-            && spare.has(machine)
-        {
-            remove(draft, serial, removal.cause, seen_at);
-            if !stays(draft.instances[&serial].state().name()) {
-                spare.take(machine);
+        let Some((serial, machine)) = candidate(question, removal) else { continue };
+        if needed.contains(&serial) || !spare.has(machine) {
+            continue;
+        }
+
+        let above = shared.get_mut(machine.pool.group()).filter(|_| serves_a_minimum(draft, machine));
+        if above.as_deref() == Some(&0) {
+            draft.explain(serial, Some(Keep::Min), None);
+            kept.push(serial);
+            continue;
+        }
+
+        remove(draft, serial, removal.cause, seen_at);
+        if !stays(draft.instances[&serial].state().name()) {
+            spare.take(machine);
+            if let Some(above) = above {
+                *above -= 1;
             }
         }
     }
+    kept
+}
+
+/// How many of their nodes the pools with `requirements` can spare, by name.
+fn above_shared_minimums<'a>(
+    draft: &Draft<'a>,
+    question: &Question,
+    decision: &Decision,
+) -> BTreeMap<&'a str, u64> {
+    let mut above = BTreeMap::new();
+    for pool in draft.snapshot.pools.iter().filter(|pool| pool.group_min() > 0) {
+        above.entry(pool.group()).or_insert_with(|| {
+            let machines = question.problem.machines.iter().zip(&question.serials);
+            let up = machines.filter(|(machine, serial)| {
+                machine.pool.group() == pool.group()
+                    && serves_a_minimum(draft, machine)
+                    && serial.is_some_and(|serial| stays(draft.instances[&serial].state().name()))
+            });
+            (up.count() as u64 + u64::from(must_make_way(draft, pool, decision)))
+                .saturating_sub(pool.group_min().into())
+        });
+    }
+    above
+}
+
+fn serves_a_minimum(draft: &Draft<'_>, machine: &Machine) -> bool {
+    machine.stage == Stage::Up && !machine.takes_no_work() && draft.pool(&machine.pool).is_some()
+}
+
+/// Does the minimum fill the pool, while a launch needs the room?
+fn must_make_way(draft: &Draft<'_>, pool: &Pool, decision: &Decision) -> bool {
+    let launches = decision.launches.iter().map(|launch| (launch.pool, launch.count));
+    pool.group_max() == Some(pool.group_min())
+        && !draft.supply(|record| stays(record.state().name())).allows(launches)
 }
 
 /// The machine, if it may go. Ray's own policy does not know protected machines, nor that a busy node is not idle.

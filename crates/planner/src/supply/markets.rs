@@ -1,0 +1,78 @@
+//! A spot market is one instance type in one zone. Its machines tend to be taken away together, so they are spread over the
+//! markets that sell the same size at nearly the same price.
+
+use crate::draft::Draft;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use ostler_model::{Pool, Price, Resources};
+use ostler_packing::decision::Launch;
+use ostler_packing::pods::problem::PoolOption;
+
+/// Spreading may cost so many percent more than the cheapest market.
+const NEAR_PERCENT: u128 = 5;
+
+pub(crate) fn is_near(price: Price, lowest: Price) -> bool {
+    u128::from(price.0) * 100 <= u128::from(lowest.0) * (100 + NEAR_PERCENT)
+}
+
+/// Gives such markets one price. Placement balances nodes over offerings of equal size and price, as far as their pods allow,
+/// and consolidation sees no saving in gathering them again.
+pub(crate) fn level_prices(pools: &[Pool], options: &mut [PoolOption]) {
+    let mut by_size: BTreeMap<_, Vec<&mut PoolOption>> = BTreeMap::new();
+    for (pool, option) in pools.iter().zip(options).filter(|(pool, _)| pool.is_spot()) {
+        let size: Option<&Resources> = pool.node.as_ref().map(|node| &node.capacity);
+        by_size.entry((pool.group(), size)).or_default().push(option);
+    }
+
+    for mut markets in by_size.into_values() {
+        markets.sort_by_key(|market| market.price);
+        let mut level = markets[0].price;
+        for market in markets {
+            if !is_near(market.price, level) {
+                level = market.price;
+            }
+            market.price = level;
+        }
+    }
+}
+
+/// Moves each spot launch to the market like it that has the fewest machines. If work selects labels, these stay the same.
+pub(crate) fn spread(draft: &Draft<'_>, launches: &[Launch], keeps_labels: bool) -> Vec<Launch> {
+    let pools = &draft.snapshot.pools;
+    let (spot, mut spread): (Vec<Launch>, Vec<Launch>) =
+        launches.iter().cloned().partition(|launch| pools.get(launch.pool).is_some_and(Pool::is_spot));
+    if spot.is_empty() {
+        return spread;
+    }
+
+    let mut supply = draft.supply(|_| true);
+    for launch in launches {
+        supply.take(launch.pool, launch.count);
+    }
+
+    let mut machines = draft.staying_by_pool();
+    for launch in spot {
+        let own = &pools[launch.pool];
+        let is_alike = |other: &Pool| {
+            other.is_spot()
+                && other.group() == own.group()
+                && other.resources == own.resources
+                && is_near(other.price, own.price)
+                && (!keeps_labels || other.labels == own.labels)
+                && draft.is_open(other)
+                && draft.health(other).is_sound()
+        };
+        let markets: Vec<usize> =
+            (0..pools.len()).filter(|&n| n == launch.pool || is_alike(&pools[n])).collect();
+
+        for _ in 0..launch.count {
+            supply.give_back(launch.pool, 1);
+            let open = markets.iter().copied().filter(|&n| supply.left(n) > 0);
+            let pool = open.min_by_key(|&n| machines[n]).unwrap_or(launch.pool);
+            supply.take(pool, 1);
+            machines[pool] += 1;
+            spread.push(Launch { pool, count: 1, cause: launch.cause });
+        }
+    }
+    spread
+}

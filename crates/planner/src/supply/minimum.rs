@@ -1,0 +1,77 @@
+//! Any offering serves the minimum of a pool with `requirements`. Machines for work count first, and the cheapest offering that
+//! can be had gives the rest.
+
+use crate::draft::{Draft, Serial};
+use alloc::vec::Vec;
+use ostler_lifecycle::{Instance, StateName};
+use ostler_model::{LaunchCause, NodeStatus, Pool};
+use ostler_packing::decision::Launch;
+
+/// An idle machine is exchanged for one that costs at most this percentage of it.
+const EXCHANGE_PERCENT: u128 = 75;
+
+/// What the minimums lack beside the records and the `planned` launches. `kept` are the machines that only a minimum keeps.
+pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) -> Vec<Launch> {
+    let pools = &draft.snapshot.pools;
+    let with_minimum: Vec<usize> = (0..pools.len()).filter(|&n| pools[n].group_min() > 0).collect();
+    if with_minimum.is_empty() {
+        return Vec::new();
+    }
+
+    let mut supply = draft.supply(|_| true);
+    let mut machines = draft.staying_by_pool();
+    for launch in planned {
+        supply.take(launch.pool, launch.count);
+        machines[launch.pool] += launch.count;
+    }
+
+    let mut launches = Vec::new();
+    for offerings in with_minimum.chunk_by(|&a, &b| pools[a].group() == pools[b].group()) {
+        let min = u64::from(pools[offerings[0]].group_min());
+        let mut staying: u64 = offerings.iter().map(|&n| machines[n]).sum();
+        if staying >= min + kept.len() as u64 {
+            continue;
+        }
+
+        let mut cheapest_first = offerings.to_vec();
+        cheapest_first
+            .sort_by_cached_key(|&n| (draft.health(&pools[n]).is_last_resort(), pools[n].price, machines[n]));
+        for pool in cheapest_first {
+            // The dear machine goes like any other idle one, once the cheap one is up.
+            let too_dear =
+                kept.iter().filter(|serial| is_too_dear(draft, &draft.instances[serial], &pools[pool]));
+            let lacks = (min + too_dear.count() as u64).saturating_sub(staying);
+            if lacks == 0 {
+                break;
+            }
+
+            if supply.left(pool) > 0 && draft.is_open(&pools[pool]) {
+                let count = supply.take_up_to(pool, lacks.min(min));
+                staying += count;
+                launches.push(Launch { pool, count, cause: LaunchCause::Min });
+            }
+        }
+    }
+    launches
+}
+
+fn is_too_dear(draft: &Draft<'_>, record: &Instance, cheap: &Pool) -> bool {
+    let Some(own) = draft.pool(record.pool()).filter(|own| own.group() == cheap.group()) else {
+        return false;
+    };
+    u128::from(cheap.price.0) * 100 < u128::from(own.price.0) * EXCHANGE_PERCENT
+        && draft.node_of(record).is_some_and(|node| node.status == NodeStatus::Idle)
+        && !draft.health(cheap).is_last_resort()
+}
+
+/// Is the machine on its way for such a minimum? No work is planned for it, but it must not be withdrawn while it has room.
+pub(crate) fn is_coming_for(draft: &Draft<'_>, record: &Instance) -> bool {
+    if record.launched_for() != Some(LaunchCause::Min) || !draft.stage(record).is_coming() {
+        return false;
+    }
+
+    let has_minimum = |pool: &Pool| pool.group_min() > 0 && pool.id == *record.pool();
+    let Some(pool) = draft.snapshot.pools.iter().position(has_minimum) else { return false };
+    record.state().name() != StateName::Queued
+        || draft.supply(|other| other.id() != record.id()).left(pool) > 0
+}

@@ -1,0 +1,90 @@
+//! On half of the days, each workload has a further pool with `requirements`: with spot, quotas, selectors and a minimum.
+
+use super::{TROUBLE_S, line};
+use crate::random::Random;
+
+const SHARE: u64 = 50;
+const TYPES: [&str; 5] = ["c6a.large", "c5a.large", "m6a.large", "c6a.xlarge", "r6a.2xlarge"];
+const SPOT: &str = "{karpenter.sh/capacity-type: spot}";
+
+pub(super) struct Requirements {
+    random: Option<Random>,
+    /// The workloads that have got such a pool.
+    workloads: Vec<&'static str>,
+}
+
+impl Requirements {
+    pub(super) fn of(seed: u64) -> Self {
+        let mut random = Random::stream(seed, "requirements");
+        Self { random: random.chance(SHARE).then_some(random), workloads: Vec::new() }
+    }
+
+    /// What follows the other pools of a workload that has these settings.
+    pub(super) fn pool(&mut self, workload: &'static str, settings: &str, providers: &[&str]) -> String {
+        let Some(random) = self.random.as_mut().filter(|_| !settings.contains("ray-exact")) else {
+            return String::new();
+        };
+        self.workloads.push(workload);
+
+        // The bounds of the workload were drawn for the minimums of the other pools.
+        let is_bounded = settings.contains("limits") || settings.contains("max_workers");
+        let min = if is_bounded { 0 } else { *random.pick(&[0, 0, 1, 2]) };
+        let max = random.between(2, 6);
+        let provider = random.pick(providers);
+        let types = TYPES[..random.between(2, 5) as usize].join(", ");
+        let capacity = random.pick(&["spot", "on-demand", "spot, on-demand"]);
+        format!(
+            ", any-{workload}: {{provider: {provider}, min: {min}, max: {max}, template: {{boot: 5s}}, requirements: [\
+             {{key: node.kubernetes.io/instance-type, operator: In, values: [{types}]}}, \
+             {{key: karpenter.sh/capacity-type, operator: In, values: [{capacity}]}}]}}"
+        )
+    }
+
+    pub(super) fn write(&mut self, text: &mut String) {
+        let Some(random) = &mut self.random else { return };
+        for workload in &self.workloads {
+            let pool = format!("pool: any-{workload}");
+            let lasts = random.between(10, 120);
+            let sold_out = format!("{{node.kubernetes.io/instance-type: {}}}", TYPES[0]);
+            let troubles = [
+                format!("refuse, {pool}, labels: {SPOT}, error: quota, lasts: {lasts}s"),
+                format!("refuse, {pool}, labels: {sold_out}, lasts: {lasts}s"),
+                format!("reclaim, {pool}, labels: {SPOT}, notice: 60s"),
+                format!("kill, {pool}"),
+            ];
+            for trouble in troubles {
+                if random.chance(35) {
+                    line(
+                        text,
+                        format_args!("  - {{at: {}s, event: {trouble}}}", random.between(0, TROUBLE_S - 120)),
+                    );
+                }
+            }
+
+            if *workload == "kubernetes" {
+                choosy_pods(text, random);
+            }
+        }
+    }
+}
+
+/// The pool may lack what they select.
+fn choosy_pods(text: &mut String, random: &mut Random) {
+    let selector = random.pick(&[
+        "{karpenter.k8s.aws/instance-family: c5a}",
+        "{karpenter.k8s.aws/instance-cpu: \"4\"}",
+        SPOT,
+    ]);
+    let app = format!(
+        "event: pods, app: choosy, requests: {{cpu: 700m, memory: 1Gi, pods: 1}}, node_selector: {selector}"
+    );
+    line(
+        text,
+        format_args!(
+            "  - {{at: {}s, {app}, replicas: {}}}",
+            random.between(0, TROUBLE_S / 2),
+            random.between(1, 5)
+        ),
+    );
+    line(text, format_args!("  - {{at: {TROUBLE_S}s, {app}, replicas: 0}}"));
+}

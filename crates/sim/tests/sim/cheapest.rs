@@ -1,0 +1,60 @@
+//! A single pod gets the cheapest offering that a search through the whole catalogue finds, whatever it selects.
+
+use ostler_kube_sim::random::Random;
+use ostler_model::kube::{PodSpec, node_labels};
+use ostler_model::{Labels, Millis, Pool};
+use ostler_sim::kube::{App, KubeWorld};
+use ostler_sim::load_scenario;
+use std::path::Path;
+
+const EVERY_TYPE: &str = "
+workloads: {prod: {kind: kubernetes, pools: {all: {provider: cloud, max: 10, requirements: []}}}}
+providers: {cloud: {}}
+";
+
+/// It selects labels of up to three types, so there may be none that has them all.
+fn pod(random: &mut Random, offerings: &[(Pool, Labels)]) -> App {
+    let millicores = *random.pick(&[100, 900, 1500, 3000, 7000, 30_000]);
+    let mut app = App::new("one", 1, millicores, *random.pick(&[128, 2000, 7000, 60_000]));
+
+    let mut model = random.pick(offerings);
+    for _ in 0..random.between(1, 3) {
+        let labels: Vec<_> = model.1.clone().into_iter().collect();
+        app.spec.node_selector.extend([random.pick(&labels).clone()]);
+        if random.chance(10) {
+            model = random.pick(offerings);
+        }
+    }
+    app
+}
+
+fn holds((pool, labels): &(Pool, Labels), spec: &PodSpec) -> bool {
+    spec.node_selector.iter().all(|(key, value)| labels.get(key) == Some(value))
+        && spec.requests.iter().all(|(name, amount)| pool.resources.get(name) >= amount)
+}
+
+#[test]
+fn a_thousand_pods_each_get_the_cheapest_offering() {
+    let scenario = load_scenario(EVERY_TYPE, Path::new("all.yaml")).expect("a scenario");
+    let pools = scenario.workloads[0].pools.iter().map(|one| &one.pool);
+    let offerings: Vec<(Pool, Labels)> = pools.map(|pool| (pool.clone(), node_labels(pool))).collect();
+
+    let mut served = 0;
+    for seed in 0..1000 {
+        let app = pod(&mut Random::stream(seed, "pod"), &offerings);
+        let cheapest = offerings.iter().filter(|one| holds(one, &app.spec)).map(|(pool, _)| pool.price).min();
+
+        let mut world = KubeWorld::new();
+        world.kube().new_pod_delay = Millis(0);
+        world.pools = offerings.iter().map(|(pool, _)| pool.clone()).collect();
+        world.app("one", app.clone());
+        world.run(Millis::secs(5));
+
+        let site = world.site();
+        let bought: Vec<_> =
+            site.records.values().filter_map(|one| Some(site.pool(one.pool())?.price)).collect();
+        assert_eq!(bought, Vec::from_iter(cheapest), "seed {seed}: {:?}", app.spec);
+        served += bought.len();
+    }
+    assert!(served > 700, "{served}");
+}
