@@ -25,9 +25,9 @@ SCENARIOS = [
     "scaling/ray-group-is-launched-at-once.yaml",
     "scaling/ray-idle-machines-make-room-under-a-limit.yaml",
 ]
-# These play hundreds of days, or wait for a timeout. `make check` runs them.
+# These play hundreds of days or scenarios. `make check` runs them.
 SLOW: dict[str, list[str]] = {
-    "sim": ["bad_days::", "cost::", "crash::", "headroom::", "pairs::", "reports::"],
+    "sim": ["bad_days::", "cheapest::", "cost::", "crash::", "headroom::", "pairs::", "reports::"],
 }
 
 
