@@ -153,6 +153,11 @@ bench-kubernetes-idle: ## CPU time and memory of Ostler with 10,000 idle nodes a
 	$(bench-build) --bin ostler --example kubernetes_idle
 	$(BENCH)/examples/kubernetes_idle $(BENCH)/ostler $(if $(SMALLEST),10:100 6,$(or $(SIZE),10000:100000))
 
+bench-offerings: kube-lab ## Time to plan and memory with every EC2 type, for 1,000 pending pods
+	$(call step,building ostler and the benchmark)
+	$(bench-build) --bin ostler --example offerings
+	$(BENCH)/examples/offerings $(BENCH)/ostler $(if $(SMALLEST),1)
+
 bench-kuberay: controllers ray-env ## Compare Ostler with Ray's own autoscaler on the same RayCluster (RUNS=N)
 	$(call step,building ostler and the benchmark)
 	$(bench-build) --bin ostler --example kuberay_side_by_side
@@ -197,9 +202,9 @@ bench-store: kube-lab ## Time commits to the store in ConfigMaps, with 10,000 ma
 	$(BENCH)/examples/store_load $(if $(SMALLEST),200 3,$(MACHINES))
 
 docs: ## Update the generated pages in docs/reference
-	UPDATE_DOCS=1 UPDATE_EXPECT=1 cargo test --workspace --exclude ostler-e2e -- reference stale docs generated::
+	UPDATE_DOCS=1 UPDATE_EXPECT=1 cargo test --workspace --exclude ostler-e2e -- reference stale fresh docs generated::
 
 .PHONY: help demo demo-polars demo-kubernetes dist picture quick test check lint docs fuzz-ray oracle-kube \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
 	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle \
-	bench-plan bench-polars bench-store
+	bench-offerings bench-plan bench-polars bench-store
