@@ -25,7 +25,7 @@ KUBERAY = ALONE
 # The programs of `crates/e2e/tests` that each part runs.
 SYSTEM_TESTS = {
     "ray": ["e2e", "ray_client", "ssh", "polars_workers"],
-    "kubernetes": ["kubernetes", "worlds", "machines", "kube_client", "kwok", "kube_lab"],
+    "kubernetes": ["kubernetes", "worlds", "machines", "karpenter_aws", "kube_client", "kwok", "kube_lab"],
     "kuberay": ["kuberay"],
     "providers": ["slurm", "aws"],
 }
@@ -125,7 +125,7 @@ async def ray(suite: Suite) -> None:
 
 
 async def kubernetes(suite: Suite) -> None:
-    built = await suite.systems("controllers", "helm")
+    built = await suite.systems("controllers", "helm", "moto-env", "ray-env")
     scenarios = built["kubernetes"]
     tests = scenarios.tests()
     shares = {f"scenarios {n + 1}": tests[n::CONTROL_PLANES] for n in range(CONTROL_PLANES)}
@@ -179,6 +179,7 @@ async def benchmarks(suite: Suite) -> None:
         "idle": LIGHT,
         "polars": LIGHT,
         "store": LIGHT,
+        "offerings": LIGHT,
         "page": RAY,
         "ray": 0,
         "kubernetes": 0,

@@ -37,6 +37,30 @@ impl Controller {
         Self::start(lab, "karpenter", vec![], variables).await
     }
 
+    /// Karpenter with its provider for AWS, which finds all of AWS on one port of this host.
+    pub async fn karpenter_on_aws(lab: &Lab, aws: u16, metrics: u16) -> Self {
+        let fixed = [
+            ("AWS_REGION", "us-east-1"),
+            ("AWS_ACCESS_KEY_ID", "lab"),
+            ("AWS_SECRET_ACCESS_KEY", "lab"),
+            ("AWS_EC2_METADATA_DISABLED", "true"),
+            ("CLUSTER_NAME", "lab"),
+            ("CLUSTER_ENDPOINT", "https://127.0.0.1:6443"),
+            // It then takes its built-in on-demand prices, which moto does not have.
+            ("ISOLATED_VPC", "true"),
+            ("DISABLE_DRY_RUN", "true"),
+            ("DISABLE_LEADER_ELECTION", "true"),
+            ("SYSTEM_NAMESPACE", "kube-system"),
+        ];
+        let mut variables = Vec::from(fixed.map(|(name, value)| (name, value.to_owned())));
+        variables.extend([
+            ("AWS_ENDPOINT_URL", format!("http://127.0.0.1:{aws}")),
+            ("METRICS_PORT", metrics.to_string()),
+            ("HEALTH_PROBE_PORT", free_port().to_string()),
+        ]);
+        Self::start(lab, "karpenter-aws", vec![], variables).await
+    }
+
     /// Cluster API without an infrastructure provider. Its webhooks answer a moment later.
     pub async fn cluster_api(lab: &Lab) -> Self {
         let port = free_port();

@@ -1,0 +1,5 @@
+//! Ostler with Karpenter's real provider for AWS, in front of moto.
+
+mod account;
+mod switch;
+mod types;

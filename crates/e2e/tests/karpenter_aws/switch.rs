@@ -1,0 +1,122 @@
+//! The way of `docs/providers/karpenter.md`: convert, switch, grow, be refused, shrink, and go back.
+
+use crate::account::{Account, JOINING, PATIENCE};
+use kube::ResourceExt;
+use kube::api::DynamicObject;
+use ostler_model::kube::{CAPACITY_TYPE, EFA, INSTANCE_TYPE, OWN_POOL};
+use ostler_testkit::kube::wait_until;
+use serde_json::{Value, json};
+
+const FAMILY: &str = "karpenter.k8s.aws/instance-family";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_manual_leads_there_and_back() {
+    let account = Account::new().await;
+    // The NodePool allows Arm, which is cheaper, but its node class has no image for that.
+    let class = account.node_class(JOINING, &["x86_64"]);
+    account.create(&json!({
+        "apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "general"},
+        "spec": {
+            "disruption": {"consolidationPolicy": "WhenEmpty", "consolidateAfter": "10s", "budgets": [{"nodes": "100%"}]},
+            "template": {"spec": {"nodeClassRef": class, "requirements": [
+                {"key": "karpenter.k8s.aws/instance-category", "operator": "In", "values": ["c", "m", "r"]},
+                {"key": "karpenter.k8s.aws/instance-generation", "operator": "Gt", "values": ["4"]},
+            ]}},
+        },
+    }));
+    deploy(&account, "web", json!({"cpu": "1500m"}), json!({FAMILY: "r6a"})).await;
+    convert(&account).await;
+
+    let mut run = account.command("ostler run -f ostler.yaml 2> ostler.log");
+    run.env("KUBECONFIG", account.lab.kubeconfig_of("ostler", "ostler").await);
+    let mut ostler = run.spawn().expect("a shell");
+    account.run("ostler handover --from-karpenter --all").await;
+    let claim = claim_under(&account, "web").await;
+    assert!(
+        claim.labels().contains_key(OWN_POOL) && claim.labels()[INSTANCE_TYPE] == "r6a.large",
+        "{claim:?}"
+    );
+
+    ec2_may_choose_a_spot_type(&account).await;
+    deploy(&account, "mpi", json!({EFA: "1"}), json!({"topology.k8s.aws/zone-id": "use1-az6"})).await;
+    on_demand_follows_the_spot_quota(&account).await;
+
+    account.kubectl("delete deployment api mpi batch");
+    wait_until("the empty nodes are gone", PATIENCE, async || match account.claims().await.len() {
+        1 => Ok(()),
+        _ => Err(account.run("ostler status").await),
+    })
+    .await;
+
+    ostler.kill().await.expect("it ends");
+    account.run("ostler handover --to-karpenter").await;
+    assert_eq!(claim_under(&account, "web").await.labels()["karpenter.sh/nodepool"], "general");
+}
+
+async fn convert(account: &Account) {
+    deploy(account, "tied", json!({}), json!({"karpenter.sh/nodepool": "general"})).await;
+    let init = format!("ostler init --from-karpenter --instance-types {} > ostler.yaml", account.prices_url);
+    wait_until("Karpenter exports its prices", PATIENCE, async || {
+        tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+        account.try_run(&init).await.map(drop)
+    })
+    .await;
+
+    for line in [&init, "ostler check --live ostler.yaml"] {
+        let said = account.run(line).await;
+        assert!(said.contains("default/tied") && said.contains("ostler.dev/nodepool"), "{line}: {said}");
+    }
+    account.kubectl("delete deployment tied --cascade=foreground");
+
+    let savings = account.run("ostler savings -f ostler.yaml").await;
+    assert!(savings.contains("general"), "{savings}");
+}
+
+/// The stand-in never takes the cheapest of several.
+async fn ec2_may_choose_a_spot_type(account: &Account) {
+    let claim = deploy(account, "api", json!({"cpu": "3"}), json!({})).await;
+    let launched = &claim.labels()[INSTANCE_TYPE];
+    assert_ne!(&claim.annotations()["ostler.dev/asked-for"], launched);
+
+    wait_until("a short status shows the type that came", PATIENCE, async || {
+        let status = account.run("ostler status").await;
+        let is_shown = status.contains(&format!("general/{launched}-spot-")) && status.lines().count() < 30;
+        is_shown.then_some(()).ok_or(status)
+    })
+    .await;
+    let journal = account.run("ostler journal --subject pool:general").await;
+    assert!(journal.contains("machine_appeared") && !journal.contains("machine_adopted"), "{journal}");
+}
+
+async fn on_demand_follows_the_spot_quota(account: &Account) {
+    std::fs::write(account.path("no-spot-quota"), "").expect("a file");
+    let claim = deploy(account, "batch", json!({"cpu": "7"}), json!({FAMILY: "m7i"})).await;
+    assert_eq!([CAPACITY_TYPE, INSTANCE_TYPE].map(|key| &claim.labels()[key]), ["on-demand", "m7i.2xlarge"]);
+
+    let journal = account.run("ostler journal --subject pool:general").await;
+    assert_eq!(journal.matches("launch_refused").count(), 1, "{journal}");
+    std::fs::remove_file(account.path("no-spot-quota")).expect("the file");
+}
+
+/// Returns the claim of the node on which its one pod runs.
+async fn deploy(account: &Account, app: &str, limits: Value, selector: Value) -> DynamicObject {
+    let labels = json!({"app": app});
+    account.create(&json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": app, "namespace": "default"},
+        "spec": {"selector": {"matchLabels": labels}, "template": {
+            "metadata": {"labels": labels},
+            "spec": {"nodeSelector": selector, "containers": [{"name": "c", "image": "none", "resources": {"limits": limits}}]},
+        }},
+    }));
+    claim_under(account, app).await
+}
+
+async fn claim_under(account: &Account, app: &str) -> DynamicObject {
+    account.kubectl(&format!("wait --for=condition=Available --timeout=180s deployment/{app}"));
+    let find = async || {
+        let node = account.kubectl(&format!("get pods -l app={app} -o jsonpath={{.items[*].spec.nodeName}}"));
+        account.claims().await.into_iter().find(|claim| claim.data["status"]["nodeName"] == node).ok_or(node)
+    };
+    wait_until("a claim names the pod's node", PATIENCE, async || find().await.map(drop)).await;
+    find().await.expect("the claim")
+}
