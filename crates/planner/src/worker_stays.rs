@@ -51,7 +51,7 @@ impl TargetStatus<'_> {
         let lacking = (target.request.amount as usize).saturating_sub(ready.len());
 
         let boot = |one: &&Instance| {
-            Some(entered(one, StateName::Running)?.since(entered(one, StateName::Requested)?))
+            Some(entered(one, StateName::Running)?.since(entered(one, StateName::Allocated)?))
         };
         let Some(shortest) = ready.iter().chain(&late).filter_map(boot).min() else { return false };
         let launched = late.iter().filter_map(|one| entered(one, StateName::Requested));
