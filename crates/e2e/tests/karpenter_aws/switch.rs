@@ -49,7 +49,7 @@ async fn the_manual_leads_there_and_back() {
     .await;
 
     ostler.kill().await.expect("it ends");
-    account.run("ostler handover --to-karpenter").await;
+    account.run("ostler handover --to-karpenter --all").await;
     assert_eq!(claim_under(&account, "web").await.labels()["karpenter.sh/nodepool"], "general");
 }
 
