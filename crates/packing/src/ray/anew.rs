@@ -28,8 +28,9 @@ pub(super) fn take_off(
     coming: &[Vec<usize>],
     mut plan: Plan,
 ) -> Option<Plan> {
-    for (pool, machines) in coming.iter().enumerate() {
-        let mut free = machines.iter().copied();
+    let mut free: Vec<_> = coming.iter().map(|machines| machines.iter().copied()).collect();
+    for (pool, comes_from) in sources(world, coming) {
+        let free = &mut free[comes_from];
         // The machines of a minimum are filled before others of their pool are launched, so they are needed as much.
         let of_pool = plan.launches.iter().filter(|((of, _), count)| *of == pool && **count > 0);
         let need_of_minimum = of_pool.map(|(&(_, cause), _)| Need::of(cause)).max().unwrap_or(Need::Nobody);
@@ -53,4 +54,21 @@ pub(super) fn take_off(
     plan.standing = Rc::clone(standing);
     plan.add_up(world);
     Some(plan)
+}
+
+/// Pairs each pool with those whose machines count for its launches: first itself, then the spot markets that they may
+/// have been spread to.
+fn sources(world: &World<'_>, coming: &[Vec<usize>]) -> Vec<(usize, usize)> {
+    let pool = |n: usize| &world.problem.pools[n].pool;
+    let are_alike = |a: usize, b: usize| {
+        pool(a).is_spot()
+            && pool(b).is_spot()
+            && pool(a).group() == pool(b).group()
+            && pool(a).resources == pool(b).resources
+            && world.fresh[a].class == world.fresh[b].class
+    };
+
+    let in_use = || (0..coming.len()).filter(|&n| !coming[n].is_empty());
+    let pairs = in_use().flat_map(|market| (0..coming.len()).map(move |other| (other, market)));
+    in_use().map(|n| (n, n)).chain(pairs.filter(|&(a, b)| a != b && are_alike(a, b))).collect()
 }
