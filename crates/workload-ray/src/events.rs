@@ -195,7 +195,8 @@ mod tests {
     fn an_event_is_one_line_that_ray_reads() {
         let text = "Adding 2 node(s) of type \"cpu\".\nsecond line".to_owned();
         let event = Event { at: Timestamp(1_700_000_000_123), severity: Severity::Warning, text };
-        let line = line(&event, "host", "0123").replace(&std::process::id().to_string(), "PID");
+        let pid = format!("\"source_pid\":{}", std::process::id());
+        let line = line(&event, "host", "0123").replace(&pid, "\"source_pid\":PID");
         expect_test::expect![[
             r#"{"custom_fields":{},"event_id":"0123","label":"","message":"Adding 2 node(s) of type \"cpu\".\nsecond line","severity":"WARNING","source_hostname":"host","source_pid":PID,"source_type":"AUTOSCALER","timestamp":"1700000000"}"#
         ]]
