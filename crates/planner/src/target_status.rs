@@ -66,7 +66,6 @@ impl TargetStatus<'_> {
     pub(crate) fn question(&self) -> (Question, Vec<&Instance>) {
         let (names, notices) = (self.names(), self.notices());
         let request = self.memory.target.as_ref().map(|target| &target.request);
-        let may_have_begun = self.waiting_query_may_have_begun();
         let (mut workers, mut records) = (Vec::new(), Vec::new());
         for instance in &self.instances {
             let stage = match notices.stage(instance) {
@@ -88,7 +87,7 @@ impl TargetStatus<'_> {
                 pool: self.pools.iter().position(|pool| pool.id == *instance.pool()),
                 stage,
                 keep,
-                may_be_busy: stays.is_some() || may_have_begun,
+                may_be_busy: stays.is_some(),
                 listed: !keep && request.is_some_and(|request| request.delete.contains(name)),
                 unseen: !self.is_seen(instance) || notices.cannot_end(instance),
             });

@@ -2,11 +2,9 @@
 //! list is true only for a moment.
 
 use crate::draft::{Draft, Serial};
-use crate::fleet::stays;
 use crate::memory::Memory;
-use crate::target_status::{Names, TargetStatus};
-use alloc::vec::Vec;
-use ostler_lifecycle::{Instance, StateName};
+use crate::target_status::Names;
+use ostler_lifecycle::StateName;
 use ostler_model::{InstanceId, Millis, Timestamp};
 
 /// For so long after a request for fewer workers, those that it does not keep have no query.
@@ -37,30 +35,6 @@ impl Memory {
         let is_fresh = now.since(target.accepted_at) <= FRESH && since < Some(target.accepted_at);
         (!(target.fewer && is_fresh)).then_some(WorkerStays::MayBeBusy)
     }
-}
-
-impl TargetStatus<'_> {
-    /// A request for fewer workers may still be for more than are ready. Its query then takes the first ones that come,
-    /// without another request. They may come from half of the shortest boot on, because that is observed late.
-    pub(crate) fn waiting_query_may_have_begun(&self) -> bool {
-        let Some(target) = self.memory.target.as_ref().filter(|target| target.fewer) else { return false };
-        let workers =
-            self.instances.iter().filter(|one| one.state().cloud().is_some() && stays(one.state().name()));
-        let (ready, late): (Vec<&Instance>, Vec<&Instance>) = workers
-            .partition(|one| entered(one, StateName::Running).is_some_and(|at| at <= target.accepted_at));
-        let lacking = (target.request.amount as usize).saturating_sub(ready.len());
-
-        let boot = |one: &&Instance| {
-            Some(entered(one, StateName::Running)?.since(entered(one, StateName::Allocated)?))
-        };
-        let Some(shortest) = ready.iter().chain(&late).filter_map(boot).min() else { return false };
-        let launched = late.iter().filter_map(|one| entered(one, StateName::Requested));
-        lacking > 0 && launched.filter(|&at| self.now.since(at).0 > shortest.0 / 2).count() >= lacking
-    }
-}
-
-fn entered(record: &Instance, state: StateName) -> Option<Timestamp> {
-    record.history().iter().find(|entered| entered.state == state).map(|entered| entered.at)
 }
 
 impl Draft<'_> {
