@@ -152,6 +152,10 @@ impl Engine {
     /// after a restart.
     fn tell_time(&mut self, now: Timestamp) -> Timestamp {
         let slept = now.since(self.latest);
+        if slept > DEAF {
+            self.sessions.values_mut().for_each(|session| session.stalled(self.latest));
+        }
+
         let awake = slept < ASLEEP || self.latest == Timestamp(0);
         if awake && self.latest.since(now) < ADJUSTMENT {
             if slept > DEAF {

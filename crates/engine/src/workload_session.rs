@@ -49,6 +49,8 @@ pub(crate) struct WorkloadSession {
     slept: Option<Millis>,
     /// Until then, requests may have been missed.
     deaf_until: Timestamp,
+    /// When the last stall of the process began.
+    stalled_at: Option<Timestamp>,
     /// Its records have been read once.
     pub(crate) loaded: bool,
     /// Requests that wait for their turn, in the order in which they came.
@@ -105,6 +107,7 @@ impl WorkloadSession {
             rests_until: Timestamp(0),
             slept: None,
             deaf_until: Timestamp(0),
+            stalled_at: None,
             loaded: false,
             requests: VecDeque::new(),
             gave_way: false,
@@ -120,6 +123,9 @@ impl WorkloadSession {
     pub(crate) fn remember(&mut self, memory: Memory) {
         let before = core::mem::replace(&mut self.memory, memory);
         self.memory.missed_requests(self.deaf_until);
+        if let Some(since) = self.stalled_at {
+            self.memory.stalled(since);
+        }
         if before.overrides.caps != self.memory.overrides.caps {
             self.cap_pools();
         }
@@ -151,6 +157,12 @@ impl WorkloadSession {
             }
         }
         self.memory.restart_timeouts(policy, now);
+    }
+
+    /// A request may be on its way to the store, so this also applies to the next memory.
+    pub(crate) fn stalled(&mut self, since: Timestamp) {
+        self.stalled_at = Some(since);
+        self.memory.stalled(since);
     }
 
     /// Requests may have been missed until now, so a plan that is in progress may rest on an outdated one.

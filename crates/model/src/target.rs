@@ -29,6 +29,8 @@ pub struct Target {
     pub accepted_at: Timestamp,
     /// Were there more workers at that time? Only then do those go that it does not keep.
     pub fewer: bool,
+    /// Ostler stalled right after it, so the scheduler may have given up on the answer and kept its former size.
+    pub is_in_doubt: bool,
 }
 
 /// A [`Target`] in JSON. Its request was released under two names, so both are written and either is read.
@@ -40,11 +42,13 @@ struct TargetFields {
     accepted_at: Timestamp,
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     fewer: bool,
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    is_in_doubt: bool,
 }
 
 impl From<Target> for TargetFields {
-    fn from(Target { request, seq, accepted_at, fewer }: Target) -> Self {
-        Self { wish: Some(request.clone()), request: Some(request), seq, accepted_at, fewer }
+    fn from(Target { request, seq, accepted_at, fewer, is_in_doubt }: Target) -> Self {
+        Self { wish: Some(request.clone()), request: Some(request), seq, accepted_at, fewer, is_in_doubt }
     }
 }
 
@@ -52,8 +56,14 @@ impl TryFrom<TargetFields> for Target {
     type Error = &'static str;
 
     fn try_from(fields: TargetFields) -> Result<Self, Self::Error> {
-        let TargetFields { request, wish, seq, accepted_at, fewer } = fields;
-        Ok(Self { request: request.or(wish).ok_or("missing field `request`")?, seq, accepted_at, fewer })
+        let TargetFields { request, wish, seq, accepted_at, fewer, is_in_doubt } = fields;
+        Ok(Self {
+            request: request.or(wish).ok_or("missing field `request`")?,
+            seq,
+            accepted_at,
+            fewer,
+            is_in_doubt,
+        })
     }
 }
 

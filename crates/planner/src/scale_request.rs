@@ -67,20 +67,26 @@ impl TargetStatus<'_> {
         let last = self.memory.target.as_ref();
         let is_retry = last.is_some_and(|last| !last.fewer && self.is_retry(&request, last));
         let silent = last.is_some_and(|last| self.fell_silent(&request, last.accepted_at, is_retry));
-        // A larger number means that a query is about to start, on any worker that is free.
-        let grows = request.amount > last.map_or_else(|| self.inherited(), |last| last.request.amount);
+        let grows = self.may_grow(&request);
         let surplus = self.workers() > request.keep.len().max(request.amount as usize);
         let fewer = !grows && (silent || surplus && !is_retry);
-        let again = last.is_some_and(|last| last.request == request);
+        let again = last.is_some_and(|last| last.request == request && !last.is_in_doubt);
         if again && self.memory.refused.is_none() && !fewer {
             return Verdict { answer: Ok(()), plan: None };
         }
         let seq = last.map_or(1, |last| last.seq + 1);
         let mut notes = self.notes(&request, seq, unknown);
         notes.sort_by_key(|note| note.severity);
-        let target = Some(Target { request, seq, accepted_at: self.now, fewer });
+        let target = Some(Target { request, seq, accepted_at: self.now, fewer, is_in_doubt: false });
         let memory = crate::Memory { target, found: None, refused: None, ..self.memory.clone() };
         Verdict { answer: Ok(()), plan: Some(self.plan(memory, notes)) }
+    }
+
+    /// A number above the scheduler's own size means that a query is about to start, on any worker that is free.
+    fn may_grow(&self, request: &ScaleRequest) -> bool {
+        let Some(last) = &self.memory.target else { return request.amount > self.inherited() };
+        let wants_free_workers = request.delete.is_empty() && request.amount as usize > request.keep.len();
+        request.amount > last.request.amount || last.is_in_doubt && wants_free_workers
     }
 
     /// Might the scheduler only have missed the answer to the last request?

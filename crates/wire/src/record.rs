@@ -160,8 +160,13 @@ mod tests {
 
     #[test]
     fn a_stored_request_has_one_name() {
-        let target =
-            Target { request: ScaleRequest::default(), seq: 1, accepted_at: Timestamp(5), fewer: false };
+        let target = Target {
+            request: ScaleRequest::default(),
+            seq: 1,
+            accepted_at: Timestamp(5),
+            fewer: false,
+            is_in_doubt: false,
+        };
         let memory = Memory { target: Some(target), ..Memory::default() };
         let text = memory_to_text(&memory);
         assert!(text.contains("\"request\"") && !text.contains("\"wish\""), "{text}");

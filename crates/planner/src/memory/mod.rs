@@ -385,6 +385,13 @@ impl Memory {
         }
     }
 
+    /// Ostler has not run for a while since then, so an answer that was on its way came too late.
+    pub fn stalled(&mut self, since: Timestamp) {
+        if let Some(target) = &mut self.target {
+            target.is_in_doubt |= (target.accepted_at..=target.accepted_at + FRESH).contains(&since);
+        }
+    }
+
     /// Has an operator adopted this machine?
     pub fn is_adopted(&self, machine: &CloudId) -> bool {
         self.identity.adopted.contains(machine) || self.overrides.adopted.contains(machine)

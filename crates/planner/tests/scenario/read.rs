@@ -275,7 +275,8 @@ impl Builder {
         let amount = words.at(0).parse().expect("a number of workers");
         let request = ScaleRequest { amount, keep: names("keep"), delete: names("delete") };
         let accepted_at = words.get("at").map_or(NOW, time);
-        self.snapshot.memory.target = Some(Target { request, seq: 1, accepted_at, fewer: true });
+        self.snapshot.memory.target =
+            Some(Target { request, seq: 1, accepted_at, fewer: true, is_in_doubt: false });
     }
 
     fn timeouts(&mut self, words: &Words<'_>) {
