@@ -5,6 +5,7 @@ use crate::diagnostic::{Code, suggest};
 use crate::slips::number_hint;
 use crate::yaml::Value;
 use ostler_model::Quantity;
+use ostler_model::kube::quantity::{NANO, nanos};
 
 /// Kubernetes names its own resources without a `/`, and those of devices with one.
 pub(crate) fn node_resource(at: &Cursor<'_>) -> Option<Quantity> {
@@ -151,35 +152,16 @@ fn exponent(text: &str) -> Option<Quantity> {
     text.parse().ok().and_then(Quantity::from_f64).filter(|_| text.contains(['e', 'E']))
 }
 
+/// Kubernetes' suffixes, and the same with a `B`. An amount that cannot be held exactly is refused.
 pub(crate) fn with_unit(text: &str) -> Option<Quantity> {
-    const UNITS: [(&str, u64); 19] = [
-        ("KiB", 1 << 10),
-        ("MiB", 1 << 20),
-        ("GiB", 1 << 30),
-        ("TiB", 1 << 40),
-        ("KB", 1_000),
-        ("MB", 1_000_000),
-        ("GB", 1_000_000_000),
-        ("TB", 1_000_000_000_000),
-        // As Kubernetes writes them.
-        ("Ki", 1 << 10),
-        ("Mi", 1 << 20),
-        ("Gi", 1 << 30),
-        ("Ti", 1 << 40),
-        ("Pi", 1 << 50),
-        ("k", 1_000),
-        ("M", 1_000_000),
-        ("G", 1_000_000_000),
-        ("T", 1_000_000_000_000),
-        ("P", 1_000_000_000_000_000),
-        ("", 1),
-    ];
-    let thousandths = || {
-        let count: i128 = text.strip_suffix('m')?.parse().ok()?;
-        Some(Quantity::ten_thousandths(count.checked_mul(10)?))
+    const NANOS_IN_A_PART: i128 = NANO / 10_000;
+    let (number, unit) = split_unit(text);
+    let unit = match unit {
+        "KB" => "k",
+        "MB" | "GB" | "TB" | "KiB" | "MiB" | "GiB" | "TiB" => unit.trim_end_matches('B'),
+        _ => unit,
     };
-    let number = |(unit, each): &(&str, u64)| {
-        Some(text.strip_suffix(unit)?.trim_end().parse::<Quantity>().ok()?.times(*each))
-    };
-    UNITS.iter().find_map(number).or_else(thousandths)
+
+    let amount = nanos(&format!("{number}{unit}")).ok()?;
+    (amount % NANOS_IN_A_PART == 0).then(|| Quantity::ten_thousandths(amount / NANOS_IN_A_PART))
 }

@@ -1,5 +1,6 @@
 //! What the converters of `ostler init` share: their results, and how Kubernetes writes amounts and durations.
 
+use ostler_model::kube::quantity::{NANO, suffix};
 use serde_json::Value;
 
 /// A configuration that was made from Kubernetes objects.
@@ -74,14 +75,7 @@ pub fn quantity(resource: &str, text: &str) -> Result<f64, String> {
     const MIB: f64 = 1024.0 * 1024.0;
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = &text[digits.len()..];
-    let power =
-        |units: [&str; 6], base: f64| Some(base.powi(units.iter().position(|one| *one == unit)? as i32 + 1));
-    let factor = match unit {
-        "" => Some(1.0),
-        "m" => Some(0.001),
-        _ => power(["k", "M", "G", "T", "P", "E"], 1000.0)
-            .or_else(|| power(["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"], 1024.0)),
-    };
+    let factor = suffix(unit).map(|nanos| nanos as f64 / NANO as f64);
     let amount = digits.parse::<f64>().ok().filter(|amount| amount.is_finite() && *amount >= 0.0);
     let is_bytes = matches!(resource, "memory" | "ephemeral-storage");
     match (amount, factor, unit.strip_suffix('B').filter(|prefix| matches!(*prefix, "M" | "G" | "T"))) {

@@ -3,6 +3,7 @@
 use crate::machine::MIB;
 use crate::prices::{PRICE_MAX, price_of};
 use ostler_model::Price;
+use ostler_model::kube::quantity::{NANO, suffix};
 
 const CURRENCIES: [&str; 8] = ["usd", "eur", "gbp", "jpy", "cny", "chf", "inr", "cad"];
 const SIGNS: [char; 6] = ['$', '€', '£', '¥', '￥', '円'];
@@ -53,24 +54,26 @@ pub(super) fn price(text: &str, separator: u8) -> Result<Price, String> {
     price.ok_or_else(|| format!("the price is `{text}`, which is not a number such as `0.192`"))
 }
 
+/// Spreadsheets write units in any case, and with a `B`.
+fn as_kubernetes_writes(resource: &str, unit: &str) -> String {
+    let upper = unit.to_ascii_uppercase();
+    match upper.as_str() {
+        "VCPU" | "VCPUS" => String::new(),
+        "K" => "k".to_owned(),
+        "M" => unit.to_owned(),
+        // Clouds mean powers of 1024 when they give memory in these.
+        "GB" | "MB" if resource == "memory" => upper.replace('B', "i"),
+        _ => upper.replace("IB", "i").replace('I', "i"),
+    }
+}
+
 /// `4`, `500m`, `16Gi` or `16 GiB`. `unit` is that of the column, for a number that has none.
 pub(super) fn amount(resource: &str, text: &str, unit: &str, separator: u8) -> Result<f64, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = Some(&text[digits.len()..]).filter(|own| !own.is_empty()).unwrap_or(unit);
     let digits = digits.trim();
     let is_bytes = matches!(resource, "memory" | "ephemeral-storage");
-    let power = |units: [&str; 4], base: f64| {
-        let unit = unit.strip_suffix(['B', 'b']).filter(|binary| binary.len() == 2).unwrap_or(unit);
-        Some(base.powi(units.iter().position(|one| one.eq_ignore_ascii_case(unit))? as i32 + 1))
-    };
-    let factor = match &*unit.to_ascii_lowercase() {
-        "" | "vcpu" | "vcpus" => Some(1.0),
-        _ if unit == "m" => Some(0.001),
-        // Clouds mean powers of 1024 when they give memory in these.
-        "gb" if resource == "memory" => Some((1024 * MIB) as f64),
-        "mb" if resource == "memory" => Some(MIB as f64),
-        _ => power(["k", "M", "G", "T"], 1000.0).or_else(|| power(["Ki", "Mi", "Gi", "Ti"], 1024.0)),
-    };
+    let factor = suffix(&as_kubernetes_writes(resource, unit)).map(|nanos| nanos as f64 / NANO as f64);
     let amount = number(digits, separator).map_err(|why| format!("{resource} {why}"))?;
     match amount.zip(factor).map(|(amount, factor)| amount * factor).filter(|amount| *amount < AMOUNT_MAX) {
         Some(bytes) if is_bytes && bytes > 0.0 && bytes < MIB as f64 => {

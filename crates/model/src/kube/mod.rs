@@ -14,6 +14,7 @@ mod node;
 mod pod;
 mod policy;
 mod provisioning;
+pub mod quantity;
 mod repair;
 mod selector;
 mod zones;

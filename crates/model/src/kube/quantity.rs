@@ -1,0 +1,140 @@
+//! Quantities as Kubernetes writes them. Finer than nano is rounded up, as the API server does.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+/// The largest amount that Kubernetes holds, in whole units; a larger one counts as this.
+const UNITS_MAX: i128 = i64::MAX as i128;
+pub const NANO: i128 = 1_000_000_000;
+/// Digits beyond these change nothing but could overflow.
+const DIGITS_MAX: usize = 60;
+/// So many digits hold every amount up to [`UNITS_MAX`], and leave room for a power of two of sixty.
+const DIGITS_KEPT: usize = 19;
+
+/// One amount in billionths of a unit.
+///
+/// # Errors
+/// The text is no quantity.
+pub fn nanos(text: &str) -> Result<i128, String> {
+    let bad = || format!("{text:?} is not an amount");
+    let (negative, rest) = match text.as_bytes().first() {
+        Some(b'-') => (true, &text[1..]),
+        Some(b'+') => (false, &text[1..]),
+        _ => (false, text),
+    };
+    let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
+    let (number, suffix) = rest.split_at(end);
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits = whole.len() + fraction.len();
+    if digits == 0 || digits > DIGITS_MAX || fraction.contains('.') {
+        return Err(bad());
+    }
+    let value = scaled(whole, fraction, scale(suffix).ok_or_else(bad)?);
+    Ok(if negative { -value } else { value })
+}
+
+/// What a suffix such as `Gi` multiplies by, in billionths. It is for those who read the number in their own way.
+pub fn suffix(text: &str) -> Option<i128> {
+    scale(text).map(|scale| scaled("1", "", scale))
+}
+
+/// How a suffix scales: by a power of two or of ten.
+#[derive(Clone, Copy)]
+enum Scale {
+    Two(u32),
+    Ten(i32),
+}
+
+fn scale(suffix: &str) -> Option<Scale> {
+    Some(match suffix {
+        "" => Scale::Ten(0),
+        "n" => Scale::Ten(-9),
+        "u" => Scale::Ten(-6),
+        "m" => Scale::Ten(-3),
+        "k" => Scale::Ten(3),
+        "M" => Scale::Ten(6),
+        "G" => Scale::Ten(9),
+        "T" => Scale::Ten(12),
+        "P" => Scale::Ten(15),
+        "E" => Scale::Ten(18),
+        "Ki" => Scale::Two(10),
+        "Mi" => Scale::Two(20),
+        "Gi" => Scale::Two(30),
+        "Ti" => Scale::Two(40),
+        "Pi" => Scale::Two(50),
+        "Ei" => Scale::Two(60),
+        _ => Scale::Ten(suffix.strip_prefix(['e', 'E'])?.parse().ok()?),
+    })
+}
+
+/// `whole.fraction` times the scale, in billionths, rounded up, and at most [`UNITS_MAX`] units.
+fn scaled(whole: &str, fraction: &str, scale: Scale) -> i128 {
+    let (mut power, two) = match scale {
+        Scale::Ten(power) => (power.clamp(-200, 200) + 9, 0),
+        Scale::Two(two) => (9, two),
+    };
+    let digits: Vec<u8> =
+        whole.bytes().chain(fraction.bytes()).map(|b| b - b'0').skip_while(|&d| d == 0).collect();
+    let (kept, cut) = digits.split_at(digits.len().min(DIGITS_KEPT));
+    power += cut.len() as i32 - fraction.len() as i32; // both are below DIGITS_MAX
+    let mut over = cut.iter().any(|&d| d != 0);
+    let mut value = kept.iter().fold(0i128, |value, &d| value * 10 + i128::from(d)) << two;
+    for _ in 0..power.max(0) {
+        value = value.saturating_mul(10);
+    }
+    for _ in power..0 {
+        over |= value % 10 != 0;
+        value /= 10;
+    }
+    (value + i128::from(over && value < i128::MAX)).min(UNITS_MAX * NANO)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_suffix() {
+        let cases = [
+            ("0", 0),
+            ("1", NANO),
+            ("+2", 2 * NANO),
+            ("-2", -2 * NANO),
+            ("100m", NANO / 10),
+            ("1n", 1),
+            ("1u", 1000),
+            ("0.1n", 1),
+            ("1.5", 1_500_000_000),
+            (".5", 500_000_000),
+            ("5.", 5 * NANO),
+            ("1k", 1000 * NANO),
+            ("1Ki", 1024 * NANO),
+            ("1.5Gi", 1_610_612_736 * NANO),
+            ("0.1Ki", 102_400_000_000),
+            ("1M", 1_000_000 * NANO),
+            ("1Mi", 1_048_576 * NANO),
+            ("2G", 2_000_000_000 * NANO),
+            ("1T", 1_000_000_000_000 * NANO),
+            ("1Ti", 1_099_511_627_776 * NANO),
+            ("1P", 1_000_000_000_000_000 * NANO),
+            ("1Pi", 1_125_899_906_842_624 * NANO),
+            ("1E", 1_000_000_000_000_000_000 * NANO),
+            ("1Ei", 1_152_921_504_606_846_976 * NANO),
+            ("1e3", 1000 * NANO),
+            ("1E3", 1000 * NANO),
+            ("12e-3", 12_000_000),
+            ("1e-300", 1),
+            ("100E", UNITS_MAX * NANO),
+            ("1e300", UNITS_MAX * NANO),
+            ("99999999999999999999999999", UNITS_MAX * NANO),
+            ("0.00000000000000000000000001", 1),
+            ("1.0000000000000000000000000", NANO),
+            ("1.0000000000000000000000001", NANO + 1),
+            ("9007199254740993123", 9_007_199_254_740_993_123 * NANO),
+        ];
+        for (text, value) in cases {
+            assert_eq!(nanos(text), Ok(value), "{text}");
+        }
+    }
+}
