@@ -124,6 +124,25 @@ oracle-kube: ## Compare "does this pod fit on that node?" with kube-scheduler's 
 	$(call step,the comparison)
 	cargo run --quiet --release --package xtask -- oracle kube $(CACHE)/kube-oracle-$(KUBE).jsonl $(if $(WEIGH),--weigh)
 
+# Karpenter breaks ties at random, so the tests compare with answers that it has given.
+KARPENTER = "$$(tools/controllers/build.sh --where)/karpenter-oracle"
+oracle-karpenter: controllers ## Compare the nodes for generated manifests with Karpenter's (SEED=N, CASES=N)
+	$(call step,building the comparison)
+	$(bench-build) --bin xtask
+	$(BENCH)/xtask oracle karpenter $(KARPENTER) \
+		$(if $(SMALLEST),--seeds 200 --brief --answers tools/controllers/oracle/answers.json,--from $(or $(SEED),$$RANDOM) --seeds $(or $(CASES),2000))
+
+oracle-karpenter-live: controllers ## Play such cases with the real scheduler, and expect every planned pod to run (SEED=N, CASES=N)
+	cargo build --profile test --bins --test kubernetes
+	rm -rf $(CARGO_TARGET_DIR)/cases && mkdir $(CARGO_TARGET_DIR)/cases
+	-$(DEBUG)/xtask oracle karpenter $(KARPENTER) --brief --from $(or $(SEED),0) --seeds $(or $(CASES),20) --save $(CARGO_TARGET_DIR)/cases
+	OSTLER_SCENARIOS=$(CARGO_TARGET_DIR)/cases OSTLER_BIN=$(DEBUG)/ostler $(SANDBOX) cargo test --test kubernetes -- --nocapture manifests::
+
+bench-karpenter: controllers ## Time a plan for 10,000 pending pods of 500 constrained apps, beside Karpenter
+	$(call step,building the benchmark)
+	$(bench-build) --bin xtask
+	$(BENCH)/xtask bench-karpenter $(KARPENTER) $(if $(SMALLEST),--apps 10)
+
 bench-day: $(if $(LIVE),controllers) ## What generated days of jobs, web services and a mix cost (LIVE=1 on real control planes, beside Karpenter)
 ifndef OSTLER
 	$(call step,building ostler)
@@ -204,7 +223,7 @@ bench-store: kube-lab ## Time commits to the store in ConfigMaps, with 10,000 ma
 docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 UPDATE_EXPECT=1 cargo test --workspace --exclude ostler-e2e -- reference stale fresh docs generated::
 
-.PHONY: help demo demo-polars demo-kubernetes dist picture quick test check lint docs fuzz-ray oracle-kube \
+.PHONY: help demo demo-polars demo-kubernetes dist picture quick test check lint docs fuzz-ray oracle-kube oracle-karpenter oracle-karpenter-live \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
 	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle \
-	bench-offerings bench-plan bench-polars bench-store
+	bench-karpenter bench-offerings bench-plan bench-polars bench-store

@@ -1,13 +1,13 @@
 #!/bin/sh
 # Builds the controllers that tests need beside the control plane of tools/kube-lab: the KubeRay operator (see kuberay/main.go), Karpenter with
-# its simulated cloud (kwok) and with its provider for AWS, and Cluster API. Prints the directory with the programs and their CRDs, which is outside of the clone. Does nothing
+# its simulated cloud (kwok), with its provider for AWS and as an oracle, and Cluster API. Prints the directory with the programs and their CRDs, which is outside of the clone. Does nothing
 # if it is there. All use the same libraries as tools/kube-lab, so little is compiled where that has been built.
 #
 #   tools/controllers/build.sh [--where]        --where: only print the place, built or not
 set -eu
 cd "$(dirname "$0")"
 
-hash=$(cat go.mod kuberay/main.go build.sh | sha256sum | cut -c1-12)
+hash=$(cat go.mod kuberay/main.go oracle/*.go build.sh | sha256sum | cut -c1-12)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ostler
 place=$cache/controllers-$hash
 printf '%s\n' "$place"
@@ -37,6 +37,7 @@ rm -rf "$place.part"
 mkdir "$place.part"
 build kuberay ./kuberay github.com/ray-project/kuberay/ray-operator config/crd/bases/ray.io_rayclusters.yaml
 build karpenter sigs.k8s.io/karpenter/kwok sigs.k8s.io/karpenter 'pkg/apis/crds/*.yaml' 'kwok/apis/crds/*.yaml'
+build karpenter-oracle ./oracle sigs.k8s.io/karpenter
 build karpenter-aws github.com/aws/karpenter-provider-aws/cmd/controller github.com/aws/karpenter-provider-aws 'pkg/apis/crds/*.yaml'
 build cluster-api sigs.k8s.io/cluster-api/core sigs.k8s.io/cluster-api 'core/config/crd/bases/*.yaml'
 cp "$source/core/config/webhook/manifests.yaml" "$place.part/cluster-api-webhooks.yaml"

@@ -134,6 +134,7 @@ async def kubernetes(suite: Suite) -> None:
         for name, share in shares.items()
     ]
     jobs += [tests_of("kubernetes", built[name], CONTROL_PLANE) for name in SYSTEM_TESTS["kubernetes"][1:]]
+    jobs.append(Job("kubernetes", "oracle-karpenter", ["make", "oracle-karpenter", "SMALLEST=1"], 0))
     await suite.run_all(jobs)
     # Without Helm, as in `make check`, this program leaves out the chart.
     chart = next(program for program in await suite.standalone() if program.name == "deploy")
@@ -185,6 +186,7 @@ async def benchmarks(suite: Suite) -> None:
         "kubernetes": 0,
         "day": 0,
         "plan": 0,
+        "karpenter": 0,
     }
     if "kuberay" not in suite.parts:
         cores["kuberay"] = KUBERAY

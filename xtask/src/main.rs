@@ -3,6 +3,7 @@
 
 mod bad_days;
 mod bench;
+mod karpenter;
 mod kube_case;
 mod kube_weigh;
 mod oracle;
@@ -40,6 +41,8 @@ enum Chore {
     Oracle(oracle::Oracle),
     /// Measure how long a policy takes to decide on a case.
     BenchRay(bench::Bench),
+    /// Time one plan for many constrained pods, beside Karpenter's scheduling package.
+    BenchKarpenter(karpenter::Bench),
     /// Plan machines for generated Ray demand, and print what they cost beside Ray's choice and a lower bound.
     RayPrices(ray_prices::Prices),
     /// Plan the nodes of a Kubernetes cluster for a scenario file.
@@ -55,6 +58,7 @@ fn main() -> ExitCode {
         Chore::Play(play) => bad_days::play_file(&play),
         Chore::Oracle(oracle) => oracle::run(oracle),
         Chore::BenchRay(bench) => bench::run(&bench),
+        Chore::BenchKarpenter(bench) => karpenter::bench(&bench),
         Chore::RayPrices(prices) => ray_prices::run(&prices),
         Chore::Race(race) => race::run(&race),
         Chore::RaceVerify(verify) => race::verify(&verify),

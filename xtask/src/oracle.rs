@@ -8,6 +8,7 @@ use clap::Subcommand;
 use ostler_ray_cases::{Case, Verdict};
 use serde_json::Value;
 
+use crate::karpenter;
 use crate::kube_case::{self, Outcome};
 use crate::kube_weigh::Weights;
 use crate::policy::Policy;
@@ -31,6 +32,8 @@ pub(crate) enum Oracle {
         #[arg(long)]
         weigh: bool,
     },
+    /// Karpenter's scheduling package, on generated clusters: which pods get a node, and at what price.
+    Karpenter(karpenter::Oracle),
 }
 
 /// Whether all cases passed.
@@ -38,6 +41,7 @@ pub(crate) fn run(oracle: Oracle) -> Result<bool, String> {
     match oracle {
         Oracle::Ray { file, policy } => ray(&file, policy),
         Oracle::Kube { file, weigh } => kube(&file, weigh),
+        Oracle::Karpenter(oracle) => karpenter::oracle(&oracle),
     }
 }
 

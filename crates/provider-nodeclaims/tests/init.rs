@@ -136,6 +136,7 @@ fn each_node_pool_keeps_its_settings() {
         # - The prices of --instance-types are not copied. To use them, set `prices_file`
         workloads:
           cluster:
+            buy_for_preferences: true
             expander: priority
             kind: kubernetes
             pools:

@@ -159,7 +159,7 @@ impl AnyCluster {
 }
 
 impl AnyCluster {
-    pub(crate) const fn kube(&self) -> Option<&VirtualKube> {
+    pub const fn kube(&self) -> Option<&VirtualKube> {
         if let Self::Kube(cluster) = self { Some(cluster) } else { None }
     }
 }

@@ -185,6 +185,7 @@ fn is_demand(event: &Event) -> bool {
             | Event::PlacementGroup(_)
             | Event::RequestResources(_)
             | Event::Pods(_)
+            | Event::Apply(_)
             | Event::DaemonSet(_)
             | Event::Query(_)
     )

@@ -15,6 +15,7 @@ mod end;
 mod expect;
 mod happen;
 pub mod kube;
+pub mod manifests;
 mod mistakes;
 mod operator;
 pub mod pairs;
@@ -33,8 +34,9 @@ mod world;
 
 pub use crash::{CrashMode, CrashPoint};
 pub use end::End;
+pub use kube::apply::{load_changed_scenario, load_scenario};
 pub use mistakes::Careless;
-pub use ostler_config::scenario::{Change, Scenario, load_changed_scenario, load_scenario};
+pub use ostler_config::scenario::{Change, Scenario};
 pub use score::Score;
 pub use simulation::{Broken, Simulation};
 pub use story::{Line, Remaining};

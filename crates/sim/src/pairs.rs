@@ -1,5 +1,7 @@
 //! Random days of a small Kubernetes cluster, each played twice with one difference. More choice must never hurt.
 
+mod unrelated;
+
 use crate::random::Random;
 use crate::score::Score;
 use crate::simulation::Simulation;
@@ -42,12 +44,21 @@ pub enum Law {
     Served,
     /// No steady pod is moved more than twice, unless the bill fell each time.
     Moves,
+    /// Pools that share no pods do not delay each other.
+    Unrelated,
 }
 
 impl Law {
     /// All of them.
-    pub const ALL: [Self; 6] =
-        [Self::Consolidation, Self::Types, Self::CronJob, Self::Restarts, Self::Served, Self::Moves];
+    pub const ALL: [Self; 7] = [
+        Self::Consolidation,
+        Self::Types,
+        Self::CronJob,
+        Self::Restarts,
+        Self::Served,
+        Self::Moves,
+        Self::Unrelated,
+    ];
 }
 
 /// A pair that was played without a broken promise.
@@ -104,7 +115,8 @@ impl Days {
     /// # Errors
     /// What did not hold, and the scenario that shows it.
     pub fn pair(&mut self, law: Law) -> Result<Pair, String> {
-        let [first, second] = choices(law, self.seed).map(|choices| self.day(choices));
+        let Some(choices) = choices(law, self.seed) else { return unrelated::pair(self.seed) };
+        let [first, second] = choices.map(|choices| self.day(choices));
         let (first, second) = (first?, second?);
         let allowed = match law {
             Law::Served if first.score.waiting == 0 && second.score.waiting > 0 => {
@@ -118,7 +130,7 @@ impl Days {
                 }
                 None
             }
-            Law::Served => None,
+            Law::Served | Law::Unrelated => None,
             Law::CronJob => Some(first.score.cost + price(TYPES[1]).times(HOURS)),
             Law::Consolidation | Law::Types | Law::Restarts => Some(first.score.cost),
         };
@@ -134,11 +146,13 @@ impl Days {
     }
 }
 
-fn choices(law: Law, seed: u64) -> [Choices; 2] {
+/// `None` for the law that has days of its own.
+fn choices(law: Law, seed: u64) -> Option<[Choices; 2]> {
     let usual =
         Choices { consolidate: true, has_all_types: true, has_cron_job: false, restarts: false, max: None };
     let max = 1 + seed % 6;
-    match law {
+    Some(match law {
+        Law::Unrelated => return None,
         Law::Consolidation => [Choices { consolidate: false, ..usual }, usual],
         Law::Types => [Choices { has_all_types: false, ..usual }, usual],
         Law::CronJob | Law::Moves => [usual, Choices { has_cron_job: true, ..usual }],
@@ -147,7 +161,7 @@ fn choices(law: Law, seed: u64) -> [Choices; 2] {
             Choices { has_all_types: false, max: Some(max), ..usual },
             Choices { max: Some(max + seed % 2), ..usual },
         ],
-    }
+    })
 }
 
 fn play(text: String) -> Result<Day, String> {

@@ -120,6 +120,9 @@ settings! {
         expendable_below: i32 = "-10";
         /// How long a pod must have been pending before a node is added for it.
         new_pod_delay: Millis [0..=DAY] = "0s";
+        /// Buy nodes that meet the preferences of pending pods, also if that costs more, and keep them: preferred node
+        /// affinity, pod affinity and anti-affinity, and spreads with `ScheduleAnyway`. Karpenter does this by default.
+        buy_for_preferences: bool = false;
         /// How long a new node may take to get the labels that its pool declares, and to lose taints that it does
         /// not. After that, Ostler plans with what the node has.
         node_settle: Millis [0..=DAY] = "5min";
@@ -477,6 +480,7 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
         delay_after_add: down.delay_after_add,
         delay_after_failure: down.delay_after_failure,
         new_pod_delay: settings.new_pod_delay,
+        buy_for_preferences: settings.buy_for_preferences,
         scale_down: down.enabled,
         consolidate: down.consolidate,
         close: down.close,

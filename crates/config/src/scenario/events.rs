@@ -1,5 +1,6 @@
 //! The sections of a scenario file: one struct for each kind of event.
 
+use super::apply::Apply;
 use super::choices::{CallFault, Found, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault};
 use super::quotes::Quotes;
 use super::timeline::Timeline;
@@ -483,6 +484,7 @@ one_of! {
         RequestResources(RequestResources) = "request_resources";
         Pods(Pods) = "pods";
         DaemonSet(DaemonSet) = "daemon_set";
+        Apply(Apply) = "apply";
         Query(Query) = "query";
         Refuse(Refuse) = "refuse";
         Calls(Calls) = "calls";

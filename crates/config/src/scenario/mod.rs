@@ -1,5 +1,6 @@
 //! Scenario files: a world, and what happens in it over time. `ostler-sim` plays them; `docs/guides/scenarios.md` explains them.
 
+mod apply;
 mod change;
 mod choices;
 mod events;
@@ -9,6 +10,7 @@ mod quotes;
 mod timeline;
 mod write;
 
+pub use apply::{Apply, Objects, app_name};
 pub use change::Change;
 pub use choices::{CallFault, Found, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault};
 pub use events::{
@@ -101,16 +103,32 @@ pub fn load_scenario(text: &str, path: &Path) -> Result<Scenario, Diagnostics> {
 /// # Errors
 /// All problems, if at least one is an error.
 pub fn load_changed_scenario(text: &str, path: &Path, changes: &[Change]) -> Result<Scenario, Diagnostics> {
+    load_checked_scenario(text, path, changes, |_| Ok(()))
+}
+
+/// Says what is wrong with the manifests of an event.
+pub type CheckObjects = fn(&Objects) -> Result<(), String>;
+
+/// The same for a caller who knows what Kubernetes objects mean.
+///
+/// # Errors
+/// All problems, if at least one is an error.
+pub fn load_checked_scenario(
+    text: &str,
+    path: &Path,
+    changes: &[Change],
+    check: CheckObjects,
+) -> Result<Scenario, Diagnostics> {
     let (overrides, no_variables) = (Overrides::default(), |_: &str| None);
     let file = File::of_scenario(path, text, &no_variables, &overrides);
     let root = yaml::parse(text, Dialect::Ostler, &file);
     let root = root.map(|root| changes.iter().fold(root, |root, change| change::apply(&root, change, &file)));
-    let scenario = root.as_deref().and_then(|root| read(&Cursor::root(&file, Some(root))));
+    let scenario = root.as_deref().and_then(|root| read(&Cursor::root(&file, Some(root)), check));
     file.verdict()?;
     Ok(scenario.expect("without a scenario there is an error"))
 }
 
-fn read(root: &Cursor<'_>) -> Option<Scenario> {
+fn read(root: &Cursor<'_>, check: CheckObjects) -> Option<Scenario> {
     let World { seed, end, workloads, providers, mut speed, scoring, timeline, expect } =
         root.section(None)?;
     set_speed(&mut speed, &root.key("speed"), end);
@@ -157,7 +175,14 @@ fn read(root: &Cursor<'_>) -> Option<Scenario> {
         let when = <When as Settings>::read(&at);
         timeline::check_when(&at, &when, end);
         let Some(event) = event else { continue };
-        let (workload, words) = (targets.of(&at, &event), timeline::words(&at));
+        if let Event::Apply(apply) = &event
+            && let Err(why) = check(&apply.manifests)
+        {
+            at.key("manifests").error(Code::BadForm, format!("{}: {why}", at.key("manifests")), "");
+        }
+
+        let workload = targets.of(&at, &event);
+        let words = timeline::words(&at, &event);
         let happening =
             |at| Happening { at, workload: workload.clone(), event: event.clone(), words: words.clone() };
         happenings.extend(times(&when, end).take(EVENTS_MAX + 1).map(happening));
@@ -257,9 +282,11 @@ impl Targets<'_> {
             Event::OddNodes(_) | Event::Mistake(Mistake { kind: MistakeKind::WrongCluster, .. }) => {
                 |kind| !matches!(kind, WorkloadKind::Polars(..))
             }
-            Event::Pods(_) | Event::DaemonSet(_) | Event::NotReady(_) | Event::DeleteNodes(_) => {
-                |kind| matches!(kind, WorkloadKind::Kubernetes(_))
-            }
+            Event::Pods(_)
+            | Event::Apply(_)
+            | Event::DaemonSet(_)
+            | Event::NotReady(_)
+            | Event::DeleteNodes(_) => |kind| matches!(kind, WorkloadKind::Kubernetes(_)),
             Event::Query(_) => |kind| matches!(kind, WorkloadKind::Polars(..)),
             _ => |_| true,
         };

@@ -55,13 +55,18 @@ pub(super) fn check_names<'n>(
     pools: impl Iterator<Item = &'n str>,
     timeline: &Timeline,
 ) {
-    let apps = timeline.0.iter().flatten().filter_map(|event| match event {
-        Event::Pods(Pods { app, .. }) => Some(app.as_str()),
-        _ => None,
-    });
+    let mut apps = Vec::new();
+    for event in timeline.0.iter().flatten() {
+        match event {
+            Event::Pods(Pods { app, .. }) => apps.push(app.clone()),
+            Event::Apply(apply) => apps.extend(apply.manifests.names()),
+            _ => {}
+        }
+    }
+
     for (key, what, known) in [
         ("machines", "pool", pools.collect::<BTreeSet<&str>>()),
-        ("available", "app", apps.collect::<BTreeSet<&str>>()),
+        ("available", "app", apps.iter().map(String::as_str).collect()),
     ] {
         let section = expect.key(key);
         for name in section.entries().into_iter().flatten().filter(|name| !known.contains(name.key)) {
@@ -77,7 +82,13 @@ pub(super) fn check_names<'n>(
 }
 
 /// An item as it is in the file, for people: `tasks: count 10, shape {CPU: 1}`.
-pub(super) fn words(at: &Cursor<'_>) -> Arc<str> {
+pub(super) fn words(at: &Cursor<'_>, event: &Event) -> Arc<str> {
+    // Manifests are long, and may hold secrets.
+    if let Event::Apply(apply) = event {
+        let names: BTreeSet<String> = apply.manifests.names().collect();
+        return format!("apply: {}", Vec::from_iter(names).join(", ")).into();
+    }
+
     let settings = at.entries().into_iter().flatten();
     let settings = settings.filter(|entry| !["at", "event", "every", "until"].contains(&entry.key));
     let setting = |entry: Cursor<'_>| Some(format!("{} {}", entry.key, flow(&entry.node?.to_json())));

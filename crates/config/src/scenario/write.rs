@@ -150,6 +150,7 @@ fn kubernetes(policy: &Policy, kube: &KubePolicy) -> Json {
         "filters_off": kube.filters_off,
         "expendable_below": kube.expendable_below,
         "new_pod_delay": write_span(kube.new_pod_delay),
+        "buy_for_preferences": kube.buy_for_preferences,
         "node_settle": write_span(kube.node_settle),
         "not_taken_retry": write_span(kube.not_taken_retry),
         "max_concurrent_launches": policy.max_concurrent_launches,

@@ -204,13 +204,7 @@ providers:
               |                          ^^^^^
              hint: write a number with at most four decimals, `500m`, or for bytes `512Mi` or `8Gi`
 
-            error: `workloads.prod.pools.general.resources.memory`: `1.5m` is not a valid quantity [OSTLER-C015]
-             --> ostler.yaml:9:41
-            9 |         resources: {cpu: 3920u, memory: 1.5m, ephemeral-storage: 2P, pods: '110', example.com/big: 2k}
-              |                                         ^^^^
-             hint: write a number with at most four decimals, `500m`, or for bytes `512Mi` or `8Gi`
-
-            2 errors"#]],
+            1 error"#]],
     );
 }
 

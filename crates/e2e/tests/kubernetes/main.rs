@@ -17,6 +17,7 @@ mod growth;
 mod headroom;
 mod leaders;
 mod make;
+mod manifests;
 mod moves;
 mod ostler;
 mod provisioning;

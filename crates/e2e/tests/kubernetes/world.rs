@@ -124,6 +124,16 @@ impl World {
         self.ostler.start(&[]);
     }
 
+    /// Starts Ostler once it is so.
+    pub(crate) async fn start_when(&mut self, so: impl Fn(&Seen) -> bool) {
+        let deadline = Instant::now() + PATIENCE;
+        while !self.see(&so) {
+            assert!(Instant::now() < deadline, "that took too long\n{}", self.see(Seen::picture));
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        self.start();
+    }
+
     /// `kill -9` of Ostler.
     pub(crate) fn kill(&mut self) {
         self.ostler.kill();

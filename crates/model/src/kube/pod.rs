@@ -45,6 +45,12 @@ pub struct PodSpec {
     /// Preferred node affinity.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferences: Vec<Preference>,
+    /// The heaviest term of its preferred pod affinity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub soft_affinity: Option<AffinityTerm>,
+    /// Preferred pod anti-affinity, the heaviest term first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub soft_anti_affinity: Vec<AffinityTerm>,
     /// Its volumes, as far as they restrict where it can run.
     pub volumes: Vec<VolumeNeed>,
     /// Features that the node must declare.

@@ -40,6 +40,9 @@ pub struct KubePolicy {
     pub delay_after_failure: Millis,
     /// Nodes are launched only for pods that are at least this old.
     pub new_pod_delay: Millis,
+    /// The preferences of pods count as requirements wherever nodes can be had for them.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub buy_for_preferences: bool,
     /// Remove nodes at all.
     pub scale_down: bool,
     /// Also replace nodes by cheaper ones.
@@ -248,6 +251,7 @@ impl Default for KubePolicy {
             delay_after_add: Millis(0),
             delay_after_failure: Millis::secs(180),
             new_pod_delay: Millis(0),
+            buy_for_preferences: false,
             scale_down: true,
             consolidate: true,
             close: true,

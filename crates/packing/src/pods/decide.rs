@@ -15,6 +15,15 @@ pub fn decide(problem: &Problem<'_>) -> Decision {
 
 /// Also counts how often a pod was checked against a node, which measures the work without a clock.
 pub fn decide_and_count(problem: &Problem<'_>) -> (Decision, u64) {
+    if problem.policy.buy_for_preferences
+        && let Some(found) = super::preferences::decide(problem, by_requirements)
+    {
+        return found;
+    }
+    by_requirements(problem)
+}
+
+fn by_requirements(problem: &Problem<'_>) -> (Decision, u64) {
     let shapes = scale_up::shapes(problem);
     let (mut sim, grown) = scale_up::grow_whole(problem, &shapes);
     let mut launches: BTreeMap<_, u64> = BTreeMap::new();

@@ -6,12 +6,12 @@
 //! pods together would cost on machines like it.
 
 use super::binpack::Bits;
+use super::scale_up::has_room;
 use super::scale_up::probe::Probes;
-use super::scale_up::{has_room, most_on_a_host};
 use super::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::kube::{Expander, ZONE};
+use ostler_model::kube::{Expander, HOSTNAME, LabelSelector, PodSpec, ZONE};
 
 /// With fewer pods on a node, it matters more how they fit together than what their mean is.
 const FEWEST_PODS: u128 = 8;
@@ -57,8 +57,7 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
     }
     let mut classes: BTreeMap<(Bits, Bits), Vec<(u32, u128)>> = BTreeMap::new();
     for (spec, count) in counts {
-        if sim.is_expendable(spec) || sim.ledger.spec(spec).is_none_or(|spec| most_on_a_host(spec) < u64::MAX)
-        {
+        if sim.is_expendable(spec) || sim.ledger.spec(spec).is_none_or(needs_hosts) {
             continue;
         }
         let pools = probes.suits(sim, spec).iter().filter(|&pool| open.has(pool)).collect();
@@ -76,6 +75,15 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
         mixes.extend(fitting.map(|&(spec, _)| (spec, mix.clone())));
     }
     mixes
+}
+
+/// Does a port, an anti-affinity or a spread keep its replicas from sharing a host?
+pub(super) fn needs_hosts(spec: &PodSpec) -> bool {
+    let is_own = |selector: &LabelSelector| selector.matches(&spec.labels);
+    let apart = spec.anti_affinity.iter().map(|term| (&term.topology, &term.selector));
+    let mut rules = apart.chain(spec.spread.iter().map(|rule| (&rule.topology, &rule.selector)));
+    !spec.ports.is_empty()
+        || rules.any(|(key, selector)| &**key == HOSTNAME && selector.as_ref().is_some_and(is_own))
 }
 
 /// Pods that can run on the same pools, and ask for the same resources.

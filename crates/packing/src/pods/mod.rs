@@ -13,6 +13,7 @@ mod keep;
 pub mod ledger;
 mod max_share;
 mod mix;
+mod preferences;
 pub mod problem;
 mod purchase;
 mod scale_down;

@@ -1,5 +1,6 @@
 //! The question that placement answers for Kubernetes nodes, and its answer.
 
+use super::fit::{node_affinity, taints};
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
 use crate::quote::Quote;
@@ -37,8 +38,9 @@ pub struct Problem<'a> {
     pub too_many_unready: bool,
     /// Specs of pods that were moved without lowering the bill, while the load and the pools were as they are now.
     pub bounced: BTreeSet<u32>,
-    /// The load and the pools have been the same since a consolidation began at this time, and no machine is leaving.
-    pub steady_since: Option<Timestamp>,
+    /// By pool: in its part of the cluster, the load and the pools have been the same since a consolidation began at this
+    /// time, and no machine is leaving.
+    pub steady_since: BTreeMap<usize, Timestamp>,
     /// Where earlier plans expected the pods of leaving machines to go: the name of a node, by the unique id of a pod.
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
     /// Pending pods have needed a new machine within the `lifetime` of the cost policy.
@@ -86,7 +88,7 @@ impl<'a> Problem<'a> {
             quiet_until: None,
             too_many_unready: policy.is_too_many_lost(cluster.lost_nodes(), cluster.nodes.len()),
             bounced: BTreeSet::new(),
-            steady_since: None,
+            steady_since: BTreeMap::new(),
             moves: BTreeMap::new(),
             is_growing: false,
             auto_headroom: Vec::new(),
@@ -198,6 +200,14 @@ pub struct PoolOption {
     pub gone: bool,
 }
 
+impl PoolOption {
+    /// Do the labels and taints of its nodes allow such a pod?
+    pub fn suits(&self, spec: &PodSpec) -> bool {
+        node_affinity::allows(spec, &self.template)
+            && taints::first_untolerated(&self.template.taints, spec).is_none()
+    }
+}
+
 /// A node, or a machine that will be one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
@@ -286,6 +296,8 @@ pub struct Decision {
     pub stays: Vec<MachineIx>,
     /// Cheaper machines to launch now. Those that they replace go in a later plan.
     pub replacements: Vec<Change>,
+    /// By pool. Pools with different numbers share no pods, so their changes do not wait for each other.
+    pub parts: Vec<usize>,
     /// Machines that nothing needs, whether or not they may go yet. The planner remembers since when.
     pub unneeded: Vec<MachineIx>,
     /// Those of them that are used more than the threshold.

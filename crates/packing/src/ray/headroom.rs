@@ -62,8 +62,8 @@ pub(super) fn keep(world: &World<'_>, plan: &mut Plan) -> Vec<Lack> {
         lack.place(world, plan, &mut hosts, false);
         // Such a machine stays until the cheaper one is up, which is then the first choice.
         let supply = lack.supply(world, plan);
-        let overpriced = hosts.iter().filter(|host| host.is_overpriced(world, &supply, &lack.ask));
-        for (item, count) in overpriced.flat_map(|host| host.takes.clone()).collect::<Vec<_>>() {
+        let exchanged = hosts.iter().filter(|host| host.has_cheaper_stand_in(world, &supply, &lack.ask));
+        for (item, count) in exchanged.flat_map(|host| host.takes.clone()).collect::<Vec<_>>() {
             lack.ask.items[item].left += count;
         }
         lack.place(world, plan, &mut hosts, true);
@@ -196,7 +196,7 @@ impl Host {
     }
 
     /// Until its idle timeout is over, a machine costs nothing extra.
-    fn is_overpriced(&self, world: &World<'_>, supply: &Supply, ask: &Ask) -> bool {
+    fn has_cheaper_stand_in(&self, world: &World<'_>, supply: &Supply, ask: &Ask) -> bool {
         let is_held = !self.takes.is_empty() && is_unused(world, self.machine);
         let Some(pool) = world.pool_of[self.machine].filter(|_| is_held) else { return false };
         let pick = Pick { slot: pool, count: 1, takes: self.takes.clone() };

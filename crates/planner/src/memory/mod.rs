@@ -193,6 +193,9 @@ pub struct KubeMemory {
     /// The last consolidation that began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consolidation: Option<Consolidation>,
+    /// The last ones in the other parts of the cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_consolidations: Vec<Consolidation>,
     /// The node that each pod of a draining node is expected to go to, by the pod's unique id.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
@@ -210,6 +213,9 @@ pub struct KubeMemory {
 /// Consolidations that began while the load and the pools were the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consolidation {
+    /// The pools that had no pods in common with these consolidations. Nothing below counts them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unrelated: BTreeSet<Arc<str>>,
     /// When the first one began.
     pub since: Timestamp,
     /// The lowest hourly price of the nodes from which one began.

@@ -71,7 +71,7 @@ impl Memory {
             mark: _, sites: _, identity: _, measured: _, known_pools: _, on_trial: _, task_retries: _,
         } = self;
         let KubeMemory {
-            unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation,
+            unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation, other_consolidations,
             waste_fades_at, broken_since, growth: pod_growth, devices: _, used: _, moves: _, seats: _,
             failed_drains, learned, healed_at, partition: _,
         } = kube;
@@ -80,7 +80,7 @@ impl Memory {
             .chain(healed_at.as_mut())
             .chain(passed_over.values_mut().map(|one| &mut one.since))
             .chain(replacing.iter_mut().map(|one| &mut one.since))
-            .chain(consolidation.as_mut().map(|one| &mut one.since))
+            .chain(consolidation.iter_mut().chain(other_consolidations).map(|one| &mut one.since))
             .for_each(|time| visit(Counts::Observed, time));
         let pools = pools.values_mut().flat_map(|pool| {
             let PoolMemory { refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, reclaimed_at, late: _ } = pool;

@@ -49,6 +49,7 @@ impl Selected {
     fn add(&mut self, spec: &PodSpec) {
         let spreads = spec.spread.iter().chain(&spec.soft_spread).map(|spread| &spread.topology);
         let neighbours = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.avoids);
+        let neighbours = neighbours.chain(&spec.soft_affinity).chain(&spec.soft_anti_affinity);
         for key in spreads.chain(neighbours.map(|term| &term.topology)) {
             self.values(key).all_differ = true;
         }

@@ -103,7 +103,12 @@ pub fn configuration(objects: &[Value], types: Option<&InstanceTypes>) -> Result
         return Ok(None);
     }
     let has_weight = pools.values().any(|pool| !pool["priority"].is_null());
-    let mut workload = json!({ "kind": "kubernetes", "expander": if has_weight { "priority" } else { "cost" }, "pools": pools });
+    let mut workload = json!({
+        "kind": "kubernetes",
+        "expander": if has_weight { "priority" } else { "cost" },
+        "buy_for_preferences": true,
+        "pools": pools,
+    });
     let budgets = budget::of_workload(&budgets);
     // Karpenter moves pods whatever volumes they have.
     workload["scale_down"]["local_storage"] = true.into();

@@ -5,6 +5,7 @@ mod demand;
 mod faults;
 mod features;
 mod fragile;
+mod manifests;
 mod mistakes;
 mod neighbour;
 mod requirements;
@@ -50,6 +51,7 @@ pub fn scenario(seed: u64) -> String {
     features.operators(&mut text, &facts);
     features.setbacks.write(&mut text, &facts);
     features.requirements.write(&mut text);
+    manifests::write(&mut text, seed, &facts);
     mistakes.write(&mut text, &facts);
     text
 }

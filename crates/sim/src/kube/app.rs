@@ -5,7 +5,7 @@ use ostler_config::scenario::{DaemonSet, Pods};
 use ostler_model::kube::{AffinityTerm, Eviction, LabelSelector, PODS, PodSpec, Spread, Taint, Toleration};
 use ostler_model::{Millis, NodeId, Quantity, Timestamp};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// So many equal pods, made again when one is evicted.
@@ -13,6 +13,8 @@ use std::sync::Arc;
 pub struct App {
     /// What each asks for.
     pub spec: PodSpec,
+    /// Those of the second pod, the third and so on, in a StatefulSet whose pods have their own volumes.
+    pub further_specs: Vec<Arc<PodSpec>>,
     pub replicas: usize,
     /// Its kind of controller; `None`: nothing makes them again.
     pub owner: Option<&'static str>,
@@ -31,6 +33,10 @@ pub struct App {
 }
 
 impl App {
+    fn own_spec(&self, pod: &PodState) -> Option<&Arc<PodSpec>> {
+        self.further_specs.get(pod.ordinal.checked_sub(1)?)
+    }
+
     /// Pods of a ReplicaSet that ask for `cpu` thousandths of a core and `memory` MiB.
     pub fn new(name: &str, replicas: usize, cpu: i64, memory: i64) -> Self {
         let requests = [
@@ -49,6 +55,7 @@ impl App {
         let (startup, grace_period) = (Millis(0), Millis(0));
         Self {
             spec,
+            further_specs: Vec::new(),
             replicas,
             owner,
             eviction,
@@ -112,6 +119,8 @@ pub struct PodState {
     pub(super) app: Arc<str>,
     /// Pods are numbered in the order in which they were created.
     pub(super) number: usize,
+    /// Its place in the app's `further_specs`, counted from 1. Other pods have 0.
+    ordinal: usize,
     pub(super) created_at: Timestamp,
     /// The pod's old spec, during a rolling update.
     pub(super) old_spec: Option<Arc<PodSpec>>,
@@ -129,14 +138,12 @@ impl PodState {
 
 impl VirtualKube {
     pub(super) fn scale(&mut self, event: &Pods) {
+        if event.rollout {
+            self.begin_rollout(&event.app);
+        }
+
         let new = || App::new(&event.app, 0, 0, 0);
         let app = self.apps.entry(event.app.as_str().into()).or_insert_with(new);
-        if event.rollout {
-            let spec = Arc::new(app.spec.clone());
-            for pod in self.pods.values_mut().filter(|pod| *pod.app == event.app) {
-                pod.old_spec.get_or_insert_with(|| spec.clone());
-            }
-        }
         app.replicas = event.replicas as usize;
         app.min_available = event.min_available.map(|least| least as usize).or(app.min_available);
         app.owner = Some(match () {
@@ -155,8 +162,32 @@ impl VirtualKube {
         constrain(&mut app.spec, event);
     }
 
+    /// The pods that exist keep their spec, and are replaced by and by.
+    pub(super) fn begin_rollout(&mut self, name: &str) {
+        let Some(app) = self.apps.get(name) else { return };
+        let spec = Arc::new(app.spec.clone());
+        for pod in self.pods.values_mut().filter(|pod| *pod.app == *name) {
+            let own = app.own_spec(pod).unwrap_or(&spec);
+            pod.old_spec.get_or_insert_with(|| own.clone());
+        }
+    }
+
     pub(super) fn spec_of<'s>(&'s self, pod: &'s PodState) -> &'s PodSpec {
-        pod.old_spec.as_deref().unwrap_or_else(|| &self.apps[&pod.app].spec)
+        pod.old_spec.as_deref().unwrap_or_else(|| {
+            let app = &self.apps[&pod.app];
+            app.own_spec(pod).map_or(&app.spec, |own| own)
+        })
+    }
+
+    fn free_ordinal(&self, app: &str) -> usize {
+        let last = self.apps.get(app).map_or(0, |app| app.further_specs.len());
+        if last == 0 {
+            return 0;
+        }
+
+        let current = self.pods.values().filter(|pod| *pod.app == *app && pod.old_spec.is_none());
+        let taken: BTreeSet<usize> = current.map(|pod| pod.ordinal).collect();
+        (0..=last).find(|ordinal| !taken.contains(ordinal)).unwrap_or(0)
     }
 
     /// Controllers create the pods that are missing, and delete those that are too many.
@@ -186,7 +217,16 @@ impl VirtualKube {
         self.made += 1;
         let (app, number) = (app.clone(), self.made);
         let name = format!("{app}-{number:05}").into();
-        let pod = PodState { app, number, created_at: now, old_spec: None, available_at: None, node: None };
+        let ordinal = self.free_ordinal(&app);
+        let pod = PodState {
+            app,
+            number,
+            ordinal,
+            created_at: now,
+            old_spec: None,
+            available_at: None,
+            node: None,
+        };
         self.pods.insert(name, pod);
         self.touch();
     }
@@ -239,7 +279,13 @@ impl VirtualKube {
             pods.iter().for_each(|(_, pod)| *replicas.entry(&pod.node).or_default() += 1);
             pods.sort_by_key(|(_, pod)| {
                 let crowding = Reverse((replicas[&pod.node], pod.number));
-                (pod.node.is_some(), pod.is_available(now), self.deletion_cost(pod), crowding)
+                (
+                    Reverse(pod.ordinal),
+                    pod.node.is_some(),
+                    pod.is_available(now),
+                    self.deletion_cost(pod),
+                    crowding,
+                )
             });
         }
         pods.into_iter().take(count).map(|(name, _)| name.clone())

@@ -139,9 +139,9 @@ impl VirtualKube {
     fn budgets(&self, now: Timestamp) -> Vec<Budget> {
         let budget = |(name, app): (&Arc<str>, &App)| {
             let least = app.min_available?;
-            let labels = [("app".into(), name.clone())].into();
+            let labels = app.spec.labels.clone();
             Some(Budget {
-                namespace: "default".into(),
+                namespace: app.spec.namespace.clone(),
                 name: name.clone(),
                 selector: Some(LabelSelector { labels, ..LabelSelector::default() }),
                 allowed: u32::try_from(self.available(name, now).saturating_sub(least)).unwrap_or(u32::MAX),

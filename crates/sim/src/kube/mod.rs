@@ -2,6 +2,7 @@
 //! kube-scheduler does, nodes that boot, and drains that evict as `workload-kubernetes` does.
 
 mod app;
+pub(crate) mod apply;
 mod bench;
 mod look;
 mod nodes;
@@ -30,6 +31,7 @@ use ostler_model::{
 use ostler_packing::pods::{self, ledger::Ledger};
 use ostler_planner::Report;
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
+use ostler_workload_kubernetes::map::{Key, manifests::Manifests};
 use partition::Partition;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +69,9 @@ pub struct VirtualKube {
     pub fewest: BTreeMap<Arc<str>, usize>,
     /// How long pods waited for their node: the app of each, in the order in which they were placed.
     pub waits: Vec<(Arc<str>, Millis)>,
+    manifests: Manifests,
+    /// Where the DaemonSets of the manifests are in `daemons`.
+    daemon_places: BTreeMap<Key, usize>,
     /// By name. They are not among `pods`.
     terminating: BTreeMap<Arc<str>, Terminating>,
     /// The pods whose successor has been started.
@@ -201,6 +206,7 @@ impl Cluster for VirtualKube {
         self.touch();
         match event {
             Event::Pods(pods) => self.scale(pods),
+            Event::Apply(apply) => self.apply(&apply.manifests),
             Event::DaemonSet(set) => self.daemons.push(app::daemon(set)),
             Event::Silence(Silence { lasts, .. }) => {
                 self.silent_until = self.silent_until.max(now + *lasts);

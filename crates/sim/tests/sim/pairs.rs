@@ -37,6 +37,16 @@ fn a_demand_that_was_served_still_is_with_more_choice() {
 }
 
 #[test]
+fn unrelated_pools_begin_their_replacements_in_the_same_plan() {
+    pairs(&mut [441, 1596].map(Days::new), Law::Unrelated);
+}
+
+#[test]
+fn unrelated_pools_do_not_delay_each_other() {
+    pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Unrelated);
+}
+
+#[test]
 fn ray_and_polars_serve_what_fits_and_lose_nothing_by_more_choice() {
     for workload in [Workload::Ray, Workload::Polars] {
         for &law in ray_pairs::Law::of(workload) {

@@ -61,6 +61,12 @@ fn any_offering_serves_its_pool() {
     check("pools", 20);
 }
 
+#[test]
+fn constrained_pods_are_bought_for_together() {
+    check("constraints", 15);
+    check("manifests", 2);
+}
+
 fn check(folder: &str, fewest: usize) {
     let (paths, next, failed) = (scenarios(folder), AtomicUsize::new(0), Mutex::new(Vec::new()));
     assert!(paths.len() > fewest, "only {} scenarios", paths.len());

@@ -9,6 +9,7 @@ use ostler_model::kube::{
     AffinityTerm, Compare, HostPort, LabelOperator, LabelRequirement, LabelSelector, PodSpec, Preference,
     Protocol, Spread, TaintEffect, Toleration,
 };
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 /// Notes the first thing that nobody can judge, and goes on without it.
@@ -111,11 +112,21 @@ pub(super) fn affinity(
     into.preferences = preferred.into_iter().flatten().map(preference).collect();
     let node = node.required_during_scheduling_ignored_during_execution;
     into.node_affinity = node.map(|selector| node_selector(selector, odd));
-    let near = from.pod_affinity.and_then(|pods| pods.required_during_scheduling_ignored_during_execution);
-    let apart =
-        from.pod_anti_affinity.and_then(|pods| pods.required_during_scheduling_ignored_during_execution);
+
+    let near = from.pod_affinity.unwrap_or_default();
+    let apart = from.pod_anti_affinity.unwrap_or_default();
     let own = into.namespace.clone();
     let labels = into.labels.clone();
+    let heaviest_first = |list: Option<Vec<core::WeightedPodAffinityTerm>>| {
+        let mut list = list.unwrap_or_default();
+        list.sort_by_key(|term| Reverse(term.weight));
+        list.into_iter()
+            .filter_map(|term| pod_term(term.pod_affinity_term, &own, template.then_some(&labels)).ok())
+    };
+    into.soft_affinity = heaviest_first(near.preferred_during_scheduling_ignored_during_execution).next();
+    into.soft_anti_affinity =
+        heaviest_first(apart.preferred_during_scheduling_ignored_during_execution).collect();
+
     let mut terms = |list: Option<Vec<core::PodAffinityTerm>>| {
         let list = list.into_iter().flatten();
         let read = list.filter_map(|term| known(pod_term(term, &own, template.then_some(&labels)), odd));
@@ -124,8 +135,8 @@ pub(super) fn affinity(
         all.dedup();
         all
     };
-    into.affinity = terms(near);
-    into.anti_affinity = terms(apart);
+    into.affinity = terms(near.required_during_scheduling_ignored_during_execution);
+    into.anti_affinity = terms(apart.required_during_scheduling_ignored_during_execution);
     if release.widens_namespaces() {
         into.avoids = into.anti_affinity.iter().filter_map(widened).collect();
         for term in &mut into.affinity {

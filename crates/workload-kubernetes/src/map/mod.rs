@@ -13,6 +13,7 @@ mod farewell;
 mod group;
 mod join;
 mod load;
+pub mod manifests;
 mod moves;
 mod names;
 mod node;

@@ -117,6 +117,7 @@ impl Specs {
         let mut asked = self.by_budgets.clone();
         for (spec, _) in self.kinds.iter().filter(|(_, kind)| self.wanted[**kind as usize]) {
             let terms = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.avoids);
+            let terms = terms.chain(&spec.soft_affinity).chain(&spec.soft_anti_affinity);
             let affine = terms.filter_map(|term| term.selector.as_ref());
             let spread =
                 spec.spread.iter().chain(&spec.soft_spread).filter_map(|spread| spread.selector.as_ref());
@@ -162,7 +163,12 @@ impl Specs {
         self.kind(spec)
     }
 
-    fn with_claims(&self, spec: &PodSpec, claims: &[Claim], devices: &[DeviceClaim]) -> Arc<PodSpec> {
+    pub(super) fn with_claims(
+        &self,
+        spec: &PodSpec,
+        claims: &[Claim],
+        devices: &[DeviceClaim],
+    ) -> Arc<PodSpec> {
         let (claimed, volumes, classes) = &self.storage;
         let volumes = Volumes { claims: claimed, volumes, classes, capacities: &self.capacities };
         let mut full = spec.clone();

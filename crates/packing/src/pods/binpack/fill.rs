@@ -269,6 +269,10 @@ impl<'a> Scene<'a> {
         weight.clear();
         // Each column counts by its part of this machine.
         weight.extend(free_scaled.iter().map(|&free| if free > 0 { (1_i64 << 40) / free / free } else { 0 }));
+        if rule == Rule::Level {
+            weight.iter_mut().for_each(|weight| *weight = weight.isqrt());
+        }
+
         let mut load = Load::default();
         let taken = |load: &Load, g: usize| {
             load.holds.iter().find(|(held, _)| *held == g).map_or(0, |(_, count)| *count)
@@ -360,7 +364,7 @@ fn level(ask: &[i64], free: &[i64], weight: &[i64]) -> i64 {
     let (mut least, mut most) = (i64::MAX, 0);
     for c in 0..ask.len().min(2) {
         if weight[c] > 0 {
-            let after = (free[c] - ask[c]).max(0) * (weight[c].isqrt());
+            let after = (free[c] - ask[c]).max(0) * weight[c];
             least = least.min(after);
             most = most.max(after);
         }

@@ -11,6 +11,8 @@ mod spread;
 pub mod taints;
 mod volumes;
 
+pub(super) use spread::Domains;
+
 use super::ledger::{Kind, Ledger, Node, NodeIx};
 use crate::decision::Unfit;
 use ostler_model::kube::{Filter, PodSpec};
@@ -62,6 +64,29 @@ impl<'a> Ledger<'a> {
     /// [`Self::fit`] without the reason; allocates nothing.
     pub fn fits(&self, spec: u32, node: NodeIx) -> bool {
         self.judge(spec, node).is_ok()
+    }
+
+    /// Would such a pod fit, if neither spreads nor affinities counted?
+    pub(super) fn fits_alone(&self, spec: u32, node: NodeIx) -> bool {
+        matches!(self.judge(spec, node), Ok(()) | Err(No::Spread(_) | No::Affinity(_) | No::AntiAffinity(_)))
+    }
+
+    /// Do the other pods allow such a pod here? This does not depend on the node's type.
+    pub(super) fn fits_beside_others(&self, spec: u32, node: NodeIx, assumed: &[Domains]) -> bool {
+        let Ok(question) = self.question(spec, node) else { return false };
+        (!self.on(Filter::PodTopologySpread) || spread::even(&question, assumed).is_ok())
+            && (!self.on(Filter::InterPodAffinity) || affinity::respected(&question).is_ok())
+            && (!self.on(Filter::NodePorts) || ports::free(&question).is_ok())
+            && (!self.on(Filter::VolumeRestrictions) || volumes::not_in_use(&question).is_ok())
+            && (!self.on(Filter::NodeVolumeLimits) || volumes::within_limits(&question).is_ok())
+    }
+
+    /// Would a pod that is on the node be let in again, now that all others are where they are?
+    pub(super) fn still_fits(&mut self, spec: u32, node: NodeIx) -> bool {
+        let mark = self.mark();
+        let fits = self.unplace(spec, node) && self.fits(spec, node);
+        self.back_to(mark);
+        fits
     }
 
     /// Do the node's labels, taints, cordon and features allow such a pod, whatever runs on it? Answers are kept for
@@ -123,7 +148,7 @@ impl<'q> Question<'q, '_> {
         }
         volumes::in_place(self)?;
         if self.on(Filter::PodTopologySpread) {
-            spread::even(self)?;
+            spread::even(self, &[])?;
         }
         if self.on(Filter::InterPodAffinity) {
             affinity::respected(self)?;

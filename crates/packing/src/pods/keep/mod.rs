@@ -14,7 +14,7 @@ pub(super) mod used;
 pub(super) use blocked::{Budgets, blockers_are_new};
 pub(super) use gate::gate;
 pub(super) use minimum::Sizes;
-pub(super) use pending::{awaited, has_backlog, useful};
+pub(super) use pending::{awaited, is_fresh, useful};
 
 use super::problem::Keep;
 use super::simulation::Simulation;

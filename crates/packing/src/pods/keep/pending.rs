@@ -2,7 +2,7 @@
 //! and the pod holds nothing any longer.
 
 use super::Facts;
-use crate::fleet::{MachineIx, Stage};
+use crate::fleet::MachineIx;
 use crate::pods::problem::{Keep, Place};
 use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -24,17 +24,6 @@ pub(in crate::pods) fn awaited(sim: &Simulation<'_>, placed: &[(usize, Place)]) 
 
 pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
     facts.awaited.contains(&machine).then_some(Keep::NeededByPending)
-}
-
-/// Has the scheduler more pods to place than there are machines? An evicted pod would wait behind all of them.
-pub(in crate::pods) fn has_backlog(sim: &Simulation<'_>, placed: &[(usize, Place)]) -> bool {
-    let is_queued = |&&(pod, place): &&(usize, Place)| match place {
-        Place::Machine(machine) => {
-            sim.machine(machine).stage == Stage::Up && is_fresh(sim, &sim.problem.cluster.pods[pod], machine)
-        }
-        Place::New(..) => false,
-    };
-    placed.iter().filter(is_queued).count() > sim.problem.machines.len()
 }
 
 /// Machines that have room for a pod that waits, though its place is on another one.
@@ -62,7 +51,7 @@ pub(in crate::pods) fn useful(sim: &Simulation<'_>, placed: &[(usize, Place)]) -
 }
 
 /// Has the scheduler had less time than it may take to place the pod on this machine?
-fn is_fresh(sim: &Simulation<'_>, pod: &Pod, machine: MachineIx) -> bool {
+pub(in crate::pods) fn is_fresh(sim: &Simulation<'_>, pod: &Pod, machine: MachineIx) -> bool {
     let problem = sim.problem;
     let possible_since =
         problem.node(machine).map_or(problem.now, |node| node.ready_since.max(pod.created_at));

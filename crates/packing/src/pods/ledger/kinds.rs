@@ -37,6 +37,23 @@ pub(crate) struct Kind {
     pub(crate) volumes: Vec<VolumeUse>,
 }
 
+impl Kind {
+    /// The counts that it looks at or is counted in, each with a number for its sort.
+    pub(crate) fn counts(&self) -> impl Iterator<Item = (u8, u32)> {
+        let spreads = self.spread.iter().map(|(count, _)| count).chain(&self.in_spreads);
+        let affinities = self.affinity.iter().chain(&self.in_affinities);
+        let antis = self.anti.iter().chain(&self.avoids).chain(&self.in_antis);
+        spreads.map(|&n| (0, n)).chain(affinities.map(|&n| (1, n))).chain(antis.map(|&n| (2, n)))
+    }
+
+    /// Does it matter to the spread or the affinity of any pod where such a pod is?
+    pub(crate) fn is_counted(&self) -> bool {
+        [&self.in_spreads, &self.in_affinities, &self.in_antis, &self.anti]
+            .iter()
+            .any(|list| !list.is_empty())
+    }
+}
+
 /// One volume of a spec.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct VolumeUse {

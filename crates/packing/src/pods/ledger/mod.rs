@@ -19,7 +19,6 @@ pub use moves::Mark;
 pub(super) use counts::{Affinity as AffinityCount, Anti as AntiCount, Spread as SpreadCount};
 pub(super) use kinds::Kind;
 pub(super) use node::{Nameless, Node};
-pub(super) use preferences::Dislike;
 pub(super) use scope::Scope;
 pub(super) use table::{NONE as NO_VALUE, PODS_COLUMN};
 
@@ -29,7 +28,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use counts::{Affinities, Antis, Spreads};
 use ostler_model::NodeId;
-use ostler_model::kube::{Cluster, Filter, HostPort, KubePolicy, PodSpec};
+use ostler_model::kube::{Cluster, Filter, HOSTNAME, HostPort, KubePolicy, PodSpec};
 use statics::Statics;
 use table::{Resources, Topology};
 
@@ -208,6 +207,28 @@ impl<'a> Ledger<'a> {
     /// Nodes of one number are alike to every selector, taint and feature.
     pub(super) fn class(&self, node: NodeIx) -> u32 {
         self.nodes.get(node.at()).map_or(u32::MAX, |node| node.class)
+    }
+
+    /// New nodes with equal answers are alike to every spread and affinity.
+    pub(super) fn topology_of(&self, node: NodeIx) -> Vec<u32> {
+        let keys = (0..).zip(&self.topology.keys).filter(|(_, key)| &***key != HOSTNAME);
+        let values = keys.map(|(key, _)| self.topology.value(node.at(), key));
+        let scopes = self.spreads.scopes.iter().map(|scope| u32::from(scope.counts(node.at())));
+        let daemons =
+            self.pods_on(node).map(|(spec, _)| spec).filter(|&spec| self.kinds[spec as usize].is_counted());
+        values.chain(scopes).chain(daemons).collect()
+    }
+
+    /// Must the first of these pods run near one like the second?
+    pub(super) fn follows(&self, spec: u32, leader: u32) -> bool {
+        let terms = self.kind(spec).and_then(|kind| kind.affinity);
+        terms.zip(self.kind(leader)).is_some_and(|(terms, leader)| leader.in_affinities.contains(&terms))
+    }
+
+    /// How many domains with a node each spread rule of such a pod has.
+    pub(super) fn domains_with_nodes(&self, spec: u32) -> Vec<u32> {
+        let rules = self.kind(spec).into_iter().flat_map(|kind| &kind.spread);
+        rules.map(|&(group, _)| self.spread(group).1.places()).collect()
     }
 
     /// Does a waiting pod count on this node after others have left it? Then its columns do not tell all.

@@ -101,9 +101,7 @@ impl Mover {
         let mut trial = self.begin(sim, &change.remove)?;
         let pools = change.add.iter().flat_map(|&(pool, count)| (0..count).map(move |_| pool));
         self.targets.added = pools.map(|pool| sim.open(pool, LaunchCause::Replacement)).collect();
-        let empty =
-            |&machine: &MachineIx| self.empty(sim, machine, &mut trial).map_err(|stuck| (machine, stuck));
-        let result = change.remove.iter().try_for_each(empty);
+        let result = self.empty_in_turn(sim, &change.remove, &mut trial);
         self.targets.added.clear();
         match result {
             Ok(()) => Ok(trial),
@@ -148,12 +146,13 @@ impl Mover {
     }
 
     /// Takes the pods and the headroom off these machines, and packs them tightly onto the others. Returns what has no
-    /// room there. With `vanish`, the nodes are no domains of a topology spread any more.
+    /// room there, with so many `pending` pods of a spec. With `vanish`, the nodes are no domains of a topology spread any more.
     pub(super) fn rest(
         &mut self,
         sim: &mut Simulation<'_>,
         machines: &[MachineIx],
         vanish: bool,
+        pending: Option<(u32, usize)>,
     ) -> Option<(Trial, Vec<Room>)> {
         let (trial, spread_out) = (self.begin(sim, machines).ok()?, SpreadOut::of(sim, machines));
         let mut load = Vec::new();
@@ -164,8 +163,18 @@ impl Mover {
             load.extend(own.into_iter().map(|room| seeker(sim, machine, room)));
         }
         load.sort_by_key(|one| Reverse((sim.ledger.request(one.spec), sim.rank[one.spec as usize])));
-        let mut rest = Vec::new();
+
+        let mut rest = pending.map_or_else(Vec::new, |(spec, count)| alloc::vec![(spec, None); count]);
+        let specs = load.iter().map(|seeker| seeker.spec).chain(pending.map(|(spec, _)| spec));
+        let followers: BTreeSet<u32> = specs.filter(|&spec| is_follower(sim, spec)).collect();
         for seeker in load {
+            // Where these pods may go depends on the new nodes, so they are placed together with them.
+            let is_leader = followers.iter().any(|&follower| sim.ledger.follows(follower, seeker.spec));
+            if is_leader || spread::is_over_hosts(sim, seeker.spec) {
+                rest.push((seeker.spec, seeker.only));
+                continue;
+            }
+
             match self.targets.find(sim, seeker, &spread_out, score::tightest) {
                 Ok(Some(node)) => _ = sim.ledger.place(seeker.spec, node),
                 Ok(None) => rest.push((seeker.spec, seeker.only)),
@@ -192,6 +201,27 @@ impl Mover {
     fn load(&self, sim: &Simulation<'_>, machine: MachineIx) -> impl Iterator<Item = Room> {
         let headroom = sim.nodes[machine].and_then(|node| self.headroom.get(&node)).into_iter().flatten();
         sim.specs_on(machine).map(|spec| (spec, None)).chain(headroom.copied())
+    }
+
+    /// An emptied node is a domain without replicas. So nodes with a spread over hosts go last, each when the others are gone.
+    fn empty_in_turn(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        machines: &[MachineIx],
+        trial: &mut Trial,
+    ) -> Result<(), (MachineIx, Stuck)> {
+        let has_host_spread =
+            |&machine: &MachineIx| sim.specs_on(machine).any(|spec| spread::is_over_hosts(sim, spec));
+        let (last, first): (Vec<_>, Vec<_>) = machines.iter().copied().partition(has_host_spread);
+        let waits_for_ends = !last.is_empty() && machines.len() > 1;
+
+        for machine in first.into_iter().chain(last) {
+            self.empty(sim, machine, trial).map_err(|stuck| (machine, stuck))?;
+            if let Some(node) = sim.nodes[machine].filter(|_| waits_for_ends) {
+                sim.ledger.remove_node(node);
+            }
+        }
+        Ok(())
     }
 
     fn empty(
@@ -234,7 +264,9 @@ impl Mover {
             is_allowed && !is_last
         };
         pods.sort_by_key(|pod| self.turns[pod.spec as usize]);
-        let (first, mut later): (Vec<_>, Vec<_>) = pods.into_iter().partition(goes_at_once);
+        let (mut first, mut later): (Vec<_>, Vec<_>) = pods.into_iter().partition(goes_at_once);
+        // The scheduler tries a pod again when the one that it must follow has a node.
+        first.sort_by_key(|pod| is_follower(sim, pod.spec));
         later.sort_by_key(|pod| Reverse(self.turns[pod.spec as usize]));
         [first, later]
     }
@@ -309,6 +341,10 @@ impl Change {
             && old().all(|pool| sim.has_minimum(pool, |pool| after[pool]))
             && max_share::excess(sim, &after) <= max_share::excess(sim, &before)
     }
+}
+
+fn is_follower(sim: &Simulation<'_>, spec: u32) -> bool {
+    sim.ledger.spec(spec).is_some_and(|spec| !spec.affinity.is_empty())
 }
 
 /// Takes these pods off the node. With `vanish`, the node is no domain of a topology spread any more.

@@ -3,6 +3,7 @@
 
 use super::verdict::{Review, Verdict};
 use crate::fleet::{MachineIx, Stage};
+use crate::pods::mix;
 use crate::pods::problem::{Closed, Decision, Keep, Place};
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
@@ -120,6 +121,13 @@ pub(super) fn emptiest(
 /// Ranks the new machines that pending pods wait for, with the ranks at the largest steps between their prices. A machine
 /// that the pods of cheaper ones cannot enter needs no rank.
 fn reserved(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Closed> {
+    // Small machines that were bought to keep such pods apart must not fill up with others first.
+    let specs =
+        decision.placed.iter().filter_map(|&(pod, _)| sim.ledger.spec(sim.problem.cluster.pods[pod].spec));
+    if specs.into_iter().any(|spec| mix::needs_hosts(spec) || !spec.affinity.is_empty()) {
+        return BTreeMap::new();
+    }
+
     let new = decision.seats.iter().filter_map(|&(place, _)| match place {
         Place::Machine(machine) => Some((machine, sim.machine(machine).price.0)),
         Place::New(..) => None,

@@ -35,8 +35,8 @@ pub(super) struct Terms {
     pub(super) vanish: bool,
     /// The old machines go first, and leave their room under the limits to the new ones.
     pub(super) old_first: bool,
-    /// A pending pod of this spec must get a place too.
-    pub(super) pending: Option<u32>,
+    /// So many pending pods of this spec must get a place too.
+    pub(super) pending: Option<(u32, usize)>,
     pub(super) search: Option<Millis>,
 }
 
@@ -59,8 +59,7 @@ impl Market<'_> {
     ) -> Option<Offer> {
         let keeps_zones =
             old.iter().any(|&one| spread::holds_a_zone(sim, one) || !spread::may_vanish(sim, one));
-        let (trial, mut rest) = self.mover.rest(sim, old, terms.vanish || !keeps_zones)?;
-        rest.extend(terms.pending.map(|spec| (spec, None)));
+        let (trial, rest) = self.mover.rest(sim, old, terms.vanish || !keeps_zones, terms.pending)?;
         let opened = sim.opened.len();
         let taking: Vec<MachineIx> = old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
         for &machine in old {
@@ -92,6 +91,22 @@ impl Market<'_> {
         let mut change = offer.change.clone();
         change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
         scores.into_iter().find_map(|score| self.mover.stuck(sim, &change, score))
+    }
+
+    /// Would a pending pod of this spec have a node once the scheduler has placed the evicted ones?
+    pub(super) fn serves(&mut self, sim: &mut Simulation<'_>, offer: &Offer, spec: u32) -> bool {
+        let first = sim.opened.len();
+        let Ok(trial) = self.mover.try_change(sim, &offer.change) else { return false };
+        let staying = sim
+            .problem
+            .each_machine()
+            .filter(|machine| sim.takes[*machine] && !offer.change.remove.contains(machine));
+        let mut nodes = staying
+            .filter_map(|machine| sim.nodes[machine])
+            .chain(sim.opened[first..].iter().map(|one| one.node));
+        let fits = nodes.any(|node| sim.ledger.fits(spec, node));
+        self.mover.undo(sim, trial);
+        fits
     }
 
     /// Opens machines as for pending pods. Returns whether all have a place.

@@ -49,7 +49,7 @@ pub(super) fn machines<'a>(
             }
             Err((machine, stuck)) => {
                 before.into_iter().for_each(|(node, takes)| mover.targets.reopen(sim, node, takes));
-                review.is_stuck(sim, machine, stuck);
+                review.mark_stuck(sim, machine, stuck);
             }
         }
     }
@@ -71,7 +71,7 @@ impl Search<'_, '_> {
             // Its replacement was chosen for the scheduler's placement, so only that counts.
             Err(_) if self.sim.machine(machine).replaced => {}
             Err((_, stuck)) => {
-                self.review.is_stuck(self.sim, machine, stuck);
+                self.review.mark_stuck(self.sim, machine, stuck);
                 return false;
             }
         }

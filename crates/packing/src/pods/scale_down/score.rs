@@ -20,7 +20,7 @@ pub(super) fn tightest(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
 }
 
 /// What kube-scheduler does by default: it takes the node with the fewest replicas, and of those the emptiest.
-pub(super) fn scheduler(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+pub(in crate::pods) fn scheduler(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
     // Constraints of a pod's own replace the default ones, which spread it over hosts.
     let mut own = ledger.spec(spec).into_iter().flat_map(|one| one.spread.iter().chain(&one.soft_spread));
     let is_spread = own.clone().next().is_none() || own.any(|rule| &*rule.topology == HOSTNAME);

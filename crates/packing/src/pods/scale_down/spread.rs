@@ -27,6 +27,24 @@ impl SpreadOut {
     }
 }
 
+pub(super) fn is_over_hosts(sim: &Simulation<'_>, spec: u32) -> bool {
+    sim.ledger.spec(spec).is_some_and(|spec| spec.spread.iter().any(|rule| &*rule.topology == HOSTNAME))
+}
+
+/// A full host without a replica of a spread over hosts limits all other hosts to `maxSkew`. Returns those of `others` that do
+/// this to the pods of `set`.
+pub(super) fn pinning(sim: &Simulation<'_>, set: &[MachineIx], others: &[MachineIx]) -> Vec<MachineIx> {
+    let specs = set.iter().flat_map(|&machine| sim.specs_on(machine));
+    let specs: BTreeSet<u32> = specs.filter(|&spec| is_over_hosts(sim, spec)).collect();
+    let pins = |machine: MachineIx, spec: u32| {
+        let Some(node) = sim.nodes[machine] else { return false };
+        sim.ledger.static_fit(spec, node)
+            && !sim.ledger.fits(spec, node)
+            && sim.specs_on(machine).all(|other| other != spec)
+    };
+    others.iter().copied().filter(|other| specs.iter().any(|&spec| pins(*other, spec))).collect()
+}
+
 pub(super) fn must_go(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let record = sim.machine(machine);
     let surplus = record.pool.is_some_and(|pool| sim.supply.exceeded(pool).is_some());

@@ -1,10 +1,11 @@
 //! One verdict for each machine, and whether one that could go does go now.
 
 use super::change::Stuck;
+use super::parts::Parts;
 use crate::decision::Removal;
-use crate::fleet::{MachineIx, Stage};
+use crate::fleet::MachineIx;
 use crate::pods::keep::{self, Facts, Sizes, drains::Drains, used};
-use crate::pods::problem::{Decision, Keep, Overdue, Place, Turn, Waste};
+use crate::pods::problem::{Decision, Keep, Overdue, Turn, Waste};
 use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
@@ -79,13 +80,7 @@ pub(super) struct Review<'a> {
     pub(super) worth: Worth,
     /// Holds all machines that could go.
     pub(super) gate: Option<Keep>,
-    is_settling: bool,
-    /// A machine that replaces others has yet to come up.
-    is_replacing: bool,
-    /// It is too early to tell where evicted pods would go.
-    awaits_the_scheduler: bool,
-    /// Replacements begin one at a time, however often Ostler plans, so the next waits until the last one's machines exist.
-    pub(super) awaits_a_launch: bool,
+    pub(super) parts: Parts,
     pub(super) sizes: Sizes,
     pub(super) drains: Drains<'a>,
     pub(super) removals: Vec<Removal>,
@@ -102,6 +97,7 @@ impl<'a> Review<'a> {
         decision: &Decision,
     ) -> Self {
         let worth = Worth::of(sim, probes);
+        let parts = Parts::of(sim, probes, decision);
         let facts = Facts::of(sim, keep::awaited(sim, &decision.placed));
         let mut wanted = keep::useful(sim, &decision.placed);
         let standing = |machine: MachineIx| {
@@ -115,17 +111,14 @@ impl<'a> Review<'a> {
                 pinned_above: None,
                 wanted: wanted.remove(&machine),
                 yields: yields(sim, &worth, machine),
-                costs_more_than_spares: grown.overpriced.contains(&machine),
+                costs_more_than_spares: grown.dearer_than_spares.contains(&machine),
                 waste: None,
             }
         };
         Self {
             machines: sim.problem.each_machine().map(standing).collect(),
             gate: keep::gate(sim.problem),
-            is_settling: is_settling(sim, decision),
-            is_replacing: sim.problem.machines.iter().any(|new| new.replaces && new.stage.is_coming()),
-            awaits_the_scheduler: awaits_a_domain(sim, decision) || keep::has_backlog(sim, &decision.placed),
-            awaits_a_launch: awaits_a_launch(sim),
+            parts,
             sizes: Sizes::of(sim).make_way(sim, &grown.unplaced),
             drains: Drains::of(sim, facts.budgets),
             removals: Vec::new(),
@@ -175,32 +168,33 @@ impl<'a> Review<'a> {
         moves: &[(u32, MachineIx)],
         is_ripe: bool,
     ) -> Option<Keep> {
-        let (record, standing) = (sim.machine(machine), &self.machines[machine]);
-        let is_early = record.replaced && self.is_replacing;
+        let record = sim.machine(machine);
+        let standing = &self.machines[machine];
+        let part = self.parts.around(sim, machine);
+
+        let is_early = record.replaced && part.is_replacing;
         if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
             return Some(Keep::ReplacementComing);
         }
         if standing.blocker.is_some() || standing.due.is_some() {
             return standing.blocker.clone();
         }
+
         // A replaced machine had waited before its replacement was launched, and that is the node which was just added.
-        let gate = self.gate.clone().filter(|keep| !(record.replaced && *keep == Keep::Quiet));
+        let gate = self.gate.as_ref().filter(|&keep| !(record.replaced && *keep == Keep::Quiet));
+        if let Some(keep) = gate.or(standing.wanted.as_ref()) {
+            return Some(keep.clone());
+        }
+
         // A node that is not ready goes without a drain, so it gets its full time even if it has a replacement.
         let has_waited = is_ripe || record.replaced && cause != EndCause::Unready;
-        // This change starts from those of the replaced machines. A topology spread may allow it only after them.
-        let comes_later = self.is_replacing && sim.specs_on(machine).any(|spec| !sim.is_plain(spec));
-        gate.or_else(|| standing.wanted.clone())
-            .or((!has_waited).then_some(Keep::NotLongEnough))
-            .or((comes_later || self.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause }))
-    }
-
-    /// Does a removal that only saves money rest on a cluster that is about to look different?
-    pub(super) const fn is_about_to_change(&self, cause: EndCause) -> bool {
-        match cause {
-            EndCause::Underused | EndCause::Consolidated => self.is_settling || self.awaits_the_scheduler,
-            EndCause::Idle => self.is_settling,
-            _ => false,
+        if !has_waited {
+            return Some(Keep::NotLongEnough);
         }
+
+        // This change starts from those of the replaced machines. A topology spread may allow it only after them.
+        let comes_later = part.is_replacing && sim.specs_on(machine).any(|spec| !sim.is_plain(spec));
+        (comes_later || part.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause })
     }
 
     /// Notes that the machine wastes this much per hour. Returns whether it has done so for long enough, which is so many
@@ -218,7 +212,8 @@ impl<'a> Review<'a> {
             (record.unneeded_since.unwrap_or(problem.now), problem.unneeded_for(machine, is_empty));
         let own = since + Millis(shortest.0.saturating_mul(percent) / 100);
         // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
-        let steady = problem.steady_since.filter(|_| !is_empty).map(|since| since + shortest);
+        let steady = record.pool.and_then(|pool| problem.steady_since.get(&pool));
+        let steady = steady.filter(|_| !is_empty).map(|&since| since + shortest);
         let until = match problem.node(machine).filter(|node| !node.ready) {
             Some(_) => record.unready_since.unwrap_or(problem.now) + problem.policy.unready,
             None => steady.map_or(own, |steady| steady.min(own)),
@@ -236,7 +231,7 @@ impl<'a> Review<'a> {
     }
 
     /// Says why a machine stays that could not be emptied.
-    pub(super) fn is_stuck(&mut self, sim: &Simulation<'a>, machine: MachineIx, stuck: Stuck) {
+    pub(super) fn mark_stuck(&mut self, sim: &Simulation<'a>, machine: MachineIx, stuck: Stuck) {
         let name = |pod: u32| sim.problem.cluster.pods[pod as usize].name.clone();
         let standing = &mut self.machines[machine];
         let keep = match (stuck, standing.due) {
@@ -267,35 +262,11 @@ impl<'a> Review<'a> {
             decision.waste.extend(standing.waste.map(|waste| (machine, waste)));
             decision.kept.extend(standing.verdict.reason().map(|keep| (machine, keep.clone())));
         }
+
+        decision.parts = self.parts.by_pool();
         self.moved.sort_unstable();
         (decision.turn, decision.removals, decision.moved) = (self.turn, self.removals, self.moved);
     }
-}
-
-/// Has a drain been ordered or cancelled that has not taken effect yet?
-fn is_settling(sim: &Simulation<'_>, decision: &Decision) -> bool {
-    let is_ordered = |machine: MachineIx| match sim.machine(machine).stage {
-        Stage::DrainRequested => true,
-        Stage::Up => {
-            sim.machine(machine).pool.is_some() && sim.problem.node(machine).is_some_and(|node| node.draining)
-        }
-        _ => false,
-    };
-    !decision.stays.is_empty() || sim.problem.each_machine().any(is_ordered)
-}
-
-/// Is a machine coming for pods with a topology spread? That can change where all pods of the spread fit.
-fn awaits_a_domain(sim: &Simulation<'_>, decision: &Decision) -> bool {
-    decision.placed.iter().any(|&(pod, place)| {
-        let is_up = matches!(place, Place::Machine(machine) if !sim.machine(machine).stage.is_coming());
-        !is_up
-            && sim.ledger.spec(sim.problem.cluster.pods[pod].spec).is_some_and(|spec| !spec.spread.is_empty())
-    })
-}
-
-fn awaits_a_launch(sim: &Simulation<'_>) -> bool {
-    let mut replacements = sim.problem.machines.iter().filter(|machine| machine.replaces);
-    replacements.any(|machine| matches!(machine.stage, Stage::Queued | Stage::Requested))
 }
 
 /// Without a price or a worth, the machine counts by its size.

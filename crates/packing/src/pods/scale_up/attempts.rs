@@ -11,7 +11,6 @@ use crate::pods::simulation::{Checkpoint, Opened, Simulation};
 use crate::pods::{binpack, max_share, purchase};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::kube::PodSpec;
 use ostler_model::{LaunchCause, Millis, Price};
 
 /// Times that pods are placed anew so that all of them lie evenly over the machines that are there in the end. Once is
@@ -197,12 +196,7 @@ impl Attempts {
         let count = |left: &[PendingGroup]| left.iter().map(PendingGroup::left).sum::<u64>();
         loop {
             let before = count(left);
-            for group in left.iter_mut() {
-                let looks_at_others = |spec: &PodSpec| !spec.affinity.is_empty() || !spec.spread.is_empty();
-                if sim.ledger.spec(group.spec).is_some_and(looks_at_others) {
-                    constrained::open(sim, probes, group, self.cause);
-                }
-            }
+            constrained::open(sim, probes, left, self.cause, None);
             left.retain(|group| group.left() > 0);
             if count(left) == before {
                 break;
@@ -321,13 +315,9 @@ pub(super) fn lies_evenly(sim: &mut Simulation<'_>, from: usize) -> bool {
     let pods = &sim.problem.cluster.pods;
     let placed = sim.placed[from..].iter().map(|&(pod, place)| (pods[pod].spec, place));
     let placed: BTreeSet<(u32, Place)> = placed.filter(|&(spec, _)| spreads(sim, spec)).collect();
-    placed.into_iter().all(|(spec, place)| {
-        let Some(node) = node(sim, place) else { return true };
-        let mark = sim.ledger.mark();
-        let fits = sim.ledger.unplace(spec, node) && sim.ledger.fits(spec, node);
-        sim.ledger.back_to(mark);
-        fits
-    })
+    placed
+        .into_iter()
+        .all(|(spec, place)| node(sim, place).is_none_or(|node| sim.ledger.still_fits(spec, node)))
 }
 
 pub(super) fn spreads(sim: &Simulation<'_>, spec: u32) -> bool {

@@ -40,7 +40,7 @@ pub(super) fn place(sim: &mut Simulation<'_>, pending: &mut [PendingGroup], targ
 }
 
 /// Groups with constraints of their own, the largest requests first.
-pub(super) fn hardest_first(sim: &Simulation<'_>, pending: &[PendingGroup]) -> Vec<usize> {
+fn hardest_first(sim: &Simulation<'_>, pending: &[PendingGroup]) -> Vec<usize> {
     let mut order: Vec<usize> =
         (0..pending.len()).filter(|&n| pending[n].left() > 0 && !sim.is_plain(pending[n].spec)).collect();
     order.sort_by_cached_key(|&n| {
@@ -98,7 +98,7 @@ pub(super) fn seek(sim: &mut Simulation<'_>, group: &mut PendingGroup, targets: 
             && sim.ledger.static_fit(group.spec, node)
     };
     let mut nodes: Vec<NodeIx> = targets.iter().copied().filter(|&node| may(sim, node)).collect();
-    if chooses_its_place(sim, group) {
+    if chooses_its_place(sim, group.spec) {
         roomiest_place_first(sim, group, &mut nodes);
     }
     let (mut at, mut failed) = (0, 0);
@@ -115,8 +115,8 @@ pub(super) fn seek(sim: &mut Simulation<'_>, group: &mut PendingGroup, targets: 
 }
 
 /// Pods that must be together while none of them is anywhere: all go to the place of the first.
-pub(super) fn chooses_its_place(sim: &Simulation<'_>, group: &PendingGroup) -> bool {
-    let group = sim.ledger.kind(group.spec).and_then(|kind| kind.affinity);
+pub(super) fn chooses_its_place(sim: &Simulation<'_>, spec: u32) -> bool {
+    let group = sim.ledger.kind(spec).and_then(|kind| kind.affinity);
     group.is_some_and(|group| sim.ledger.affinity(group).is_nowhere())
 }
 

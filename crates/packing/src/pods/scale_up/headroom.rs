@@ -52,7 +52,7 @@ pub(super) fn keep(
     probes: &mut Probes,
     seats: &mut FreeSeats,
     hopeless: &[PendingGroup],
-    overpriced: &BTreeSet<MachineIx>,
+    dearer_than_spares: &BTreeSet<MachineIx>,
 ) -> (Vec<Kept>, Vec<(usize, u32)>) {
     let problem = sim.problem;
     let cluster = problem.cluster;
@@ -84,7 +84,7 @@ pub(super) fn keep(
         let before = counts(sim, spec);
         let mut list = [group];
         let mut up = nodes_up(sim);
-        let counts_here = |&node: &NodeIx| !matches!(sim.what(node), What::Machine(machine) if overpriced.contains(&machine));
+        let counts_here = |&node: &NodeIx| !matches!(sim.what(node), What::Machine(machine) if dearer_than_spares.contains(&machine));
         up.retain(|node| place.is_some() || counts_here(node));
         existing_nodes::place(sim, &mut list, &up);
         seats.take(sim, &mut list);

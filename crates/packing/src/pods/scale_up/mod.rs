@@ -17,15 +17,14 @@ mod impossible;
 mod leaving;
 mod maximums;
 pub(super) mod new_nodes;
-mod overpriced;
 pub(super) mod pending;
 mod preempt;
 mod preferred;
 pub(super) mod probe;
 mod requests;
 pub(super) mod seats;
+mod spares;
 
-pub(super) use constrained::most_on_a_host;
 pub(super) use existing_nodes::has_room;
 pub(super) use gangs::grow_whole;
 pub(super) use headroom::{explain_headroom, shapes};
@@ -56,7 +55,7 @@ pub(super) struct Grown {
     /// Nodes with room that is kept free, and what has its place there.
     pub(super) headroom: Vec<headroom::Kept>,
     /// Machines whose room does not count for `headroom: auto`.
-    pub(super) overpriced: BTreeSet<MachineIx>,
+    pub(super) dearer_than_spares: BTreeSet<MachineIx>,
     pub(super) requests: Vec<Provisioning>,
 }
 
@@ -99,8 +98,9 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         }
     }
     let (booked, requests) = requests::serve(sim, &mut probes, &mut seats);
-    let overpriced = overpriced::machines(sim, &mut probes, headroom::automatic(sim.problem));
-    let (mut headroom, headroom_short) = headroom::keep(sim, &mut probes, &mut seats, &hopeless, &overpriced);
+    let dearer_than_spares = spares::dearer_machines(sim, &mut probes, headroom::automatic(sim.problem));
+    let (mut headroom, headroom_short) =
+        headroom::keep(sim, &mut probes, &mut seats, &hopeless, &dearer_than_spares);
     headroom.extend(booked);
     let unplaced = explain::all(sim, &hopeless);
     let displaced = hopeless.iter().any(|group| group.left() > group.waiting());
@@ -114,7 +114,7 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         displaced,
         headroom_short,
         headroom,
-        overpriced,
+        dearer_than_spares,
         requests,
     }
 }

@@ -30,35 +30,36 @@ pub(in crate::pods) fn open(
     cause: LaunchCause,
     search: Option<Millis>,
 ) {
-    for group in pending.iter_mut().filter(|group| group.among.is_none()) {
-        // Pods that arrive a few at a time would each get the smallest machine.
-        let is_growing = cause == LaunchCause::Demand && sim.problem.is_growing;
+    // Pods that arrive a few at a time would each get the smallest machine.
+    let is_growing = cause == LaunchCause::Demand && sim.problem.is_growing;
+    // The mix knows nothing of constraints. A rehearsal does, but not of the pods that come later.
+    let is_constrained = pending.iter().any(|group| group.left() > 0 && !sim.is_plain(group.spec));
+    let uses_mix = is_growing || cause == LaunchCause::Replacement || !is_constrained;
+    for group in pending.iter_mut().filter(|group| uses_mix && group.among.is_none()) {
         group.among =
             probes.mix(sim, group.spec).map(|mix| if is_growing { &mix.large } else { &mix.pools }).cloned();
     }
-    if pending.iter().any(|group| group.among.is_some()) {
-        open_allowed(sim, probes, pending, cause, search);
-        pending.iter_mut().for_each(|group| group.among = None);
-    }
-    open_allowed(sim, probes, pending, cause, search);
+
+    constrained::open(sim, probes, pending, cause, search);
+    open_for_plain(sim, probes, pending, cause, search);
 }
 
-fn open_allowed(
+pub(super) fn open_for_plain(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     pending: &mut [PendingGroup],
     cause: LaunchCause,
     search: Option<Millis>,
 ) {
-    let order = existing_nodes::hardest_first(sim, pending);
-    for &n in &order {
-        constrained::open(sim, probes, &mut pending[n], cause);
+    if pending.iter().any(|group| group.among.is_some()) {
+        pack_plain(sim, probes, pending, cause, search);
+        pending.iter_mut().for_each(|group| group.among = None);
     }
-    open_for_plain(sim, probes, pending, cause, search);
+    pack_plain(sim, probes, pending, cause, search);
 }
 
 /// Plain groups go to machines on their way first; new machines are packed with the rest together.
-fn open_for_plain(
+fn pack_plain(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     pending: &mut [PendingGroup],

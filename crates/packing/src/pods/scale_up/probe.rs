@@ -11,6 +11,10 @@ use alloc::vec::Vec;
 pub(in crate::pods) struct Probes {
     /// What is free on one, by pool.
     pub(in crate::pods) free: Vec<Vec<i64>>,
+    /// By pool. The new machines of pools with the same number are alike to every spread and affinity.
+    pub(super) topology: Vec<usize>,
+    /// Sets of pools that are alike to every selector and toleration.
+    classes: BTreeMap<u32, Vec<usize>>,
     /// Pools whose labels, taints and features suit a nature of pods.
     suits: BTreeMap<u32, Bits>,
     none: Bits,
@@ -25,17 +29,23 @@ impl Probes {
         let mark = sim.ledger.mark();
         let problem = sim.problem;
         let mut free = Vec::with_capacity(problem.pools.len());
-        for option in &problem.pools {
+        let mut topology = Vec::with_capacity(problem.pools.len());
+        let mut numbers = BTreeMap::new();
+        let mut classes: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+        for (pool, option) in problem.pools.iter().enumerate() {
             let node = sim.ledger.add_node(&option.template);
             free.push(sim.ledger.free(node).to_vec());
+            topology.push(*numbers.entry(sim.ledger.topology_of(node)).or_insert(pool));
+            classes.entry(sim.ledger.class(node)).or_default().push(pool);
             sim.ledger.back_to(mark);
         }
+
         let is_open = |&pool: &usize| {
             let option = &problem.pools[pool];
             !option.unavailable && !option.recently_failed && sim.supply.left(pool) > 0
         };
         let open = (0..problem.pools.len()).filter(is_open).collect();
-        Self { free, suits: BTreeMap::new(), none: Bits::default(), open, mixes: None }
+        Self { free, topology, classes, suits: BTreeMap::new(), none: Bits::default(), open, mixes: None }
     }
 
     /// The machines to buy for such a pod, if the scheduler mixes it with others.
@@ -68,10 +78,11 @@ impl Probes {
             let mark = sim.ledger.mark();
             let problem = sim.problem;
             let mut bits = Bits::default();
-            for (n, option) in problem.pools.iter().enumerate() {
-                let node = sim.ledger.add_node(&option.template);
+            let at_once = if sim.ledger.goes_by_name(spec) { 1 } else { usize::MAX };
+            for alike in self.classes.values().flat_map(|pools| pools.chunks(at_once)) {
+                let node = sim.ledger.add_node(&problem.pools[alike[0]].template);
                 if sim.ledger.static_fit(spec, node) {
-                    bits.set(n);
+                    alike.iter().for_each(|&pool| bits.set(pool));
                 }
                 sim.ledger.back_to(mark);
             }

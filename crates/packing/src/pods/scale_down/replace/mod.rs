@@ -8,9 +8,10 @@ use super::market::{Market, Offer, Terms};
 use super::score::{self, Score};
 use super::spread;
 use super::verdict::{Review, Verdict};
-use crate::decision::Removal;
+use crate::decision::{Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
-use crate::pods::problem::{Decision, Keep};
+use crate::pods::problem::{Decision, Keep, Unplaced};
+use crate::pods::scale_up::has_room;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -21,7 +22,7 @@ use ostler_model::{EndCause, Millis};
 /// How many machines are tried on their own.
 const SINGLES: usize = 200;
 
-/// Begins at most one replacement.
+/// Begins at most one replacement in each part of the cluster.
 pub(super) fn machines<'a>(
     sim: &mut Simulation<'a>,
     probes: &mut Probes,
@@ -34,24 +35,14 @@ pub(super) fn machines<'a>(
     stuck.sort_by_cached_key(|&machine| review.rank(sim, machine));
     let mut search =
         Search { unsettled: unsettled(sim, review), market: Market { mover, probes }, sim, review };
-    // Machines with a pod that is let finish are tried apart, so that they do not hold the others up.
-    let (free, blocked): (Vec<_>, Vec<_>) =
-        stuck.iter().partition(|&&machine| search.review.machines[machine].blocker.is_none());
-    let chosen = search.for_due(&stuck).or_else(|| search.for_pending(&free, decision));
-    let savings = [search.for_savings(free), search.for_savings(blocked)];
-    let Some(offer) = chosen.or(savings.into_iter().flatten().next()) else { return };
-    let Search { sim, review, mut market, .. } = search;
-    let old = &offer.change.remove;
-    if offer.terms.old_first {
-        let cause = review.machines[old[0]].due.unwrap_or(EndCause::Consolidated);
-        review.drain(sim, Removal { machine: old[0], cause });
-        return;
+
+    while let Some(&worst) = stuck.first() {
+        let part = |machine: MachineIx| search.review.parts.number(search.sim, machine);
+        let related: Vec<MachineIx> = stuck.extract_if(.., |machine| part(*machine) == part(worst)).collect();
+        if let Some(offer) = search.choose(&related, decision) {
+            search.begin(offer, decision);
+        }
     }
-    for &machine in old {
-        review.machines[machine].verdict = Verdict::Unneeded(Keep::ReplacementComing);
-    }
-    market.offer(sim, old, offer.terms, |_| true, Some(decision));
-    decision.replacements.push(offer.change);
 }
 
 /// The pools in which a change is under way, or has a node that a pending pod could use.
@@ -74,22 +65,70 @@ struct Search<'s, 'a> {
 }
 
 impl Search<'_, '_> {
-    /// What the launch of a replacement waits for. It would stand idle until the old machine can be drained, and a node
-    /// that is starting or leaving changes what the pods need.
+    fn choose(&mut self, stuck: &[MachineIx], decision: &Decision) -> Option<Offer> {
+        // Machines with a pod that is let finish are tried apart, so that they do not hold the others up.
+        let is_blocked = |machine: &MachineIx| self.review.machines[*machine].blocker.is_some();
+        let (blocked, free): (Vec<_>, Vec<_>) = stuck.iter().copied().partition(is_blocked);
+
+        // Every set is tried even after one is chosen, because that keeps the waits of its machines running.
+        let mut chosen = self.for_due(stuck).or_else(|| self.for_pending(&free, decision));
+        chosen = chosen.or_else(|| decision.unplaced.iter().find_map(|left| self.for_followers(&free, left)));
+        for set in [free, blocked].into_iter().filter(|set| !set.is_empty()) {
+            chosen = chosen.or(self.for_savings(set));
+        }
+        chosen
+    }
+
+    fn begin(&mut self, offer: Offer, decision: &mut Decision) {
+        let old = &offer.change.remove;
+        if offer.terms.old_first {
+            let cause = self.review.machines[old[0]].due.unwrap_or(EndCause::Consolidated);
+            self.review.drain(self.sim, Removal { machine: old[0], cause });
+            return;
+        }
+
+        for &machine in old {
+            self.review.machines[machine].verdict = Verdict::Unneeded(Keep::ReplacementComing);
+        }
+        self.market.offer(self.sim, old, offer.terms, |_| true, Some(decision));
+
+        // The limits of the whole cluster also count for the other parts.
+        for &(pool, count) in &offer.change.add {
+            self.sim.supply.take(pool, count);
+            self.unsettled.insert(pool);
+        }
+        decision.replacements.push(offer.change);
+    }
+
+    /// Why the replacement of a machine cannot be launched yet.
     fn waits_for(&mut self, machine: MachineIx, cause: EndCause) -> Option<Keep> {
-        let (sim, standing) = (&mut *self.sim, &self.review.machines[machine]);
-        let blocker = standing.blocker.clone().filter(|_| !gets_new_jobs(sim, machine));
-        let keep = blocker.or_else(|| self.review.gate.clone());
-        let keep =
-            keep.or_else(|| (!self.review.drains.allow(sim, machine, cause)).then_some(Keep::DrainBudget));
-        let specs: Vec<u32> = sim.specs_on(machine).collect();
-        let is_affected = |&pool: &usize| {
-            sim.machine(machine).pool == Some(pool)
-                || specs.iter().any(|&spec| self.market.probes.suits(sim, spec).has(pool))
-        };
-        let is_unsettled = self.review.awaits_a_launch || self.review.is_about_to_change(cause);
-        keep.or_else(|| {
-            (is_unsettled || self.unsettled.iter().any(is_affected)).then_some(Keep::AwaitsTurn { cause })
+        // It would stand idle while a pod blocks the drain. But if Jobs keep arriving, only a new node empties the old one.
+        if let Some(blocker) = &self.review.machines[machine].blocker
+            && !gets_new_jobs(self.sim, machine)
+        {
+            return Some(blocker.clone());
+        }
+
+        if let Some(gate) = &self.review.gate {
+            return Some(gate.clone());
+        }
+        if !self.review.drains.allow(self.sim, machine, cause) {
+            return Some(Keep::DrainBudget);
+        }
+
+        // Nodes that start or leave change which replacement is best.
+        let part = self.review.parts.around(self.sim, machine);
+        if part.awaits_a_launch || part.is_about_to_change(cause) || self.uses_unsettled_pool(machine) {
+            return Some(Keep::AwaitsTurn { cause });
+        }
+        None
+    }
+
+    fn uses_unsettled_pool(&mut self, machine: MachineIx) -> bool {
+        let own = self.sim.machine(machine).pool;
+        let specs: Vec<u32> = self.sim.specs_on(machine).collect();
+        self.unsettled.iter().any(|&pool| {
+            own == Some(pool) || specs.iter().any(|&spec| self.market.probes.suits(self.sim, spec).has(pool))
         })
     }
 
@@ -128,9 +167,41 @@ impl Search<'_, '_> {
         let mut pairs: Vec<_> = pairs.filter(|&(machine, _)| self.may_swap(machine)).collect();
         pairs.retain(|&(machine, _)| self.waits_for(machine, EndCause::Consolidated).is_none());
         pairs.into_iter().take(SINGLES).find_map(|(machine, spec)| {
-            let terms =
-                Terms { old_first: true, pending: Some(spec), search: Some(Millis(0)), ..Terms::default() };
+            let terms = Terms {
+                old_first: true,
+                pending: Some((spec, 1)),
+                search: Some(Millis(0)),
+                ..Terms::default()
+            };
             self.possible(machine, terms).filter(|offer| is_sound(self.sim, offer))
+        })
+    }
+
+    /// Pods that must run beside others on full nodes cannot use a new node, unless those others move there.
+    fn for_followers(&mut self, free: &[MachineIx], left: &Unplaced) -> Option<Offer> {
+        let count = usize::try_from(left.count).ok()?;
+        let leads = |spec: u32| self.sim.ledger.follows(left.spec, spec);
+        let is_too_full = |&machine: &MachineIx| {
+            let lacks_room = |node| !has_room(self.sim.ledger.request(left.spec), self.sim.ledger.free(node));
+            self.sim.specs_on(machine).any(leads) && self.sim.nodes[machine].is_some_and(lacks_room)
+        };
+        // A pod that a new node would take is only kept out by a limit.
+        if !left.why.iter().any(|(_, why)| matches!(why, Unfit::Affinity { .. })) {
+            return None;
+        }
+
+        let mut old: Vec<MachineIx> = free.iter().copied().filter(is_too_full).collect();
+        old.retain(|&machine| {
+            self.is_candidate(machine) && self.waits_for(machine, EndCause::Consolidated).is_none()
+        });
+        old.truncate(count.min(SINGLES));
+
+        // One node may do for all. Followers that avoid each other need one each.
+        let tries = [(old.get(..1)?, count), (&old[..], count), (&old[..], old.len())];
+        tries.into_iter().find_map(|(old, count)| {
+            let terms = Terms { pending: Some((left.spec, count)), ..preferred(self.sim, old) };
+            let offer = self.market.offer(self.sim, old, terms, |_| true, None)?;
+            self.market.serves(self.sim, &offer, left.spec).then_some(offer)
         })
     }
 

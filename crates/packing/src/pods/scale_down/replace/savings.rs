@@ -7,12 +7,12 @@ use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_down::change::Room;
 use crate::pods::scale_down::market::{Offer, Terms};
 use crate::pods::scale_down::score::{self, Score};
+use crate::pods::scale_down::spread;
 use crate::pods::scale_down::verdict::Verdict;
 use crate::pods::{keep, purchase};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::kube::Pod;
 use ostler_model::{EndCause, Millis, Price};
 
 /// The most machines that are replaced at once. Until they are drained, old and new ones both cost money.
@@ -24,15 +24,43 @@ const MOVE: u64 = 200;
 
 impl Search<'_, '_> {
     /// The offer that saves the most, once its machines have wasted what moving their pods costs.
-    pub(super) fn for_savings(&mut self, mut order: Vec<MachineIx>) -> Option<Offer> {
-        order.retain(|&machine| self.is_candidate(machine));
-        let sizes = core::iter::successors(Some(2), |size| Some(size * 2));
-        let sizes = sizes.take_while(|size| size / 2 < order.len().min(LARGEST_SET));
-        let mut found: Vec<Offer> =
-            sizes.flat_map(|size| self.offers(&order[..size.min(order.len())], None)).collect();
+    pub(super) fn for_savings(&mut self, mut machines: Vec<MachineIx>) -> Option<Offer> {
+        machines.retain(|&machine| self.is_candidate(machine));
+        let order: Vec<MachineIx> =
+            machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
+
+        let chosen = self.for_pinned_spread(&order, &machines).or_else(|| self.for_wasteful(&order))?;
+        let ripe = self.ripe(&chosen);
+
+        // Those that have waited go ahead only if they bring most of the saving, or the rest could not be had any more.
+        let half = Price(chosen.change.saving(self.sim).0 / 2);
+        let mut found = self.offers(&ripe, Some(purchase::search(self.sim.problem)));
+        if ripe == chosen.change.remove {
+            found.push(chosen);
+        }
+        self.best(found).filter(|offer| offer.change.saving(self.sim) > half)
+    }
+
+    /// The hosts that pin a spread go first, with as few wasteful ones as pay for that. The rest can then simply be removed.
+    fn for_pinned_spread(&mut self, wasteful: &[MachineIx], all: &[MachineIx]) -> Option<Offer> {
+        let pinning = spread::pinning(self.sim, wasteful, all);
+        if pinning.is_empty() || pinning.len() > LARGEST_SET {
+            return None;
+        }
+
+        let others: Vec<MachineIx> = wasteful.iter().copied().filter(|one| !pinning.contains(one)).collect();
+        ever_more(&others).find_map(|set| {
+            let offers = self.offers(&[&pinning, set].concat(), None);
+            self.best(offers)
+        })
+    }
+
+    fn for_wasteful(&mut self, order: &[MachineIx]) -> Option<Offer> {
+        let mut found: Vec<Offer> = ever_more(order).flat_map(|set| self.offers(set, None)).collect();
+
         // Of machines with one price, the first that has an offer stands for the others.
         let mut prices = BTreeSet::new();
-        for machine in self.singles(&order) {
+        for machine in self.singles(order) {
             let price = self.sim.machine(machine).price;
             let offers = if prices.contains(&price) { Vec::new() } else { self.offers(&[machine], None) };
             if let Some(offer) = self.best(offers) {
@@ -40,26 +68,23 @@ impl Search<'_, '_> {
                 found.push(offer);
             }
         }
-        let chosen = self.best(found)?;
-        let ripe = self.ripe(&chosen);
-        // Those that have waited go ahead only if they bring most of the saving, or the rest could not be had any more.
-        let (half, is_ripe) = (Price(chosen.change.saving(self.sim).0 / 2), ripe == chosen.change.remove);
-        let mut found = self.offers(&ripe, Some(purchase::search(self.sim.problem)));
-        found.extend(is_ripe.then_some(chosen));
-        self.best(found).filter(|offer| offer.change.saving(self.sim) > half)
+        self.best(found)
+    }
+
+    fn is_wasteful(&self, machine: MachineIx) -> bool {
+        let most = u64::from(100 - self.sim.problem.policy.min_saving_percent.min(100)) * 1_000;
+        // Pods have no worth while their pools are full, although `drain_first` can make room there.
+        self.review.machines[machine].yields <= most
+            || self.review.worth.of_machine(self.sim, machine).is_none()
     }
 
     /// A machine that is to take the pods of others waits until they have come.
-    fn is_candidate(&self, machine: MachineIx) -> bool {
-        let (sim, standing) = (&*self.sim, &self.review.machines[machine]);
-        let most = u64::from(100 - sim.problem.policy.min_saving_percent.min(100)) * 1_000;
-        // Pods have no worth while their pools are full, although `drain_first` can make room there.
-        let may_pay = standing.yields <= most || self.review.worth.of_machine(sim, machine).is_none();
-        let is_taken = standing.due.is_some()
+    pub(super) fn is_candidate(&self, machine: MachineIx) -> bool {
+        let sim = &*self.sim;
+        let is_taken = self.review.machines[machine].due.is_some()
             || sim.machine(machine).replaced
             || self.market.mover.received.contains(&machine);
-        may_pay
-            && !is_taken
+        !is_taken
             && sim.problem.consolidates(machine)
             && !sim.has_bounced(machine)
             && keep::blockers_are_new(sim, machine)
@@ -94,8 +119,7 @@ impl Search<'_, '_> {
     fn wait(&self, change: &Change) -> u64 {
         let (sim, problem) = (&*self.sim, self.sim.problem);
         let recently = problem.now - problem.unneeded_for(change.remove[0], false);
-        let is_new = |pod: &Pod| pod.created_at > recently && pod.is_movable() && !problem.must_complete(pod);
-        if !problem.cluster.pods.iter().any(is_new) {
+        if self.review.parts.around(sim, change.remove[0]).newest_pod <= recently {
             return 100;
         }
         let (price, saving) = (change.price(sim), change.saving(sim));
@@ -161,4 +185,12 @@ impl Search<'_, '_> {
         }
         singles
     }
+}
+
+/// The first two machines, the first four, and so on.
+fn ever_more(order: &[MachineIx]) -> impl Iterator<Item = &[MachineIx]> {
+    let sizes = core::iter::successors(Some(2), |size| Some(size * 2));
+    sizes
+        .take_while(|size| size / 2 < order.len().min(LARGEST_SET))
+        .map(|size| &order[..size.min(order.len())])
 }

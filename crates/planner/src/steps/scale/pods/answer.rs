@@ -59,9 +59,7 @@ pub(super) fn carry_out(
             }
         }
     }
-    if !consolidated.is_empty() {
-        outcome::begin(draft, &question.problem, &consolidated);
-    }
+    outcome::begin(draft, &question.problem, decision, &consolidated);
     for replacement in &decision.replacements {
         let node = |machine: &MachineIx| {
             let node = question.problem.machines[*machine].node?;

@@ -1,6 +1,6 @@
 //! Keeps records in step with drains that were cancelled, and removes marks of drains that are not wanted.
 
-use super::failed_drains;
+use super::{failed_drains, outcome};
 use crate::draft::{Draft, Serial};
 use crate::reason::Reason;
 use alloc::collections::BTreeSet;
@@ -69,7 +69,7 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
         if draft.snapshot.now.since(draft.instances[&serial].since()).0
             < draft.snapshot.policy.drain_grace.0 / 2
         {
-            draft.memory.kube.consolidation = None;
+            outcome::forget_pool(&mut draft.memory.kube, draft.instances[&serial].pool());
         }
     }
 }

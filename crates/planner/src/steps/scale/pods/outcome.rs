@@ -3,13 +3,14 @@
 //! therefore moved again only from a lower bill, and so consolidation comes to an end.
 
 use crate::draft::Draft;
-use crate::memory::Consolidation;
-use alloc::collections::BTreeSet;
+use crate::memory::{Consolidation, KubeMemory};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
-use ostler_model::{Millis, Price, Quantity, fingerprint};
+use ostler_model::{Millis, PoolId, Price, Quantity, fingerprint};
 use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::pods::problem::{Machine, PoolOption, Problem};
+use ostler_packing::pods::problem::{Decision, Machine, PoolOption, Problem};
 
 /// The load counts as the same until its CPU or its memory has changed by one part in so many.
 const PARTS: u64 = 50;
@@ -17,90 +18,110 @@ const PARTS: u64 = 50;
 /// What has failed is tried again after this time, because its cause may be one that Ostler cannot see.
 const RETRY: Millis = Millis::secs(24 * 3600);
 
-/// Tells the policy of the last consolidations, if the load and the pools are the same as then.
+/// Tells the policy of the last consolidations, where the load and the pools are the same as then.
 pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
-    let Some(last) = draft.memory.kube.consolidation.as_ref().filter(|last| is_same(last, problem)) else {
-        return;
-    };
-    if bill(problem) >= last.bill {
-        let specs = (0..).zip(&problem.cluster.specs).filter(|(_, spec)| last.moved.contains(&kind(spec)));
-        problem.bounced = specs.map(|(n, _)| n).collect();
+    let mut bounced = BTreeSet::new();
+    let mut steady_since = BTreeMap::new();
+    for last in draft.memory.kube.consolidation.iter().chain(&draft.memory.kube.other_consolidations) {
+        let part = Part::of(problem, last);
+        if !part.is_the_same() {
+            continue;
+        }
+
+        if part.bill() >= last.bill {
+            let specs = (0..).zip(&problem.cluster.specs).zip(part.pods_by_spec());
+            bounced.extend(
+                specs
+                    .filter(|((_, spec), pods)| *pods > 0 && last.moved.contains(&kind(spec)))
+                    .map(|((n, _), _)| n),
+            );
+        }
+        if !part.is_moving() {
+            steady_since.extend(
+                (0..problem.pools.len()).filter(|&pool| part.has[pool]).map(|pool| (pool, last.since)),
+            );
+        }
     }
-    problem.steady_since = Some(last.since).filter(|_| !is_moving(problem));
+
+    problem.bounced = bounced;
+    problem.steady_since = steady_since;
 }
 
 /// A consolidation of these machines begins with this plan.
-pub(super) fn begin(draft: &mut Draft<'_>, problem: &Problem<'_>, machines: &[MachineIx]) {
-    let (cluster, bill) = (problem.cluster, bill(problem));
-    let nodes: BTreeSet<_> = machines
-        .iter()
-        .filter_map(|&machine| problem.machines[machine].node)
-        .map(|n| &cluster.nodes[n].id)
-        .collect();
-    let pods = cluster
-        .pods
-        .iter()
-        .filter(|pod| pod.is_movable() && pod.node.as_ref().is_some_and(|node| nodes.contains(node)));
-    let specs: BTreeSet<u32> = pods.map(|pod| pod.spec).collect();
-    let moved = specs.into_iter().filter_map(|spec| cluster.specs.get(spec as usize)).map(kind);
-    let memory = &mut draft.memory.kube.consolidation;
-    let last = memory.take().filter(|last| is_same(last, problem));
-    let first = || Consolidation {
-        since: problem.now,
-        bill,
-        pools: pools(problem),
-        load: load(problem),
-        pods: fingerprint(&load(problem)),
-        moved: BTreeSet::new(),
-    };
-    let last = memory.insert(last.unwrap_or_else(first));
-    if bill < last.bill {
-        (last.bill, last.moved) = (bill, BTreeSet::new());
+pub(super) fn begin(
+    draft: &mut Draft<'_>,
+    problem: &Problem<'_>,
+    decision: &Decision,
+    machines: &[MachineIx],
+) {
+    let mut by_part: BTreeMap<usize, (usize, BTreeSet<&str>)> = BTreeMap::new();
+    for machine in machines.iter().map(|&machine| &problem.machines[machine]) {
+        let Some(pool) = machine.pool else { continue };
+        by_part.entry(decision.parts[pool]).or_insert((pool, BTreeSet::new())).1.insert(&machine.name);
     }
-    last.moved.extend(moved);
+
+    let kube = &mut draft.memory.kube;
+    for (pool, nodes) in by_part.into_values() {
+        let known = take(kube, |last| !last.unrelated.contains(problem.pools[pool].id.group()));
+        let known = known.into_iter().find(|last| Part::of(problem, last).is_the_same());
+        let mut last = known.unwrap_or_else(|| first(problem, decision, pool));
+
+        let bill = Part::of(problem, &last).bill();
+        if bill < last.bill {
+            last.bill = bill;
+            last.moved.clear();
+        }
+        last.moved.extend(kinds_on(problem, &nodes));
+        kube.other_consolidations.extend(kube.consolidation.replace(last));
+    }
 }
 
 /// After a change, the same load may come back on a later day, and is worth another try. Evicted pods are missing for a
 /// while, so the load does not count as changed while a machine leaves.
 pub(super) fn forget(draft: &mut Draft<'_>, problem: &Problem<'_>) {
-    let last = &mut draft.memory.kube.consolidation;
-    last.take_if(
-        |last| if is_moving(problem) { last.pools != pools(problem) } else { !is_same(last, problem) },
-    );
+    take(&mut draft.memory.kube, |last| {
+        let part = Part::of(problem, last);
+        if part.is_moving() { last.pools != part.pools() } else { !part.is_the_same() }
+    });
 }
 
-fn is_same(last: &Consolidation, problem: &Problem<'_>) -> bool {
-    let is_close = |(before, now): (&u64, u64)| before.abs_diff(now) <= before / PARTS;
-    problem.now.since(last.since) < RETRY
-        && last.pools == pools(problem)
-        && last.load.iter().zip(load(problem)).all(is_close)
+pub(super) fn forget_pool(kube: &mut KubeMemory, pool: &PoolId) {
+    take(kube, |last| !last.unrelated.contains(pool.group()));
 }
 
-fn is_moving(problem: &Problem<'_>) -> bool {
-    problem.machines.iter().any(|one| one.stage.is_leaving() || one.stage == Stage::Ending)
+fn take(kube: &mut KubeMemory, is_taken: impl Fn(&Consolidation) -> bool) -> Vec<Consolidation> {
+    let latest = kube.consolidation.take_if(|last| is_taken(last));
+    latest.into_iter().chain(kube.other_consolidations.extract_if(.., |last| is_taken(last))).collect()
 }
 
-/// Of the machines that stay or come. One without a price counts too.
-fn bill(problem: &Problem<'_>) -> Price {
-    let stays = |one: &&Machine| {
-        one.pool.is_some() && !one.replaced && (one.stage == Stage::Up || one.stage.is_coming())
-    };
-    problem.machines.iter().filter(stays).map(|one| one.price.max(Price(1))).sum()
-}
-
-/// The CPU and the memory of all pods that a consolidation could move, wherever they are.
-fn load(problem: &Problem<'_>) -> [u64; 2] {
-    let cluster = problem.cluster;
-    let mut counts = alloc::vec![0_u64; cluster.specs.len()];
-    for pod in cluster.pods.iter().filter(|pod| pod.is_movable() && !problem.must_complete(pod)) {
-        counts.get_mut(pod.spec as usize).into_iter().for_each(|count| *count += 1);
+fn first(problem: &Problem<'_>, decision: &Decision, pool: usize) -> Consolidation {
+    let mut unrelated: BTreeSet<Arc<str>> = problem.pools.iter().map(|pool| pool.id.group().into()).collect();
+    for (related, _) in
+        problem.pools.iter().zip(&decision.parts).filter(|(_, part)| **part == decision.parts[pool])
+    {
+        unrelated.remove(related.id.group());
     }
-    let thousandths = |amount: Quantity| u64::try_from(amount.as_ten_thousandths() / 10).unwrap_or(u64::MAX);
-    ["cpu", "memory"].map(|name| {
-        let each = cluster.specs.iter().zip(&counts);
-        each.map(|(spec, &count)| thousandths(spec.requests.get(name)).saturating_mul(count))
-            .fold(0, u64::saturating_add)
-    })
+
+    let since = problem.now;
+    let blank = Consolidation {
+        unrelated,
+        since,
+        bill: Price::ZERO,
+        pools: 0,
+        load: [0; 2],
+        pods: 0,
+        moved: BTreeSet::new(),
+    };
+    let part = Part::of(problem, &blank);
+    let load = part.load();
+    Consolidation { bill: part.bill(), pools: part.pools(), load, pods: fingerprint(&load), ..blank }
+}
+
+fn kinds_on(problem: &Problem<'_>, nodes: &BTreeSet<&str>) -> Vec<u64> {
+    let movable = problem.cluster.pods.iter().filter(|pod| pod.is_movable());
+    let pods = movable.filter(|pod| pod.node.as_ref().is_some_and(|node| nodes.contains(node.as_str())));
+    let specs: BTreeSet<u32> = pods.map(|pod| pod.spec).collect();
+    specs.into_iter().filter_map(|spec| problem.cluster.specs.get(spec as usize)).map(kind).collect()
 }
 
 /// This stays the same when an app is rolled out.
@@ -108,16 +129,95 @@ fn kind(spec: &PodSpec) -> u64 {
     fingerprint(&(&spec.namespace, &spec.requests))
 }
 
-/// The offerings of a pool count as one, because their prices move, and other ones are of use from plan to plan. One that has
-/// failed counts by itself, since a replacement that it has refused has moved no pod.
-fn pools(problem: &Problem<'_>) -> u64 {
-    let has_failed = |one: &PoolOption| one.unavailable || one.recently_failed;
-    let plain = problem.pools.iter().filter(|one| one.group.is_none());
-    let plain = plain.map(|one| (one.id.as_str(), one.price.0, one.min, one.max, has_failed(one)));
-    let offerings = problem.pools.iter().filter_map(|one| {
-        let group = one.group.as_deref()?;
-        Some((if has_failed(one) { one.id.as_str() } else { group }, 0, one.min, one.max, has_failed(one)))
-    });
-    let pools = plain.chain(offerings.collect::<BTreeSet<_>>());
-    fingerprint(&pools.collect::<Vec<_>>())
+/// The part of the cluster that some consolidations were about, as it is now.
+struct Part<'p> {
+    problem: &'p Problem<'p>,
+    last: &'p Consolidation,
+    /// By pool.
+    has: Vec<bool>,
+}
+
+impl<'p> Part<'p> {
+    fn of(problem: &'p Problem<'p>, last: &'p Consolidation) -> Self {
+        let has = problem.pools.iter().map(|pool| !last.unrelated.contains(pool.id.group())).collect();
+        Self { problem, last, has }
+    }
+
+    fn options(&self) -> impl Iterator<Item = &PoolOption> {
+        self.problem.pools.iter().zip(&self.has).filter(|(_, has)| **has).map(|(pool, _)| pool)
+    }
+
+    fn machines(&self) -> impl Iterator<Item = &Machine> {
+        self.problem.machines.iter().filter(|machine| machine.pool.is_none_or(|pool| self.has[pool]))
+    }
+
+    fn is_the_same(&self) -> bool {
+        let is_close = |(before, now): (&u64, u64)| before.abs_diff(now) <= before / PARTS;
+        self.problem.now.since(self.last.since) < RETRY
+            && self.last.pools == self.pools()
+            && self.last.load.iter().zip(self.load()).all(is_close)
+    }
+
+    fn is_moving(&self) -> bool {
+        self.machines().any(|one| one.stage.is_leaving() || one.stage == Stage::Ending)
+    }
+
+    /// Of the machines that stay or come. One without a price counts too.
+    fn bill(&self) -> Price {
+        let stays = |one: &&Machine| {
+            one.pool.is_some() && !one.replaced && (one.stage == Stage::Up || one.stage.is_coming())
+        };
+        self.machines().filter(stays).map(|one| one.price.max(Price(1))).sum()
+    }
+
+    /// The pods that a consolidation could move, wherever they are. Those that only unrelated pools suit are left out.
+    fn pods_by_spec(&self) -> Vec<u64> {
+        let cluster = self.problem.cluster;
+        let mut counts = alloc::vec![0_u64; cluster.specs.len()];
+        for pod in cluster.pods.iter().filter(|pod| pod.is_movable() && !self.problem.must_complete(pod)) {
+            counts.get_mut(pod.spec as usize).into_iter().for_each(|count| *count += 1);
+        }
+        if self.last.unrelated.is_empty() {
+            return counts;
+        }
+
+        for (count, spec) in counts.iter_mut().zip(&cluster.specs) {
+            if !self.options().any(|pool| pool.suits(spec)) {
+                *count = 0;
+            }
+        }
+        counts
+    }
+
+    /// The CPU and the memory of those pods.
+    fn load(&self) -> [u64; 2] {
+        let counts = self.pods_by_spec();
+        let thousandths =
+            |amount: Quantity| u64::try_from(amount.as_ten_thousandths() / 10).unwrap_or(u64::MAX);
+        ["cpu", "memory"].map(|name| {
+            let each = self.problem.cluster.specs.iter().zip(&counts);
+            each.map(|(spec, &count)| thousandths(spec.requests.get(name)).saturating_mul(count))
+                .fold(0, u64::saturating_add)
+        })
+    }
+
+    /// The offerings of a pool count as one, because their prices move, and other ones are of use from plan to plan. One that has
+    /// failed counts by itself, since a replacement that it has refused has moved no pod.
+    fn pools(&self) -> u64 {
+        let has_failed = |one: &PoolOption| one.unavailable || one.recently_failed;
+        let plain = self.options().filter(|one| one.group.is_none());
+        let plain = plain.map(|one| (one.id.as_str(), one.price.0, one.min, one.max, has_failed(one)));
+        let offerings = self.options().filter_map(|one| {
+            let group = one.group.as_deref()?;
+            Some((
+                if has_failed(one) { one.id.as_str() } else { group },
+                0,
+                one.min,
+                one.max,
+                has_failed(one),
+            ))
+        });
+        let pools = plain.chain(offerings.collect::<BTreeSet<_>>());
+        fingerprint(&pools.collect::<Vec<_>>())
+    }
 }

@@ -53,9 +53,14 @@ pub(super) fn end_void(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let leaving = decision.kept.iter().filter(|(_, keep)| *keep == Keep::Leaving).map(|(n, _)| n);
     let going = decision.unneeded.iter().chain(leaving).filter_map(|&n| problem.machines[n].node);
     let going: BTreeSet<NodeId> = going.map(|node| problem.cluster.nodes[node].id.clone()).collect();
-    let is_starting = problem.machines.iter().any(|new| new.replaces && new.stage.is_coming());
+
+    let machines = problem.machines.iter().zip(&question.serials);
+    let starting = machines.filter(|(new, _)| new.replaces && new.stage.is_coming());
+    let starting: BTreeSet<InstanceId> =
+        starting.filter_map(|(_, serial)| Some(draft.instances[&(*serial)?].id().clone())).collect();
+
     let replacing = &mut draft.memory.kube.replacing;
     let before = replacing.len();
-    replacing.retain(|one| is_starting || !one.old.is_disjoint(&going));
+    replacing.retain(|one| !one.new.is_disjoint(&starting) || !one.old.is_disjoint(&going));
     replacing.len() < before
 }

@@ -11,7 +11,7 @@ use alloc::collections::BTreeSet;
 
 /// The machines that only their pods keep, and that waste more than a spare node for each of these places would cost.
 /// A place is a spec and a count.
-pub(super) fn machines(
+pub(super) fn dearer_machines(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     places: impl Iterator<Item = (u32, u64)>,
@@ -27,12 +27,12 @@ pub(super) fn machines(
     }
     let worth = Worth::of(sim, probes);
     let (facts, sizes) = (Facts::of(sim, BTreeSet::new()), Sizes::of(sim));
-    let is_overpriced = |&machine: &MachineIx| {
+    let is_dearer = |&machine: &MachineIx| {
         let (record, keep) = (sim.machine(machine), facts.keep(machine).or_else(|| facts.waits(machine)));
         let is_above_minimum = record.pool.is_some_and(|pool| sizes.keep_coming(pool).is_none());
         matches!(keep, Some(Keep::Blocked { .. }))
             && is_above_minimum
             && worth.of_overpriced(sim, machine).is_some_and(|worth| record.price.0 - worth > spares)
     };
-    problem.each_machine().filter(is_overpriced).collect()
+    problem.each_machine().filter(is_dearer).collect()
 }

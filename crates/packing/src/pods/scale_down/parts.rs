@@ -1,0 +1,176 @@
+//! The parts of a cluster that have nothing to do with each other. A change waits only for what happens in its own part.
+//!
+//! Two pools are in one part if they share a maximum, if a pod could run on both, or if a spread or an affinity ties their pods.
+
+use crate::fleet::{MachineIx, Stage};
+use crate::pods::keep;
+use crate::pods::problem::{Decision, Place};
+use crate::pods::scale_up::probe::Probes;
+use crate::pods::simulation::Simulation;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use ostler_model::{EndCause, Timestamp};
+
+/// What is under way in one part.
+#[derive(Clone, Default)]
+pub(super) struct Part {
+    /// A drain has been ordered or cancelled, and the cluster does not show it yet.
+    is_settling: bool,
+    /// A machine is coming for pods with a spread, which can change where all of them fit.
+    awaits_a_domain: bool,
+    /// An evicted pod would wait in the scheduler's queue, which all parts share.
+    has_backlog: bool,
+    /// A machine that replaces others has yet to come up.
+    pub(super) is_replacing: bool,
+    /// It does not even exist yet. The next replacement waits for that, however often Ostler plans.
+    pub(super) awaits_a_launch: bool,
+    /// When the youngest pod of a service was created.
+    pub(super) newest_pod: Timestamp,
+}
+
+impl Part {
+    /// Does a removal that only saves money rest on nodes and pods that are about to look different?
+    pub(super) const fn is_about_to_change(&self, cause: EndCause) -> bool {
+        match cause {
+            EndCause::Underused | EndCause::Consolidated => {
+                self.is_settling || self.awaits_a_domain || self.has_backlog
+            }
+            EndCause::Idle => self.is_settling,
+            _ => false,
+        }
+    }
+}
+
+pub(super) struct Parts {
+    /// The number of each pool's part, and then of each spec's. The last is for the machines of no pool.
+    numbers: Vec<usize>,
+    pools: usize,
+    parts: Vec<Part>,
+}
+
+impl Parts {
+    pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, decision: &Decision) -> Self {
+        let pools = sim.problem.pools.len();
+        let count = pools + sim.rank.len() + 1;
+        let mut parts =
+            Self { numbers: (0..count).collect(), pools, parts: alloc::vec![Part::default(); count] };
+
+        parts.join_all(sim, probes, decision);
+        for n in 0..count {
+            parts.numbers[n] = parts.root(n);
+        }
+        parts.note_machines(sim, decision);
+        parts.note_pods(sim, decision);
+        parts
+    }
+
+    pub(super) fn by_pool(&self) -> Vec<usize> {
+        self.numbers[..self.pools].to_vec()
+    }
+
+    pub(super) fn number(&self, sim: &Simulation<'_>, machine: MachineIx) -> usize {
+        self.numbers
+            [sim.machine(machine).pool.filter(|&pool| pool < self.pools).unwrap_or(self.numbers.len() - 1)]
+    }
+
+    pub(super) fn around(&self, sim: &Simulation<'_>, machine: MachineIx) -> &Part {
+        &self.parts[self.number(sim, machine)]
+    }
+
+    fn join_all(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, decision: &Decision) {
+        let problem = sim.problem;
+        let mut groups = BTreeMap::new();
+        for pool in 0..self.pools {
+            if let Some(group) = sim.supply.group(pool) {
+                self.join(pool, *groups.entry(group).or_insert(pool));
+            }
+        }
+
+        let mut specs: BTreeSet<u32> =
+            decision.placed.iter().map(|&(pod, _)| problem.cluster.pods[pod].spec).collect();
+        for machine in problem.each_machine().filter(|&machine| sim.machine(machine).pool.is_some()) {
+            for spec in sim.specs_on(machine) {
+                if self.join(self.number(sim, machine), self.pools + spec as usize) {
+                    specs.insert(spec);
+                }
+            }
+        }
+
+        let mut natures = BTreeMap::new();
+        let mut counts = BTreeMap::new();
+        for spec in specs {
+            let own = self.pools + spec as usize;
+            match natures.insert(sim.ledger.nature(spec), own) {
+                Some(alike) => _ = self.join(own, alike),
+                None => probes.suits(sim, spec).iter().for_each(|pool| _ = self.join(own, pool)),
+            }
+            for count in sim.ledger.kind(spec).into_iter().flat_map(|kind| kind.counts()) {
+                self.join(own, *counts.entry(count).or_insert(own));
+            }
+        }
+    }
+
+    /// Returns whether they were apart.
+    fn join(&mut self, one: usize, other: usize) -> bool {
+        let one = self.root(one);
+        let other = self.root(other);
+        self.numbers[one.max(other)] = one.min(other);
+        one != other
+    }
+
+    fn root(&mut self, mut n: usize) -> usize {
+        while self.numbers[n] != n {
+            self.numbers[n] = self.numbers[self.numbers[n]];
+            n = self.numbers[n];
+        }
+        n
+    }
+
+    fn note_machines(&mut self, sim: &Simulation<'_>, decision: &Decision) {
+        for machine in sim.problem.each_machine() {
+            let record = sim.machine(machine);
+            let is_marked =
+                record.stage == Stage::Up && sim.problem.node(machine).is_some_and(|node| node.draining);
+            let number = self.number(sim, machine);
+
+            let part = &mut self.parts[number];
+            part.is_settling |=
+                is_marked || record.stage == Stage::DrainRequested || decision.stays.contains(&machine);
+            part.is_replacing |= record.replaces && record.stage.is_coming();
+            part.awaits_a_launch |=
+                record.replaces && matches!(record.stage, Stage::Queued | Stage::Requested);
+        }
+    }
+
+    fn note_pods(&mut self, sim: &Simulation<'_>, decision: &Decision) {
+        let problem = sim.problem;
+        for pod in &problem.cluster.pods {
+            let Some(&number) = self.numbers.get(self.pools + pod.spec as usize) else { continue };
+            let newest = &mut self.parts[number].newest_pod;
+            if pod.created_at > *newest && pod.is_movable() && !problem.must_complete(pod) {
+                *newest = pod.created_at;
+            }
+        }
+
+        let mut queued = 0;
+        for &(pod, place) in &decision.placed {
+            let pod = &problem.cluster.pods[pod];
+            let part = &mut self.parts[self.numbers[self.pools + pod.spec as usize]];
+            match place {
+                Place::Machine(machine) if !sim.machine(machine).stage.is_coming() => {
+                    queued += usize::from(
+                        sim.machine(machine).stage == Stage::Up && keep::is_fresh(sim, pod, machine),
+                    );
+                }
+                _ => {
+                    part.awaits_a_domain |=
+                        sim.ledger.spec(pod.spec).is_some_and(|spec| !spec.spread.is_empty());
+                }
+            }
+        }
+
+        for part in &mut self.parts {
+            part.has_backlog = queued > problem.machines.len();
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Manifests become apps and DaemonSets.
+
+use super::{App, VirtualKube};
+use ostler_config::Diagnostics;
+use ostler_config::scenario::{Change, Objects, Scenario, app_name, load_checked_scenario};
+use ostler_model::kube::PodSpec;
+use ostler_workload_kubernetes::map::manifests::{Demand, Manifests, Workload};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Reads a scenario file, and checks its manifests.
+///
+/// # Errors
+/// All problems, if at least one is an error.
+pub fn load_scenario(text: &str, path: &Path) -> Result<Scenario, Diagnostics> {
+    load_changed_scenario(text, path, &[])
+}
+
+/// The same for the file as it would be with these changes.
+///
+/// # Errors
+/// All problems, if at least one is an error.
+pub fn load_changed_scenario(text: &str, path: &Path, changes: &[Change]) -> Result<Scenario, Diagnostics> {
+    load_checked_scenario(text, path, changes, |objects| {
+        demand_with(&mut Manifests::default(), objects).map(drop)
+    })
+}
+
+fn demand_with(manifests: &mut Manifests, objects: &Objects) -> Result<Demand, String> {
+    for object in objects.0.iter() {
+        manifests.apply(object.clone())?;
+    }
+    manifests.demand()
+}
+
+impl VirtualKube {
+    /// Other workloads keep the replicas that events have given them since, but get their new claims and budgets.
+    pub(crate) fn apply(&mut self, objects: &Objects) {
+        const CHECKED: &str = "manifests are checked when the scenario is loaded";
+        let own = demand_with(&mut Manifests::default(), objects).expect(CHECKED);
+        let applied: BTreeSet<_> = own.workloads.into_iter().map(|workload| workload.key).collect();
+        let all = demand_with(&mut self.manifests, objects).expect(CHECKED);
+
+        for workload in all.workloads {
+            self.apply_workload(&workload, applied.contains(&workload.key));
+        }
+        for (key, spec) in all.daemons {
+            let at = *self.daemon_places.entry(key).or_insert(self.daemons.len());
+            match self.daemons.get_mut(at) {
+                Some(known) => *known = spec,
+                None => self.daemons.push(spec),
+            }
+        }
+    }
+
+    fn apply_workload(&mut self, workload: &Workload, is_applied: bool) {
+        let name: Arc<str> = app_name(&workload.key.0, &workload.key.1).into();
+        let spec = PodSpec::clone(&workload.specs[0]);
+        if is_applied && self.apps.get(&name).is_some_and(|app| app.spec != spec) {
+            self.begin_rollout(&name);
+        }
+
+        let app = self.apps.entry(name).or_insert_with_key(|name| App::new(name, 0, 0, 0));
+        app.min_available = workload.min_available.or(app.min_available);
+        app.further_specs = workload.specs[1..].to_vec();
+        if !is_applied {
+            app.spec.volumes = spec.volumes;
+            return;
+        }
+
+        app.spec = spec;
+        app.replicas = workload.replicas;
+        app.owner = workload.owner;
+        app.eviction = workload.pod.eviction.clone();
+        app.surges = workload.pod.surge.is_some();
+        app.ignored = workload.pod.waits.as_ref().map(|_| "it has a scheduling gate, or asks for no node");
+    }
+}
