@@ -165,7 +165,7 @@ impl Executor {
         let config = self.connections.config()?;
         let policy = &config.workloads.iter().find(|known| known.id == *workload)?.policy;
         let message = match cause {
-            EndCause::Idle => format!("Termination of node that's idle for {idle}."),
+            _ if cause.is_idle() => format!("Termination of node that's idle for {idle}."),
             EndCause::Reclaimed => "The provider will take the machine away.".to_owned(),
             other => format!("Ostler removes the node: {other}."),
         };

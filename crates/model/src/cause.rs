@@ -73,6 +73,12 @@ pub enum EndCause {
     Reclaimed,
     /// `ostler down`.
     Shutdown,
+    /// It is idle, and waiting work needs its place under the maximum of its pool.
+    RoomInPool,
+    /// The same under the maximum of all pools together.
+    RoomInCluster,
+    /// The same under one of the workload's `limits`.
+    RoomInLimits,
 }
 
 impl LaunchCause {
@@ -91,6 +97,11 @@ impl LaunchCause {
 }
 
 impl EndCause {
+    /// Does the node go only if nothing runs on it?
+    pub const fn is_idle(self) -> bool {
+        matches!(self, Self::Idle | Self::RoomInPool | Self::RoomInCluster | Self::RoomInLimits)
+    }
+
     /// The stable code.
     pub const fn code(self) -> &'static str {
         match self {
@@ -100,7 +111,7 @@ impl EndCause {
             Self::PoolGone => "pool_gone",
             Self::MaxPerPool => "max_per_pool",
             Self::MaxTotal => "max_total",
-            Self::Idle => "idle",
+            Self::Idle | Self::RoomInPool | Self::RoomInCluster | Self::RoomInLimits => "idle",
             Self::PendingIdle => "pending_idle",
             Self::PoolRefused => "pool_refused",
             Self::NodeDead => "node_dead",

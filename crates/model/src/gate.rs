@@ -28,6 +28,7 @@ impl Motive {
     pub const fn of(cause: EndCause) -> Self {
         match cause {
             EndCause::Idle
+            | EndCause::RoomInPool | EndCause::RoomInCluster | EndCause::RoomInLimits
             | EndCause::PendingIdle
             | EndCause::Underused
             | EndCause::Consolidated

@@ -39,7 +39,7 @@ impl DrainCause {
     /// For a machine of this pool. `unused` is the time for which its node has been idle.
     pub fn of(cause: EndCause, policy: &Policy, pool: &PoolId, unused: Millis) -> Self {
         match Motive::of(cause) {
-            Motive::Saving if cause == EndCause::Idle => Self::Idle { unused },
+            Motive::Saving if cause.is_idle() => Self::Idle { unused },
             Motive::Saving => Self::Saving,
             Motive::Renewal => {
                 let rules = policy.kubernetes().and_then(|policy| pool.setting_in(&policy.pools));

@@ -83,7 +83,7 @@ reasons! {
     Self::NodeDead => "node_dead", "The cluster reports the node as dead. Its machine is terminated.", "";
     Self::NodeLost { .. } => "node_lost", "The cluster no longer lists the node. Its machine is terminated.", "";
     Self::EndAnnounced { .. } => "end_announced", "The provider announced that it will take the machine away. Nothing new is planned on it, and what needs it gets another node. The node is drained once that is up, or when `drain_grace` is left.", "";
-    Self::Removed { cause: E::Idle } => "removed_idle", "Nothing needs the node. A Kubernetes node was empty. A Ray node was idle for longer than the idle timeout, or work that waits at a limit needs its place.", "";
+    Self::Removed { cause: E::Idle | E::RoomInPool | E::RoomInCluster | E::RoomInLimits } => "removed_idle", "Nothing needs the node. A Kubernetes node was empty. A Ray node was idle for longer than the idle timeout, or work that waits at a limit needs its place.", "";
     Self::Removed { cause: E::MaxPerPool } => "removed_max_per_pool", "The pool has more nodes than its maximum allows.", "";
     Self::Removed { cause: E::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
     Self::Removed { cause: E::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";

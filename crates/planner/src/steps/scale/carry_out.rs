@@ -70,7 +70,7 @@ fn release(draft: &Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestam
         // Nothing on the node would answer a drain.
         return Some(Event::NodeGone { cause });
     }
-    let is_empty = cause == EndCause::Idle && policy.kubernetes().is_none();
+    let is_empty = cause.is_idle() && policy.kubernetes().is_none();
     let end = draft.notices.get(&draft.instances[&serial]).and_then(|notice| notice.at);
     let end = end.filter(|at| *at > draft.snapshot.now).unwrap_or(Timestamp(u64::MAX));
     let lasts = match cause {

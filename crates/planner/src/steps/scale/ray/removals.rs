@@ -4,13 +4,14 @@ use super::problem::Question;
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
 use crate::fleet::stays;
+use crate::former_pools::idle_timeout_of;
 use crate::steps::scale::carry_out::remove;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Pool, PoolId, Timestamp};
-use ostler_packing::decision::Removal;
+use ostler_packing::decision::{Removal, Unfit};
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::problem::{Decision, Keep, Machine};
 
@@ -43,6 +44,7 @@ pub(crate) fn removals(
         Reverse(pool.filter(|pool| pool.group_min() > 0).map(|pool| pool.price))
     });
 
+    let for_room = limit_in_the_way(draft, decision);
     let mut kept = Vec::new();
     for removal in idle {
         let Some((serial, machine)) = candidate(question, removal) else { continue };
@@ -57,7 +59,8 @@ pub(crate) fn removals(
             continue;
         }
 
-        remove(draft, serial, removal.cause, seen_at);
+        let cause = if goes_before_its_timeout(draft, machine) { for_room } else { removal.cause };
+        remove(draft, serial, cause, seen_at);
         if !stays(draft.instances[&serial].state().name()) {
             spare.take(machine);
             if let Some(above) = above {
@@ -66,6 +69,29 @@ pub(crate) fn removals(
         }
     }
     kept
+}
+
+fn goes_before_its_timeout(draft: &Draft<'_>, machine: &Machine) -> bool {
+    let policy = &draft.snapshot.policy;
+    let Some(ray) = policy.ray().filter(|_| !policy.is_ray_exact() && machine.stage == Stage::Up) else {
+        return false;
+    };
+
+    let timeout = idle_timeout_of(draft.pool(&machine.pool), ray);
+    machine.up.as_ref().is_some_and(|up| timeout.is_none_or(|timeout| up.idle <= timeout))
+}
+
+/// Which limit the launches would exceed if all idle nodes stayed.
+fn limit_in_the_way(draft: &Draft<'_>, decision: &Decision) -> EndCause {
+    let mut supply = draft.supply(|record| stays(record.state().name()));
+    let short = decision.launches.iter().find(|one| supply.take_up_to(one.pool, one.count) < one.count);
+
+    match short.and_then(|launch| supply.blocker(launch.pool)) {
+        Some(Unfit::AtLimit { .. }) => EndCause::RoomInLimits,
+        Some(Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }) => EndCause::RoomInPool,
+        _ if draft.snapshot.policy.max_workers.is_some() => EndCause::RoomInCluster,
+        _ => EndCause::RoomInPool,
+    }
 }
 
 /// How many of their nodes the pools with `requirements` can spare, by name.
