@@ -24,7 +24,8 @@ settings! {
         AUTOSCALER_CONSERVE_GPU_NODES: Whole = 1;
         /// Seconds until a node type whose machines failed to start is fully trusted again.
         RAY_AUTOSCALER_AVAILABILITY_RECOVERY_S: Whole [0..=Whole::MAX] = 600;
-        /// Cancel launches that have not been needed for this many seconds. Negative means never.
+        /// Cancel launches that have not been needed for this many seconds. Negative means never. If it is not set, the
+        /// default of `pending_idle_timeout` applies.
         RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S: Whole = "-1";
         /// Seconds to wait for a launched machine to appear before launching again.
         RAY_AUTOSCALER_RECONCILE_REQUEST_STATUS_TIMEOUT_S: Whole [0..=Whole::MAX] = 600;

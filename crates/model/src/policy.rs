@@ -109,6 +109,9 @@ pub struct RayPolicy {
     pub idle_timeout: Option<Millis>,
     /// An instance on its way that nothing has needed for longer is withdrawn. With `None`, only queued launches are.
     pub pending_idle_timeout: Option<Millis>,
+    /// Nobody has set that timeout, so starting machines get one that follows their boot time.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub pending_idle_follows_boot: bool,
     /// Take machines with GPUs last for demand that asks for none.
     pub conserve_gpu: bool,
     /// A free node that does not take a pending task for this long no longer counts as capacity.
@@ -302,6 +305,7 @@ impl Default for RayPolicy {
             head_pool: None,
             idle_timeout: Some(Millis::secs(300)),
             pending_idle_timeout: None,
+            pending_idle_follows_boot: true,
             conserve_gpu: true,
             reserved: BTreeSet::new(),
             idle_stop: None,

@@ -3,6 +3,7 @@
 mod displaced;
 mod exact;
 mod fractions;
+mod give_up;
 mod impossible;
 mod memory;
 mod not_taken;

@@ -1,7 +1,7 @@
 //! Describes a Ray cluster as a question for `packing::ray`.
 
 use super::not_taken::NotTaken;
-use super::{displaced::displaced, fractions, memory, slices::Slices};
+use super::{displaced::displaced, fractions, give_up, memory, slices::Slices};
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
 use crate::former_pools::{self, FormerPool};
@@ -136,6 +136,7 @@ pub(crate) fn problem(
         headroom,
         idle_timeout: policy.idle_timeout,
         pending_idle_timeout: policy.pending_idle_timeout,
+        give_up_after: give_up::after(draft, policy),
         replace_outdated: all.replace_outdated,
         conserve_gpu: policy.conserve_gpu,
     };
