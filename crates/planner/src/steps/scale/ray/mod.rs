@@ -6,6 +6,7 @@ mod fractions;
 mod give_up;
 mod impossible;
 mod memory;
+mod mirrors;
 mod not_taken;
 mod overdue;
 mod problem;
@@ -47,7 +48,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     let headroom = headroom::ray::wanted(draft, policy, state, seen_at);
     let question = problem(draft, policy, state, headroom);
     let mut decision = match policy.scoring {
-        Scoring::Ray => ray::decide(&fractions::counted(&question.problem)),
+        Scoring::Ray => mirrors::decide(&fractions::counted(&question.problem)),
         Scoring::RayExact => exact::decide(&question.problem, policy),
     };
     let own = question.demand.tasks();

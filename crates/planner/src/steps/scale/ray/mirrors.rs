@@ -1,0 +1,47 @@
+//! Ray Train asks for its workers twice: as a placement group, and with `request_resources`. A request is served in part if
+//! the limits allow no more, but a part of such a mirror would only stand idle.
+
+use alloc::vec::Vec;
+use ostler_model::{Bundle, Floor};
+use ostler_packing::decision::Unfit;
+use ostler_packing::ray;
+use ostler_packing::ray::problem::{Decision, Problem, Unplaced};
+
+/// Decides without the bundles that only mirror a group which the limits keep out.
+pub(super) fn decide(problem: &Problem) -> Decision {
+    let whole = ray::decide(problem);
+    let floors = without_mirrors(problem, &whole);
+    if floors == problem.floors {
+        return whole;
+    }
+
+    let rest = ray::decide(&Problem { floors, ..problem.clone() });
+    Decision { unmet_floors: whole.unmet_floors, ..rest }
+}
+
+fn without_mirrors(problem: &Problem, decision: &Decision) -> Vec<Floor> {
+    // A provider that refuses now may give the missing machines in a moment.
+    let is_lasting = |left: &&Unplaced| left.why.iter().all(|(_, why)| *why != Unfit::BackingOff);
+
+    let mut floors = problem.floors.clone();
+    for unmet in decision.unmet_floors.iter().filter(is_lasting) {
+        for gang in &decision.unplaced_gangs {
+            if let Some(rest) = without(&floors[unmet.index], &problem.gangs[gang.index].bundles) {
+                floors[unmet.index] = rest;
+            }
+        }
+    }
+    floors
+}
+
+/// `None` unless the request has all of the bundles. It may have more, since Ray's libraries share one.
+fn without(floor: &Floor, bundles: &[Bundle]) -> Option<Floor> {
+    let mut tasks = floor.tasks.clone();
+    for bundle in bundles {
+        let same = tasks.iter_mut().find(|task| task.shape.resources == bundle.shape.resources && task.count >= bundle.count)?;
+        same.count -= bundle.count;
+    }
+
+    tasks.retain(|task| task.count > 0);
+    Some(Floor { tasks })
+}
