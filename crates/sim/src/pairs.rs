@@ -1,5 +1,6 @@
 //! Random days of a small Kubernetes cluster, each played twice with one difference. More choice must never hurt.
 
+mod headroom;
 mod unrelated;
 
 use crate::random::Random;
@@ -46,11 +47,13 @@ pub enum Law {
     Moves,
     /// Pools that share no pods do not delay each other.
     Unrelated,
+    /// Where `headroom: auto` raises the bill by a tenth, the mean wait falls by a quarter. Every other seed plays Ray.
+    Headroom,
 }
 
 impl Law {
     /// All of them.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Consolidation,
         Self::Types,
         Self::CronJob,
@@ -58,6 +61,7 @@ impl Law {
         Self::Served,
         Self::Moves,
         Self::Unrelated,
+        Self::Headroom,
     ];
 }
 
@@ -115,7 +119,7 @@ impl Days {
     /// # Errors
     /// What did not hold, and the scenario that shows it.
     pub fn pair(&mut self, law: Law) -> Result<Pair, String> {
-        let Some(choices) = choices(law, self.seed) else { return unrelated::pair(self.seed) };
+        let Some(choices) = choices(law, self.seed) else { return if law == Law::Headroom { headroom::pair(self.seed) } else { unrelated::pair(self.seed) } };
         let [first, second] = choices.map(|choices| self.day(choices));
         let (first, second) = (first?, second?);
         let allowed = match law {
@@ -130,7 +134,7 @@ impl Days {
                 }
                 None
             }
-            Law::Served | Law::Unrelated => None,
+            Law::Served | Law::Unrelated | Law::Headroom => None,
             Law::CronJob => Some(first.score.cost + price(TYPES[1]).times(HOURS)),
             Law::Consolidation | Law::Types | Law::Restarts => Some(first.score.cost),
         };
@@ -146,13 +150,13 @@ impl Days {
     }
 }
 
-/// `None` for the law that has days of its own.
+/// `None` for the laws that have days of their own.
 fn choices(law: Law, seed: u64) -> Option<[Choices; 2]> {
     let usual =
         Choices { consolidate: true, has_all_types: true, has_cron_job: false, restarts: false, max: None };
     let max = 1 + seed % 6;
     Some(match law {
-        Law::Unrelated => return None,
+        Law::Unrelated | Law::Headroom => return None,
         Law::Consolidation => [Choices { consolidate: false, ..usual }, usual],
         Law::Types => [Choices { has_all_types: false, ..usual }, usual],
         Law::CronJob | Law::Moves => [usual, Choices { has_cron_job: true, ..usual }],

@@ -57,6 +57,11 @@ impl<R> Growth<R> {
         self.sample.is_none()
     }
 
+    /// Do its bounds decide how far it reaches back? Then demand grows all the time.
+    pub(super) const fn is_crowded(&self) -> bool {
+        self.periods.len() > MOST_PERIODS / 2 || self.shapes.len() + MOST_SHAPES_OF_A_PERIOD > MOST_SHAPES
+    }
+
     pub(crate) fn shapes(&self) -> &[R] {
         &self.shapes
     }

@@ -8,8 +8,10 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{AutoHeadroom, Millis, Pool, Price, Resources, Timestamp};
 
-/// A place must have been of use in so many periods, within so many times `used_every`. One burst is not enough.
+/// A place must have been of use in so many bursts, within so many times `used_every`.
 const USES: usize = 3;
+/// Periods within this time are steps of one burst. It is at most a quarter of `used_every`.
+const BURST: Millis = Millis::secs(450);
 /// Nothing is kept after so many times `used_every` without any growth.
 const SILENCE: u64 = 2;
 /// A request is a reason to keep a place if it fills this percentage of it. Smaller ones only use it if it is there.
@@ -38,13 +40,40 @@ impl<R> Growth<R> {
                 continue;
             }
             let held = held_by(&self.shapes, &prices, place, &order);
-            let count = often_needed(&unserved, &held).min(most);
+            let count = self.often_needed(&unserved, &held, auto).min(most);
             if count > 0 {
                 unserved.iter_mut().for_each(|period| serve(period, &held, count));
                 places.push((self.shapes[place].clone(), count));
             }
         }
         places
+    }
+
+    /// The highest number of places whose use recurs.
+    fn often_needed(&self, unserved: &[Vec<u64>], held: &[Held], auto: AutoHeadroom) -> u64 {
+        let needs: Vec<u64> = unserved.iter().map(|period| needed(period, held)).collect();
+        let recurs = |count: &u64| {
+            let uses = self.periods.iter().zip(&needs).filter(|(_, need)| *need >= count);
+            self.recurs(&uses.map(|(period, _)| period.since).collect::<Vec<_>>(), auto)
+        };
+
+        let mut counts = needs.clone();
+        counts.sort_unstable();
+        counts[..counts.partition_point(recurs)].last().copied().unwrap_or(0)
+    }
+
+    /// Have [`USES`] bursts followed each other after at most `used_every`, on average? If they came more slowly, the first would be
+    /// forgotten and the place would go before the next one.
+    fn recurs(&self, uses: &[Timestamp], auto: AutoHeadroom) -> bool {
+        let burst = if self.is_crowded() { Millis(0) } else { BURST.min(Millis(auto.used_every.0 / 4)) };
+        let next_burst = |&start: &Timestamp| uses.get(uses.partition_point(|&at| at <= start + burst)).copied();
+        // A job that runs exactly that often is not seen at exactly the same moment each time.
+        let longest = auto.used_every.0.saturating_mul(USES as u64 - 1).saturating_add(auto.used_every.0 / 30);
+
+        uses.iter().any(|&first| {
+            let last = core::iter::successors(Some(first), next_burst).nth(USES - 1);
+            last.is_some_and(|last| last.since(first).0 <= longest)
+        })
     }
 
     /// For each period, how many of each shape arrived.
@@ -84,15 +113,10 @@ fn held_by<R: Request>(shapes: &[R], prices: &[Price], place: usize, candidates:
     candidates.iter().filter_map(held).collect()
 }
 
-/// The number of places that was needed in at least [`USES`] periods.
-fn often_needed(unserved: &[Vec<u64>], held: &[Held]) -> u64 {
-    let needed = |period: &Vec<u64>| {
-        let similar = held.iter().filter(|one| one.is_similar);
-        similar.map(|one| period[one.shape].div_ceil(one.each)).fold(0, u64::saturating_add)
-    };
-    let mut needs: Vec<u64> = unserved.iter().map(needed).collect();
-    needs.sort_unstable_by_key(|&count| Reverse(count));
-    needs.get(USES - 1).copied().unwrap_or(0)
+/// How many places the similar requests of a period take.
+fn needed(period: &[u64], held: &[Held]) -> u64 {
+    let similar = held.iter().filter(|one| one.is_similar);
+    similar.map(|one| period[one.shape].div_ceil(one.each)).fold(0, u64::saturating_add)
 }
 
 /// Takes off the requests of a period that so many places hold.

@@ -25,9 +25,9 @@ impl Watch {
         self.0.observe(self.1, cpus(self.2), None, |_| alloc::vec![(shape, u64::MAX)]);
     }
 
-    /// Tasks arrive in a period of their own, and stay.
+    /// Tasks arrive in a burst of their own, and stay.
     fn arrive(&mut self, size: i64, count: i64) {
-        self.see(100, size, count);
+        self.see(500, size, count);
         self.see(3, size, 0);
     }
 
@@ -40,7 +40,7 @@ impl Watch {
 fn a_task_that_is_reported_twice_for_a_moment_counts_once() {
     let mut watch = Watch::new();
     for _ in 0..5 {
-        watch.see(100, 4, 2);
+        watch.see(500, 4, 2);
         watch.see(1, 4, -1);
         watch.see(1, 4, 0);
         watch.see(3, 4, 0);
@@ -65,7 +65,7 @@ fn similar_shapes_share_a_place_and_a_rare_large_one_gets_none() {
 #[test]
 fn the_record_stays_small() {
     let mut watch = Watch::new();
-    for size in (1..=300).chain([5; 300]) {
+    for size in (1..=300).chain([5; 600]) {
         watch.arrive(size, 1);
         watch.places();
         assert!(watch.0.shapes.len() <= 64 && watch.0.periods.len() <= 240);

@@ -42,6 +42,11 @@ fn unrelated_pools_begin_their_replacements_in_the_same_plan() {
 }
 
 #[test]
+fn headroom_never_pays_for_nothing() {
+    pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Headroom);
+}
+
+#[test]
 fn unrelated_pools_do_not_delay_each_other() {
     pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Unrelated);
 }
