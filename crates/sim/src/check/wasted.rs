@@ -2,7 +2,7 @@
 
 use super::Check;
 use crate::world::World;
-use ostler_model::{CloudId, Millis, PoolId, WorkloadId};
+use ostler_model::{CloudId, EndCause, Millis, PoolId, WorkloadId};
 use std::collections::BTreeMap;
 
 /// From the last fault until what it caused is over: machines that were launched during it may have no use.
@@ -12,8 +12,9 @@ const LATER: Millis = Millis::secs(120);
 pub(super) struct Wasted {
     /// Machines that came in calm times, and have not had work.
     new: BTreeMap<CloudId, (WorkloadId, PoolId)>,
-    /// Those of them that Ostler ended.
-    removed: BTreeMap<(WorkloadId, PoolId), u32>,
+    /// Those of them that Ostler ended. Ray machines that were given up during their boot count apart for each demand, which
+    /// is known by the number of requests so far.
+    removed: BTreeMap<(WorkloadId, PoolId, Option<usize>), u32>,
     /// How many machines Ostler had ended at the last check.
     ended: usize,
 }
@@ -54,7 +55,9 @@ impl Check for Wasted {
                 continue;
             }
             let most = site.pool(&pool).map_or(0, |pool| pool.max);
-            let removed = self.removed.entry((id, pool.clone())).or_insert(0);
+            let is_given_up = policy.ray().is_some() && world.ended[&machine] == EndCause::PendingIdle;
+            let demand = is_given_up.then(|| site.cluster.served(world.now).len());
+            let removed = self.removed.entry((id, pool.clone(), demand)).or_insert(0);
             *removed += 1;
             if *removed > most {
                 return Err(format!(
