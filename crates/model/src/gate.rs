@@ -28,7 +28,9 @@ impl Motive {
     pub const fn of(cause: EndCause) -> Self {
         match cause {
             EndCause::Idle
-            | EndCause::RoomInPool | EndCause::RoomInCluster | EndCause::RoomInLimits
+            | EndCause::RoomInPool
+            | EndCause::RoomInCluster
+            | EndCause::RoomInLimits
             | EndCause::PendingIdle
             | EndCause::Underused
             | EndCause::Consolidated

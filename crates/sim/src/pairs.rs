@@ -119,7 +119,9 @@ impl Days {
     /// # Errors
     /// What did not hold, and the scenario that shows it.
     pub fn pair(&mut self, law: Law) -> Result<Pair, String> {
-        let Some(choices) = choices(law, self.seed) else { return if law == Law::Headroom { headroom::pair(self.seed) } else { unrelated::pair(self.seed) } };
+        let Some(choices) = choices(law, self.seed) else {
+            return if law == Law::Headroom { headroom::pair(self.seed) } else { unrelated::pair(self.seed) };
+        };
         let [first, second] = choices.map(|choices| self.day(choices));
         let (first, second) = (first?, second?);
         let allowed = match law {

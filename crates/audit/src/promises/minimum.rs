@@ -59,7 +59,7 @@ fn is_idle_removal(event: &Event, from: &State) -> bool {
         ) => cause,
         _ => return false,
     };
-    cause.is_idle() || matches!(cause,  EndCause::PendingIdle | EndCause::Underused | EndCause::Consolidated)
+    cause.is_idle() || matches!(cause, EndCause::PendingIdle | EndCause::Underused | EndCause::Consolidated)
 }
 
 /// Machines that stay, by pool: records, and nodes that are up without a record, such as the head.

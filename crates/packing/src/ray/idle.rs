@@ -59,8 +59,8 @@ pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
 
         // Without a timeout, the time matters only if a machine can be withdrawn.
         let has_timeout = world.problem.pending_idle_timeout.is_some();
-        let waits =
-            coming().any(|n| why[n].is_some() && (has_timeout || spare > 0 && withdrawn_after(world, n).is_some()));
+        let waits = coming()
+            .any(|n| why[n].is_some() && (has_timeout || spare > 0 && withdrawn_after(world, n).is_some()));
         pending_unneeded.extend(option.filter(|_| waits).map(|option| option.pool.id.clone()));
     }
     let kept = why.into_iter().enumerate().filter_map(|(n, keep)| Some((MachineIx(n), keep?))).collect();

@@ -41,6 +41,9 @@ pub(super) struct Period {
     pub(super) since: Timestamp,
     /// What demand grew by: a place in [`Growth::shapes`], and how many.
     pub(super) arrived: Vec<(usize, u64)>,
+    /// The highest demand in it.
+    #[serde(default)]
+    top: Resources,
 }
 
 /// A rise of demand, for the workload to say which requests it consists of.
@@ -98,10 +101,13 @@ impl<R> Growth<R> {
         }
         if self.periods.last().is_none_or(|last| at >= last.since + self.boot.unwrap_or(USUAL_BOOT)) {
             self.periods.retain(|period| !period.arrived.is_empty());
-            self.periods.push(Period { since: at, arrived: Vec::new() });
+            self.periods.push(Period { since: at, arrived: Vec::new(), top: Resources::default() });
             self.base = self.level.clone();
         }
         let amounts = above(&level, &self.level);
+        if let Some(last) = self.periods.last_mut() {
+            last.top.add(&above(&level, &last.top));
+        }
         self.level = level;
         if !amounts.0.is_empty() && !self.unexplained().0.is_empty() {
             let requests = explain(Rise { amounts, at: sampled_at, known: &self.shapes });
@@ -115,10 +121,48 @@ impl<R> Growth<R> {
         R: Request,
     {
         let mut known = self.base.clone();
-        for &(shape, count) in self.periods.last().iter().flat_map(|period| &period.arrived) {
-            known.add(&times(self.shapes[shape].resources(), count));
+        if let Some(last) = self.periods.last() {
+            known.add(&self.arrivals(last));
         }
         above(&self.level, &known)
+    }
+
+    fn arrivals(&self, period: &Period) -> Resources
+    where
+        R: Request,
+    {
+        let mut sum = Resources::default();
+        for &(shape, count) in &period.arrived {
+            sum.add(&times(self.shapes[shape].resources(), count));
+        }
+        sum
+    }
+
+    /// How far the demand is below its highest on record, and when it grew that high, give or take a quarter of that growth.
+    /// The first burst does not set the height, because work piles up while it waits for machines.
+    pub(super) fn below_the_peak(&self, burst: Millis) -> (Resources, Vec<Timestamp>)
+    where
+        R: Request,
+    {
+        let mut peak = Resources::default();
+        for period in self.periods.iter().filter(|period| period.since > self.periods[0].since + burst) {
+            if period.top.iter().any(|(name, amount)| amount > peak.get(name)) {
+                peak.add(&above(&period.top, &peak));
+            }
+        }
+
+        let has_reached = |period: &&Period| {
+            let arrivals = self.arrivals(period);
+            !period.arrived.is_empty()
+                && !period.top.0.is_empty()
+                && peak
+                    .iter()
+                    .all(|(name, most)| (most - period.top.get(name)).times(4) <= arrivals.get(name))
+        };
+        let reached = self.periods.iter().filter(has_reached).map(|period| period.since).collect();
+
+        let demand = self.sample.as_ref().map_or(&self.level, |(_, demand)| demand);
+        (above(&peak, demand), reached)
     }
 
     /// Adds as many of the requests to the last period as make up its growth.

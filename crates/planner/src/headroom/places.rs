@@ -3,7 +3,7 @@
 //! Periods are alternatives to each other, so one place serves all the shapes that fit into it. Rare shapes would
 //! get no place on their own, so those of a similar size count together, and the largest of them gives the place its size.
 
-use super::{Growth, Request, fitting, ratios};
+use super::{Growth, Request, covering, fitting, ratios};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{AutoHeadroom, Millis, Pool, Price, Resources, Timestamp};
@@ -46,6 +46,15 @@ impl<R> Growth<R> {
                 places.push((self.shapes[place].clone(), count));
             }
         }
+
+        // Demand that keeps turning back at the same height has no use for places above it.
+        let (room, reached) = self.below_the_peak(self.burst(auto));
+        if self.recurs(&reached, auto) {
+            for (shape, count) in &mut places {
+                *count = covering(shape.resources(), &room).min(*count);
+            }
+            places.retain(|&(_, count)| count > 0);
+        }
         places
     }
 
@@ -65,15 +74,21 @@ impl<R> Growth<R> {
     /// Have [`USES`] bursts followed each other after at most `used_every`, on average? If they came more slowly, the first would be
     /// forgotten and the place would go before the next one.
     fn recurs(&self, uses: &[Timestamp], auto: AutoHeadroom) -> bool {
-        let burst = if self.is_crowded() { Millis(0) } else { BURST.min(Millis(auto.used_every.0 / 4)) };
-        let next_burst = |&start: &Timestamp| uses.get(uses.partition_point(|&at| at <= start + burst)).copied();
+        let burst = self.burst(auto);
+        let next_burst =
+            |&start: &Timestamp| uses.get(uses.partition_point(|&at| at <= start + burst)).copied();
         // A job that runs exactly that often is not seen at exactly the same moment each time.
-        let longest = auto.used_every.0.saturating_mul(USES as u64 - 1).saturating_add(auto.used_every.0 / 30);
+        let longest =
+            auto.used_every.0.saturating_mul(USES as u64 - 1).saturating_add(auto.used_every.0 / 30);
 
         uses.iter().any(|&first| {
             let last = core::iter::successors(Some(first), next_burst).nth(USES - 1);
             last.is_some_and(|last| last.since(first).0 <= longest)
         })
+    }
+
+    fn burst(&self, auto: AutoHeadroom) -> Millis {
+        if self.is_crowded() { Millis(0) } else { BURST.min(Millis(auto.used_every.0 / 4)) }
     }
 
     /// For each period, how many of each shape arrived.

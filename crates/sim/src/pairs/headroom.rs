@@ -40,7 +40,10 @@ fn scenario(seed: u64, setting: &str) -> String {
     for (run, step) in (0..runs).flat_map(|run| (0..steps).map(move |step| (run, step))) {
         let at = 1 + run * every + step * pause;
         if is_ray {
-            _ = writeln!(timeline, "  - {{at: {at}min, event: tasks, count: {count}, shape: {{CPU: 2}}, lasts: {lasts}min}}");
+            _ = writeln!(
+                timeline,
+                "  - {{at: {at}min, event: tasks, count: {count}, shape: {{CPU: 2}}, lasts: {lasts}min}}"
+            );
         } else {
             let pods = format!("event: pods, app: step{step}, job: true, requests: {{cpu: 2}}");
             _ = writeln!(timeline, "  - {{at: {at}min, {pods}, replicas: {count}}}");

@@ -22,11 +22,13 @@ pub(super) fn after(draft: &Draft<'_>, policy: &RayPolicy) -> Option<Millis> {
 /// Was the newest machine launched while one that was given up would still have been there? Bursts that are shorter than a
 /// boot would otherwise pay for one boot after the other, and never get a node.
 fn has_bought_again(draft: &Draft<'_>, idle_timeout: Millis) -> bool {
-    let Some(newest) = draft.instances.values().filter_map(|one| entered(one, StateName::Queued)).max() else {
+    let Some(newest) = draft.instances.values().filter_map(|one| entered(one, StateName::Queued)).max()
+    else {
         return false;
     };
 
-    let given_up = draft.instances.values().filter(|one| one.state().end_cause() == Some(EndCause::PendingIdle));
+    let given_up =
+        draft.instances.values().filter(|one| one.state().end_cause() == Some(EndCause::PendingIdle));
     given_up
         .filter_map(|one| entered(one, StateName::Terminating))
         .any(|end| end < newest && newest.since(end) < idle_timeout)

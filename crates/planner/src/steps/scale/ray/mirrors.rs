@@ -38,7 +38,9 @@ fn without_mirrors(problem: &Problem, decision: &Decision) -> Vec<Floor> {
 fn without(floor: &Floor, bundles: &[Bundle]) -> Option<Floor> {
     let mut tasks = floor.tasks.clone();
     for bundle in bundles {
-        let same = tasks.iter_mut().find(|task| task.shape.resources == bundle.shape.resources && task.count >= bundle.count)?;
+        let same = tasks
+            .iter_mut()
+            .find(|task| task.shape.resources == bundle.shape.resources && task.count >= bundle.count)?;
         same.count -= bundle.count;
     }
 
