@@ -11,7 +11,7 @@ CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ostler
 export CARGO_TARGET_DIR ?= $(CURDIR)/target
 DEBUG := $(CARGO_TARGET_DIR)/debug
 RELEASE := $(CARGO_TARGET_DIR)/release
-RAY := $(CACHE)/ray-2.60.0
+RAY := $(CACHE)/ray-2.61.0
 PYTHON ?= python3.11
 SUITE = $(if $(shell command -v $(PYTHON)),$(PYTHON),$(error $(PYTHON) not found: install Python 3.11, or set PYTHON)) tools/suite/run.py
 SANDBOX := tools/suite/sandbox.sh
@@ -31,7 +31,7 @@ help: ## Show this list
 
 demo: ## Watch a real Ray cluster grow and shrink, in about two minutes (KEEP=1 to go on with it)
 	$(call step,installing Ray and building ostler (a few minutes the first time))
-	tools/ray-env/make.sh 2.60.0 & ray=$$!; cargo build --bin ostler; wait $$ray
+	tools/ray-env/make.sh 2.61.0 & ray=$$!; cargo build --bin ostler; wait $$ray
 	$(call step,the demo)
 	$(RAY)/bin/python tools/demo/ray.py $(DEBUG)/ostler
 
@@ -192,6 +192,11 @@ bench-latency: ray-env ## Time from a new task to the launch, compared with Ray'
 	$(bench-build) --bin ostler
 	$(RAY)/bin/python tools/ray/latency.py $(BENCH)/ostler $(if $(SMALLEST),--trials 1)
 
+bench-libraries: ray-env ## Machine-seconds and time to the result of Data, Train, Tune and Serve, beside Ray's own autoscaler (RUNS=N)
+	$(call step,building ostler)
+	$(bench-build) --bin ostler
+	$(SANDBOX) $(RAY)/bin/python tools/ray/libraries.py $(BENCH)/ostler $(if $(SMALLEST),--only tune --runs 1 --count 1 --seconds 3,$(RUNS:%=--runs %))
+
 bench-aws: ray-env ssh-env moto-env ## Time launching and listing many machines on a simulated AWS, also with Ray's node provider (MACHINES=N)
 	cargo build --profile test --bin ostler --test aws --test ssh
 	MACHINES=$(or $(MACHINES),1000) OSTLER_BIN=$(DEBUG)/ostler $(SANDBOX) cargo test --test aws --test ssh -- --nocapture --test-threads 1 from_aws many_machines
@@ -226,4 +231,4 @@ docs: ## Update the generated pages in docs/reference
 .PHONY: help demo demo-polars demo-kubernetes dist picture quick test check lint docs fuzz-ray oracle-kube oracle-karpenter oracle-karpenter-live \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
 	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle \
-	bench-karpenter bench-offerings bench-plan bench-polars bench-store
+	bench-karpenter bench-libraries bench-offerings bench-plan bench-polars bench-store

@@ -1,5 +1,6 @@
 # A Ray cluster whose workers are processes on this machine. Start a head, then Ostler, then any Ray program:
 #
+#   ray get-auth-token --generate >/dev/null    # Ray 2.61 and later need a token
 #   RAY_enable_autoscaler_v2=1 RAY_max_resource_shapes_per_load_report=-1 \
 #     ray start --head --port=6379 --num-cpus=0 --no-monitor
 #   ostler run --ray examples/ray-local.yaml

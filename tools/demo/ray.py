@@ -147,6 +147,7 @@ class Demo:
 
     def run(self):
         host, port = self.address.split(":")
+        subprocess.run([RAY, "get-auth-token", "--generate"], env=self.env, check=True, capture_output=True)
         say(f"starting a Ray head at {self.address} (no CPUs, Ray's own autoscaler off)")
         self.start("head", [RAY, "start", "--head", "--block", "--no-monitor", "--disable-usage-stats", "--num-cpus=0",
                             f"--node-ip-address={host}", f"--port={port}", f"--temp-dir={self.dir}/r", "--include-dashboard=false",
@@ -201,7 +202,7 @@ class Demo:
         say("everything keeps running until you press Ctrl+C")
         print(f"""
   The page       http://{self.api}/
-  The cluster    export RAY_ADDRESS={self.address}
+  The cluster    export RAY_ADDRESS={self.address} RAY_AUTH_TOKEN_PATH={self.dir}/.ray/auth_token
 
   What to try next:
     {PYTHON} {more} 8        8 tasks of 1 CPU, so more machines

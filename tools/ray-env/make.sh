@@ -2,12 +2,13 @@
 # Makes the Python environments with the real Rays that tests, demo and benchmarks run against, outside of the
 # clone. Does nothing for those that are there.
 #
-#   tools/ray-env/make.sh [VERSION …]        default: both versions that are tested
+#   tools/ray-env/make.sh [VERSION …]        default: all versions that are tested, the newest with its libraries
 #
 # They go to ${XDG_CACHE_HOME:-$HOME/.cache}/ostler/ray-VERSION.
 set -eu
 
-versions=${*:-"2.60.0 2.48.0"}
+newest=2.61.0
+versions=${*:-"$newest 2.60.0 2.48.0"}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ostler
 python=${PYTHON:-python3.11}
 
@@ -49,3 +50,10 @@ for version in $versions; do
     mkdir -p "$cache/ray-$version/minimal"
     echo 'raise ModuleNotFoundError("this Ray is minimal")' >"$cache/ray-$version/minimal/aiohttp_cors.py"
 done
+
+# The demo names its version, and need not wait for these.
+if [ $# = 0 ] && [ ! -e "$cache/ray-$newest/.ostler-libraries" ]; then
+    say "Ray $newest: adding Data, Train, Tune and Serve …"
+    "$cache/ray-$newest/bin/pip" install --quiet --disable-pip-version-check "ray[data,train,tune,serve]==$newest"
+    touch "$cache/ray-$newest/.ostler-libraries"
+fi

@@ -67,7 +67,7 @@ class Run:
         self.env = {k: v for k, v in os.environ.items() if not k.startswith("RAY_")} | {
             "RAY_enable_autoscaler_v2": "1", "RAY_USAGE_STATS_ENABLED": "0", "LATENCY_FILE": self.file,
             "LATENCY_MARK": directory, "HOME": directory, "PYTHONPATH": HERE, "RAY_CLOUD_INSTANCE_ID": "head",
-            "RAY_NODE_TYPE_NAME": "head", "PATH": os.path.join(VENV, "bin") + os.pathsep + os.environ["PATH"],
+            "RAY_AUTH_TOKEN": os.urandom(16).hex(), "RAY_NODE_TYPE_NAME": "head", "PATH": os.path.join(VENV, "bin") + os.pathsep + os.environ["PATH"],
         }
         if interval_s and not ostler:
             self.env["AUTOSCALER_UPDATE_INTERVAL_S"] = str(interval_s)

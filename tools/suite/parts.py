@@ -176,6 +176,7 @@ async def benchmarks(suite: Suite) -> None:
     cores = {
         "kubernetes-load": LIGHT,
         "latency": RAY,
+        "libraries": 2 * RAY,
         "kubernetes-idle": LIGHT,
         "idle": LIGHT,
         "polars": LIGHT,

@@ -10,10 +10,10 @@ use ostler_config::{
 use ostler_daemon::RayClusterSource;
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
 use serde_json::json;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -51,6 +51,9 @@ pub(crate) struct KubeRayArgs {
     /// Address for the API
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8270")]
     listen: SocketAddr,
+    /// Port of the pod on which Prometheus can read the metrics without a token, or 0 for none
+    #[arg(long, value_name = "PORT", env = "AUTOSCALER_METRIC_PORT", default_value_t = 44217)]
+    metrics_port: u16,
     /// Path of the store. /tmp/ray outlives the container
     #[arg(long, value_name = "PATH", env = "OSTLER_STORE", default_value = "/tmp/ray/ostler/ostler.db")]
     store: PathBuf,
@@ -125,6 +128,8 @@ async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
         address: args.address,
         store_path: Some(args.store),
         listen: Some(args.listen),
+        // Beside a shadow, Ray's own autoscaler needs the port.
+        metrics_port: Some(args.metrics_port).filter(|&port| port != 0 && !args.shadow),
         shadow: args.shadow,
         ..Overrides::default()
     };
@@ -141,6 +146,18 @@ async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
         adopt_options: String::new(),
         take_over: false,
     })
+}
+
+/// Listens on all addresses of the pod, as Ray's autoscaler does. Ostler also scales if that fails.
+pub(crate) async fn metrics_listener(configuration: &Configuration) -> Option<TcpListener> {
+    let WorkloadKind::Ray(ray) = &configuration.workloads.first()?.kind else { return None };
+    let port = ray.metrics_port?;
+
+    // The first also takes IPv4, and fails in a pod without IPv6.
+    let addresses: [SocketAddr; 2] =
+        [(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()];
+    let listener = TcpListener::bind(&addresses[..]).await;
+    listener.inspect_err(|error| tracing::warn!("cannot serve the metrics on port {port}: {error}")).ok()
 }
 
 /// Until the head listens, there is nothing to scale, and nothing to warn about.

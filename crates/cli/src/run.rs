@@ -89,6 +89,9 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let store_config = configuration.store_to_run();
     let store_file = store_config.kubernetes.is_none().then(|| store_config.path.clone());
     let standby = Arc::new(Standby::new(store_file));
+    if let Some(scraped) = crate::kuberay::metrics_listener(&configuration).await {
+        tokio::spawn(ostler_console::serve_metrics(scraped, standby.clone(), until_true(stopped.clone())));
+    }
     let console = tokio::spawn(ostler_console::serve(listener, standby.clone(), tokens, until_true(stopped)));
     let held = tokio::select! {
         held = ostler_daemon::lead(&configuration, &heartbeat, &standby) => held.map_err(trouble)?,

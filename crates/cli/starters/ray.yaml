@@ -1,5 +1,6 @@
 # Scales a Ray cluster whose workers are processes on this host.
 #
+#   ray get-auth-token --generate >/dev/null    # Ray 2.61 and later need a token
 #   RAY_enable_autoscaler_v2=1 RAY_max_resource_shapes_per_load_report=-1 \
 #     ray start --head --port=6379 --num-cpus=0 --no-monitor
 #   ostler run -f ostler.yaml

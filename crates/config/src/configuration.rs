@@ -79,6 +79,8 @@ pub struct RayConfig {
     pub tls: Option<RayTls>,
     /// Time between two observations when nothing changes.
     pub poll_interval: Millis,
+    /// The port of the head on which the metrics are served beside the API.
+    pub metrics_port: Option<u16>,
     /// What to do when the whole cluster is idle.
     pub idle_stop: Option<Box<IdleStopConfig>>,
 }
@@ -123,6 +125,8 @@ pub struct Overrides {
     pub store_path: Option<PathBuf>,
     /// `--listen`: the address of the API.
     pub listen: Option<SocketAddr>,
+    /// `--metrics-port`: where the metrics are served beside the API.
+    pub metrics_port: Option<u16>,
     /// `--policy`: how options are compared, for every workload.
     pub scoring: Option<Scoring>,
     /// The cluster is only observed, so any provider will do.

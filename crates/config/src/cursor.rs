@@ -100,6 +100,17 @@ impl<'a> Cursor<'a> {
 
     /// The same, where these settings may stand too.
     pub(crate) fn section_with<T: Settings>(&self, tag: Option<&str>, common: &[Setting]) -> Option<T> {
+        // Ray allows any key in this section.
+        self.section_with_others(tag, common, |_| self.file.is_for_ray_up.get() && self.key == "provider")
+    }
+
+    /// The same, where an unknown key only gets a warning if it is meant for another program.
+    pub(crate) fn section_with_others<T: Settings>(
+        &self,
+        tag: Option<&str>,
+        common: &[Setting],
+        is_for_another: impl Fn(&str) -> bool,
+    ) -> Option<T> {
         if let Some(entries) = self.entries() {
             let section = Section::of::<T>();
             let settings = || section.settings.iter().chain(common);
@@ -111,8 +122,7 @@ impl<'a> Cursor<'a> {
                 entries.filter(|entry| known().all(|name| name != entry.key) && !is_extension(entry.key))
             {
                 let (message, hint) = (format!("unknown setting {entry}"), suggest(entry.key, known()));
-                // Ray allows further keys in this section only.
-                if is_for_ray_up && self.key == "provider" {
+                if is_for_another(entry.key) {
                     self.file.warning(
                         Code::NoEffect,
                         entry.key_at,

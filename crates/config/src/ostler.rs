@@ -126,14 +126,14 @@ fn from_cluster_file(
             return None;
         }
     };
-    let reached = ray::connection(settings, at.file);
     let inner = at.file.beside(path, &text);
     let prefix = format!("{id}-");
     let root = yaml::parse(&text, Dialect::Ray, &inner);
     let read = root.as_deref().and_then(|root| {
         let root = Cursor::root(&inner, Some(root));
-        let settings = ray_cluster::settings(&root)?;
-        Some(ray_cluster::cluster(settings, &root, (id, reached), &prefix, store))
+        let cluster = ray_cluster::settings(&root)?;
+        let reached = ray::connection_with(cluster.auth_mode, settings, at.file);
+        Some(ray_cluster::cluster(cluster, &root, (id, reached), &prefix, store))
     });
     at.file.include(inner);
     let (mut workload, provider) = read?;

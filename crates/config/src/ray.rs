@@ -186,7 +186,12 @@ pub(crate) enum AuthMode {
     Token,
 }
 
+/// The same in the words of Ray's cluster files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RayAuthMode(AuthMode);
+
 choices! {
+    RayAuthMode: [("token", RayAuthMode(AuthMode::Token)), ("disabled", RayAuthMode(AuthMode::None))];
     AuthMode: [("auto", AuthMode::Auto), ("none", AuthMode::None), ("token", AuthMode::Token)];
     Scoring: [("ray", Scoring::Ray), ("ray-exact", Scoring::RayExact)];
 }
@@ -306,12 +311,22 @@ fn policy(settings: PolicySettings, at: &Cursor<'_>, pools: &[PoolConfig]) -> Po
     }
 }
 
+/// The same for a cluster file. Its `auth_mode` counts unless `auth.mode` is set.
+pub(crate) fn connection_with(auth_mode: Option<RayAuthMode>, settings: &Ray, file: &File<'_>) -> RayConfig {
+    let mut settings = settings.clone();
+    if let (AuthMode::Auto, Some(RayAuthMode(mode))) = (settings.auth.mode, auth_mode) {
+        settings.auth.mode = mode;
+    }
+    connection(&settings, file)
+}
+
 pub(crate) fn connection(settings: &Ray, file: &File<'_>) -> RayConfig {
     RayConfig {
         address: gcs(settings.address.as_ref(), file),
         auth: auth(&settings.auth, file),
         tls: settings.tls.clone().or_else(|| tls(file)),
         poll_interval: settings.poll_interval,
+        metrics_port: file.overrides.metrics_port,
         idle_stop: settings.idle_stop.clone().map(Box::new),
     }
 }
@@ -361,16 +376,17 @@ const KUBERNETES_TOKEN: &str = "/var/run/secrets/ray.io/serviceaccount/token";
 
 /// Where the token is: as the file says, or where Ray itself looks for it.
 fn auth(settings: &Auth, file: &File<'_>) -> RayAuth {
-    let required = match (settings.mode, file.variable("RAY_AUTH_MODE").as_deref()) {
-        (AuthMode::None, _) | (AuthMode::Auto, Some("disabled")) => return RayAuth::None,
-        (AuthMode::Token, _) | (AuthMode::Auto, Some("token")) => true,
-        (AuthMode::Auto, None) => false,
-        (AuthMode::Auto, Some(other)) => {
-            let message = format!("`RAY_AUTH_MODE`: `{other}` is not a valid value");
-            file.outside("environment", Code::BadVariable, message, "use `token` or `disabled`");
-            false
-        }
-    };
+    let required =
+        match (settings.mode, file.variable("RAY_AUTH_MODE").map(|mode| mode.to_lowercase()).as_deref()) {
+            (AuthMode::None, _) | (AuthMode::Auto, Some("disabled")) => return RayAuth::None,
+            (AuthMode::Token, _) | (AuthMode::Auto, Some("token")) => true,
+            (AuthMode::Auto, None) => false,
+            (AuthMode::Auto, Some(other)) => {
+                let message = format!("`RAY_AUTH_MODE`: `{other}` is not a valid value");
+                file.outside("environment", Code::BadVariable, message, "use `token` or `disabled`");
+                false
+            }
+        };
     if let Some(path) = &settings.token_file {
         return RayAuth::File(path.clone());
     }

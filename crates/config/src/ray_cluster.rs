@@ -1,4 +1,4 @@
-//! Ray's own cluster files (Ray 2.60.0), with Ray's defaults and environment variables.
+//! Ray's own cluster files (Ray 2.61.0), with Ray's defaults and environment variables.
 
 use crate::configuration::{
     Configuration, PoolConfig, ProviderConfig, RayConfig, StoreConfig, WorkloadConfig, WorkloadKind,
@@ -31,6 +31,8 @@ settings! {
     struct RayCluster("Ray cluster file") {
         /// The name of the cluster.
         cluster_name: String = required;
+        /// Whether the cluster asks for a token. Workers get it as `RAY_AUTH_MODE`.
+        auth_mode: Option<ray::RayAuthMode> = ("`$RAY_AUTH_MODE`, or a token if there is one");
         /// Maximum number of workers of all node types together.
         max_workers: u32 = 2;
         /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one.
@@ -119,7 +121,7 @@ impl RayCluster {
 pub(crate) fn settings(root: &Cursor<'_>) -> Option<RayCluster> {
     let provider = ray_up::provider_type(root);
     root.file.is_for_ray_up.set(!ray_up::default_node_types(provider).is_empty());
-    let mut settings: RayCluster = root.section(None)?;
+    let mut settings: RayCluster = root.section_with_others(None, &[], |key| ray_up::allows(root, key))?;
     if provider == "vsphere" && !root.key("max_workers").is_set() {
         settings.max_workers = 5;
     }
@@ -142,7 +144,8 @@ pub(crate) fn read(root: &Cursor<'_>) -> Option<Configuration> {
         let port = ray_up::gcs_port(&settings).filter(|_| root.file.is_for_ray_up.get());
         connection.address = port.map(|port| Address(format!("127.0.0.1:{port}")));
     }
-    let reached = RayConfig { poll_interval, ..ray::connection(&connection, root.file) };
+    let reached =
+        RayConfig { poll_interval, ..ray::connection_with(settings.auth_mode, &connection, root.file) };
     let id = WorkloadId::from(name.as_str());
     let (workload, provider) = cluster(settings, root, (id, reached), "", &store);
     Some(Configuration {

@@ -22,6 +22,31 @@ pub(crate) fn provider_type<'a>(root: &Cursor<'a>) -> &'a str {
     }
 }
 
+/// Does the user's Ray know this top-level key? It may be newer than Ostler.
+pub(crate) fn allows(root: &Cursor<'_>, key: &str) -> bool {
+    // `ray up` adds this key after it has checked the file.
+    root.key("no_restart").is_set()
+        || root
+            .file
+            .variable("PATH")
+            .and_then(|path| installed_schema(&path))
+            .is_some_and(|schema| schema["properties"][key].is_object())
+}
+
+/// The schema for cluster files of the first `ray` on this search path.
+fn installed_schema(search_path: &str) -> Option<serde_json::Value> {
+    let program =
+        std::env::split_paths(search_path).find_map(|directory| directory.join("ray").canonicalize().ok())?;
+    let pythons = std::fs::read_dir(program.parent()?.with_file_name("lib")).ok()?;
+
+    let packages = pythons
+        .flatten()
+        .flat_map(|python| ["site-packages", "dist-packages"].map(|name| python.path().join(name)));
+    let mut texts = packages
+        .filter_map(|packages| std::fs::read_to_string(packages.join("ray/autoscaler/ray-schema.json")).ok());
+    serde_json::from_str(&texts.next()?).ok()
+}
+
 /// The node types of a file that has none of its own. The first is also the default for `head_node_type`.
 pub(crate) fn default_node_types(provider: &str) -> &'static [&'static str] {
     match provider {

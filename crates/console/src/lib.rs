@@ -72,3 +72,13 @@ pub async fn serve(
     };
     ostler_http::serve(listener, limit, || None, routes::router(model, tokens, stopped), shutdown).await;
 }
+
+/// Serves `/metrics` and nothing else, to anybody who can connect.
+pub async fn serve_metrics(
+    listener: TcpListener,
+    model: Arc<dyn ReadModel>,
+    shutdown: impl Future<Output = ()> + Send,
+) {
+    let limit = ConnectionLimit::new(CONNECTIONS_MAX);
+    ostler_http::serve(listener, limit, || None, routes::only_metrics(model), shutdown).await;
+}

@@ -203,7 +203,15 @@ async fn readyz(State(shared): Model) -> Result<Response, Problem> {
 }
 
 async fn scrape(State(shared): Model) -> Result<Response, Problem> {
-    let text = metrics::text(shared.model.clone()).map_err(|error| problem::internal(error.to_string()))?;
+    metrics_of(shared.model.clone())
+}
+
+pub(crate) fn only_metrics(model: Arc<dyn ReadModel>) -> Router {
+    Router::new().route("/metrics", get(async |State(model)| metrics_of(model))).with_state(model)
+}
+
+fn metrics_of(model: Arc<dyn ReadModel>) -> Result<Response, Problem> {
+    let text = metrics::text(model).map_err(|error| problem::internal(error.to_string()))?;
     Ok(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response())
 }
 

@@ -270,8 +270,9 @@ pub(crate) fn ray_client(
     config: &Configuration,
     access: Access,
 ) -> Result<(RayClient, BTreeMap<String, String>), DaemonError> {
-    let (token, mut environment) =
-        auth(&ray.auth).map_err(|error| DaemonError::Unusable(format!("workload {id}: {error}")))?;
+    let token =
+        token_source(&ray.auth).map_err(|error| DaemonError::Unusable(format!("workload {id}: {error}")))?;
+    let mut environment = token.variables();
     environment.extend(ray.tls.iter().flat_map(tls_variables));
     let tls = ray.tls.clone().map(|tls| RayCertificates {
         ca: tls.ca_file,
@@ -283,7 +284,9 @@ pub(crate) fn ray_client(
         tls,
         access,
         call_timeout: Duration::from_millis(config.deadlines.observe.0),
-        metrics_address: Some(config.api.listen.to_string()),
+        metrics_address: Some(
+            ray.metrics_port.map_or_else(|| config.api.listen.to_string(), |port| format!(":{port}")),
+        ),
         ..RayClient::new(ray.address.clone())
     };
     Ok((client, environment))
@@ -301,22 +304,11 @@ fn tls_variables(tls: &RayTls) -> [(String, String); 4] {
     variables.map(|(name, value)| (name.to_owned(), value))
 }
 
-/// Where our token comes from, and what a machine needs to find the same one.
-fn auth(auth: &RayAuth) -> Result<(TokenSource, BTreeMap<String, String>), ostler_workload::WorkloadError> {
-    let token_mode = ("RAY_AUTH_MODE".to_owned(), "token".to_owned());
-    let by_file = |path: &std::path::Path| {
-        let path_variable = ("RAY_AUTH_TOKEN_PATH".to_owned(), path.to_string_lossy().into_owned());
-        (TokenSource::File(path.to_owned()), BTreeMap::from([token_mode.clone(), path_variable]))
-    };
+fn token_source(auth: &RayAuth) -> Result<TokenSource, ostler_workload::WorkloadError> {
     Ok(match auth {
-        RayAuth::None => (TokenSource::Nowhere, BTreeMap::new()),
-        RayAuth::File(path) => by_file(path),
-        RayAuth::FileIfThere(path) if path.exists() => by_file(path),
-        RayAuth::FileIfThere(_) => (TokenSource::Nowhere, BTreeMap::new()),
-        RayAuth::Variable(name) => {
-            let text = std::env::var(name).unwrap_or_default();
-            let source = TokenSource::Given(Token::new(&text)?);
-            (source, BTreeMap::from([token_mode, ("RAY_AUTH_TOKEN".to_owned(), text)]))
-        }
+        RayAuth::None => TokenSource::Nowhere,
+        RayAuth::File(path) => TokenSource::File(path.clone()),
+        RayAuth::FileIfThere(path) => TokenSource::FileIfThere(path.clone()),
+        RayAuth::Variable(name) => TokenSource::Given(Token::new(&std::env::var(name).unwrap_or_default())?),
     })
 }

@@ -10,6 +10,7 @@
 mod admin;
 mod aws;
 mod calls;
+mod ceiling;
 mod clock;
 mod connect;
 mod connections;

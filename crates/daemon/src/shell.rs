@@ -374,7 +374,14 @@ impl Shell {
             self.handovers.follow(&self.connections, snapshot);
         }
         let pools = self.snapshots.get(workload).map_or(&[][..], |snapshot| &snapshot.pools);
-        let letter = published(state, &plan.report, pools, records.into_values(), events);
+        let mut letter = published(state, &plan.report, pools, records.values().copied(), events);
+        if let Some(policy) = config.map(|config| &config.policy).filter(|policy| policy.ray().is_some())
+            && plan.report.hold.is_none()
+        {
+            let machines = records.values().filter_map(|record| crate::ceiling::machine(record));
+            letter.ceiling =
+                crate::ceiling::of(pools, policy.max_workers, &machines.collect::<Vec<_>>(), &state.nodes);
+        }
         self.publisher.publish(workload, letter);
     }
 

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use ostler_e2e::Gate;
 use ostler_model::{FailureClass, InstanceId, Node, NodeId, NodeStatus, PoolId, Timestamp, WorkloadState};
 use ostler_testkit::ports::free_port;
-use ostler_testkit::ray::{Cluster, Driver, Options, PATIENCE, wait_for};
+use ostler_testkit::ray::{Cluster, Driver, NEWEST, OLDEST, Options, PATIENCE, wait_for};
 use ostler_workload::conformance::{self, Subject};
 use ostler_workload::{
     DrainAnswer, DrainCause, DrainRequest, Event, FailedLaunch, PendingInstance, PendingLaunch, Published,
@@ -15,14 +15,18 @@ use ostler_workload::{
 use ostler_workload_ray::{Config, RayWorkload, Token, TokenSource};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-const OLDEST: &str = "2.48.0";
-const NEWEST: &str = "2.60.0";
+/// The last Ray that asks for no token by default.
+const PREVIOUS: &str = "2.60.0";
 
 /// One at a time: two heads starting on two cores help nobody.
 static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 fn client(cluster: &Cluster) -> RayWorkload {
-    with_token(cluster, TokenSource::Nowhere)
+    with_token(cluster, default_token(cluster))
+}
+
+fn default_token(cluster: &Cluster) -> TokenSource {
+    TokenSource::FileIfThere(cluster.dir().join(".ray/auth_token"))
 }
 
 fn with_token(cluster: &Cluster, token: TokenSource) -> RayWorkload {
@@ -101,7 +105,7 @@ async fn rays_own_autoscaler_is_noticed() {
     let port = free_port();
     let cluster = Cluster::start(Options { v2: false, monitor: Some(port), ..Options::of(NEWEST) });
     let ray = RayWorkload::new(Config {
-        token: TokenSource::Nowhere,
+        token: default_token(&cluster),
         owner: Some("here".into()),
         monitor_port: port,
         ..Config::new(cluster.address())
@@ -116,7 +120,7 @@ async fn rays_own_autoscaler_is_noticed_without_its_metrics() {
     let _alone = ALONE.lock().await;
     let cluster = Cluster::start(Options { monitor: Some(free_port()), ..Options::of(NEWEST) });
     let ray = RayWorkload::new(Config {
-        token: TokenSource::Nowhere,
+        token: default_token(&cluster),
         owner: Some("here".into()),
         monitor_port: free_port(),
         ..Config::new(cluster.address())
@@ -131,6 +135,12 @@ async fn rays_own_autoscaler_is_noticed_without_its_metrics() {
 async fn a_newest_ray_is_seen_told_and_drained() {
     let _alone = ALONE.lock().await;
     story(NEWEST).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_previous_ray_is_seen_told_and_drained() {
+    let _alone = ALONE.lock().await;
+    story(PREVIOUS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -177,7 +187,7 @@ async fn demand_is_seen(cluster: &Cluster, ray: &RayWorkload, version: &str) {
 def labelled(): pass
 labelled.remote()
 "#;
-    let has_labels = version == NEWEST;
+    let has_labels = version != OLDEST;
     let driver = cluster.start_driver(&DEMAND.replace("LABELLED", if has_labels { labelled } else { "" }));
     let labels = if has_labels { "task 1 x CPU 1 where zone in (a) or zone in (b)\n" } else { "" };
     let expected = format!("{labels}{EXPECTED}");

@@ -96,7 +96,8 @@ fn set_environment(
     };
     for (name, _) in secrets {
         let is_set = |container: &Value| sets(container, name) || !container["envFrom"].is_null();
-        if !containers.iter().any(is_set) {
+        let may_be_mounted = spec.environment.contains_key(&format!("{name}_PATH"));
+        if !may_be_mounted && !containers.iter().any(is_set) {
             return Err(secret_needed(spec, name));
         }
     }

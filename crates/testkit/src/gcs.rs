@@ -3,10 +3,10 @@
 
 use ostler_workload_ray::proto::autoscaler::autoscaler_state_service_server as autoscaler_service;
 use ostler_workload_ray::proto::autoscaler::{
-    AutoscalingState, ClusterResourceState, DrainNodeReason, DrainNodeReply, DrainNodeRequest,
+    AutoscalingState, ClusterConfig, ClusterResourceState, DrainNodeReason, DrainNodeReply, DrainNodeRequest,
     GetClusterResourceStateReply, GetClusterResourceStateRequest, GetClusterStatusReply,
     GetClusterStatusRequest, NodeState, NodeStatus, ReportAutoscalingStateReply,
-    ReportAutoscalingStateRequest,
+    ReportAutoscalingStateRequest, ReportClusterConfigReply, ReportClusterConfigRequest,
 };
 use ostler_workload_ray::proto::gcs::{
     CheckAliveReply, CheckAliveRequest, GcsNodeInfo, GcsPublishReply, GcsPublishRequest, GcsStatus,
@@ -47,6 +47,8 @@ pub struct Script {
     pub kv: BTreeMap<(String, String), String>,
     /// The report with the highest version, as the real one keeps it.
     pub report: AutoscalingState,
+    /// What it was last told that the cluster can become.
+    pub cluster_config: ClusterConfig,
     /// Drains that were asked for, oldest first.
     pub drains: Vec<DrainNodeRequest>,
     /// Log lines for drivers: the channel's number and the line.
@@ -60,7 +62,8 @@ impl Default for Script {
         let session = "session_2026-01-01_00-00-00_000000_1".to_owned();
         Self {
             cluster_id: vec![1; 28],
-            ray_version: "2.60.0".into(),
+            ray_version: "2.61.0".into(),
+            cluster_config: ClusterConfig::default(),
             token: None,
             state: ClusterResourceState { cluster_session_name: session, ..Default::default() },
             drained: NodeStatus::Dead,
@@ -295,6 +298,16 @@ impl autoscaler_service::AutoscalerStateService for Shared {
         self.answer("ReportAutoscalingState", |script| {
             request.into_inner().autoscaling_state.into_iter().for_each(|report| script.keep(report));
             ReportAutoscalingStateReply {}
+        })
+        .await
+    }
+    async fn report_cluster_config(
+        &self,
+        request: Request<ReportClusterConfigRequest>,
+    ) -> Result<Response<ReportClusterConfigReply>, Status> {
+        self.answer("ReportClusterConfig", |script| {
+            script.cluster_config = request.into_inner().cluster_config.unwrap_or_default();
+            ReportClusterConfigReply {}
         })
         .await
     }

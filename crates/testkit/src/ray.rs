@@ -15,6 +15,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
+/// The newest Ray that is supported.
+pub const NEWEST: &str = "2.61.0";
+/// The oldest.
+pub const OLDEST: &str = "2.48.0";
+/// The token of the newest Ray's clusters, unless a test sets another.
+pub const TOKEN: &str = "5e5a3e5e5a3e5e5a3e5e5a3e5e5a3e5e";
+
 /// Anything that should happen happens within this time, on a loaded machine too.
 pub const PATIENCE: Duration = Duration::from_secs(180);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -31,7 +38,7 @@ pub struct Options {
     pub version: String,
     /// The head says from the start that autoscaler v2 is at work.
     pub v2: bool,
-    /// The cluster asks for this token.
+    /// The cluster gets this token in a variable.
     pub token: Option<String>,
     /// With Ray's dashboard (slow to start).
     pub dashboard: bool,
@@ -44,7 +51,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// A cluster of a version, with autoscaler v2 on, without a token and without a dashboard.
+    /// A cluster of a version, with autoscaler v2 on, its default authentication and no dashboard.
     pub fn of(version: &str) -> Self {
         Self {
             version: version.into(),
@@ -132,6 +139,10 @@ impl Cluster {
         let environment = environment(&options.version);
         // Paths of sockets are short by law (107 bytes), and Ray puts 60 bytes of its own behind this one.
         let dir = tempfile::Builder::new().prefix("o").tempdir_in("/tmp").expect("a directory in /tmp");
+        if options.version == NEWEST {
+            fs::create_dir(dir.path().join(".ray")).expect("a directory");
+            fs::write(dir.path().join(".ray/auth_token"), TOKEN).expect("a token file");
+        }
         let cluster = Self {
             options,
             environment,

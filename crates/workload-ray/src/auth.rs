@@ -2,12 +2,16 @@
 
 use crate::error::{denied, permanent};
 use ostler_workload::WorkloadError;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 use tonic::metadata::{Ascii, MetadataValue};
 
 /// A token is a line of text; anything longer is some other file.
 const LENGTH_MAX: usize = 4096;
+
+/// Where Ray keeps the token by default, below the home directory.
+const DEFAULT_FILE: &str = ".ray/auth_token";
 
 /// A secret. It has no `Display`, and its `Debug` says nothing.
 #[derive(Clone, PartialEq, Eq)]
@@ -38,6 +42,16 @@ impl fmt::Debug for Token {
     }
 }
 
+/// Variables whose values stay out of logs.
+#[derive(Clone, Default)]
+pub(crate) struct Credentials(pub(crate) BTreeMap<String, String>);
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.keys().fmt(f)
+    }
+}
+
 /// Where the token comes from. It is looked up anew for each connection, so a token that was replaced is found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum TokenSource {
@@ -47,6 +61,8 @@ pub enum TokenSource {
     Environment,
     /// This file.
     File(PathBuf),
+    /// This file, once it exists.
+    FileIfThere(PathBuf),
     /// This text.
     Given(Token),
     /// There is none.
@@ -59,11 +75,51 @@ impl TokenSource {
         self.find_in(&|name| std::env::var(name).ok(), &|path| std::fs::read_to_string(path))
     }
 
+    /// What a new worker needs to join. Like `ray up`, this ships the token of Ray's default file. Whoever names another file
+    /// gives it to the workers too.
+    pub fn variables(&self) -> BTreeMap<String, String> {
+        let found = self.find();
+        // Ostler launches only for a cluster that answers it, so this one asks for no token. From Ray 2.61 on, workers must be told.
+        if matches!(found, Ok(None)) {
+            return BTreeMap::from([("RAY_AUTH_MODE".to_owned(), "disabled".to_owned())]);
+        }
+
+        let mut variables = BTreeMap::from([("RAY_AUTH_MODE".to_owned(), "token".to_owned())]);
+        if let Some(file) = self.file() {
+            variables.insert("RAY_AUTH_TOKEN_PATH".to_owned(), file.to_string_lossy().into_owned());
+        }
+        if let Ok(Some(Token(text))) = found
+            && self.file().is_none_or(|file| file.ends_with(DEFAULT_FILE))
+        {
+            variables.insert("RAY_AUTH_TOKEN".to_owned(), text);
+        }
+        variables
+    }
+
+    /// What to do if the cluster refuses Ostler.
+    pub(crate) fn remedy(&self) -> String {
+        match self.file() {
+            Some(file) => format!("Put the cluster's token into {}", file.display()),
+            None if *self == Self::Nowhere => {
+                "Turn authentication on for Ostler, and set RAY_AUTH_TOKEN to the cluster's token".to_owned()
+            }
+            None => "Set RAY_AUTH_TOKEN to the cluster's token".to_owned(),
+        }
+    }
+
+    fn file(&self) -> Option<&Path> {
+        match self {
+            Self::File(path) | Self::FileIfThere(path) => Some(path),
+            Self::Environment | Self::Given(_) | Self::Nowhere => None,
+        }
+    }
+
     fn find_in(&self, env: Environment<'_>, read: Read<'_>) -> Result<Option<Token>, WorkloadError> {
         match self {
             Self::Nowhere => Ok(None),
             Self::Given(token) => Ok(Some(token.clone())),
-            Self::File(path) => from_file(path, read).map(Some),
+            Self::FileIfThere(path) if !path.exists() => Ok(None),
+            Self::File(path) | Self::FileIfThere(path) => from_file(path, read).map(Some),
             Self::Environment => from_environment(env, read),
         }
     }
@@ -83,7 +139,7 @@ fn from_environment(env: Environment<'_>, read: Read<'_>) -> Result<Option<Token
     if let Some(path) = env("RAY_AUTH_TOKEN_PATH").filter(|path| !path.is_empty()) {
         return from_file(Path::new(&path), read).map(Some);
     }
-    match env("HOME").map(|home| Path::new(&home).join(".ray/auth_token")).map(|path| read(&path)) {
+    match env("HOME").map(|home| Path::new(&home).join(DEFAULT_FILE)).map(|path| read(&path)) {
         Some(Ok(text)) if !text.trim().is_empty() => Token::new(&text).map(Some),
         _ if mode.eq_ignore_ascii_case("token") => Err(denied("ray.auth.missing", MISSING)),
         _ => Ok(None),
@@ -103,7 +159,22 @@ fn from_file(path: &Path, read: Read<'_>) -> Result<Token, WorkloadError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
+
+    #[test]
+    fn workers_get_the_default_token_and_only_the_path_of_another() {
+        let home = tempfile::tempdir().expect("a directory");
+        let (default, named) = (home.path().join(DEFAULT_FILE), home.path().join("token"));
+        let source = TokenSource::FileIfThere(default.clone());
+        assert_eq!(source.variables().into_values().collect::<Vec<_>>(), ["disabled"]);
+
+        std::fs::create_dir(home.path().join(".ray")).expect("a directory");
+        for file in [&default, &named] {
+            std::fs::write(file, "sesame\n").expect("a file");
+        }
+        assert_eq!(source.variables()["RAY_AUTH_TOKEN"], "sesame");
+        let names: Vec<String> = TokenSource::File(named).variables().into_keys().collect();
+        assert_eq!(names, ["RAY_AUTH_MODE", "RAY_AUTH_TOKEN_PATH"]);
+    }
 
     /// Environment and files as text → what is found, as `Ok(Some("…"))` or the code of the error.
     fn check(env: &[(&str, &str)], files: &[(&str, &str)], expected: &str) {

@@ -22,7 +22,7 @@ pub struct Config {
     pub call_timeout: Duration,
     /// A client that may write announces itself as the cluster's autoscaler. A read-only one leaves no trace.
     pub access: Access,
-    /// `HOST:PORT` where our Prometheus metrics are, for Ray's dashboard to find them.
+    /// `HOST:PORT` where our Prometheus metrics are, for Ray's dashboard to find them. `:PORT` is on the head.
     pub metrics_address: Option<String>,
     /// Scaling events are printed by drivers.
     pub events_to_drivers: bool,

@@ -1,5 +1,6 @@
 //! What the answers of a GCS that are not answers mean, and what to do about them.
 
+use crate::config::Config;
 use ostler_model::FailureClass;
 use ostler_workload::WorkloadError;
 use std::time::Duration;
@@ -31,7 +32,8 @@ pub(crate) fn timed_out(address: &str, call: &str, limit: Duration) -> WorkloadE
 }
 
 /// An error status in words.
-pub(crate) fn explain(address: &str, call: &str, status: &Status) -> WorkloadError {
+pub(crate) fn explain(config: &Config, call: &str, status: &Status) -> WorkloadError {
+    let address = &config.address;
     let said = status.message();
     match status.code() {
         _ if is_wrong_cluster(status) => transient(
@@ -41,7 +43,8 @@ pub(crate) fn explain(address: &str, call: &str, status: &Status) -> WorkloadErr
         Code::Unauthenticated | Code::PermissionDenied => denied(
             "ray.auth",
             format!(
-                "Ray's GCS at {address} rejected the token ({said}). Set the cluster's token, see docs/guides/ray.md"
+                "Ray's GCS at {address} rejected the token ({said}). {}, see docs/guides/ray.md",
+                config.token.remedy()
             ),
         ),
         Code::ResourceExhausted => WorkloadError::new(

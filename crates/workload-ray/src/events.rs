@@ -37,12 +37,11 @@ pub(crate) enum LogLayout {
 impl LogLayout {
     /// The layout of a version, e.g. `2.60.0`; `None` for versions that were not looked at.
     pub(crate) fn of(ray_version: &str) -> Option<Self> {
-        let mut parts = ray_version.split('.').map(|part| part.parse::<u32>());
-        match (parts.next()?.ok()?, parts.next()?.ok()?) {
+        match crate::greeting::release(ray_version)? {
             (2, 48..=49) => Some(Self::V2_48),
             (2, 50..=55) => Some(Self::V2_50),
             (2, 56) => Some(Self::V2_56),
-            (2, 57..=60) => Some(Self::V2_57),
+            (2, 57..=61) => Some(Self::V2_57),
             _ => None,
         }
     }

@@ -15,12 +15,30 @@ use crate::proto::gcs::{
 };
 use ostler_model::whereabouts::Head;
 use ostler_workload::WorkloadError;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 const V2_NAMESPACE: &[u8] = b"__autoscaler";
 const V2_KEY: &[u8] = b"__autoscaler_v2_enabled";
 const METRICS_KEY: &[u8] = b"AutoscalerMetricsAddress";
 const SESSION_NAMESPACE: &[u8] = b"session";
+
+/// The newest Ray that Ostler is tested with.
+const NEWEST: (u32, u32) = (2, 61);
+
+/// The first two numbers of a version such as `2.61.0rc1`.
+pub(crate) fn release(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.split('.').map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}
+
+pub(crate) fn version_warning(version: &str) -> Option<String> {
+    let (major, minor) = release(version).filter(|&found| found > NEWEST)?;
+    Some(format!(
+        "Ray {major}.{minor} is newer than any that this Ostler was tested with (up to {}.{}). It is scaled as usual [ray.untested]",
+        NEWEST.0, NEWEST.1
+    ))
+}
 
 /// What we know of one life of a GCS.
 #[derive(Debug)]
@@ -44,13 +62,13 @@ pub(crate) async fn greet(config: &Config, mut caller: Caller) -> Result<(Caller
     caller.cluster = Some(cluster_id(config, &caller).await?);
     let ray_version = ray_version(config, &caller).await?;
     let layout = LogLayout::of(&ray_version);
+    let head = head(config, &caller).await?;
     if config.access.may_write() {
         enable_v2(config, &caller).await?;
         if let Some(address) = &config.metrics_address {
-            put(config, &caller, METRICS_KEY, b"", address.as_bytes()).await?;
+            put(config, &caller, METRICS_KEY, b"", reachable(address, config, &head).as_bytes()).await?;
         }
     }
-    let head = head(config, &caller).await?;
     let session_dir = session_dir(config, &caller, &head).await?;
     let log =
         session_dir.filter(|_| config.events_to_log).and_then(|dir| EventLog::of(&dir, layout.is_some()));
@@ -58,6 +76,19 @@ pub(crate) async fn greet(config: &Config, mut caller: Caller) -> Result<(Caller
     tracing::info!(address = config.address, ray_version, "connected to Ray's GCS");
     let (head, head_address) = (located(&head), head.node_manager_address);
     Ok((caller, Greeting { ray_version, report_floor, layout, head_address, head, log }))
+}
+
+/// An address without a host is on the head.
+fn reachable(address: &str, config: &Config, head: &GcsNodeInfo) -> String {
+    let Some(port) = address.strip_prefix(':').and_then(|port| port.parse().ok()) else {
+        return address.to_owned();
+    };
+    if let Ok(ip) = head.node_manager_address.parse() {
+        return SocketAddr::new(ip, port).to_string();
+    }
+
+    let (gcs_host, _) = config.address.rsplit_once(':').unwrap_or_default();
+    format!("{gcs_host}:{port}")
 }
 
 async fn cluster_id(

@@ -1,11 +1,12 @@
 //! Ray clusters as a workload: a client of Ray's GCS in plain gRPC. No Python at run time.
 //!
 //! [`RayWorkload`] keeps the contract of [`ostler_workload::Workload`]. What goes over the wire was measured on
-//! Ray 2.48.0 and 2.60.0 and is written down in `docs/internals/ray-wire.md`; [`map`] and [`report`] translate, and
+//! Ray 2.48.0, 2.60.0 and 2.61.0 and is written down in `docs/internals/ray-wire.md`; [`map`] and [`report`] translate, and
 //! foreign types stop there.
 
 mod actors;
 pub mod auth;
+mod ceiling;
 pub mod config;
 mod error;
 mod events;

@@ -1,11 +1,13 @@
 //! The connection to one life of a GCS: made when it is needed, thrown away when it breaks or when the cluster
 //! behind it is another one.
 
+use crate::auth::Credentials;
 use crate::config::{Config, Tls};
 use crate::error::{
     denied, explain, is_connection_trouble, is_wrong_cluster, permanent, timed_out, transient,
 };
 use crate::greeting::{self, Greeting};
+use crate::proto::autoscaler::ClusterConfig;
 use crate::transport::Transport;
 use ostler_model::{Backoff, Millis};
 use ostler_workload::WorkloadError;
@@ -45,6 +47,10 @@ impl Caller {
 pub(crate) struct Session {
     pub(crate) caller: Caller,
     pub(crate) greeting: Greeting,
+    /// What a worker needs to be let in, as of the moment when Ostler was.
+    pub(crate) credentials: Credentials,
+    /// What this GCS was last told that the cluster can become.
+    pub(crate) cluster_config: Mutex<Option<ClusterConfig>>,
 }
 
 /// The way to the GCS.
@@ -116,7 +122,7 @@ impl Link {
         let (address, limit) = (&self.config.address, self.config.call_timeout);
         match timeout(limit, call).await {
             Ok(Ok(reply)) => Ok(reply.into_inner()),
-            Ok(Err(status)) => Err(Trouble::of(address, name, &status)),
+            Ok(Err(status)) => Err(Trouble::of(&self.config, name, &status)),
             // A connection that swallows calls may be dead without knowing it: the next call gets a new one.
             Err(_) => Err(Trouble::Connection(timed_out(address, name, limit))),
         }
@@ -155,7 +161,8 @@ impl Link {
         let greeted = timeout(limit, greeting::greet(&self.config, caller)).await;
         let (caller, greeting) =
             greeted.map_err(|_| timed_out(&self.config.address, "GetClusterId", limit))??;
-        Ok(Session { caller, greeting })
+        let credentials = Credentials(self.config.token.variables());
+        Ok(Session { caller, greeting, credentials, cluster_config: Mutex::default() })
     }
 
     async fn forget(&self, old: &Arc<Session>) {
@@ -195,8 +202,8 @@ enum Trouble {
 }
 
 impl Trouble {
-    fn of(address: &str, call: &str, status: &Status) -> Self {
-        let error = explain(address, call, status);
+    fn of(config: &Config, call: &str, status: &Status) -> Self {
+        let error = explain(config, call, status);
         if is_wrong_cluster(status) {
             Self::WrongCluster(error)
         } else if is_connection_trouble(status) {
@@ -244,8 +251,7 @@ fn chain(error: &dyn std::error::Error) -> String {
 
 /// For the greeting, where no session is there yet.
 pub(crate) fn refused(config: &Config, call: &'static str) -> impl Fn(Status) -> WorkloadError {
-    let address = config.address.clone();
-    move |status| explain(&address, call, &status)
+    move |status| explain(config, call, &status)
 }
 
 /// A reply that lacks what it must have.

@@ -179,7 +179,8 @@ fn merged(tasks: Vec<Task>) -> Vec<Task> {
     kept
 }
 
-fn floor(c: ray::ClusterResourceConstraint, skipped: &mut Vec<String>) -> Floor {
+fn floor(mut c: ray::ClusterResourceConstraint, skipped: &mut Vec<String>) -> Floor {
+    c.resource_requests.retain(|request| !crate::ceiling::asks_for_the_cluster(request));
     let named = |t| task(t).map_err(|why| format!("request_resources: {why}"));
     Floor { tasks: merged(keep(c.resource_requests, named, skipped)) }
 }

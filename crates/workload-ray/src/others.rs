@@ -131,6 +131,11 @@ async fn metrics(host: &str, port: u16) -> Option<String> {
 
 /// The monitor of this cluster, from its metrics.
 fn monitor(metrics: &str, host: &str, state: &WorkloadState) -> Option<OtherAutoscaler> {
+    // Under KubeRay, Ostler serves the same metrics on the same port.
+    if metrics.contains("\nostler_build_info{") {
+        return None;
+    }
+
     let session = format!("SessionName=\"{}\"", state.session);
     let ours = metrics
         .lines()

@@ -1,6 +1,8 @@
 //! The contract, kept by a Ray cluster.
 
 use crate::actors::Actors;
+use crate::auth::Credentials;
+use crate::ceiling::cluster_config;
 use crate::config::{Config, MESSAGE_BYTES_MAX};
 use crate::error::permanent;
 use crate::events;
@@ -12,13 +14,13 @@ use crate::others::Others;
 use crate::proto::autoscaler::autoscaler_state_service_client::AutoscalerStateServiceClient as Autoscaler;
 use crate::proto::autoscaler::{
     DrainNodeReason, DrainNodeReply, DrainNodeRequest, GetClusterResourceStateRequest,
-    ReportAutoscalingStateRequest,
+    ReportAutoscalingStateRequest, ReportClusterConfigRequest,
 };
 use crate::report::autoscaling_state;
 use crate::transport::Transport;
 use async_trait::async_trait;
 use ostler_model::whereabouts::Head;
-use ostler_model::{NodeId, Timestamp, WorkloadState};
+use ostler_model::{NodeId, Resources, Timestamp, WorkloadState};
 use ostler_workload::{
     Capabilities, DrainAnswer, DrainCause, DrainRequest, Published, Workload, WorkloadError,
 };
@@ -40,6 +42,9 @@ pub struct RayWorkload {
     session: Mutex<Option<String>>,
     /// The raylet of an earlier head, while the plans ask about it.
     former_head: Mutex<Option<String>>,
+    /// Those of the session that was observed last.
+    credentials: Mutex<Credentials>,
+    version_warning: Mutex<Option<String>>,
     others: tokio::sync::Mutex<Others>,
     actors: tokio::sync::Mutex<Actors>,
 }
@@ -53,6 +58,8 @@ impl RayWorkload {
             head: Mutex::default(),
             session: Mutex::default(),
             former_head: Mutex::default(),
+            credentials: Mutex::default(),
+            version_warning: Mutex::default(),
             others: Default::default(),
             actors: Default::default(),
         }
@@ -81,6 +88,33 @@ impl RayWorkload {
             async move { client(&session).report_autoscaling_state(request).await }
         };
         self.link.call("ReportAutoscalingState", send).await.map(drop)
+    }
+
+    /// `None` takes an earlier report back. A failure holds nothing else up, and the next plan tries again.
+    async fn report_ceiling(&self, ceiling: Option<&Resources>) {
+        let config = &ceiling.map(cluster_config).unwrap_or_default();
+        let send = |session: Arc<Session>| async move {
+            let mut told = session.cluster_config.lock().await;
+            if told.take().as_ref() != Some(config) {
+                let request = ReportClusterConfigRequest { cluster_config: Some(config.clone()) };
+                client(&session).report_cluster_config(session.caller.request(request)).await?;
+            }
+            *told = Some(config.clone());
+            Ok(tonic::Response::new(()))
+        };
+
+        if let Err(error) = self.link.call("ReportClusterConfig", send).await {
+            tracing::debug!(%error, "could not tell Ray what the cluster can become");
+        }
+    }
+
+    fn warn_of_version(&self, version: &str) {
+        let warning = greeting::version_warning(version);
+        let mut known = self.version_warning.lock();
+        if let Some(new) = warning.as_ref().filter(|_| *known != warning) {
+            tracing::warn!("{new}");
+        }
+        *known = warning;
     }
 
     async fn tell_events(&self, status: &Published) -> Result<(), WorkloadError> {
@@ -125,12 +159,16 @@ impl Workload for RayWorkload {
         let reply = self.link.call("GetClusterResourceState", look).await?;
         let state = reply.cluster_resource_state.ok_or_else(|| odd(self.link.config(), "a cluster state"))?;
         let mut state = map::workload_state(state);
-        let caller = self.link.session().await?.caller.clone();
-        self.actors.lock().await.mark(&caller, Arc::make_mut(&mut state.nodes).as_mut_slice()).await;
+
+        let session = self.link.session().await?;
+        self.credentials.lock().clone_from(&session.credentials);
+        self.warn_of_version(&session.greeting.ray_version);
+
+        self.actors.lock().await.mark(&session.caller, Arc::make_mut(&mut state.nodes).as_mut_slice()).await;
         if let Some(owner) = &self.link.config().owner
             && self.link.config().access.may_write()
         {
-            let (session, mut others) = (self.link.session().await?, self.others.lock().await);
+            let mut others = self.others.lock().await;
             state.other_autoscaler = others.look(self.link.config(), owner, &session, &state).await;
         }
         let head = state.nodes.iter().find(|node| node.head && node.status.is_up());
@@ -161,8 +199,8 @@ impl Workload for RayWorkload {
 
     /// As Ray's own autoscaler gives it to commands that start workers. Other hosts cannot use an address that means this one.
     fn variables(&self) -> BTreeMap<String, String> {
-        let Some(head) = self.head.lock().clone() else { return BTreeMap::new() };
-        let mut variables = BTreeMap::new();
+        let mut variables = self.credentials.lock().0.clone();
+        let Some(head) = self.head.lock().clone() else { return variables };
         if let Some((host, port)) = self.link.config().address.rsplit_once(':')
             && (host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()))
         {
@@ -182,7 +220,19 @@ impl Workload for RayWorkload {
             return Ok(());
         }
         self.report(status).await?;
+        self.report_ceiling(status.ceiling.as_ref()).await;
         self.tell_events(status).await
+    }
+
+    /// The next autoscaler may have other limits.
+    async fn leave(&self) {
+        if self.told.load(Ordering::Relaxed) > 0 {
+            self.report_ceiling(None).await;
+        }
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.version_warning.lock().iter().cloned().collect()
     }
 }
 

@@ -19,6 +19,8 @@ pub struct Published {
     pub failed_launches: Vec<FailedLaunch>,
     /// Demand that no machine of the configuration can ever meet.
     pub infeasible: Demand,
+    /// The most that a Ray cluster can have of each resource, if that is certain.
+    pub ceiling: Option<ostler_model::Resources>,
     /// What happened since the last publication, oldest first.
     pub events: Vec<Event>,
     /// What is planned for pods that wait, for those workloads that have pods. As long as it is so it is told each

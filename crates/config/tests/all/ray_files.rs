@@ -548,3 +548,30 @@ fn hosts_are_all_workers_by_default() {
     assert_eq!(bounds("min_workers: 0\nmax_workers: 5"), ("local.cluster.node".into(), 0, 2));
     assert_eq!(bounds("max_workers: 1"), ("local.cluster.node".into(), 1, 1));
 }
+
+#[test]
+fn auth_mode_comes_before_the_variable() {
+    let auth = |mode: &str, variable: &str| {
+        let loaded =
+            ray_in(&format!("{MINIMAL}\nauth_mode: {mode}"), &[("HOME", "/h"), ("RAY_AUTH_MODE", variable)]);
+        match loaded.expect("it is valid").configuration.workloads.remove(0).kind {
+            WorkloadKind::Ray(ray) => ray.auth,
+            _ => panic!("a Ray cluster"),
+        }
+    };
+    assert_eq!(auth("disabled", "token"), RayAuth::None);
+    assert_eq!(auth("token", "disabled"), RayAuth::File("/h/.ray/auth_token".into()));
+}
+
+#[test]
+fn a_key_that_only_a_newer_ray_knows_gets_a_warning() {
+    let newer = format!("{MINIMAL}\nwarp_drive: true");
+    let search_path = [("PATH", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/newer-ray/bin"))];
+    assert!(ray_in(&newer, &[]).is_err());
+    assert!(ray_in(&newer.replace("warp", "wrap"), &search_path).is_err());
+
+    for loaded in [ray_in(&newer, &search_path), ray_in(&format!("{newer}\nno_restart: false"), &[])] {
+        let warnings = loaded.expect("it is accepted").warnings.to_string();
+        assert_eq!(warnings.matches("`warp_drive` has no effect").count(), 1, "{warnings}");
+    }
+}

@@ -1,4 +1,4 @@
-use ostler_testkit::ray::environment;
+use ostler_testkit::ray::{NEWEST, environment};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -25,7 +25,7 @@ pub(crate) struct Running {
 
 impl Running {
     pub(crate) fn start() -> Self {
-        let python = environment("2.60.0").parent().expect("a cache").join("moto/bin/python");
+        let python = environment(NEWEST).parent().expect("a cache").join("moto/bin/python");
         assert!(python.exists(), "there is no stand-in for AWS: run `make moto-env`");
         let mut process = Command::new(python)
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/aws/cloud.py"))

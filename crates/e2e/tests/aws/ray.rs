@@ -2,7 +2,7 @@
 
 use crate::cloud::{Cloud, Running};
 use ostler_e2e::{Gate, alone, ostler_binary};
-use ostler_testkit::ray::{Cluster, Options, wait_for};
+use ostler_testkit::ray::{Cluster, NEWEST, Options, wait_for};
 use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command};
@@ -69,7 +69,7 @@ fn ray_workers_come_work_and_go() {
     let _alone = alone();
     let running = Running::start();
     let cloud = &running.cloud;
-    let cluster = Cluster::start(Options::of("2.60.0"));
+    let cluster = Cluster::start(Options::of(NEWEST));
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     std::fs::write(dir.join("ostler.yaml"), configuration(cloud, &cluster)).expect("it is written");

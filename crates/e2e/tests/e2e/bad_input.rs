@@ -2,7 +2,7 @@
 
 use expect_test::{Expect, expect};
 use ostler_e2e::{Ostler, World, alone, ostler_binary, pools, step};
-use ostler_testkit::ray::{Cluster, Options, environment, wait_for};
+use ostler_testkit::ray::{Cluster, NEWEST, Options, environment, wait_for};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -133,7 +133,7 @@ fn a_provider_that_is_not_there() {
 /// The files that Ray itself puts under those of its users.
 #[test]
 fn rays_defaults_are_understood() {
-    let lib = environment("2.60.0").join("lib");
+    let lib = environment(NEWEST).join("lib");
     let python =
         fs::read_dir(&lib).expect("a Python").next().expect("a version").expect("it can be read").path();
     let autoscaler = python.join("site-packages/ray/autoscaler");
@@ -258,8 +258,7 @@ fn a_wrong_token() {
     let _alone = alone();
     let token = "0123456789abcdef0123456789abcdef";
     step("a head with a token");
-    let cluster =
-        Cluster::start(Options { token: Some(token.into()), ..Options::of(crate::versions::NEWEST) });
+    let cluster = Cluster::start(Options { token: Some(token.into()), ..Options::of(NEWEST) });
     let yaml =
         pools(&cluster, "max_workers: 1", &["small: {resources: {CPU: 1}, max_workers: 1, min_workers: 1}"]);
     step("Ostler with another token");
@@ -271,7 +270,10 @@ fn a_wrong_token() {
     wrong.start();
     wait_for("the refusal", || wrong.get("/readyz").filter(|(_, said)| said.contains("rejected the token")));
     let log = wrong.log();
-    assert!(log.contains("Set the cluster's token, see docs/guides/ray.md [ray.auth]"), "{log}");
+    assert!(
+        log.contains("Set RAY_AUTH_TOKEN to the cluster's token, see docs/guides/ray.md [ray.auth]"),
+        "{log}"
+    );
     assert!(!log.contains("ffffffffffffffff"), "the token is in the log");
     drop(wrong);
     step("Ostler with the right token; its machine joins");
@@ -279,4 +281,16 @@ fn a_wrong_token() {
     world.settle("small 1 running");
     let shown = [world.ostler.log(), world.ostler.get("/api/v1/status").expect("it answers").1];
     assert!(!shown.iter().any(|text| text.contains(token)), "the token is shown");
+}
+
+#[test]
+fn a_cluster_without_authentication_gets_workers() {
+    let _alone = alone();
+    let head_environment = vec![("RAY_AUTH_MODE".into(), "disabled".into())];
+    let cluster = Cluster::start(Options { head_environment, ..Options::of(NEWEST) });
+    std::fs::remove_file(cluster.dir().join(".ray/auth_token")).expect("it was there");
+
+    let small = "small: {resources: {CPU: 1}, min_workers: 1}";
+    World::start(&cluster, &pools(&cluster, "max_workers: 1\nauth_mode: disabled", &[small]))
+        .settle("small 1 running");
 }

@@ -1,8 +1,7 @@
 //! A node that is in use again stays.
 
-use crate::versions::NEWEST;
 use ostler_e2e::{Gate, World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, Options, PATIENCE};
+use ostler_testkit::ray::{Cluster, NEWEST, Options, PATIENCE};
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{self, Receiver, Sender};

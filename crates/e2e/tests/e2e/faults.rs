@@ -1,8 +1,7 @@
 //! Machines that die, providers that refuse, heads that are replaced.
 
-use crate::versions::NEWEST;
 use ostler_e2e::{Gate, World, alone, ostler_binary, pools, step};
-use ostler_testkit::ray::{Cluster, Options};
+use ostler_testkit::ray::{Cluster, NEWEST, Options};
 
 /// Keeps one CPU in use until the gate opens; Ray may try the task again when its machine dies.
 pub(crate) const HOLD: &str = "

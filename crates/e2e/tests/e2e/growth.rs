@@ -1,8 +1,7 @@
 //! The cluster grows with what is asked for, and shrinks to its minimum.
 
-use crate::versions::{NEWEST, OLDEST};
 use ostler_e2e::{Gate, Picture, World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, Options, wait_for};
+use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options, wait_for};
 
 #[test]
 fn a_newest_ray_grows_and_shrinks() {

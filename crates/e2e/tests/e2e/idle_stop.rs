@@ -1,8 +1,7 @@
 //! A real head counts as idle, at first and again after it has worked.
 
-use crate::versions::NEWEST;
 use ostler_e2e::{Gate, World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, Options, wait_for};
+use ostler_testkit::ray::{Cluster, NEWEST, Options, wait_for};
 
 const OSTLER: &str = "
 workloads:

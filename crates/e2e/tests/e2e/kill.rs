@@ -1,8 +1,7 @@
 //! Ostler is killed again and again at random moments, while the cluster grows and shrinks.
 
-use crate::versions::{NEWEST, OLDEST};
 use ostler_e2e::{Gate, Random, World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, Options};
+use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

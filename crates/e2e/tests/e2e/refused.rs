@@ -1,9 +1,8 @@
 //! Pools that refuse, or whose machines never join.
 
 use crate::faults::HOLD;
-use crate::versions::NEWEST;
 use ostler_e2e::{Gate, World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, Options, wait_for};
+use ostler_testkit::ray::{Cluster, NEWEST, Options, wait_for};
 
 /// Between a refusal and the launch from the other pool: both are decided in one pass. A second of patience for a
 /// clock in milliseconds and a loaded machine.

@@ -1,8 +1,7 @@
 //! What Ray's own programs show, and a configuration that changes while all of it runs.
 
-use crate::versions::NEWEST;
 use ostler_e2e::{Gate, World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, Options, wait_for};
+use ostler_testkit::ray::{Cluster, NEWEST, Options, wait_for};
 
 /// One that waits for a node that never comes, one that no pool can take, and `n` that work.
 const MIXED: &str = "

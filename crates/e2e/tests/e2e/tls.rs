@@ -1,8 +1,7 @@
 //! A cluster whose connections are encrypted.
 
-use crate::versions::NEWEST;
 use ostler_e2e::{World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, Options};
+use ostler_testkit::ray::{Cluster, NEWEST, Options};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use std::net::UdpSocket;
 use std::path::Path;

@@ -8,7 +8,7 @@ use ostler_e2e::ostler_binary;
 use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::ports::free_port;
-use ostler_testkit::ray::environment;
+use ostler_testkit::ray::{NEWEST, environment};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ impl Account {
     pub(crate) async fn new() -> Self {
         let lab = Lab::start().await;
         let aws = free_port();
-        let mut moto = Command::new(environment("2.60.0").with_file_name("moto").join("bin/python"));
+        let mut moto = Command::new(environment(NEWEST).with_file_name("moto").join("bin/python"));
         moto.args(["-B", &format!("{ROOT}/tools/moto/for_karpenter.py"), &aws.to_string()])
             .arg(lab.directory());
         let moto = moto.kill_on_drop(true).spawn().expect("moto: run `make moto-env`");

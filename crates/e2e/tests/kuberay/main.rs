@@ -29,6 +29,16 @@ sys.stdin.readline()
 sys.stdin.readline()
 ";
 
+/// Asks the pod's own address, as Prometheus does.
+const SCRAPE: &str = "
+import http.client, ray
+for path in '/metrics', '/api/v1/status', '/':
+    connection = http.client.HTTPConnection(ray.util.get_node_ip_address(), 44217)
+    connection.request('GET', path)
+    answer = connection.getresponse()
+    print(answer.status, b'autoscaler_active_nodes' in answer.read())
+";
+
 /// The preferred group has a quota of two pods, so the other group takes over. Ostler and the operator are killed on the way up and on the way
 /// down. Each time exactly the pods that are needed exist, and none was created twice.
 #[tokio::test(flavor = "multi_thread")]
@@ -55,6 +65,9 @@ async fn workers_come_and_go_with_the_work() {
     };
     let hosts = hosts.expect("no panic").expect("a line");
     let busy = hosts.split_whitespace().next().expect("a host").to_owned();
+
+    let scraped = rig.program(SCRAPE).await.wait_with_output().expect("it ends");
+    assert_eq!(String::from_utf8_lossy(&scraped.stdout), "200 True\n404 False\n404 False\n");
 
     input.write_all(b"\n").expect("it reads");
     rig.wait_for_workers("an idle worker to go", |pods| pods.len() < 4).await;

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{Pod, ResourceQuota};
 use kube::api::{Api, ListParams, PostParams};
 use kube::{Client, ResourceExt};
 use ostler_testkit::kube::{Controller, Lab, Machine, Podlet, wait_until};
-use ostler_testkit::ray::{environment, minimal};
+use ostler_testkit::ray::{NEWEST, environment, minimal};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -40,7 +40,7 @@ impl Rig {
         let turn = TURN.lock().await;
         let image = unpacked_image();
         let lab = Lab::start().await;
-        let ray = environment("2.60.0").join("bin");
+        let ray = environment(NEWEST).join("bin");
         let machine = Machine::new("host-a").path(&ray).image(IMAGE, image.path()).capacity(SPECIAL, "100");
         let podlet = Podlet::start(&lab, vec![machine, Machine::pool(AUTOSCALED).path(&ray)]).await;
         let operator = Controller::kuberay(&lab).await;
@@ -163,9 +163,9 @@ fn unpacked_image() -> tempfile::TempDir {
 
 fn cluster(autoscaler: &Value) -> Value {
     let patient = json!({"name": "RAY_raylet_start_wait_time_s", "value": "300"});
-    let minimal = json!({"name": "PYTHONPATH", "value": minimal(&environment("2.60.0"))});
+    let minimal = json!({"name": "PYTHONPATH", "value": minimal(&environment(NEWEST))});
     let container = |name: &str, variables: Value, resources: Value| {
-        json!({"spec": {"containers": [{"name": name, "image": "rayproject/ray:2.60.0", "env": variables,
+        json!({"spec": {"containers": [{"name": name, "image": format!("rayproject/ray:{NEWEST}"), "env": variables,
             "resources": {"limits": resources}}]}})
     };
     // A raylet waits 15 seconds for each port that an agent chooses. Only the wait for the listen port cannot be avoided.
@@ -183,7 +183,7 @@ fn cluster(autoscaler: &Value) -> Value {
     json!({
         "apiVersion": "ray.io/v1", "kind": "RayCluster", "metadata": {"name": "demo", "namespace": "default"},
         "spec": {
-            "rayVersion": "2.60.0", "enableInTreeAutoscaling": true, "autoscalerOptions": autoscaler,
+            "rayVersion": NEWEST, "authOptions": {"mode": "token"}, "enableInTreeAutoscaling": true, "autoscalerOptions": autoscaler,
             "headGroupSpec": {
                 "rayStartParams": start(json!({"num-cpus": "0", "include-dashboard": "false"})),
                 "template": container("ray-head", json!([patient]), json!({"cpu": "1", "memory": "2Gi"})),

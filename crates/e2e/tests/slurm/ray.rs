@@ -2,7 +2,7 @@
 
 use crate::lab::Lab;
 use ostler_e2e::{Gate, alone, ostler_binary};
-use ostler_testkit::ray::{Cluster, Options};
+use ostler_testkit::ray::{Cluster, NEWEST, Options};
 use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command};
@@ -44,7 +44,7 @@ fn configuration(lab: &Lab, cluster: &Cluster) -> String {
 fn ray_workers_come_work_and_go() {
     let _alone = alone();
     let lab = Lab::start();
-    let cluster = Cluster::start(Options::of("2.60.0"));
+    let cluster = Cluster::start(Options::of(NEWEST));
     let dir = lab.dir.path();
     std::fs::write(dir.join("ostler.yaml"), configuration(&lab, &cluster)).expect("it is written");
 

@@ -9,7 +9,7 @@ use ostler_model::{Access, CloudId, CloudPhase, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{DryRun, LaunchSpec, Provider, conformance, tags};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
-use ostler_testkit::ray::environment;
+use ostler_testkit::ray::{NEWEST, environment};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -113,7 +113,7 @@ impl Account {
             site: site.into(),
             provider: self.provider.clone(),
             cluster_name: "test".into(),
-            python: Some(environment("2.60.0").join("bin/python").display().to_string()),
+            python: Some(environment(NEWEST).join("bin/python").display().to_string()),
             environment: variables.map(|(name, value)| (name.into(), value.into())).into(),
             login: None,
             state_dir: self.dir.path().join(site),

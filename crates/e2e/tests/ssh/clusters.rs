@@ -5,7 +5,7 @@ use crate::spec;
 use ostler_e2e::{Hosts, Ostler, World, alone, ostler_binary, step};
 use ostler_provider::{LaunchSpec, tags};
 use ostler_testkit::ports::free_port;
-use ostler_testkit::ray::{Cluster, Options, environment, wait_for};
+use ostler_testkit::ray::{Cluster, NEWEST, Options, environment, wait_for};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -38,7 +38,7 @@ print(len(set(ray.get([work.remote() for _ in range(4)]))), 'hosts worked')";
 fn hosts_of_a_cluster_file_work_and_are_given_back() {
     let _alone = alone();
     step("a head and two hosts");
-    let cluster = Cluster::start(Options::of("2.60.0"));
+    let cluster = Cluster::start(Options::of(NEWEST));
     let mut hosts = Hosts::start(2, "");
     let homes = [0, 1].map(|n| hosts.host(n).home().to_owned());
     let yaml = |workers: u32| {
@@ -114,7 +114,7 @@ fn hosts_of_a_cluster_file_work_and_are_given_back() {
 #[test]
 fn the_switch_takes_over_earlier_and_late_machines_and_names_the_rest() {
     let _alone = alone();
-    let (cluster, mut hosts) = (Cluster::start(Options::of("2.60.0")), Hosts::start(3, ""));
+    let (cluster, mut hosts) = (Cluster::start(Options::of(NEWEST)), Hosts::start(3, ""));
     let (file, names) = (cluster.dir().join("nodes.json"), hosts.names());
     let module = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ssh/nodes.py");
     fs::copy(module, cluster.dir().join("nodes.py")).expect("the module is copied");
@@ -175,7 +175,7 @@ fn the_switch_takes_over_earlier_and_late_machines_and_names_the_rest() {
 fn a_node_provider_and_the_installer_serve_a_cluster() {
     let _alone = alone();
     step("a head, three hosts and a node provider in Python");
-    let cluster = Cluster::start(Options::of("2.60.0"));
+    let cluster = Cluster::start(Options::of(NEWEST));
     let hosts = Hosts::start(3, "");
     let module = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ssh/nodes.py");
     fs::copy(module, cluster.dir().join("nodes.py")).expect("the module is copied");
@@ -220,7 +220,7 @@ fn a_node_provider_and_the_installer_serve_a_cluster() {
 /// Runs a script of this directory in namespaces of its own. Returns what it printed, and everything that helps to find a fault.
 fn in_namespaces(script: &str) -> (String, String) {
     let dir = tempfile::Builder::new().prefix("o").tempdir_in("/tmp").expect("a directory with a short path");
-    let ray = environment("2.60.0").join("bin");
+    let ray = environment(NEWEST).join("bin");
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ssh");
     fs::copy(format!("{tests}/nodes.py"), dir.path().join("nodes.py")).expect("the module is copied");
     std::os::unix::fs::symlink(ostler_binary(), dir.path().join("ostler")).expect("`ostler` is on the path");

@@ -9,7 +9,7 @@ use ostler_model::{CloudId, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
-use ostler_testkit::ray::{environment, wait_for};
+use ostler_testkit::ray::{NEWEST, environment, wait_for};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
@@ -46,7 +46,7 @@ impl Place {
             site: site.into(),
             provider,
             cluster_name: "test".into(),
-            python: Some(environment("2.60.0").join("bin/python").display().to_string()),
+            python: Some(environment(NEWEST).join("bin/python").display().to_string()),
             environment: BTreeMap::from(
                 [("PYTHONPATH", module), ("PYTHONDONTWRITEBYTECODE", "1")].map(|(k, v)| (k.into(), v.into())),
             ),
@@ -245,7 +245,7 @@ fn no_machine_is_created_after_ostler_has_stopped() {
 #[tokio::test(flavor = "multi_thread")]
 #[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn machines_come_from_aws() {
-    let cache = environment("2.60.0").parent().expect("a cache").join("moto");
+    let cache = environment(NEWEST).parent().expect("a cache").join("moto");
     let python = cache.join("bin/python");
     assert!(python.exists(), "there is no stand-in for AWS: run `make moto-env`");
     let mut aws = Command::new(python)

@@ -355,3 +355,29 @@ async fn a_second_ostler_finds_the_first() {
     let found = other(&ostler("host-2 (store b)")).await.expect("the first one");
     assert_eq!((&*found.name, found.launches), ("Ostler on host-1 (store a)", true));
 }
+
+#[tokio::test]
+async fn the_ceiling_is_told_once_and_taken_back_at_the_end() {
+    let gcs = Gcs::start(script());
+    let ray = RayWorkload::new(config(&gcs));
+    let ceiling = Some([("CPU", ostler_model::Quantity::units(8))].into_iter().collect());
+    let plan = Published { generation: 1, ceiling, ..Published::default() };
+    for _ in 0..2 {
+        ray.publish(&plan).await.expect("it is told");
+    }
+    assert_eq!(gcs.lock().calls["ReportClusterConfig"], 1);
+    assert_eq!(gcs.lock().cluster_config.node_group_configs[0].resources["CPU"], 8);
+
+    ray.leave().await;
+    assert_eq!(gcs.lock().cluster_config, Default::default());
+}
+
+#[tokio::test]
+async fn only_a_ray_that_is_newer_than_the_tested_ones_gets_a_warning() {
+    for (version, warnings) in [("2.48.0", 0), ("2.61.3", 0), ("2.62.0", 1), ("3.0.0.dev0", 1)] {
+        let gcs = Gcs::start(Script { ray_version: version.into(), ..script() });
+        let ray = RayWorkload::new(config(&gcs));
+        ray.observe().await.expect("it is scaled all the same");
+        assert_eq!(ray.warnings().len(), warnings, "{version}");
+    }
+}
