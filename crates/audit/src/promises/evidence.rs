@@ -76,7 +76,8 @@ fn is_confirmed(world: &World<'_>, record: &Instance, machine: &CloudInstance) -
         None => other.pool == machine.pool,
     };
     // Until Ostler follows to another session, its cluster is the one in the memory.
-    let mark = format!("-{}", ClusterMark::of(&world.memory().session));
+    let memory = world.memory();
+    let mark = format!("-{}", memory.mark.unwrap_or_else(|| ClusterMark::of(&memory.session)));
     let has_our_mark = machine.launched_for.as_ref().is_some_and(|(name, _)| name.as_str().ends_with(&mark));
     world.has_node(machine)
         || has_our_mark
