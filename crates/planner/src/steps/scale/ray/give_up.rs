@@ -11,7 +11,7 @@ const SHORTEST: Millis = Millis::secs(30);
 /// After half of a boot. `None` if idle nodes are kept for ever, or if giving up has just proved wrong.
 pub(super) fn after(draft: &Draft<'_>, policy: &RayPolicy) -> Option<Millis> {
     let idle_timeout = policy.idle_timeout.filter(|_| policy.pending_idle_follows_boot)?;
-    if has_bought_again(draft, idle_timeout) {
+    if has_bought_again(draft, idle_timeout) || may_be_at_work(draft) {
         return None;
     }
 
@@ -32,6 +32,17 @@ fn has_bought_again(draft: &Draft<'_>, idle_timeout: Millis) -> bool {
     given_up
         .filter_map(|one| entered(one, StateName::Terminating))
         .any(|end| end < newest && newest.since(end) < idle_timeout)
+}
+
+/// A machine may only seem to be starting: if Ostler found it, or if some node does not say which machine it runs on.
+fn may_be_at_work(draft: &Draft<'_>) -> bool {
+    let mut starting = draft.instances.values().filter(|one| draft.stage(one).is_coming()).peekable();
+    if starting.peek().is_none() {
+        return false;
+    }
+
+    starting.any(|one| entered(one, StateName::Queued).is_none())
+        || draft.unknown_nodes().iter().any(|node| node.status.is_up() && !node.head && node.cloud.is_none())
 }
 
 fn entered(record: &Instance, state: StateName) -> Option<Timestamp> {
