@@ -9,7 +9,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -29,6 +29,7 @@ class Check:
 
     command: Sequence[str | Path]
     directory: Path = Path()
+    environment: dict[str, str] = field(default_factory=dict)
 
     def findings(self) -> str:
         path = os.pathsep.join([str(TOOLS / "bin"), str(TOOLS / "node_modules/.bin"), os.environ["PATH"]])
@@ -37,7 +38,7 @@ class Check:
             done = subprocess.run(
                 self.command,
                 cwd=self.directory,
-                env=environment,
+                env=environment | self.environment,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 text=True,
@@ -93,10 +94,17 @@ def shell(files: Sequence[Path]) -> Iterator[Check]:
 def go(files: Sequence[Path]) -> Iterator[Check]:
     for folder, programs in by_folder(files).items():
         if any((above / "go.mod").exists() for above in [folder, *folder.parents]):
-            yield Check(["go", "vet", "-trimpath", "."], folder)
+            yield Check(["go", "vet", "-trimpath", "."], folder, go_toolchain(folder))
         else:
             # Outside of a module, each file is a program of its own.
             yield from (Check(["go", "vet", program.name], folder) for program in programs)
+
+
+def go_toolchain(folder: Path) -> dict[str, str]:
+    """The controllers need the release of Go that builds them."""
+    if not folder.is_relative_to("tools/controllers"):
+        return {}
+    return dict(re.findall(r"(GOTOOLCHAIN)=(\S+)", (HERE.parent / "go-toolchain.sh").read_text()))
 
 
 def javascript(files: Sequence[Path]) -> Iterator[Check]:

@@ -19,7 +19,7 @@ def with_data(count: int, work: Work) -> int:
 
 
 def with_train(count: int, work: Work) -> int:
-    from ray import train
+    from ray.train import RunConfig, ScalingConfig, get_context, report
     from ray.train.v2.api.data_parallel_trainer import DataParallelTrainer
     from ray.util.queue import Queue
 
@@ -27,12 +27,12 @@ def with_train(count: int, work: Work) -> int:
 
     def loop() -> None:
         work()
-        squares.put((train.get_context().get_world_rank() + 1) ** 2)
-        train.report({})
+        squares.put((get_context().get_world_rank() + 1) ** 2)
+        report({})
 
     with tempfile.TemporaryDirectory() as storage:
-        scaling = train.ScalingConfig(num_workers=count)
-        DataParallelTrainer(loop, scaling_config=scaling, run_config=train.RunConfig(storage_path=storage)).fit()
+        scaling = ScalingConfig(num_workers=count)
+        DataParallelTrainer(loop, scaling_config=scaling, run_config=RunConfig(storage_path=storage)).fit()
     return sum(squares.get() for _ in range(count))
 
 

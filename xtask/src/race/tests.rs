@@ -36,7 +36,7 @@ fn growth() {
 
 #[test]
 fn growth_with_pods_that_must_lie_evenly() {
-    check("up-XS-5-spread-s4", &expect!["48 new for 10.7049, 0 removed, 17.8535 after, 0 left"]);
+    check("up-XS-5-spread-s4", &expect!["47 new for 10.4925, 0 removed, 17.6411 after, 0 left"]);
 }
 
 #[test]

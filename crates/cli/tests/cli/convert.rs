@@ -42,6 +42,7 @@ fn node_pools_are_read_from_a_file() {
         # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         workloads:
           cluster:
+            buy_for_preferences: true
             expander: cost
             kind: kubernetes
             pools:

@@ -147,7 +147,7 @@ fn rays_variables_are_honoured() {
     ]);
     let policy = &configuration.workloads[0].policy;
     expect![[r#"
-        RayConfig { address: "10.0.0.1:6380", auth: None, tls: None, poll_interval: 5 s, idle_stop: None }
+        RayConfig { address: "10.0.0.1:6380", auth: None, tls: None, poll_interval: 5 s, metrics_port: None, idle_stop: None }
         Policy {
             workload: Ray(
                 RayPolicy {
@@ -161,6 +161,7 @@ fn rays_variables_are_honoured() {
                     pending_idle_timeout: Some(
                         2 min,
                     ),
+                    pending_idle_follows_boot: false,
                     conserve_gpu: false,
                     not_taken_after: 5 min,
                     reserved: {},
@@ -571,7 +572,7 @@ fn a_key_that_only_a_newer_ray_knows_gets_a_warning() {
     assert!(ray_in(&newer.replace("warp", "wrap"), &search_path).is_err());
 
     for loaded in [ray_in(&newer, &search_path), ray_in(&format!("{newer}\nno_restart: false"), &[])] {
-        let warnings = loaded.expect("it is accepted").warnings.to_string();
+        let warnings = format!("{:?}", loaded.expect("it is accepted").warnings);
         assert_eq!(warnings.matches("`warp_drive` has no effect").count(), 1, "{warnings}");
     }
 }

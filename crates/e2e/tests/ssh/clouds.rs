@@ -379,11 +379,11 @@ init, create = Azure.__init__, Azure._create_node
 
 def with_client(self, *arguments):
     init(self, *arguments)
-    setattr(self, client, self.resource_client)
+    setattr(self, client, vars(self).pop('deployments_client'))
 
 def through_client(self, *arguments):
     self = copy.copy(self)
-    self.resource_client = getattr(self, client)
+    self.deployments_client = getattr(self, client)
     create(self, *arguments)
 
 Azure.__init__, Azure._create_node = with_client, through_client
@@ -394,6 +394,7 @@ runpy.run_path(sys.argv[1])
 #[tokio::test]
 async fn a_dry_run_that_is_not_known_to_be_dry_is_skipped() {
     let cases = [
+        (Account::azure(), "2.60.0", "resource_client", None),
         (Account::azure(), "2.61.0", "deployments_client", None),
         (Account::azure(), "2.61.1", "another_client", Some("calls `another_client.deployments")),
         (Account::azure(), "9.0.0", "resource_client", Some("this is Ray 9.0.0")),

@@ -115,7 +115,7 @@ fn a_spare_node_gives_way_to_a_job_under_a_limit() {
 #[test]
 fn a_large_idle_node_is_exchanged_for_a_small_spare() {
     // The large job ends just as the small ones get their headroom, and no small one comes to take its node.
-    let jobs = [(1, 7, 32), (3, 60, 4), (5, 60, 4), (7, 60, 4)];
+    let jobs = [(1, 19, 32), (3, 60, 4), (11, 60, 4), (19, 60, 4)];
     for kind in KINDS {
         let mut simulation = simulation(kind, "headroom: auto", &jobs);
         play(&mut simulation, 45);

@@ -151,3 +151,6 @@ def NetworkManagementClient(credential, subscription):
 
 def ResourceManagementClient(credential, subscription):
     return Object(deployments=Object(begin_create_or_update=deploy, begin_validate=validate))
+
+
+DeploymentsMgmtClient = ResourceManagementClient
