@@ -65,6 +65,16 @@ impl Source {
             Self::Size => "estimated",
         }
     }
+
+    pub fn meaning(self) -> String {
+        match self {
+            Self::Own => "your own prices".to_owned(),
+            Self::Live => "the provider's live prices".to_owned(),
+            Self::BuiltIn => format!("the {}, in US dollars", ec2::PRICES_OF),
+            Self::OnDemand => "the on-demand price, because no spot price is known".to_owned(),
+            Self::Size => "an estimate from the size, because no price is known".to_owned(),
+        }
+    }
 }
 
 impl Catalogue {
@@ -77,6 +87,11 @@ impl Catalogue {
         });
         entries().for_each(|entry| machine.correct(&entry.machine));
         machine
+    }
+
+    /// The regions that its lists have prices for.
+    pub fn regions(&self) -> BTreeSet<&str> {
+        self.own.regions().chain(self.live.regions()).collect()
     }
 
     /// Every type whose size is known.

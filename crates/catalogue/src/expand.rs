@@ -63,6 +63,8 @@ pub enum Excluded {
     NotSold,
     /// Each type has more than the pool's limits allow.
     TooLarge,
+    /// The prices are for so many regions, and the pool names no zone.
+    NoRegion(usize),
 }
 
 impl Catalogue {
@@ -111,6 +113,11 @@ impl Catalogue {
     /// Nothing is left.
     pub fn candidates(&self, wish: &Wish) -> Result<Vec<Offering>, Excluded> {
         let zones = self.zones(wish);
+        let regions = self.regions().len();
+        if regions > 1 && zones.as_ref().is_none_or(|zones| zones.contains(&"")) {
+            return Err(Excluded::NoRegion(regions));
+        }
+
         let is_named =
             |name: &str| listed(&wish.requirements, INSTANCE_TYPE).is_some_and(|all| all.contains(&name));
         let (mut candidates, mut example) = (Vec::new(), String::new());
@@ -141,7 +148,8 @@ impl Catalogue {
         let Some(last) = on_place.map(|place| without.requirements.remove(place)) else {
             return Err(Excluded::NotSold);
         };
-        Err(self.candidates(&without).err().unwrap_or(Excluded::By(last, example)))
+        let cause = self.candidates(&without).err().filter(|cause| !matches!(cause, Excluded::NoRegion(_)));
+        Err(cause.unwrap_or(Excluded::By(last, example)))
     }
 
     fn types(&self, wish: &Wish) -> Result<Vec<MachineType>, Excluded> {
@@ -272,6 +280,9 @@ impl fmt::Display for Excluded {
             }
             Self::NotSold => {
                 f.write_str("none of the instance types that meet the requirements is available")
+            }
+            Self::NoRegion(count) => {
+                write!(f, "the prices are for {count} regions; choose one with a requirement on {ZONE}")
             }
             Self::TooLarge => f.write_str("the limits do not allow a single machine"),
         }

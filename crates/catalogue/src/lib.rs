@@ -1,4 +1,4 @@
-//! Which machines a cloud has, what they offer and what they cost. Nothing here does IO.
+//! Which machines a cloud has, what they offer and what they cost. Nothing here opens a file or a connection.
 //!
 //! A [`Catalogue`] has three layers, and each corrects the one before: the built-in facts of EC2, the provider's live answer, and
 //! the user's own table. [`Catalogue::offerings`] turns the requirements of a pool into the machines that it may launch.
@@ -7,11 +7,13 @@ mod average;
 mod catalogue;
 mod ec2;
 mod expand;
+pub mod export;
 mod live;
 mod machine;
 mod metrics;
 mod prices;
 mod quota;
+mod region;
 mod requirement;
 mod table;
 

@@ -2,14 +2,14 @@
 
 use crate::average::Average;
 use crate::machine::MachineType;
-use crate::{ec2, metrics, table};
+use crate::{ec2, export, metrics, region, table};
 use ostler_model::{Price, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use ostler_model::kube::CAPACITY_TYPE;
 /// AWS has about 1,400 types, in up to 6 zones and 3 capacity types.
-const LINES_MAX: usize = 200_000;
+pub(crate) const LINES_MAX: usize = 200_000;
 /// No machine costs this much for an hour, in any currency.
 pub(crate) const PRICE_MAX: f64 = 1e9;
 
@@ -95,12 +95,15 @@ pub(crate) fn price_of(amount: f64) -> Price {
 }
 
 impl Prices {
-    /// Reads Karpenter's metrics, or a table as `docs/guides/machines.md` describes it.
+    /// Reads Karpenter's metrics, a downloaded price list, or a table as `docs/guides/machines.md` describes it.
     ///
     /// # Errors
     /// There are no prices, or a line is invalid. The text says which.
     pub fn read(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
+        if let Some(table) = export::as_table(&mut text.as_bytes()) {
+            return table::read(&table?);
+        }
         if text.lines().nth(LINES_MAX).is_some() {
             return Err(format!("it has more than {LINES_MAX} lines"));
         }
@@ -164,14 +167,14 @@ impl fmt::Debug for Prices {
 
 impl Entry {
     pub(crate) fn zones(&self) -> impl Iterator<Item = &str> {
-        self.quotes.iter().filter(|(_, quote)| quote.is_sold).map(|((_, zone), _)| zone.as_str())
+        let places =
+            self.quotes.iter().filter(|(_, quote)| quote.is_sold).map(|((_, place), _)| place.as_str());
+        places.map(|place| if region::named(place).is_some() { "" } else { place })
     }
 
     /// The quotes that apply in a zone, or in any zone if it is empty.
     fn quotes(&self, capacity: Option<Capacity>, zone: &str) -> impl Iterator<Item = (&str, &Quote)> {
-        let applies = move |(own, own_zone): &Place| {
-            *own == capacity && (zone.is_empty() || own_zone.is_empty() || own_zone == zone)
-        };
+        let applies = move |(own, own_zone): &Place| *own == capacity && region::covers(own_zone, zone);
         let quotes = self.quotes.iter().filter(move |(place, _)| applies(place));
         quotes.map(|((_, zone), quote)| (zone.as_str(), quote))
     }
@@ -180,10 +183,11 @@ impl Entry {
         self.quotes(capacity, zone).any(|(_, quote)| quote.is_sold)
     }
 
-    /// The zone's own price comes first. A machine that may come from any zone counts at the highest price.
+    /// The zone's own price comes first, and then its region's. A machine that may come from any zone counts at the highest price.
     pub(crate) fn price(&self, capacity: Option<Capacity>, zone: &str) -> Option<(Price, Option<Timestamp>)> {
         let priced = self.quotes(capacity, zone).filter(|(_, quote)| quote.price.is_some());
-        let (_, quote) = priced.max_by_key(|(own, quote)| (*own == zone, quote.is_sold, quote.price))?;
+        let (_, quote) =
+            priced.max_by_key(|(own, quote)| (*own == zone, !own.is_empty(), quote.is_sold, quote.price))?;
         Some((quote.price?, quote.at))
     }
 }

@@ -98,7 +98,7 @@ impl Files {
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<String, String> {
-    crate::files::config(path).map_err(|trouble| trouble.to_string())
+    crate::files::named(path).map_err(|trouble| trouble.to_string())
 }
 
 impl Loader for Files {

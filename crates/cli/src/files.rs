@@ -3,7 +3,7 @@
 use crate::exit::Trouble;
 use ostler_wire::Recording;
 use std::fs::File;
-use std::io::Read;
+use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 /// Bytes of a recording. One of 10,000 nodes and 100,000 requests has about 20 MB.
@@ -68,6 +68,23 @@ fn decode(bytes: Vec<u8>) -> Result<String, String> {
     };
     text.drain(..text.len() - text.trim_start_matches('\u{feff}').len());
     Ok(text)
+}
+
+/// The same as [`text`], but a downloaded price list becomes a table while it is read, and may be larger.
+pub(crate) fn prices(path: &Path, bytes_max: u64) -> Result<String, Trouble> {
+    let file = path.is_file().then(|| File::open(path).ok()).flatten();
+    match file.and_then(|file| ostler_catalogue::export::as_table(&mut BufReader::new(file))) {
+        Some(table) => table.map_err(|why| Trouble::BadFile {
+            path: path.to_owned(),
+            reason: why.replace(char::is_control, " "),
+        }),
+        None => text(path, bytes_max),
+    }
+}
+
+/// The text of a file that a configuration names.
+pub(crate) fn named(path: &Path) -> Result<String, Trouble> {
+    prices(path, CONFIG_BYTES_MAX)
 }
 
 /// A configuration's text.

@@ -198,7 +198,7 @@ pub(crate) fn read_prices<T>(source: &str, read: impl Fn(&str) -> Result<T, Stri
             .and_then(|mut answer| answer.body_mut().with_config().limit(BYTES_MAX).read_to_string());
         answer.map_err(|error| refusal(format!("cannot fetch it: {error}")))?
     } else {
-        files::text(Path::new(source), BYTES_MAX)?
+        files::prices(Path::new(source), BYTES_MAX)?
     };
     read(&text).map_err(refusal)
 }

@@ -8,7 +8,7 @@ use crate::out::Out;
 use crate::run::runtime;
 use crate::table::table;
 use clap::Args;
-use ostler_catalogue::{BUILT_IN_PRICES, Offering, Source};
+use ostler_catalogue::{Offering, Source};
 use ostler_config::{Overrides, WorkloadConfig};
 use ostler_model::{Labels, Millis, Pool, Resources, Timestamp};
 use serde::Serialize;
@@ -87,21 +87,10 @@ pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Out) -> Result<Exit, Tro
             out.lines(table(0, &heads, &rows.into_iter().map(row).collect::<Vec<_>>()))?;
             let sources: BTreeSet<Source> = all.iter().map(|(_, offering)| offering.priced.source).collect();
             out.line("")?;
-            out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), meaning(source))))?;
+            out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), source.meaning())))?;
         }
     }
     Ok(if all.is_empty() { Exit::No } else { Exit::Done })
-}
-
-/// What a source of prices is, for people.
-pub(crate) fn meaning(source: Source) -> String {
-    match source {
-        Source::Own => "your own prices".to_owned(),
-        Source::Live => "the provider's live prices".to_owned(),
-        Source::BuiltIn => format!("the {BUILT_IN_PRICES}, in US dollars"),
-        Source::OnDemand => "the on-demand price, because no spot price is known".to_owned(),
-        Source::Size => "an estimate from the size, because no price is known".to_owned(),
-    }
 }
 
 fn of_workload(workload: &WorkloadConfig) -> impl Iterator<Item = (&Pool, &Offering)> {

@@ -1,7 +1,5 @@
 //! `ostler savings`: what the nodes of a Kubernetes cluster cost now, and what Ostler's would.
 
-mod pricing;
-
 use crate::args::{Format, FormatArgs};
 use crate::exit::{Exit, Trouble, say};
 use crate::init::{ConnectionArgs, read_prices, warn};
@@ -12,12 +10,12 @@ use crate::{files, progress};
 use clap::Args;
 use ostler_catalogue::{Live, Prices};
 use ostler_config::{Configuration, Overrides, WorkloadConfig, WorkloadKind};
-use ostler_savings::{Savings, Size, estimate};
-use pricing::Pricing;
+use ostler_daemon::Pricing;
+use ostler_savings::{Savings, Size};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Every setting at its default. The pool only makes the file valid.
 const DEFAULTS: &str = "
@@ -30,10 +28,13 @@ const LISTED_MAX: usize = 10;
 /// Arguments of `ostler savings`.
 #[derive(Debug, Args)]
 pub(crate) struct SavingsArgs {
-    /// Prices per hour: Karpenter's metrics (a URL or a file), or a file with lines `INSTANCE-TYPE PRICE` [default: from the
+    /// Prices per hour: Karpenter's metrics (a URL or a file), a cloud's price list, or a file with lines `INSTANCE-TYPE PRICE` [default: from the
     /// configuration, or on AWS the built-in ones; without prices, cores and memory are compared]
     #[arg(long, value_name = "SOURCE", alias = "instance-types")]
     prices: Option<String>,
+    /// The region of a price list that has several [default: that of each node]
+    #[arg(long, value_name = "NAME", requires = "prices")]
+    region: Option<String>,
     /// Use the pools and settings of this configuration [default: pools from the nodes' labels]
     #[arg(short, long, value_name = "OSTLER.YAML")]
     file: Option<PathBuf>,
@@ -65,19 +66,26 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 
 /// The answer is no if there is no node to compare.
 pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let given = args.prices.as_deref().map(|source| read_prices(source, Prices::read)).transpose()?;
+    let mut given = args.prices.as_deref().map(|source| read_prices(source, Prices::read)).transpose()?;
     if let Some((source, prices)) = args.prices.as_deref().zip(given.as_ref()) {
         warn(source, &prices.warnings);
     }
+    if let Some(region) = &args.region {
+        given = given.map(|prices| prices.in_region(region));
+    }
+
     let workload = workload(&args, given.as_ref())?;
     let pricing = Pricing::of(given, &workload);
     // The runtime ends here, and with it the watches and their memory.
     let question = runtime()?.block_on(ostler_daemon::observe_cluster(&workload)).map_err(trouble)?;
+    if pricing.needs_a_region(&question.cluster.nodes) {
+        return Err(Trouble::Usage(
+            "the prices are for several regions, and no node has a zone; choose one with --region".to_owned(),
+        ));
+    }
+
     progress::set("Planning");
-    let begun = Instant::now();
-    let (prices, is_late) = (pricing.sources(&question.cluster.nodes), || begun.elapsed() > args.time_limit);
-    let savings = estimate(question, &|labels| pricing.price(labels), Some(&pricing.catalogue), &is_late);
-    let savings = Savings { prices, ..savings };
+    let savings = pricing.estimate(question, args.time_limit);
     match args.format.format {
         Format::Json => out.json(&savings)?,
         Format::Text => show(&savings, &args, out)?,
@@ -133,15 +141,13 @@ fn priced(config: &Configuration, given: Option<&Prices>) -> Result<Vec<Workload
 }
 
 fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> {
-    let left_out = savings
-        .left_out
-        .iter()
-        .map(|(why, count)| format!("Nodes {why}, left out of the comparison: {count}"));
     if savings.now.nodes == 0 {
         out.line("There are no nodes to compare.")?;
-        return out.lines(left_out);
+        return out.lines(savings.omissions());
     }
     out.heading(&savings.summary())?;
+    out.lines(savings.additions())?;
+    out.lines(savings.omissions())?;
     out.line("")?;
     let row = |name: &str, now: Size, ostler: Size| {
         let both = |value: fn(Size) -> f64| format!("{:.0} → {:.0}", value(now), value(ostler));
@@ -179,11 +185,6 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
     let staying = savings.staying.iter().map(|one| vec![one.nodes.to_string(), one.example.clone()]);
     list("Why the rest would stay, for example:".to_owned(), staying.collect())?;
     out.lines(["", &format!("Pods that would move: {}", savings.moved_pods)])?;
-    out.lines(
-        (savings.pending_pods > 0)
-            .then(|| format!("Pending pods, left out of the comparison: {}", savings.pending_pods)),
-    )?;
-    out.lines(left_out)?;
     out.lines(savings.prices.iter().map(|source| format!("Prices: {source}")))?;
     let hints = [
         (
@@ -193,7 +194,7 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
         (savings.now.price.is_none() && args.prices.is_none(), "To compare costs, pass --prices."),
         (
             savings.now.price.is_none() && args.prices.is_some(),
-            "--prices has none of the nodes' instance types.",
+            "--prices has none of the nodes' instance types in their region.",
         ),
         (
             args.file.is_none(),

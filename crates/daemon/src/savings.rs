@@ -2,12 +2,13 @@
 
 use crate::clock::now;
 use crate::error::DaemonError;
+use crate::pricing::Pricing;
 use crate::sources::within;
 use crate::status_store::StatusStore;
 use ostler_config::{WorkloadConfig, WorkloadKind};
 use ostler_console::{Counters, ShadowSavings};
 use ostler_model::{Millis, WorkloadId};
-use ostler_savings::{Question, Savings, estimate};
+use ostler_savings::{Question, Savings};
 use ostler_workload::Workload;
 use ostler_workload_kubernetes::KubernetesWorkload;
 use std::collections::BTreeMap;
@@ -53,15 +54,10 @@ pub(crate) fn follow(status: Arc<StatusStore>) -> JoinSet<()> {
             for workload in config.iter().flat_map(|all| &all.workloads).filter(|one| one.policy.is_shadow())
             {
                 let Some(question) = status.savings_question(workload) else { continue };
+                let pricing = Pricing::of(None, workload);
                 let (sender, result) = oneshot::channel();
                 // The runtime would wait for a blocking task when Ostler stops, but not for a thread.
-                std::thread::spawn(move || {
-                    let begun = Instant::now();
-                    drop(
-                        sender
-                            .send(estimate(question, &|_| None, None, &|| begun.elapsed() > ESTIMATE_WITHIN)),
-                    );
-                });
+                std::thread::spawn(move || drop(sender.send(pricing.estimate(question, ESTIMATE_WITHIN))));
                 if let Ok(savings) = result.await {
                     status.estimated(&workload.id, &savings);
                 }
@@ -97,22 +93,22 @@ impl History {
         }
         let sides = [savings.now, savings.ostler];
         self.last = savings.now.price.zip(savings.ostler.price).map(|prices| (at, prices.into()));
-        let figures =
-            ShadowSavings { prices: sides.map(|side| side.price), cores: sides.map(|side| side.cpu) };
+        // With all nodes left out, there is no price to report.
+        let is_known = savings.now.nodes > 0 || savings.left_out.is_empty();
+        let figures = ShadowSavings {
+            prices: sides.map(|side| side.price.filter(|_| is_known)),
+            cores: sides.map(|side| side.cpu),
+        };
         counters.savings.insert(workload.to_string(), figures);
         self.lines = Vec::from_iter((savings.now.nodes > 0).then(|| savings.summary()));
+        self.lines.extend(savings.additions());
         if self.spent[0] >= 0.01 {
             self.lines.push(format!(
                 "Since Ostler started, they have cost {:.2}; with Ostler {:.2}",
                 self.spent[0], self.spent[1]
             ));
         }
-        self.lines.extend(
-            savings
-                .left_out
-                .iter()
-                .map(|(why, count)| format!("Nodes {why}, left out of the comparison: {count}")),
-        );
+        self.lines.extend(savings.omissions());
     }
 }
 

@@ -110,13 +110,22 @@ fn mean(catalogue: &Catalogue, machines: &[Identity]) -> Price {
 fn catalogue(config: &AwsConfig) -> Result<Catalogue, ProviderError> {
     let mut catalogue = Catalogue { is_ec2: true, ..config.catalogue.clone() };
     if let Some(file) = &config.prices_file {
-        let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
-        catalogue.own = text.and_then(|text| Prices::read(&text)).map(Arc::new).map_err(|why| {
+        catalogue.own = read_prices(file).map(Arc::new).map_err(|why| {
             let message = format!("`prices_file` {}: {why}", file.display());
             ProviderError::new(FailureClass::Permanent, "OSTLER-P826", message)
         })?;
     }
+    catalogue.own = catalogue.own.in_region(&config.region).into();
     Ok(catalogue)
+}
+
+fn read_prices(file: &std::path::Path) -> Result<Prices, String> {
+    let mut source = std::io::BufReader::new(std::fs::File::open(file).map_err(|error| error.to_string())?);
+    let text = match ostler_catalogue::export::as_table(&mut source) {
+        Some(table) => table?,
+        None => std::io::read_to_string(source).map_err(|error| error.to_string())?,
+    };
+    Prices::read(&text)
 }
 
 #[cfg(test)]

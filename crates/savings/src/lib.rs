@@ -4,6 +4,7 @@
 //! each plan at once, and leaves the evicted pods to the simulator's scheduler, until nothing changes. The result is a state that was reached, not a
 //! bound. The copy keeps every constraint of the pods, which a scenario for `ostler sim` cannot.
 
+mod bargains;
 mod other_types;
 mod pools;
 mod report;
@@ -11,8 +12,9 @@ mod report;
 mod tests;
 mod world;
 
+pub use bargains::Bargain;
 pub use other_types::capacity_of;
-pub use report::{PoolSavings, Savings, Size, Staying};
+pub use report::{Addition, PoolSavings, Savings, Size, Staying};
 
 use ostler_catalogue::Catalogue;
 use ostler_model::kube::Cluster;
@@ -56,15 +58,40 @@ pub fn estimate(
     if let Some(catalogue) = catalogue.filter(|_| question.pools.is_empty() && found.has_prices) {
         other_types::add(&mut found, catalogue);
     }
-    let mut world = World::new(question, &found);
+    let mut savings = settle(question.clone(), &found, is_late);
+
+    // Each bargain that the result rests on is taken away, from the last to the first. Another may then take its place.
+    let mut last = savings.clone();
+    for bargain in Bargain::ALL.into_iter().rev() {
+        let unlike = bargain.unlike_offerings(&found);
+        for (&offering, &nodes) in &unlike {
+            found.stop_at(offering, nodes);
+        }
+        if !found.has_prices
+            || unlike.iter().all(|(&offering, &nodes)| last.nodes_by_offering[offering] <= nodes)
+        {
+            continue;
+        }
+
+        savings.additions.insert(0, Addition { machines: bargain, ostler: last.ostler });
+        last = settle(question.clone(), &found, is_late);
+        savings.like_machines = Some(last.ostler);
+        savings.settled &= last.settled;
+    }
+    savings
+}
+
+/// Plans until nothing changes.
+fn settle(question: Question, found: &pools::Found, is_late: &dyn Fn() -> bool) -> Savings {
+    let mut world = World::new(question, found);
     let before = world.members.clone();
-    let mut savings = Savings::of(&found, &before, &world);
+    let mut savings = Savings::of(found, &before, &world);
     let (mut late, mut lowest, mut in_vain) = (0, world.price(), 0);
     for _ in 0..PLANS_MAX {
         world.step();
         late += usize::from(is_late());
         if world.is_complete() {
-            savings = Savings::of(&found, &before, &world);
+            savings = Savings::of(found, &before, &world);
             in_vain = if world.price() < lowest { 0 } else { in_vain + usize::from(world.has_changed()) };
             lowest = lowest.min(world.price());
         }

@@ -1,11 +1,12 @@
 //! Finds the pool of each node: in the configuration, or else from the node's labels.
 
 use crate::Question;
+use ostler_catalogue::describes_type;
 use ostler_model::kube::{
     ARCH, HOSTNAME, INSTANCE_TYPE, KubeNode, NodeTemplate, OS, PoolRules, Taint, ZONE, node_labels,
 };
 use ostler_model::{Labels, NodeId, Pool, PoolId, Price, Quantity, Resources};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Labels that name the group of a node.
 const GROUPS: [&str; 10] = [
@@ -46,6 +47,8 @@ pub(crate) struct Found {
     pub(crate) rules: BTreeMap<PoolId, PoolRules>,
     /// The number of nodes without a pool, by reason.
     pub(crate) left_out: BTreeMap<&'static str, usize>,
+    /// The configured pools with offerings that have no price, while others have one. Those get no nodes.
+    pub(crate) unpriced: BTreeSet<String>,
     /// False if no prices are known. The sizes of the pools are then used as their prices.
     pub(crate) has_prices: bool,
 }
@@ -88,14 +91,33 @@ pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>
             }
         };
         match pool {
+            Ok(n) if found.lacks_price(n) => *found.left_out.entry("without a price").or_default() += 1,
             Ok(n) => drop(found.members.insert(node.id.clone(), n)),
             Err(why) => *found.left_out.entry(why).or_default() += 1,
+        }
+    }
+
+    for (n, pool) in configured.iter().enumerate() {
+        if found.lacks_price(n) && pool.max > 0 {
+            found.stop_at(n, 0);
+            found.unpriced.insert(pool.group().to_owned());
         }
     }
     found
 }
 
 impl Found {
+    fn lacks_price(&self, offering: usize) -> bool {
+        self.has_prices && self.pools[offering].price.is_zero()
+    }
+
+    /// The offering gets no more nodes than these.
+    pub(crate) fn stop_at(&mut self, offering: usize, nodes: u32) {
+        let offering = &mut self.pools[offering];
+        offering.max = nodes;
+        offering.min = offering.min.min(nodes);
+    }
+
     /// Adds a node to the offering at `n`, which it creates if that is the end of the list. `like` is an offering of its configured pool.
     fn add(&mut self, n: usize, node: &KubeNode, price: Price, like: Option<&Pool>, question: &Question) {
         if let Some(pool) = self.pools.get_mut(n) {
@@ -183,7 +205,13 @@ fn best_match(pools: &[Pool], node: &KubeNode, is_named: bool) -> Option<(bool, 
         let belongs = if is_named {
             pool.group() == group(node) && PLACE.into_iter().all(agrees)
         } else {
-            pool.labels.keys().all(|key| agrees(key))
+            // The nodes of another autoscaler lack Ostler's labels, and may describe their type with others.
+            let may_lack = |key: &str| {
+                key.starts_with("ostler.dev") || describes_type(key) || key.starts_with("karpenter.k8s.aws/")
+            };
+            pool.labels
+                .keys()
+                .all(|key| agrees(key) || is_same_type && !node.labels.contains_key(key) && may_lack(key))
                 && taints.len() == declared.len()
                 && declared.iter().all(|taint| taints.contains(taint))
         };

@@ -1,5 +1,6 @@
 //! The result, as `ostler savings --format json` writes it.
 
+use crate::bargains::Bargain;
 use crate::pools::Found;
 use crate::world::{Member, World};
 use ostler_model::kube::ZONE;
@@ -7,7 +8,7 @@ use ostler_model::{NodeId, Pool, Price};
 use ostler_planner::{Reason, Vocabulary};
 use serde::Serialize;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 /// The nodes of a cluster now, and under Ostler.
@@ -17,7 +18,11 @@ pub struct Savings {
     pub now: Size,
     /// What Ostler would run in their place.
     pub ostler: Size,
-    /// The same for each pool that has nodes.
+    /// The same without more spot, Arm or burstable machines; `None` if it has none of those anyway.
+    pub like_machines: Option<Size>,
+    /// The steps from there to `ostler`.
+    pub additions: Vec<Addition>,
+    /// Both sides for each pool that has nodes.
     pub pools: Vec<PoolSavings>,
     /// The nodes that would go.
     pub removed: Vec<NodeId>,
@@ -29,12 +34,30 @@ pub struct Savings {
     pub pending_pods: usize,
     /// The number of nodes that neither side counts, by reason.
     pub left_out: BTreeMap<&'static str, usize>,
+    /// Pods that would move onto such nodes.
+    pub pods_on_left_out_nodes: usize,
+    /// Expendable pods that would have no node.
+    pub pods_without_a_node: usize,
+    /// Pools with offerings that get no nodes, because their price is not known.
+    pub pools_without_a_price: BTreeSet<String>,
+    /// Ostler's nodes, by the place of their offering.
+    #[serde(skip)]
+    pub nodes_by_offering: Vec<u32>,
     /// Why Ostler's nodes would not be fewer, the most common reason first.
     pub staying: Vec<Staying>,
     /// Where the prices are from. The caller knows that.
     pub prices: Vec<String>,
     /// If not, Ostler was still changing the cluster when the estimate ended.
     pub settled: bool,
+}
+
+/// Ostler's nodes once one more kind of machine is allowed.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Addition {
+    /// The kind.
+    pub machines: Bargain,
+    /// The nodes with it and with those before it.
+    pub ostler: Size,
 }
 
 /// Some nodes together.
@@ -90,7 +113,20 @@ impl Savings {
         for (_, member) in after.iter().filter(|(node, _)| !before.contains_key(*node)) {
             *launched.entry(kind(&found.pools[member.pool])).or_default() += 1;
         }
+        let mut nodes_by_offering = vec![0; found.pools.len()];
+        for member in after.values() {
+            nodes_by_offering[member.pool] += 1;
+        }
+        let moved_to =
+            || world.cluster.pods.iter().filter(|pod| world.moved.contains(&pod.uid)).map(|pod| &pod.node);
+
         Self {
+            like_machines: None,
+            additions: Vec::new(),
+            pods_on_left_out_nodes: moved_to().flatten().filter(|node| !after.contains_key(*node)).count(),
+            pods_without_a_node: moved_to().filter(|node| node.is_none()).count(),
+            pools_without_a_price: found.unpriced.clone(),
+            nodes_by_offering,
             now: Size::of(found, before.values().collect()),
             ostler: Size::of(found, after.values().collect()),
             pools: groups.into_iter().map(pool).collect(),
@@ -105,9 +141,41 @@ impl Savings {
         }
     }
 
-    /// One sentence with both sides.
+    /// What spot, Arm and burstable machines add to the summary, a line each.
+    pub fn additions(&self) -> Vec<String> {
+        let line = |Addition { machines, ostler }: &Addition| {
+            let price = ostler.price?;
+            let nodes = Vocabulary::Kubernetes.nodes(ostler.nodes as u64);
+            let change = difference(self.now.price?, price);
+            Some(format!("Also with more {} machines: {price:.2} for {nodes} ({change})", machines.name()))
+        };
+        self.additions.iter().filter_map(line).collect()
+    }
+
+    /// What the figures leave out, a line each.
+    pub fn omissions(&self) -> Vec<String> {
+        let nodes = self
+            .left_out
+            .iter()
+            .map(|(why, count)| format!("Nodes {why}, left out of the comparison: {count}"));
+        let pools = self
+            .pools_without_a_price
+            .iter()
+            .map(|pool| format!("Machines of pool {pool} without a price are left out"));
+        let pods = [
+            ("Pods that would move onto nodes that are left out", self.pods_on_left_out_nodes),
+            ("Expendable pods that would have no node", self.pods_without_a_node),
+            ("Pending pods, left out of the comparison", self.pending_pods),
+        ];
+        let pods =
+            pods.into_iter().filter(|&(_, count)| count > 0).map(|(what, count)| format!("{what}: {count}"));
+        nodes.chain(pods).chain(pools).collect()
+    }
+
+    /// One sentence with both sides, on like machines.
     pub fn summary(&self) -> String {
-        let (now, ostler, words) = (self.now, self.ostler, Vocabulary::Kubernetes);
+        let (now, ostler, words) =
+            (self.now, self.like_machines.unwrap_or(self.ostler), Vocabulary::Kubernetes);
         let (before, after) = (words.nodes(now.nodes as u64), words.nodes(ostler.nodes as u64));
         match now.price.zip(ostler.price) {
             Some((now, ostler)) => {

@@ -269,3 +269,51 @@ fn a_pool_that_does_not_say_its_pod_limit_has_that_of_its_type() {
         "Now 1.20 per hour for 6 nodes; with Ostler 1.20 for 6 nodes (the same)"
     );
 }
+
+/// Three full nodes, whose configured pool has further offerings of their size: a label, its value and a price.
+fn with_offerings(others: &[(&str, &str, u64)]) -> Question {
+    let mut question = question(&[(4, 4); 3]);
+    question.pools = crate::pools::find(&question, &price).pools;
+    for &(key, value, price) in others {
+        let mut other =
+            Pool { id: format!("general/{value}").into(), price: Price(price), ..question.pools[0].clone() };
+        other.instance_type = value.to_owned();
+        other.labels.extend([(INSTANCE_TYPE.into(), value.into()), (key.into(), value.into())]);
+        question.pools.push(other);
+    }
+    question
+}
+
+#[test]
+fn spot_arm_and_burstable_machines_are_not_ostlers_saving() {
+    let savings = run(with_offerings(&[
+        ("karpenter.sh/capacity-type", "spot", 300_000),
+        ("kubernetes.io/arch", "arm64", 200_000),
+        (INSTANCE_TYPE, "t3.xlarge", 100_000),
+    ]));
+    assert_eq!(savings.summary(), "Now 1.20 per hour for 3 nodes; with Ostler 1.20 for 3 nodes (the same)");
+    let lines = [
+        "Also with more spot machines: 0.90 for 3 nodes (25% less)",
+        "Also with more Arm machines: 0.60 for 3 nodes (50% less)",
+        "Also with more burstable machines: 0.30 for 3 nodes (75% less)",
+    ];
+    assert_eq!(savings.additions(), lines);
+}
+
+#[test]
+fn a_missing_price_is_not_zero() {
+    let savings = run(with_offerings(&[(INSTANCE_TYPE, "unknown", 0)]));
+    assert_eq!(savings.ostler, savings.now);
+    assert_eq!(savings.omissions(), ["Machines of pool general without a price are left out"]);
+}
+
+#[test]
+fn pods_that_leave_the_comparison_are_counted() {
+    let mut unpriced = question(&[(4, 2), (4, 1)]);
+    Arc::make_mut(&mut unpriced.cluster).nodes[1].labels.insert(INSTANCE_TYPE.into(), "unknown".into());
+    assert_eq!(run(unpriced).pods_on_left_out_nodes, 2);
+
+    let mut expendable = question(&[(4, 1); 3]);
+    Arc::make_mut(&mut expendable.cluster).specs[0].priority = -100;
+    assert_eq!(run(expendable).omissions(), ["Expendable pods that would have no node: 3"]);
+}

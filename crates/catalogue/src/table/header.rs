@@ -116,6 +116,8 @@ impl Header {
         let Some(name) = cell(self.name) else { return Ok(Vec::new()) };
         let mut row = Row::named(name)?;
         if let (Some(cpu), Some((column, unit))) = (self.cpu.and_then(cell), self.memory) {
+            // A burstable type has `2 vCPUs for a 4h 48m burst`.
+            let cpu = cpu.split(" vCPU").next().unwrap_or(cpu);
             cell(column).map_or(Ok(()), |memory| row.set_size(cpu, (memory, unit), separator))?;
         }
         self.zone.and_then(cell).map_or(Ok(()), |zone| row.set_zone(zone))?;

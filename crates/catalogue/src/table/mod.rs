@@ -48,7 +48,7 @@ fn without_comment(line: &str) -> &str {
     line.match_indices('#').find(begins_comment).map_or(line, |(at, _)| &line[..at])
 }
 
-fn split(line: &str, separator: u8) -> Vec<String> {
+pub(crate) fn split(line: &str, separator: u8) -> Vec<String> {
     if separator == b' ' {
         return line.split_whitespace().map(|word| word.trim_matches('"').to_owned()).collect();
     }

@@ -3,6 +3,7 @@
 use super::cells;
 use crate::machine::MachineType;
 use crate::prices::{Capacity, Place};
+use crate::region;
 use ostler_model::{Price, Quantity};
 
 pub(super) const FORMS: &str =
@@ -79,7 +80,11 @@ impl Row {
     }
 
     pub(super) fn set_zone(&mut self, zone: &str) -> Result<(), String> {
-        if !zone.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
+        if !region::named(zone)
+            .unwrap_or(zone)
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        {
             return Err(format!("`{zone}` is neither a zone nor a capacity type"));
         }
         self.place.1 = zone.to_ascii_lowercase();
@@ -109,7 +114,7 @@ impl Row {
         let zone = &self.place.1;
         let is_word =
             zone.len() > 2 && !zone.contains(|c: char| c.is_ascii_digit()) && !zone.contains("zone");
-        is_word.then(|| format!("`{zone}` is taken for a zone"))
+        (is_word && region::named(zone).is_none()).then(|| format!("`{zone}` is taken for a zone"))
     }
 }
 

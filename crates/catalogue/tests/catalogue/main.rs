@@ -1,5 +1,6 @@
 //! Tables, requirements and live prices.
 
+mod exports;
 mod live;
 mod offerings;
 mod tables;

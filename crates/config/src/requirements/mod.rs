@@ -83,7 +83,17 @@ pub(crate) fn expand(
         }
         check_conflicts(&workload, &pool_at);
         let load = || prices.load(&providers_at.key(provider_id.as_str()), read_file);
-        let Some(catalogue) = catalogues.entry(provider_id).or_insert_with(load).clone() else { continue };
+        let Some(mut catalogue) = catalogues.entry(provider_id).or_insert_with(load).clone() else {
+            continue;
+        };
+        let mut places =
+            ostler_catalogue::listed(&requirements, ostler_model::kube::ZONE).unwrap_or_default();
+        if let ProviderConfig::Aws(aws) = provider {
+            catalogue.own = catalogue.own.in_region(&aws.region).into();
+            places.push(&aws.region);
+        }
+        prices::check_places(&catalogue.own, &places, &pool_at.key("requirements"));
+
         let wanted = Wanted::of(requirements, pool, &pool_at, (&workload, provider), catalogue);
         check_wish(&wanted, &pool_at.key("requirements"), provider);
         all.insert(pool.pool.id.clone(), wanted);

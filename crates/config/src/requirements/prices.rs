@@ -87,6 +87,15 @@ impl PriceConfig {
     }
 }
 
+/// `places` are the zones or the region of a pool, as far as they are known.
+pub(super) fn check_places(own: &Prices, places: &[&str], at: &Cursor<'_>) {
+    if own.is_empty() || places.is_empty() || places.iter().any(|place| own.apply_in(place)) {
+        return;
+    }
+    let message = format!("{at}: none of the provider's own prices is for {}", places.join(", "));
+    at.warning(Code::BadPrices, message, "use the prices of this region");
+}
+
 fn table(text: &str, at: &Cursor<'_>, name: &str) -> Option<Prices> {
     let plain = |text: &str| format!("{name}: {}", text.replace(char::is_control, " "));
     let prices = Prices::read(text)

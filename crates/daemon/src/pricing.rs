@@ -1,29 +1,32 @@
-//! Which prices `ostler savings` uses.
+//! Which prices `ostler savings` and shadow mode use.
 
-use crate::offerings::meaning;
 use ostler_catalogue::{Catalogue, Priced, Prices, Source};
 use ostler_config::WorkloadConfig;
 use ostler_model::kube::{INSTANCE_TYPE, KubeNode, ZONE};
 use ostler_model::{Labels, Price};
-use ostler_savings::capacity_of;
+use ostler_savings::{Question, Savings, capacity_of};
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+const REGION: &str = "topology.kubernetes.io/region";
 
 /// Prices of different origins may be in different currencies, so the built-in ones never fill the gaps of the user's.
-pub(super) struct Pricing {
-    pub(super) catalogue: Catalogue,
+#[derive(Debug)]
+pub struct Pricing {
+    catalogue: Catalogue,
     /// Those of the configured pools.
     configured: BTreeSet<String>,
 }
 
 impl Pricing {
     /// `given` is what `--prices` names.
-    pub(super) fn of(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
+    pub fn of(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
         let offerings = &workload.expansion.offerings;
         let has_own = workload
             .pools
             .iter()
             .any(|one| !one.pool.price.is_zero() && !offerings.contains_key(&one.pool.id));
-        let sources = offerings.values().map(|offering| meaning(offering.priced.source));
+        let sources = offerings.values().map(|offering| offering.priced.source.meaning());
         let configured =
             sources.chain(has_own.then(|| "the prices of the configuration".to_owned())).collect();
         let catalogue = match (workload.expansion.catalogue(), given) {
@@ -34,27 +37,50 @@ impl Pricing {
         Self { catalogue, configured }
     }
 
+    /// What the cluster would cost under Ostler, as far as that is found within the time.
+    pub fn estimate(&self, question: Question, time_limit: Duration) -> Savings {
+        let begun = Instant::now();
+        let is_late = || begun.elapsed() > time_limit;
+        let prices = self.sources(&question.cluster.nodes);
+
+        let savings =
+            ostler_savings::estimate(question, &|labels| self.price(labels), Some(&self.catalogue), &is_late);
+        Savings { prices, ..savings }
+    }
+
+    /// Are the prices for several regions, while no node says where it is?
+    pub fn needs_a_region(&self, nodes: &[KubeNode]) -> bool {
+        self.catalogue.regions().len() > 1 && nodes.iter().all(|node| place(&node.labels).is_empty())
+    }
+
     /// What a node with these labels costs, if that is known.
-    pub(super) fn price(&self, labels: &Labels) -> Option<Price> {
+    fn price(&self, labels: &Labels) -> Option<Price> {
         self.priced(labels).map(|priced| priced.price)
     }
 
     fn priced(&self, labels: &Labels) -> Option<Priced> {
         let machine = self.catalogue.machine(labels.get(INSTANCE_TYPE)?);
-        let priced =
-            self.catalogue.price(&machine, capacity_of(labels), labels.get(ZONE).map_or("", |zone| zone));
+        let priced = self.catalogue.price(&machine, capacity_of(labels), place(labels));
         let is_known =
             priced.source < Source::OnDemand || priced.source == Source::OnDemand && self.catalogue.is_ec2;
         is_known.then_some(priced)
     }
 
     /// Where the prices of the pools and of these nodes are from.
-    pub(super) fn sources(&self, nodes: &[KubeNode]) -> Vec<String> {
+    fn sources(&self, nodes: &[KubeNode]) -> Vec<String> {
         let of_nodes: BTreeSet<Source> =
             nodes.iter().filter_map(|node| Some(self.priced(&node.labels)?.source)).collect();
-        let of_nodes = of_nodes.into_iter().map(meaning).filter(|source| !self.configured.contains(source));
+        let of_nodes =
+            of_nodes.into_iter().map(Source::meaning).filter(|source| !self.configured.contains(source));
         self.configured.iter().cloned().chain(of_nodes).collect()
     }
+}
+
+/// The zone of a node, or its region if it has none. Azure then gives it a number for a zone.
+fn place(labels: &Labels) -> &str {
+    let zone = labels.get(ZONE).map_or("", |zone| zone);
+    let has_none = zone.chars().all(|c| c.is_ascii_digit());
+    labels.get(REGION).filter(|_| has_none).map_or(zone, |region| region)
 }
 
 #[cfg(test)]
