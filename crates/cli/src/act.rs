@@ -14,7 +14,7 @@ use ostler_planner::{Action, InstanceReport, Vocabulary};
 use ostler_wire::{Status, WorkloadStatus};
 use std::collections::HashSet;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -135,7 +135,7 @@ impl Shared {
     fn connect(&self) -> Result<Api, Trouble> {
         let Some(path) = &self.file else { return Api::new(&self.api) };
         let env = |name: &str| std::env::var(name).ok();
-        let read = |path: &Path| files::config(path).map_err(|trouble| trouble.to_string());
+        let read = crate::configuration::read_file;
         let overrides = Overrides { check_only: true, ..Overrides::default() };
         let loaded = ostler_config::load(&files::config(path)?, path, &env, &read, &overrides);
         let mut api = loaded.map_err(|all| Trouble::Configuration(all.to_string()))?.configuration.api;

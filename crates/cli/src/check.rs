@@ -11,7 +11,7 @@ use ostler_daemon::{LiveProblem, LiveReport};
 use ostler_store::{SqliteStore, Store};
 use serde::Serialize;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Arguments of `ostler check`.
 #[derive(Debug, Args)]
@@ -62,7 +62,7 @@ struct Found<'m> {
 pub(crate) fn check(args: &CheckArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let text = files::config(&args.file)?;
     let env = |name: &str| std::env::var(name).ok();
-    let read = |path: &Path| files::config(path).map_err(|trouble| trouble.to_string());
+    let read = crate::configuration::read_file;
     let overrides = Overrides { check_only: true, ..Overrides::default() };
     let loaded = if args.ray {
         load_ray(&text, &args.file, &env, &overrides)

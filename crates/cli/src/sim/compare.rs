@@ -108,7 +108,7 @@ fn scenario(path: &Path, text: &str, variant: &Variant) -> Result<Scenario, Trou
 
 fn configuration(path: &Path) -> Result<Configuration, Trouble> {
     let env = |name: &str| std::env::var(name).ok();
-    let read = |path: &Path| files::config(path).map_err(|trouble| trouble.to_string());
+    let read = crate::configuration::read_file;
     let overrides = Overrides { check_only: true, ..Overrides::default() };
     let loaded = ostler_config::load(&files::config(path)?, path, &env, &read, &overrides);
     loaded.map(|loaded| loaded.configuration).map_err(|all| Trouble::Configuration(all.to_string()))
