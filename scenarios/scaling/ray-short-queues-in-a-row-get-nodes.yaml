@@ -1,4 +1,4 @@
-# Each queue is over before a machine is up. Since they keep coming, the machines of the second one may join.
+# Each queue is over before a machine is up. Since they keep coming, the machines of the second one stay.
 end: 14min
 providers:
   cloud: {boots: 2min}

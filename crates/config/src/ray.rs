@@ -84,9 +84,9 @@ settings! {
         max_workers: Option<u32> = ("no limit");
         /// Remove nodes that have been idle for this long.
         idle_timeout: OrNever = "5min";
-        /// Give up starting machines that have not been needed for this long. With `never`, they may join. Unless you set a
-        /// duration, launches that were not requested from the provider yet are dropped at once (except with `ray-exact`).
-        pending_idle_timeout: Option<OrNever> = ("half the boot time, at least 30 s; `never` with `ray-exact`");
+        /// Cancel launches that have not been needed for this long. With `never`, machines that were requested from the
+        /// provider may join, and launches that were not requested yet are dropped at once (except with `ray-exact`).
+        pending_idle_timeout: Option<OrNever> = ("as `never`, but a node that nothing has needed for most of its boot goes when it has joined");
         /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. It does not limit
         /// minimums, `request_resources` and placement groups.
         upscaling_speed: Hundredths = "1.0";
@@ -293,7 +293,7 @@ fn policy(settings: PolicySettings, at: &Cursor<'_>, pools: &[PoolConfig]) -> Po
             head_pool: settings.head_pool.map(PoolId::from),
             idle_timeout: settings.idle_timeout.0,
             pending_idle_timeout: settings.pending_idle_timeout.and_then(|timeout| timeout.0),
-            pending_idle_follows_boot: settings.pending_idle_timeout.is_none(),
+            gives_up_unneeded: settings.pending_idle_timeout.is_none(),
             conserve_gpu: settings.conserve_gpu,
             not_taken_after: settings.not_taken_after,
             ..RayPolicy::default()

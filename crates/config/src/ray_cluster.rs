@@ -344,7 +344,7 @@ pub(crate) fn policy_from_variables(
             head_pool,
             idle_timeout: Some(idle_timeout),
             pending_idle_timeout: (pending_idle.0 >= 0).then(|| pending_idle.seconds()),
-            pending_idle_follows_boot: file.variable("RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S").is_none(),
+            gives_up_unneeded: file.variable("RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S").is_none(),
             conserve_gpu: variables.AUTOSCALER_CONSERVE_GPU_NODES.0 != 0,
             ..RayPolicy::default()
         }),

@@ -79,6 +79,8 @@ pub enum EndCause {
     RoomInCluster,
     /// The same under one of the workload's `limits`.
     RoomInLimits,
+    /// Its node has just joined, and nothing has needed it for most of its boot.
+    NeverNeeded,
 }
 
 impl LaunchCause {
@@ -99,7 +101,10 @@ impl LaunchCause {
 impl EndCause {
     /// Does the node go only if nothing runs on it?
     pub const fn is_idle(self) -> bool {
-        matches!(self, Self::Idle | Self::RoomInPool | Self::RoomInCluster | Self::RoomInLimits)
+        matches!(
+            self,
+            Self::Idle | Self::NeverNeeded | Self::RoomInPool | Self::RoomInCluster | Self::RoomInLimits
+        )
     }
 
     /// The stable code.
@@ -112,7 +117,7 @@ impl EndCause {
             Self::MaxPerPool => "max_per_pool",
             Self::MaxTotal => "max_total",
             Self::Idle | Self::RoomInPool | Self::RoomInCluster | Self::RoomInLimits => "idle",
-            Self::PendingIdle => "pending_idle",
+            Self::PendingIdle | Self::NeverNeeded => "pending_idle",
             Self::PoolRefused => "pool_refused",
             Self::NodeDead => "node_dead",
             Self::NodeLost => "node_lost",

@@ -32,6 +32,7 @@ impl Motive {
             | EndCause::RoomInCluster
             | EndCause::RoomInLimits
             | EndCause::PendingIdle
+            | EndCause::NeverNeeded
             | EndCause::Underused
             | EndCause::Consolidated
             | EndCause::Surplus => Self::Saving,

@@ -109,9 +109,9 @@ pub struct RayPolicy {
     pub idle_timeout: Option<Millis>,
     /// An instance on its way that nothing has needed for longer is withdrawn. With `None`, only queued launches are.
     pub pending_idle_timeout: Option<Millis>,
-    /// Nobody has set that timeout, so starting machines get one that follows their boot time.
+    /// Nobody has set that timeout, so a machine that nothing has needed for most of its boot goes as soon as it has joined.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub pending_idle_follows_boot: bool,
+    pub gives_up_unneeded: bool,
     /// Take machines with GPUs last for demand that asks for none.
     pub conserve_gpu: bool,
     /// A free node that does not take a pending task for this long no longer counts as capacity.
@@ -305,7 +305,7 @@ impl Default for RayPolicy {
             head_pool: None,
             idle_timeout: Some(Millis::secs(300)),
             pending_idle_timeout: None,
-            pending_idle_follows_boot: true,
+            gives_up_unneeded: true,
             conserve_gpu: true,
             reserved: BTreeSet::new(),
             idle_stop: None,

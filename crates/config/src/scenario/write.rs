@@ -91,7 +91,7 @@ fn ray(policy: &Policy, ray: &RayPolicy) -> Json {
         "scoring": ray.scoring,
         "max_workers": policy.max_workers,
         "idle_timeout": or_never(ray.idle_timeout),
-        "pending_idle_timeout": (!ray.pending_idle_follows_boot).then(|| or_never(ray.pending_idle_timeout)),
+        "pending_idle_timeout": (!ray.gives_up_unneeded).then(|| or_never(ray.pending_idle_timeout)),
         "upscaling_speed": f64::from(policy.upscaling_speed_percent) / 100.0,
         "max_concurrent_launches": policy.max_concurrent_launches,
         "replace_outdated": policy.replace_outdated,

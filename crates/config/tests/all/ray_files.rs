@@ -161,7 +161,7 @@ fn rays_variables_are_honoured() {
                     pending_idle_timeout: Some(
                         2 min,
                     ),
-                    pending_idle_follows_boot: false,
+                    gives_up_unneeded: false,
                     conserve_gpu: false,
                     not_taken_after: 5 min,
                     reserved: {},

@@ -35,9 +35,11 @@ pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
         let spare = all.saturating_sub(option.map_or(0, |option| option.pool.min.into()));
         let mut spare = usize::try_from(spare).unwrap_or(usize::MAX);
         let coming = || members.iter().copied().filter(|&n| is_unneeded_coming(world, plan, n));
-        let unneeded = option.and_then(|option| option.pending_unneeded);
-        let has_waited = |&n: &usize| withdrawn_after(world, n).is_some_and(|wait| unneeded > Some(wait));
-        let mut withdrawn: Vec<usize> = coming().filter(has_waited).take(spare).collect();
+        let timeout = world.problem.pending_idle_timeout;
+        let has_waited =
+            option.and_then(|option| option.pending_unneeded) > Some(timeout.unwrap_or_default());
+        let mut withdrawn: Vec<usize> =
+            coming().filter(|&n| has_waited && may_withdraw(world, n)).take(spare).collect();
         spare -= withdrawn.len();
         withdrawn.iter().for_each(|&n| why[n] = None);
 
@@ -57,10 +59,9 @@ pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
             removals.extend(machines.into_iter().map(|n| Removal { machine: MachineIx(n), cause }));
         }
 
-        // Without a timeout, the time matters only if a machine can be withdrawn.
-        let has_timeout = world.problem.pending_idle_timeout.is_some();
-        let waits = coming()
-            .any(|n| why[n].is_some() && (has_timeout || spare > 0 && withdrawn_after(world, n).is_some()));
+        // Without a timeout, the time matters only if a queued launch can be withdrawn.
+        let waits =
+            coming().any(|n| why[n].is_some() && (timeout.is_some() || spare > 0 && may_withdraw(world, n)));
         pending_unneeded.extend(option.filter(|_| waits).map(|option| option.pool.id.clone()));
     }
     let kept = why.into_iter().enumerate().filter_map(|(n, keep)| Some((MachineIx(n), keep?))).collect();
@@ -68,13 +69,9 @@ pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
 }
 
 /// A launch in progress cannot be cancelled. Its machine is removed once it exists, if there is a timeout for that.
-fn withdrawn_after(world: &World<'_>, n: usize) -> Option<Millis> {
-    let problem = world.problem;
-    match problem.machines[n].stage {
-        Stage::Queued => Some(problem.pending_idle_timeout.unwrap_or_default()),
-        Stage::Requested => None,
-        _ => problem.pending_idle_timeout.or(problem.give_up_after),
-    }
+fn may_withdraw(world: &World<'_>, n: usize) -> bool {
+    let stage = world.problem.machines[n].stage;
+    stage == Stage::Queued || stage != Stage::Requested && world.problem.pending_idle_timeout.is_some()
 }
 
 fn is_unneeded_coming(world: &World<'_>, plan: &Plan, n: usize) -> bool {

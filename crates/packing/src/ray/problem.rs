@@ -51,8 +51,6 @@ pub struct Problem {
     /// A machine on its way that nothing has needed for strictly longer is withdrawn. With `None`, only queued
     /// launches are, and at once.
     pub pending_idle_timeout: Option<Millis>,
-    /// Without that timeout, this one applies to the machines that exist already.
-    pub give_up_after: Option<Millis>,
     /// Remove machines that are `outdated`.
     pub replace_outdated: bool,
     /// Take machines with GPUs last for demand that asks for none.

@@ -30,7 +30,7 @@ pub(crate) trait Request: Clone + Ord {
 }
 
 /// How long the latest machines took from the decision to their first work.
-pub(crate) fn boot_time(draft: &Draft<'_>) -> Option<Millis> {
+fn boot_time(draft: &Draft<'_>) -> Option<Millis> {
     let took = |instance: &Instance| {
         let queued = instance.history().first().filter(|first| first.state == StateName::Queued)?;
         let running = instance.history().iter().find(|entered| entered.state == StateName::Running)?;

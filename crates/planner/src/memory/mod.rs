@@ -66,6 +66,9 @@ pub struct Memory {
     /// When idle nodes were last needed.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub needed_until: Timers<NodeId>,
+    /// Since when during its boot a machine has had no use. Ray only.
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    pub unneeded_since: Timers<InstanceId>,
     /// Free nodes on which pending tasks should run and do not. Ray only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub passed_over: BTreeMap<NodeId, PassedOver>,

@@ -66,7 +66,7 @@ impl Memory {
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
             pools, needed_until, passed_over, fragmented_since, missing_since, spending, idle, announced, target,
-            refused, kube, growth, trials,
+            refused, kube, growth, trials, unneeded_since: never_needed,
             seed: _, serial: _, session: _, needed: _, reported: _, overrides: _, found: _, last_launch: _,
             mark: _, sites: _, identity: _, measured: _, known_pools: _, on_trial: _, task_retries: _,
         } = self;
@@ -76,7 +76,7 @@ impl Memory {
             failed_drains, learned, healed_at, partition: _,
         } = kube;
         [unneeded_since, unready_since, broken_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
-            .chain([missing_since, announced].into_iter().flat_map(|timers| timers.values_mut()))
+            .chain([missing_since, announced, never_needed].into_iter().flat_map(|timers| timers.values_mut()))
             .chain(healed_at.as_mut())
             .chain(passed_over.values_mut().map(|one| &mut one.since))
             .chain(replacing.iter_mut().map(|one| &mut one.since))

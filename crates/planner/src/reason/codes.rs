@@ -90,7 +90,7 @@ reasons! {
     Self::Removed { cause: E::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
     Self::Removed { cause: E::Broken } => "removed_broken", "The node had lost a device, or had one of `repair.conditions`, for `repair.after`.", "";
     Self::Removed { cause: E::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
-    Self::Removed { cause: E::PendingIdle } => "removed_pending_idle", "The node was still starting, and nothing needs it any longer.", "";
+    Self::Removed { cause: E::PendingIdle | E::NeverNeeded } => "removed_pending_idle", "The node was still starting or has just joined, and nothing needs it any longer.", "";
     Self::Removed { cause: E::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
     Self::Removed { cause: E::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
     Self::Removed { cause: E::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";

@@ -327,6 +327,7 @@ impl Vocabulary {
             (EndCause::RoomInPool, _) => "waiting work needs its place under the maximum of its node type",
             (EndCause::RoomInCluster, _) => "waiting work needs its place under the cluster's `max_workers`",
             (EndCause::RoomInLimits, _) => "waiting work needs its share of the cluster's `limits`",
+            (EndCause::NeverNeeded, _) => "not needed for most of its boot",
             (EndCause::PendingIdle, _) => "no longer needed",
             (EndCause::PoolRefused, Self::Ray) => "its node type is backing off after a failure",
             (EndCause::PoolRefused, _) => "its pool is backing off after a failure",

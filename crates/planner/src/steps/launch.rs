@@ -33,12 +33,11 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
             }
         }
     }
-    // Without a timeout, this timer is only about what can be withdrawn, and a launch in flight cannot.
+    // Without a timeout, this timer is only about queued launches.
     if draft.snapshot.policy.ray().is_some_and(|ray| ray.pending_idle_timeout.is_none()) {
-        let states = [StateName::Queued, StateName::Allocated, StateName::Installing];
-        let starting = draft.instances.values().filter(|i| states.contains(&i.state().name()));
-        let starting: BTreeSet<&PoolId> = starting.map(Instance::pool).collect();
-        let others = draft.memory.pools.iter_mut().filter(|(pool, _)| !starting.contains(pool));
+        let queued = draft.instances.values().filter(|i| i.state().name() == StateName::Queued);
+        let queued: BTreeSet<&PoolId> = queued.map(Instance::pool).collect();
+        let others = draft.memory.pools.iter_mut().filter(|(pool, _)| !queued.contains(pool));
         others.for_each(|(_, memory)| memory.pending_unneeded_since = None);
     }
 }

@@ -12,7 +12,7 @@ const LATER: Millis = Millis::secs(120);
 pub(super) struct Wasted {
     /// Machines that came in calm times, and have not had work.
     new: BTreeMap<CloudId, (WorkloadId, PoolId)>,
-    /// Those of them that Ostler ended. Ray machines that were given up during their boot count apart for each demand, which
+    /// Those of them that Ostler ended. Ray machines that were given up as they joined count apart for each demand, which
     /// is known by the number of requests so far.
     removed: BTreeMap<(WorkloadId, PoolId, Option<usize>), u32>,
     /// How many machines Ostler had ended at the last check.
@@ -55,7 +55,7 @@ impl Check for Wasted {
                 continue;
             }
             let most = site.pool(&pool).map_or(0, |pool| pool.max);
-            let is_given_up = policy.ray().is_some() && world.ended[&machine] == EndCause::PendingIdle;
+            let is_given_up = world.ended[&machine] == EndCause::NeverNeeded;
             let demand = is_given_up.then(|| site.cluster.served(world.now).len());
             let removed = self.removed.entry((id, pool.clone(), demand)).or_insert(0);
             *removed += 1;

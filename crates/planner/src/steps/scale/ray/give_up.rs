@@ -1,48 +1,55 @@
-//! When a starting machine that nothing needs is given up, unless `pending_idle_timeout` says so.
+//! A machine that nothing has needed for most of its boot does not wait out the idle timeout.
+//!
+//! It is let join first. A node can join and get work at any moment, and only a drain lets Ray refuse in that case.
 
+use super::problem::Question;
 use crate::draft::Draft;
-use crate::headroom::boot_time;
+use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Millis, RayPolicy, Timestamp};
+use ostler_packing::ray::problem::{Decision, Keep};
 
 /// Demand often pauses for some seconds between the stages of a job.
 const SHORTEST: Millis = Millis::secs(30);
 
-/// After half of a boot. `None` if idle nodes are kept for ever, or if giving up has just proved wrong.
-pub(super) fn after(draft: &Draft<'_>, policy: &RayPolicy) -> Option<Millis> {
-    let idle_timeout = policy.idle_timeout.filter(|_| policy.pending_idle_follows_boot)?;
-    if has_bought_again(draft, idle_timeout) || may_be_at_work(draft) {
-        return None;
+/// Notes since when starting machines have been unneeded. The note stays until the node has a use, or goes.
+pub(super) fn remember(draft: &mut Draft<'_>, policy: &RayPolicy, question: &Question, decision: &Decision) {
+    let mut unneeded = BTreeSet::new();
+    let kept = decision.kept.iter().map(|&(machine, keep)| (machine, Some(keep)));
+    for (machine, keep) in kept.chain(decision.removals.iter().map(|removal| (removal.machine, None))) {
+        let Some(serial) = question.serials[machine].filter(|_| policy.gives_up_unneeded) else { continue };
+        let record = &draft.instances[&serial];
+        let holds = match keep {
+            Some(Keep::Coming) => record.state().cloud().is_some() && record.launched_for().is_some(),
+            Some(Keep::NotIdleLongEnough) | None => draft.memory.unneeded_since.contains_key(record.id()),
+            Some(_) => false,
+        };
+        if holds {
+            unneeded.insert(record.id().clone());
+        }
     }
-
-    let boot = boot_time(draft).unwrap_or_default();
-    Some(SHORTEST.max(Millis(boot.0 / 2)))
+    draft.memory.unneeded_since.observe(unneeded, draft.snapshot.now);
 }
 
-/// Was the newest machine launched while one that was given up would still have been there? Bursts that are shorter than a
-/// boot would otherwise pay for one boot after the other, and never get a node.
-fn has_bought_again(draft: &Draft<'_>, idle_timeout: Millis) -> bool {
-    let Some(newest) = draft.instances.values().filter_map(|one| entered(one, StateName::Queued)).max()
+pub(super) fn is_due(draft: &Draft<'_>, record: &Instance) -> bool {
+    let Some(&since) = draft.memory.unneeded_since.get(record.id()) else { return false };
+    let Some((queued, joined)) = entered(record, StateName::Queued).zip(entered(record, StateName::Running))
     else {
         return false;
     };
 
-    let given_up =
-        draft.instances.values().filter(|one| one.state().end_cause() == Some(EndCause::PendingIdle));
-    given_up
-        .filter_map(|one| entered(one, StateName::Terminating))
-        .any(|end| end < newest && newest.since(end) < idle_timeout)
+    joined.since(since) > since.since(queued).max(SHORTEST) && !follows_one_given_up(draft, queued)
 }
 
-/// A machine may only seem to be starting: if Ostler found it, or if some node does not say which machine it runs on.
-fn may_be_at_work(draft: &Draft<'_>) -> bool {
-    let mut starting = draft.instances.values().filter(|one| draft.stage(one).is_coming()).peekable();
-    if starting.peek().is_none() {
-        return false;
-    }
-
-    starting.any(|one| entered(one, StateName::Queued).is_none())
-        || draft.unknown_nodes().iter().any(|node| node.status.is_up() && !node.head && node.cloud.is_none())
+/// Would a machine that was given up still have been there at this time? Bursts that are shorter than a boot would otherwise pay
+/// for one boot after the other, and never get a node.
+fn follows_one_given_up(draft: &Draft<'_>, queued: Timestamp) -> bool {
+    let idle_timeout = draft.snapshot.policy.ray().and_then(|ray| ray.idle_timeout).unwrap_or(Millis::NEVER);
+    let given_up =
+        draft.instances.values().filter(|one| one.state().end_cause() == Some(EndCause::NeverNeeded));
+    given_up
+        .filter_map(|one| entered(one, StateName::DrainRequested))
+        .any(|end| end < queued && queued.since(end) < idle_timeout)
 }
 
 fn entered(record: &Instance, state: StateName) -> Option<Timestamp> {

@@ -74,6 +74,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     }
     if policy.scoring == Scoring::Ray {
         memory::remember_needed(draft, state, &question, &decision);
+        give_up::remember(draft, policy, &question, &decision);
         not_taken::notice(draft, policy, state, &startable);
     }
     if hold_if_paused(draft) {

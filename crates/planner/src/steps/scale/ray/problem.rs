@@ -136,7 +136,6 @@ pub(crate) fn problem(
         headroom,
         idle_timeout: policy.idle_timeout,
         pending_idle_timeout: policy.pending_idle_timeout,
-        give_up_after: give_up::after(draft, policy),
         replace_outdated: all.replace_outdated,
         conserve_gpu: policy.conserve_gpu,
     };
@@ -299,6 +298,10 @@ fn share_use(
 fn idle(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance, node: &Node) -> Millis {
     match policy.scoring {
         Scoring::RayExact => node.idle,
+        // This is beyond every timeout but `never`.
+        Scoring::Ray if unused(draft, instance, node) > Millis(0) && give_up::is_due(draft, instance) => {
+            Millis::NEVER
+        }
         Scoring::Ray => memory::idle(draft, node).min(unused(draft, instance, node)),
     }
 }

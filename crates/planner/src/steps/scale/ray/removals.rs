@@ -1,5 +1,6 @@
 //! Removes machines that the policy does not need, as far as they may go.
 
+use super::give_up;
 use super::problem::Question;
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
@@ -59,7 +60,13 @@ pub(crate) fn removals(
             continue;
         }
 
-        let cause = if goes_before_its_timeout(draft, machine) { for_room } else { removal.cause };
+        let cause = if goes_before_its_timeout(draft, machine) {
+            for_room
+        } else if give_up::is_due(draft, &draft.instances[&serial]) {
+            EndCause::NeverNeeded
+        } else {
+            removal.cause
+        };
         remove(draft, serial, cause, seen_at);
         if !stays(draft.instances[&serial].state().name()) {
             spare.take(machine);
