@@ -30,6 +30,8 @@ inside() {
     # kubectl and Helm would fill the caller's home.
     export KUBECACHEDIR=$TMPDIR/kube
 
+    own_ray_directories
+
     case $mode in
     ordinary) own_terminals ;;
     stand-in) own_terminals; add_account ;;
@@ -37,6 +39,17 @@ inside() {
     esac
 
     if [ "$EUID" = 0 ]; then "$@"; else setpriv --ambient-caps=-all --inh-caps=-all "$@"; fi
+}
+
+# `ray up` writes to fixed places, where another user's files would be in the way. Only the empty mount points stay.
+own_ray_directories() {
+    local name own
+    for name in ray ray_tmp_mount; do
+        mkdir -m 1777 "/tmp/$name" 2>/dev/null || true
+        own=$(mktemp -d)
+        chmod 1777 "$own"
+        mount --bind "$own" "/tmp/$name"
+    done
 }
 
 # sshd gives each terminal to the group `tty`, which a user namespace cannot name, unless there is no such group.
