@@ -108,7 +108,7 @@ class Demo:
     def __init__(self, ostler, directory):
         self.ostler, self.dir = ostler, directory
         self.processes = []
-        self.seen, self.most = None, 0
+        self.seen, self.most, self.launched = None, 0, set()
         self.address = f"127.0.0.1:{free_port()}"
         self.api = f"127.0.0.1:{free_port()}"
         self.env = {k: v for k, v in os.environ.items() if not k.startswith("RAY_")}
@@ -171,7 +171,7 @@ class Demo:
         journal = subprocess.run([self.ostler, "journal", "--store", os.path.join(self.dir, "ostler.db"), "--limit", "6"],
                                  env=self.env, capture_output=True, text=True)
         print(textwrap.indent(journal.stdout.rstrip(), "      | "), flush=True)
-        say(f"done: 0 -> {self.most} -> 0 machines, nothing left over")
+        say(f"done: {len(self.launched)} machines launched, at most {self.most} running at once, nothing left over")
         if self.most < 3:
             raise SystemExit("demo: the cluster did not grow as it should")
 
@@ -188,6 +188,7 @@ class Demo:
         waiting = sum(t["count"] for t in workload["demand"]["tasks"]) + len(workload["demand"]["gangs"])
         line = (waiting, tuple(sorted(states.items())))
         self.most = max(self.most, sum(r["state"] == "running" for r in records))
+        self.launched |= {r["instance"] for r in records if r["cloud"]}
         if line != self.seen:
             self.seen = line
             what = ", ".join(f"{n} {state}" for state, n in line[1]) or "no machines"
