@@ -1,18 +1,19 @@
 //! The declared settings as a reference page and as a schema for editors.
 
 use crate::cluster_api::ClusterApiTemplate;
+use crate::custom::CallsConfig;
 use crate::diagnostic::Code;
-use crate::kubernetes::KwokTemplate;
+use crate::kubernetes::{KubeConnection, KwokTemplate};
 use crate::nodeclaims::NodeClaimsTemplate;
 use crate::ostler::Ostler;
 use crate::pods::PodsTemplate;
-use crate::providers::ProcessTemplate;
+use crate::providers::{CallLimits, ProcessTemplate};
 use crate::ray_cluster::RayCluster;
 use crate::ray_variables::RayVariables;
+use crate::requirements::{PriceConfig, Wishes};
 use crate::settings::{Default, Section, Setting};
-use crate::ssh::{RayNodesTemplate, SshTemplate};
+use crate::ssh::{InstallTemplate, LoginConfig, RayNodesTemplate, SshTemplate};
 use serde_json::{Map, Value as Json, json};
-use std::fmt::Write;
 
 /// The JSON schema of `ostler.yaml` (draft 2020-12).
 pub fn schema() -> Json {
@@ -65,41 +66,97 @@ pub fn reference_page() -> String {
          editors there is a JSON schema, `docs/reference/ostler.schema.json`.\n\n\
          A file may be in UTF-8 or UTF-16, and may have up to 4 MiB.\n\n# ostler.yaml\n",
     );
-    write_section(&mut page, &Section::of::<Ostler>());
-    write_section(&mut page, &Section::of::<ProcessTemplate>());
-    write_section(&mut page, &Section::of::<KwokTemplate>());
-    write_section(&mut page, &Section::of::<ClusterApiTemplate>());
-    write_section(&mut page, &Section::of::<NodeClaimsTemplate>());
-    write_section(&mut page, &Section::of::<PodsTemplate>());
-    write_section(&mut page, &Section::of::<SshTemplate>());
-    write_section(&mut page, &Section::of::<RayNodesTemplate>());
+    let shared = shared_sections();
+
+    let of_ostler = [
+        Section::of::<Ostler>(),
+        Section::of::<ProcessTemplate>(),
+        Section::of::<KwokTemplate>(),
+        Section::of::<ClusterApiTemplate>(),
+        Section::of::<NodeClaimsTemplate>(),
+        Section::of::<PodsTemplate>(),
+        Section::of::<SshTemplate>(),
+        Section::of::<RayNodesTemplate>(),
+    ];
+    for section in &of_ostler {
+        write_section_without(&mut page, section, &shared);
+    }
+
+    page.push_str("\n# Shared settings\n\nWrite these directly into the sections that link here.\n");
+    for section in &shared {
+        write_section(&mut page, section);
+    }
+
     page.push_str("\n# Ray cluster files\n");
-    write_section(&mut page, &Section::of::<RayCluster>());
+    write_section_without(&mut page, &Section::of::<RayCluster>(), &shared);
     write_section(&mut page, &Section::of::<RayVariables>());
     page
 }
 
+/// Groups of settings that several sections have. Each title is made of plain words, since it becomes an anchor.
+fn shared_sections() -> [Section; 7] {
+    [
+        Section { title: "Requirements", ..Section::of::<Wishes>() },
+        Section { title: "Connection to Kubernetes", ..Section::of::<KubeConnection>() },
+        Section { title: "Limits on calls", ..Section::of::<CallLimits>() },
+        Section { title: "Prices", ..Section::of::<PriceConfig>() },
+        Section { title: "Commands and webhooks", ..Section::of::<CallsConfig>() },
+        Section { title: "Login", ..Section::of::<LoginConfig>() },
+        Section { title: "Installation", ..Section::of::<InstallTemplate>() },
+    ]
+}
+
 /// A section and everything below it.
 pub(crate) fn write_section(page: &mut String, section: &Section) {
+    write_section_without(page, section, &[]);
+}
+
+/// The same, with one row that links to each of the `shared` groups in place of its settings.
+fn write_section_without(page: &mut String, section: &Section, shared: &[Section]) {
     let head = format!("\n## {}\n\n{}\n\n", section.title, section.about.trim());
     if page.contains(&head) {
         return; // several kinds have this section
     }
     page.push_str(&head);
     page.push_str("| setting | value | default | meaning |\n|---|---|---|---|\n");
-    for Setting { spec, what, .. } in &section.settings {
-        let default = match spec.default {
-            Default::Required => "**required**".to_owned(),
-            Default::Is(text) => format!("`{text}`"),
-            Default::Unset(meaning) => meaning.to_owned(),
-            Default::Flat => unreachable!("a section lists the settings themselves"),
-        };
-        writeln!(page, "| `{}` | {} | {default} | {} |", spec.name, what(), spec.doc.trim())
-            .expect("a String takes every text");
+
+    let groups: Vec<&Section> =
+        shared.iter().filter(|group| group.settings.iter().all(|setting| has(section, setting))).collect();
+    for setting in &section.settings {
+        if !groups.iter().any(|group| has(group, setting)) {
+            page.push_str(&setting_row(setting));
+        }
     }
+    for group in groups {
+        page.push_str(&link_row(group));
+    }
+
     for below in section.settings.iter().flat_map(|setting| (setting.sections)()) {
-        write_section(page, &below);
+        write_section_without(page, &below, shared);
     }
+}
+
+/// A setting of the same name with another meaning or default does not count.
+fn has(section: &Section, setting: &Setting) -> bool {
+    let row = setting_row(setting);
+    section.settings.iter().any(|own| own.spec.name == setting.spec.name && setting_row(own) == row)
+}
+
+fn setting_row(Setting { spec, what, .. }: &Setting) -> String {
+    let default = match spec.default {
+        Default::Required => "**required**".to_owned(),
+        Default::Is(text) => format!("`{text}`"),
+        Default::Unset(meaning) => meaning.to_owned(),
+        Default::Flat => unreachable!("a section lists the settings themselves"),
+    };
+    format!("| `{}` | {} | {default} | {} |\n", spec.name, what(), spec.doc.trim())
+}
+
+fn link_row(group: &Section) -> String {
+    let names: Vec<String> =
+        group.settings.iter().map(|setting| format!("`{}`", setting.spec.name)).collect();
+    let anchor = group.title.to_lowercase().replace(' ', "-");
+    format!("| {} | | | See [{}](#{anchor}). |\n", names.join(", "), group.title)
 }
 
 /// The rows of `docs/reference/errors.md` for configurations.
