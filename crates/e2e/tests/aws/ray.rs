@@ -12,9 +12,9 @@ const TWO_CORES: &str = "[{key: karpenter.k8s.aws/instance-cpu, operator: In, va
 struct Ostler(Child);
 
 impl Ostler {
-    fn start(dir: &Path, cloud: &Cloud) -> Self {
+    fn start(dir: &Path, cloud: &Cloud, cluster: &Cluster) -> Self {
         let log = File::options().create(true).append(true).open(dir.join("ostler.log")).expect("a log");
-        Self(command(dir, cloud, &["run"]).stderr(log).spawn().expect("it starts"))
+        Self(command(dir, cloud, cluster, &["run"]).stderr(log).spawn().expect("it starts"))
     }
 }
 
@@ -26,8 +26,8 @@ impl Drop for Ostler {
     }
 }
 
-fn command(dir: &Path, cloud: &Cloud, words: &[&str]) -> Command {
-    let mut command = Command::new(ostler_binary());
+fn command(dir: &Path, cloud: &Cloud, cluster: &Cluster, words: &[&str]) -> Command {
+    let mut command = cluster.program(ostler_binary());
     command.args(words).arg("-f").arg(dir.join("ostler.yaml")).envs(&cloud.variables);
     command
 }
@@ -40,7 +40,7 @@ fn configuration(cloud: &Cloud, cluster: &Cluster) -> String {
     let Cloud { url, image, subnets, .. } = cloud;
     format!(
         "api: {{listen: '127.0.0.1:0'}}\nstore: {{path: ostler.db}}\n\
-         workloads:\n  train:\n    kind: ray\n    address: '{}'\n    auth: {{mode: none}}\n\
+         workloads:\n  train:\n    kind: ray\n    address: '{}'\n\
          \x20   policy: {{upscaling_speed: 10, drain_grace: 5s}}\n\
          \x20   pools:\n\
          \x20     cpu: {{provider: cloud, max: 3, requirements: {TWO_CORES}}}\n\
@@ -59,6 +59,8 @@ fn user_data(cluster: &Cluster) -> String {
     let metadata: Vec<_> =
         crate::queries::user_data("For Polars, the user data is").lines().take(4).collect();
     let ray = crate::queries::user_data("For Ray, with the same first four lines");
+    let token = cluster.dir().join(".ray/auth_token").display().to_string();
+    let ray = ray.replace("/etc/ray/auth_token", &token);
     let command = cluster.worker_command("--num-cpus=1 --resources='{\"own\": 1}'");
     let command = command.replace("$RAY_CLOUD_INSTANCE_ID", "${RAY_CLOUD_INSTANCE_ID##*/}");
     format!("{}\n{ray}export {mark}='{value}'\n{command}\n", metadata.join("\n"))
@@ -85,7 +87,7 @@ fn ray_workers_come_work_and_go() {
     let cheapest: Vec<&str> = listing.lines().nth(1).unwrap_or_default().split_whitespace().collect();
     assert!(["m6a.large", "spot", "0.01", "live"].iter().all(|word| cheapest.contains(word)), "{listing}");
 
-    let ostler = Ostler::start(dir, cloud);
+    let ostler = Ostler::start(dir, cloud, &cluster);
     let gate = Gate::new(&cluster, "end");
     let body = "@ray.remote(num_cpus=2)\ndef work(): return gate()\n\
                 @ray.remote(resources={'own': 1})\ndef other(): return gate()\n\
@@ -96,7 +98,7 @@ fn ray_workers_come_work_and_go() {
     };
     wait_for("the first machine", &|machines| !machines.is_empty());
     drop(ostler);
-    let ostler = Ostler::start(dir, cloud);
+    let ostler = Ostler::start(dir, cloud, &cluster);
     let interrupted = wait_for("three machines", &|machines| machines.len() == 3).remove(0);
     cloud.interrupt(&interrupted);
     wait_for("a replacement", &|machines| machines.len() == 4);
@@ -108,7 +110,7 @@ fn ray_workers_come_work_and_go() {
     wait_for("the end of the interrupted machine", &|machines| !machines.contains(&interrupted));
     drop(ostler);
 
-    let down = command(dir, cloud, &["down", "--yes"]).output().expect("it runs");
+    let down = command(dir, cloud, &cluster, &["down", "--yes"]).output().expect("it runs");
     assert!(down.status.success(), "{}", String::from_utf8_lossy(&down.stderr));
     wait_for("the end of all machines", &|machines| machines.is_empty());
 }
