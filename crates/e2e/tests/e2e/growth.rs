@@ -2,6 +2,7 @@
 
 use ostler_e2e::{Gate, Picture, World, alone, pools, step};
 use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options, wait_for};
+use std::time::Duration;
 
 #[test]
 fn a_newest_ray_grows_and_shrinks() {
@@ -170,7 +171,7 @@ validate_config(dict(yaml.safe_load({:?}), auth={{}}, cluster_synced_files=[]))"
     ));
     assert!(checked.status.success(), "{}", checked.output);
     step("actors that keep coming get a spare node");
-    let mut world = World::start(cluster, &with("1h"));
+    let mut world = World::start(cluster, &with("2min"));
     let mut driver = cluster.start_driver(&Gate::new(cluster, "lane").script(
         "
 @ray.remote(num_cpus=0, resources={'lane': 1})
@@ -192,6 +193,8 @@ while True:
         |picture: &Picture| Some(!picture.0["report"]["headroom"]["places"].as_array()?.is_empty());
     while !world.wait_for("a report of the headroom", has_places) {
         next_actor();
+        // Arrivals within a quarter of `used_every` are one burst, and it takes three bursts.
+        std::thread::sleep(Duration::from_secs(10));
     }
     let spares = |picture: &Picture| -> Vec<String> {
         let spares = picture.records().filter(|one| one["kept"] == "headroom");
