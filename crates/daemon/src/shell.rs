@@ -376,11 +376,13 @@ impl Shell {
         let pools = self.snapshots.get(workload).map_or(&[][..], |snapshot| &snapshot.pools);
         let mut letter = published(state, &plan.report, pools, records.values().copied(), events);
         if let Some(policy) = config.map(|config| &config.policy).filter(|policy| policy.ray().is_some())
+            && let Some(snapshot) = self.snapshots.get(workload)
             && plan.report.hold.is_none()
         {
+            let pools = snapshot.pools_with_measured_memory();
             let machines = records.values().filter_map(|record| crate::ceiling::machine(record));
             letter.ceiling =
-                crate::ceiling::of(pools, policy.max_workers, &machines.collect::<Vec<_>>(), &state.nodes);
+                crate::ceiling::of(&pools, policy.max_workers, &machines.collect::<Vec<_>>(), &state.nodes);
         }
         self.publisher.publish(workload, letter);
     }

@@ -1,5 +1,6 @@
 //! Ray node types that declare no resources: those of `type: local`, and those whose provider could not be asked. Their
-//! size is measured on their nodes.
+//! size is measured on their nodes. So is the memory of a type that declares all but that, since Ray Data asks for memory
+//! by itself.
 
 use crate::draft::Draft;
 use crate::plan::Subject;
@@ -10,59 +11,113 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{Node, Pool, PoolId, Resources};
+use ostler_model::{Node, Pool, PoolId, Resources, Want};
 use serde::{Deserialize, Serialize};
+
+const MEMORY: &str = "memory";
 
 /// The size of a pool's last nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Measured {
     /// The largest amount of each resource.
     pub resources: Resources,
-    /// The measurement holds only for this launch hash.
+    /// A whole size holds only for this launch hash.
     pub launch_hash: String,
 }
 
-/// The pools that may have workers and declare no resources, each with its size if that is known.
-pub(crate) struct Sizes(BTreeMap<PoolId, Option<Measured>>);
+/// What has been measured of the pools that may have workers.
+pub(crate) struct Sizes {
+    /// Those that declare no resources, each with its size if that is known.
+    whole: BTreeMap<PoolId, Option<Measured>>,
+    /// Those that declare no memory, and have had a node.
+    memory: BTreeMap<PoolId, Measured>,
+    /// Without prices, memory makes a type look larger than those that were never launched. So it counts only while
+    /// demand asks for it.
+    memory_counts: bool,
+}
 
 impl Sizes {
     pub(crate) fn of(snapshot: &Snapshot) -> Self {
-        let is_undeclared =
-            |pool: &&Pool| snapshot.policy.ray().is_some() && pool.max > 0 && pool.resources.0.is_empty();
-        let size = |pool: &Pool| {
-            let remembered =
-                snapshot.memory.measured.get(&pool.id).filter(|size| size.launch_hash == pool.launch_hash);
-            (pool.id.clone(), measure(snapshot, pool).or_else(|| remembered.cloned()))
-        };
-        Self(snapshot.pools.iter().filter(is_undeclared).map(size).collect())
+        let mut sizes = Self { whole: BTreeMap::new(), memory: BTreeMap::new(), memory_counts: false };
+        if snapshot.policy.ray().is_none() {
+            return sizes;
+        }
+
+        for pool in snapshot.pools.iter().filter(|pool| pool.max > 0) {
+            let remembered = snapshot.memory.measured.get(&pool.id);
+            if pool.resources.0.is_empty() {
+                let remembered = remembered.filter(|size| size.launch_hash == pool.launch_hash);
+                sizes.whole.insert(pool.id.clone(), measure(snapshot, pool).or_else(|| remembered.cloned()));
+            } else if pool.resources.get(MEMORY).is_zero() {
+                // An older configuration is a better guess than none, and its first new node corrects it.
+                let size = measure(snapshot, pool).or_else(|| remembered.cloned()).and_then(only_memory);
+                sizes.memory.extend(size.map(|size| (pool.id.clone(), size)));
+            }
+        }
+
+        sizes.memory_counts = !sizes.memory.is_empty() && asks_for_memory(snapshot);
+        sizes
     }
 
     /// The snapshot with the measured sizes in place of the missing ones. Ray's own autoscaler measures nothing.
     pub(crate) fn fill<'a>(&self, mut snapshot: Cow<'a, Snapshot>) -> Cow<'a, Snapshot> {
+        if snapshot.policy.is_ray_exact() {
+            return snapshot;
+        }
+
         for n in 0..snapshot.pools.len() {
-            if let Some(Some(size)) =
-                self.0.get(&snapshot.pools[n].id).filter(|_| !snapshot.policy.is_ray_exact())
-            {
-                snapshot.to_mut().pools[n].resources = size.resources.clone();
+            let id = &snapshot.pools[n].id;
+            let memory = self.memory.get(id).filter(|_| self.memory_counts);
+            if let Some(size) = self.whole.get(id).and_then(Option::as_ref).or(memory) {
+                snapshot.to_mut().pools[n].resources.overwrite(&size.resources);
             }
         }
         snapshot
     }
 
     /// Remembers the sizes, and says which are unknown. Ray cancels tasks that are reported as impossible, and the next
-    /// machine of such a pool may be large enough for any task.
+    /// machine of a measured pool may be large enough for any task.
     pub(crate) fn review(self, draft: &mut Draft<'_>) {
-        if !self.0.is_empty() {
+        if !self.whole.is_empty() || self.memory_counts {
             draft.report.unplaced.iter_mut().for_each(|demand| demand.impossible = false);
         }
-        for (pool, _) in self.0.iter().filter(|(_, size)| size.is_none()) {
+        for (pool, _) in self.whole.iter().filter(|(_, size)| size.is_none()) {
             if !draft.report.unplaced.is_empty() {
                 draft.warn(Subject::Pool(pool.clone()), Reason::SizeUnknown);
                 probe(draft, pool);
             }
         }
-        draft.memory.measured = self.0.into_iter().filter_map(|(pool, size)| Some((pool, size?))).collect();
+
+        let known = self.whole.into_iter().filter_map(|(pool, size)| Some((pool, size?)));
+        draft.memory.measured = known.chain(self.memory).collect();
     }
+}
+
+impl Snapshot {
+    /// The pools with the memory that their nodes have had, where they declare none.
+    pub fn pools_with_measured_memory(&self) -> Vec<Pool> {
+        let sizes = Sizes::of(self);
+        let mut pools = self.pools.clone();
+        for pool in &mut pools {
+            if let Some(size) = sizes.memory.get(&pool.id) {
+                pool.resources.overwrite(&size.resources);
+            }
+        }
+        pools
+    }
+}
+
+fn asks_for_memory(snapshot: &Snapshot) -> bool {
+    let Some((state, _)) = snapshot.seen() else { return false };
+    let demand = &state.demand;
+    let mut bundles =
+        Want::all(&demand.tasks, &demand.gangs, &demand.floors).flat_map(Want::versions).flatten();
+    bundles.any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
+}
+
+fn only_memory(size: Measured) -> Option<Measured> {
+    let memory = size.resources.get(MEMORY);
+    (!memory.is_zero()).then(|| Measured { resources: [(MEMORY, memory)].into_iter().collect(), ..size })
 }
 
 fn measure(snapshot: &Snapshot, pool: &Pool) -> Option<Measured> {

@@ -35,3 +35,15 @@ fn the_head_does_not_count_toward_the_minimum_of_its_node_type() {
     let idle = format!("{LOCAL}\npool hosts min=1 max=2\ninst i1 hosts running idle=9000 CPU=2");
     assert_eq!(after(&idle, &[]).expect("there are no actions").steps, []);
 }
+
+#[test]
+fn memory_that_is_not_declared_is_measured() {
+    let measured = "pool cpu CPU=2 max=5\ninst i1 cpu running CPU=2 memory=100";
+    assert_eq!(launches(&format!("{measured}\ntask 3 CPU=1 memory=100")), 3);
+
+    let too_large = format!("{measured}\ntask 1 CPU=1 memory=1000");
+    assert_eq!((launches(&too_large), impossible(&too_large).len()), (0, 0), "Ray must not cancel it");
+
+    let later = then(measured, "pool cpu CPU=2 max=5\ntask 1 CPU=1 memory=8");
+    assert!(!later.is_empty(), "the memory is remembered when the node has gone");
+}

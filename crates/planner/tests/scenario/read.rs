@@ -92,7 +92,7 @@ impl<'t> Words<'t> {
             let (name, amount) = word.strip_prefix(prefix)?.split_once('=')?;
             let is_resource = name.starts_with(|c: char| c.is_ascii_uppercase())
                 || name.starts_with("node:")
-                || matches!(name, "cpu" | "pods");
+                || matches!(name, "cpu" | "pods" | "memory");
             is_resource.then(|| (name, amount.parse().expect("an amount")))
         });
         amounts.collect()
