@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// Requests at most.
-pub(super) const HANDFUL: u64 = 8;
+pub(crate) const HANDFUL: u64 = 8;
 /// Steps at most: some milliseconds. What was found by then is the answer.
 const STEPS: u32 = 60_000;
 
@@ -24,8 +24,8 @@ struct Search<'s, 'a> {
     scene: &'s Scene<'a>,
     /// The group of each request, the one that is worth the most first.
     requests: Vec<usize>,
-    /// Kinds that take part, the cheapest first.
-    kinds: Vec<usize>,
+    /// By request: the kinds that take part and would take it, the cheapest first.
+    kinds: Vec<Vec<usize>>,
     open: Vec<Machine>,
     steps: u32,
     /// How many are left over, the price, and the machines.
@@ -44,6 +44,11 @@ pub(super) fn best(scene: &Scene<'_>, supply: &Supply, packed: &Packed) -> Optio
     requests.sort_by_key(|&g| (core::cmp::Reverse(scene.worth[g]), g));
     let mut kinds: Vec<usize> = (0..scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
     kinds.sort_by_key(|&k| (scene.kinds[k].price, k));
+    let taking = |g: &usize| {
+        kinds.iter().copied().filter(|&k| scene.kinds[k].takers.binary_search(g).is_ok()).collect()
+    };
+    let kinds = requests.iter().map(taking).collect();
+
     let mut search = Search { scene, requests, kinds, open: Vec::new(), steps: STEPS, best: None };
     search.place(0, &mut supply.clone(), 0, 0, 0);
     let (_, _, machines) = search.best?;
@@ -62,10 +67,7 @@ impl Search<'_, '_> {
     /// Places the requests from `at` on. `from`: the first machine that may take the next one, if it is equal
     /// to the one before.
     fn place(&mut self, at: usize, supply: &mut Supply, left: usize, price: u128, from: usize) {
-        let better = |best: &Option<(usize, u128, Vec<Machine>)>| {
-            best.as_ref().is_none_or(|(least, costs, _)| (left, price) < (*least, *costs))
-        };
-        if self.steps == 0 || !better(&self.best) {
+        if !self.could_improve(left, price) {
             return;
         }
         self.steps -= 1;
@@ -82,13 +84,18 @@ impl Search<'_, '_> {
                 self.put(g, n, 1);
             }
         }
-        for k in 0..self.kinds.len() {
-            let kind = self.kinds[k];
+        for k in 0..self.kinds[at].len() {
+            let kind = self.kinds[at][k];
             let sort = &self.scene.kinds[kind];
-            if supply.left(kind) == 0 || sort.takers.binary_search(&g).is_err() {
+            let costs = u128::from(sort.price);
+            // There may be hundreds of dearer kinds, and trying them would count as no step.
+            if !self.could_improve(left, price + costs) {
+                break;
+            }
+            if supply.left(kind) == 0 {
                 continue;
             }
-            let costs = u128::from(sort.price);
+
             self.open.push(Machine { kind, free: sort.fills.clone(), holds: Vec::new() });
             let n = self.open.len() - 1;
             supply.take(kind, 1);
@@ -98,6 +105,10 @@ impl Search<'_, '_> {
             self.open.pop();
         }
         self.place(at + 1, supply, left + 1, price, if again { self.open.len() } else { 0 });
+    }
+
+    fn could_improve(&self, left: usize, price: u128) -> bool {
+        self.steps > 0 && self.best.as_ref().is_none_or(|(least, costs, _)| (left, price) < (*least, *costs))
     }
 
     fn fits(&self, g: usize, free: &[i64]) -> bool {
