@@ -2,7 +2,7 @@
 
 use crate::error::DaemonError;
 use crate::store_writer::{decode, host_name};
-use ostler_config::{Configuration, PolarsConfig, ProviderConfig, WorkloadConfig, WorkloadKind};
+use ostler_config::{Configuration, PolarsConfig, PoolConfig, ProviderConfig, WorkloadConfig, WorkloadKind};
 use ostler_lifecycle::StateName;
 use ostler_model::whereabouts::Vantage;
 use ostler_model::{ClusterMark, Ownership, ProviderId};
@@ -21,8 +21,11 @@ pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ow
         endpoint,
         store: store_file(config),
     };
-    let site =
-        |pool: &ostler_config::PoolConfig| Some((pool.pool.id.clone(), site(config, &pool.pool.provider)?));
+    // The thousands of offerings of a pool with `requirements` share its provider, and each commit writes this list.
+    let site = |PoolConfig { pool, .. }: &PoolConfig| {
+        let name = if pool.is_from_catalogue() { pool.group().into() } else { pool.id.clone() };
+        Some((name, site(config, &pool.provider)?))
+    };
     Ownership {
         sites: workload.pools.iter().filter_map(site).collect(),
         shared: shared.cloned().collect(),
@@ -47,11 +50,12 @@ pub fn check_sites(store: &dyn Store, config: &Configuration) -> Result<(), Daem
     for workload in config.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
         let (records, memory) = decode(&workload.id, &store.load(&workload.id)?);
         for (pool, before) in &memory.sites {
-            let states = records.iter().filter(|one| one.pool() == pool).map(|one| one.state().name());
+            let states =
+                records.iter().filter(|one| one.pool().is_part_of(pool)).map(|one| one.state().name());
             let count = states.filter(|state| !state.is_final() && *state != StateName::Queued).count();
             // Any provider can terminate the machines of a pool that was taken out.
             let provider =
-                workload.pools.iter().find(|one| one.pool.id == *pool).map(|one| &one.pool.provider);
+                workload.pools.iter().find(|one| one.pool.id.is_part_of(pool)).map(|one| &one.pool.provider);
             let mut providers = config.providers.keys().filter(|id| provider.is_none_or(|own| own == *id));
             if count > 0 && !providers.any(|id| site(config, id).as_ref() == Some(before)) {
                 return Err(DaemonError::Unusable(format!(

@@ -16,14 +16,15 @@ impl Snapshot {
         };
         let needs = Needs::of(self);
         let kind = needs.kind_of(own);
+        let own_place = place(own);
         let planned = Rival { pool: own, useful: needs.useful(own) };
 
         let will_do = |other: &&Pool| {
             other.instance_type != own.instance_type
-                && place(other) == place(own)
                 && self.is_affordable(other, own)
-                && needs.kind_of(other) == kind
+                && place(other) == own_place
                 && Rival { pool: other, useful: needs.useful(other) }.can_stand_in_for(&planned)
+                && needs.kind_of(other) == kind
                 && self.is_trouble_free(other)
         };
         self.pools.iter().filter(will_do).cloned().collect()

@@ -56,9 +56,8 @@ fn remember_sites(draft: &mut Draft<'_>) {
         return;
     }
     let records = &draft.instances;
-    draft
-        .memory
-        .sites
-        .retain(|pool, _| records.values().any(|one| one.pool() == pool && one.state().cloud().is_some()));
+    draft.memory.sites.retain(|pool, _| {
+        records.values().any(|one| one.pool().is_part_of(pool) && one.state().cloud().is_some())
+    });
     draft.memory.sites.extend(configured.clone());
 }
