@@ -35,6 +35,8 @@ pub(super) struct App {
     pub(super) nodes: Vec<NodeIx>,
     /// The other apps that must run near it.
     pub(super) followers: Vec<usize>,
+    /// The other apps that it must run near.
+    pub(super) leaders: Vec<usize>,
     /// For each spread rule, how many domains it could have. `None` is a rule about hosts.
     pub(super) offered: Vec<Option<u32>>,
     /// It looks at no other pod, and no pending pod follows it.
@@ -74,6 +76,7 @@ impl App {
             among: group.among.clone(),
             nodes: nodes.iter().copied().filter(may_take).collect(),
             followers: Vec::new(),
+            leaders: Vec::new(),
             offered: Vec::new(),
             is_plain: sim.is_plain(spec),
             asks_again: sim
@@ -137,11 +140,13 @@ impl Demand {
                 continue;
             }
 
-            for leader in
-                self.apps.iter_mut().filter(|app| app.spec != spec && sim.ledger.follows(spec, app.spec))
-            {
-                leader.followers.push(follower);
-                leader.is_plain = false;
+            for leader in 0..self.apps.len() {
+                let app = &mut self.apps[leader];
+                if app.spec != spec && sim.ledger.follows(spec, app.spec) {
+                    app.followers.push(follower);
+                    app.is_plain = false;
+                    self.apps[follower].leaders.push(leader);
+                }
             }
         }
     }

@@ -142,7 +142,6 @@ impl<'f, 'a> Fill<'f, 'a> {
     fn place_with_followers(&mut self, app: usize, spot: Spot) -> bool {
         let own = &self.demand.apps[app];
         let is_first = chooses_its_place(self.sim, own.spec);
-        let leading = self.draft.left[app];
         self.draft.place(self.sim, app, spot);
         if self.leaders.len() > 2 * DEPTH {
             return true;
@@ -153,7 +152,7 @@ impl<'f, 'a> Fill<'f, 'a> {
         for &follower in &own.followers {
             let is_sibling = self.sim.ledger.follows(own.spec, self.demand.apps[follower].spec);
             if !self.leaders.contains(&follower) && (is_first || !is_sibling) {
-                is_complete &= self.place(follower, self.draft.left[follower].div_ceil(leading));
+                is_complete &= self.place(follower, self.share_of(follower));
             }
         }
         if is_first {
@@ -161,6 +160,13 @@ impl<'f, 'a> Fill<'f, 'a> {
         }
         self.leaders.pop();
         is_complete
+    }
+
+    /// How many of a follower's pods the leader that was just placed brings. Pods with a volume each are apps of their own.
+    fn share_of(&self, follower: usize) -> u64 {
+        let leaders = self.demand.apps[follower].leaders.iter();
+        let to_come: u64 = leaders.map(|&leader| self.draft.left[leader]).sum();
+        self.draft.left[follower].div_ceil(to_come + 1)
     }
 
     fn other_spots(&mut self, app: usize) -> Vec<Spot> {
