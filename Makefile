@@ -130,7 +130,7 @@ oracle-karpenter: controllers ## Compare the nodes for generated manifests with 
 	$(call step,building the comparison)
 	$(bench-build) --bin xtask
 	$(BENCH)/xtask oracle karpenter $(KARPENTER) \
-		$(if $(SMALLEST),--seeds 200 --brief --answers tools/controllers/oracle/answers.json,--from $(or $(SEED),$$RANDOM) --seeds $(or $(CASES),2000))
+		$(if $(SMALLEST),--seeds 200 --also 810019 --also 810500 --also 811549 --brief --answers tools/controllers/oracle/answers.json,--from $(or $(SEED),$$RANDOM) --seeds $(or $(CASES),2000))
 
 oracle-karpenter-live: controllers ## Play such cases with the real scheduler, and expect every planned pod to run (SEED=N, CASES=N)
 	cargo build --profile test --bins --test kubernetes

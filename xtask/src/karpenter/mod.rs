@@ -24,6 +24,9 @@ pub(crate) struct Oracle {
     /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
+    /// A further seed, such as that of an earlier loss. It may be repeated.
+    #[arg(long)]
+    also: Vec<u64>,
     /// Keep Karpenter's answers in this file, and use those that it has.
     #[arg(long)]
     answers: Option<PathBuf>,
@@ -96,7 +99,7 @@ pub(crate) fn oracle(args: &Oracle) -> Result<bool, String> {
     }
 
     let mut all = Vec::new();
-    for seed in (args.from..=u64::MAX).take(args.seeds as usize) {
+    for seed in (args.from..=u64::MAX).take(args.seeds as usize).chain(args.also.iter().copied()) {
         let case = Case::small(seed);
         let found = Comparison::of(&case, &mut karpenter).map_err(|why| format!("seed {seed}: {why}"))?;
         if found.is_loss() {

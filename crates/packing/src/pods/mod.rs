@@ -2,7 +2,7 @@
 //! kube-scheduler.
 //!
 //! [`fit`] is the one judge of "does this pod fit on that node?", for growth, shrinking and explanation alike; it
-//! looks at a [`Ledger`](ledger::Ledger), the working copy of who is where. `docs/guides/kubernetes.md` says which
+//! looks at a [`Ledger`](ledger::Ledger), the working copy of who is where. `docs/internals/kubernetes-filters.md` says which
 //! versions of the scheduler it is measured against, and what it does not cover.
 
 pub(crate) mod binpack;

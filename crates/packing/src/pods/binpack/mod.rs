@@ -20,6 +20,7 @@ mod spare;
 
 pub(crate) use bits::Bits;
 pub use dual_prices::floor;
+pub(crate) use exact::HANDFUL;
 pub(crate) use fill::are_alike;
 pub(crate) use lp::quote;
 pub(crate) use spare::{Spare, spare};
@@ -167,7 +168,7 @@ pub(crate) fn worth(ask: &Ask<'_>) -> Vec<u64> {
 
 /// Could a search improve the first plan for this many requests?
 pub(crate) fn is_worth_searching(choice: Choice, requests: u64) -> bool {
-    matches!(choice, Choice::Cost | Choice::Priority) && requests > exact::HANDFUL
+    matches!(choice, Choice::Cost | Choice::Priority) && requests > HANDFUL
 }
 
 /// Kinds of a lower tier come first.

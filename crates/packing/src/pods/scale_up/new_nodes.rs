@@ -34,7 +34,10 @@ pub(in crate::pods) fn open(
     let is_growing = cause == LaunchCause::Demand && sim.problem.is_growing;
     // The mix knows nothing of constraints. A rehearsal does, but not of the pods that come later.
     let is_constrained = pending.iter().any(|group| group.left() > 0 && !sim.is_plain(group.spec));
-    let uses_mix = is_growing || cause == LaunchCause::Replacement || !is_constrained;
+    // A few pods in a quiet cluster say nothing of what comes next, so they get the cheapest machines that hold them.
+    let are_few = cause == LaunchCause::Demand
+        && pending.iter().map(PendingGroup::left).sum::<u64>() <= binpack::HANDFUL;
+    let uses_mix = is_growing || cause == LaunchCause::Replacement || !(is_constrained || are_few);
     for group in pending.iter_mut().filter(|group| uses_mix && group.among.is_none()) {
         group.among =
             probes.mix(sim, group.spec).map(|mix| if is_growing { &mix.large } else { &mix.pools }).cloned();
