@@ -89,8 +89,10 @@ time.sleep(3600)
     driver
 }
 
+/// A driver joins any node with its address, and dies with that node. So workers get another one than the head.
 fn start_worker(cluster: &Cluster, instance: &str) {
-    cluster.start_worker(instance, "cpu2", 2, &[&format!(r#"--resources={{"{instance}": 1, "ssd": 2}}"#)]);
+    let resources = format!(r#"--resources={{"{instance}": 1, "ssd": 2}}"#);
+    cluster.start_worker(instance, "cpu2", 2, &[&resources, "--node-ip-address=127.0.0.2"]);
 }
 
 fn now() -> Timestamp {
@@ -366,7 +368,7 @@ print(ray.get(work.remote()))
 async fn a_group_that_lost_its_node_is_demand(cluster: &Cluster, ray: &RayWorkload) {
     start_worker(cluster, "c-3");
     node(ray, "c-3", NodeStatus::Idle).await;
-    // Detached: a driver may live on the very node that is killed, and would take its group with it.
+    // A detached group outlives its driver.
     let placed = cluster.run_driver(
         r#"
 import ray

@@ -226,8 +226,8 @@ impl Cluster {
         let mut command = self.ray();
         command.args(["start", "--block", "--disable-usage-stats"]);
         command.args([format!("--address={}", self.address()), format!("--num-cpus={cpus}")]);
-        command.args(options);
         self.node(&mut command, instance, pool);
+        command.args(options);
         command.env("RAY_CLOUD_INSTANCE_TYPE_NAME", "local").env("PYTHONPATH", minimal(&self.environment));
         if self.has_own_directories() {
             command.arg(format!("--temp-dir={}", self.dir.path().join(format!("{instance}.tmp")).display()));
