@@ -126,7 +126,7 @@ fn each_node_pool_keeps_its_settings() {
         # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
         # Not converted, or not exactly:
-        # - NodePool general: `minValues` of karpenter.k8s.aws/instance-generation is left out. Ostler asks for one offering at a time, and tries others if it is refused
+        # - NodePool general: `minValues` of karpenter.k8s.aws/instance-generation is left out. Ostler names the cheapest offerings, and tries others if they are refused
         # - NodePool general: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
         # - NodePool database: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
         # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well

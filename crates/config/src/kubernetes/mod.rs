@@ -75,7 +75,7 @@ settings! {
         /// How long to wait after tainting a node, so that the scheduler has seen the taint before the last check.
         settle: Millis [0..=DAY] = "2s";
         /// How long a drain may take. After that, the node is put back into service, and the reason is reported. For a drain
-        /// that only saves money, the time begins anew with each eviction.
+        /// that leaves each app a ready replica, the time begins anew with each eviction.
         timeout: Millis [SECOND..=DAY] = "10min";
         /// How long to keep a machine after the first eviction, so that external load balancers can stop sending traffic to its
         /// node. Set it to `0s` if you have none.

@@ -19,7 +19,7 @@ pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, Invalid>
             return Err(source.invalid(&format!("{at}/values"), &problem));
         }
         if !one["minValues"].is_null() {
-            source.note(&format!("`minValues` of {key} is left out. Ostler asks for one offering at a time, and tries others if it is refused"));
+            source.note(&format!("`minValues` of {key} is left out. Ostler names the cheapest offerings, and tries others if they are refused"));
         }
         all.push(requirement);
     }
