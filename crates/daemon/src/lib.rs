@@ -11,6 +11,7 @@ mod admin;
 mod aws;
 mod calls;
 mod ceiling;
+mod changes;
 mod clock;
 mod connect;
 mod connections;
@@ -54,6 +55,7 @@ mod vanishing;
 mod words;
 mod wrong_cluster;
 
+pub use changes::record_changes;
 pub use connect::RealOutside;
 pub use connections::{Connect, Connected, Connections, Providers};
 pub use error::DaemonError;

@@ -1,12 +1,17 @@
 //! Planning off the loop's thread, on an immutable snapshot. A panic of the pure ring costs one pass of one
 //! workload: the snapshot is saved as a recording, and the others go on.
 
+use crate::changes::Recorder;
 use crate::clock::micros;
 use crate::recordings::record;
 use ostler_engine::Input;
+use ostler_model::WorkloadId;
 use ostler_planner::Snapshot;
+use ostler_wire::changes::Kind;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -14,15 +19,16 @@ use tokio::sync::mpsc;
 #[derive(Debug, Clone)]
 pub(crate) struct Planning {
     inputs: mpsc::Sender<Input>,
-    /// Where every pass that changes something is recorded.
+    /// Where every pass that changes something is recorded, and every change of a workload.
     record: Option<PathBuf>,
+    recorders: Arc<Mutex<BTreeMap<WorkloadId, Recorder>>>,
     /// Where a pass that failed is recorded.
     rescue: PathBuf,
 }
 
 impl Planning {
     pub(crate) fn new(inputs: mpsc::Sender<Input>, record: Option<PathBuf>, rescue: PathBuf) -> Self {
-        Self { inputs, record, rescue }
+        Self { inputs, record, recorders: Arc::default(), rescue }
     }
 
     /// Plans on a thread that may be busy for long. `took` hears how long it took.
@@ -38,6 +44,9 @@ impl Planning {
             took(begun.elapsed());
             let workload = snapshot.workload.clone();
             tracing::debug!(%workload, micros = micros(begun), "planned");
+            if let Some(dir) = &this.record {
+                this.record_changes(dir, &snapshot);
+            }
             let input = match planned {
                 Ok(plan) => {
                     if let Some(dir) = &this.record {
@@ -53,6 +62,13 @@ impl Planning {
             };
             let _ = this.inputs.blocking_send(input);
         });
+    }
+
+    fn record_changes(&self, dir: &Path, snapshot: &Snapshot) {
+        let new = || Recorder::new(dir, snapshot.workload.clone(), Kind::of(&snapshot.policy));
+        let mut recorders = self.recorders.lock();
+        let recorder = recorders.entry(snapshot.workload.clone()).or_insert_with(new);
+        recorder.record(snapshot.now, |differ| differ.planned(snapshot));
     }
 
     /// Saves the snapshot of a plan that was dropped.

@@ -3,7 +3,7 @@
 use ostler_catalogue::{Catalogue, Priced, Prices, Source};
 use ostler_config::WorkloadConfig;
 use ostler_model::kube::{INSTANCE_TYPE, KubeNode, ZONE};
-use ostler_model::{Labels, Price};
+use ostler_model::{Labels, Pool, Price};
 use ostler_savings::{Question, Savings, capacity_of};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -22,19 +22,25 @@ impl Pricing {
     /// `given` is what `--prices` names.
     pub fn of(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
         let offerings = &workload.expansion.offerings;
-        let has_own = workload
-            .pools
-            .iter()
-            .any(|one| !one.pool.price.is_zero() && !offerings.contains_key(&one.pool.id));
-        let sources = offerings.values().map(|offering| offering.priced.source.meaning());
-        let configured =
-            sources.chain(has_own.then(|| "the prices of the configuration".to_owned())).collect();
-        let catalogue = match (workload.expansion.catalogue(), given) {
-            (Some(catalogue), _) => catalogue.clone(),
-            (None, Some(prices)) => Catalogue { own: prices.into(), ..Catalogue::default() },
-            (None, None) => Catalogue { is_ec2: !has_own, ..Catalogue::default() },
+        let written =
+            workload.pools.iter().map(|one| &one.pool).filter(|pool| !offerings.contains_key(&pool.id));
+        let mut pricing = Self::of_pools(given, written);
+        pricing.configured.extend(offerings.values().map(|offering| offering.priced.source.meaning()));
+        if let Some(catalogue) = workload.expansion.catalogue() {
+            pricing.catalogue = catalogue.clone();
+        }
+        pricing
+    }
+
+    /// The same for pools whose prices, if they have any, are their own.
+    pub fn of_pools<'p>(given: Option<Prices>, pools: impl IntoIterator<Item = &'p Pool>) -> Self {
+        let has_own = pools.into_iter().any(|pool| !pool.price.is_zero());
+        let catalogue = match given {
+            Some(prices) => Catalogue { own: prices.into(), ..Catalogue::default() },
+            None => Catalogue { is_ec2: !has_own, ..Catalogue::default() },
         };
-        Self { catalogue, configured }
+        let configured = has_own.then(|| "the prices of the configuration".to_owned());
+        Self { catalogue, configured: configured.into_iter().collect() }
     }
 
     /// What the cluster would cost under Ostler, as far as that is found within the time.
@@ -53,8 +59,13 @@ impl Pricing {
         self.catalogue.regions().len() > 1 && nodes.iter().all(|node| place(&node.labels).is_empty())
     }
 
+    /// The types that new nodes could have.
+    pub const fn catalogue(&self) -> &Catalogue {
+        &self.catalogue
+    }
+
     /// What a node with these labels costs, if that is known.
-    fn price(&self, labels: &Labels) -> Option<Price> {
+    pub fn price(&self, labels: &Labels) -> Option<Price> {
         self.priced(labels).map(|priced| priced.price)
     }
 
@@ -67,7 +78,7 @@ impl Pricing {
     }
 
     /// Where the prices of the pools and of these nodes are from.
-    fn sources(&self, nodes: &[KubeNode]) -> Vec<String> {
+    pub fn sources(&self, nodes: &[KubeNode]) -> Vec<String> {
         let of_nodes: BTreeSet<Source> =
             nodes.iter().filter_map(|node| Some(self.priced(&node.labels)?.source)).collect();
         let of_nodes =

@@ -5,6 +5,7 @@
 //! bound. The copy keeps every constraint of the pods, which a scenario for `ostler sim` cannot.
 
 mod bargains;
+mod fleet;
 mod other_types;
 mod pools;
 mod report;
@@ -13,8 +14,9 @@ mod tests;
 mod world;
 
 pub use bargains::Bargain;
+pub use fleet::Fleet;
 pub use other_types::capacity_of;
-pub use report::{Addition, PoolSavings, Savings, Size, Staying};
+pub use report::{Addition, PoolSavings, Savings, Size, Staying, difference};
 
 use ostler_catalogue::Catalogue;
 use ostler_model::kube::Cluster;
@@ -53,11 +55,7 @@ pub fn estimate(
     catalogue: Option<&Catalogue>,
     is_late: &dyn Fn() -> bool,
 ) -> Savings {
-    let mut found = pools::find(&question, price);
-    other_types::limit_pods(&mut found.pools[..question.pools.len()], &question.cluster.nodes);
-    if let Some(catalogue) = catalogue.filter(|_| question.pools.is_empty() && found.has_prices) {
-        other_types::add(&mut found, catalogue);
-    }
+    let mut found = offerings(&question, price, catalogue);
     let mut savings = settle(question.clone(), &found, is_late);
 
     // Each bargain that the result rests on is taken away, from the last to the first. Another may then take its place.
@@ -79,6 +77,20 @@ pub fn estimate(
         savings.settled &= last.settled;
     }
     savings
+}
+
+/// The offerings of the nodes that run, and those that new nodes could have.
+fn offerings(
+    question: &Question,
+    price: &dyn Fn(&Labels) -> Option<Price>,
+    catalogue: Option<&Catalogue>,
+) -> pools::Found {
+    let mut found = pools::find(question, price);
+    other_types::limit_pods(&mut found.pools[..question.pools.len()], &question.cluster.nodes);
+    if let Some(catalogue) = catalogue.filter(|_| question.pools.is_empty() && found.has_prices) {
+        other_types::add(&mut found, catalogue);
+    }
+    found
 }
 
 /// Plans until nothing changes.

@@ -198,7 +198,7 @@ impl Savings {
 }
 
 /// `35% less`
-fn difference(before: f64, after: f64) -> String {
+pub fn difference(before: f64, after: f64) -> String {
     let percent = if before > 0.0 { ((before - after) / before * 100.0).round() } else { 0.0 };
     match percent {
         1.0.. => format!("{percent}% less"),

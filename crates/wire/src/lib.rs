@@ -3,6 +3,7 @@
 
 #![warn(missing_docs)]
 
+pub mod changes;
 mod error;
 mod record;
 mod recording;

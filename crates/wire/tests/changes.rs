@@ -1,0 +1,124 @@
+//! Recordings of changes: what is written can be read, as far as it reached the disk.
+
+use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
+use ostler_model::{Millis, Timestamp, WorkloadState};
+use ostler_wire::changes::{Differ, Frame, Header, Kind, Reader, Writer};
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Arc;
+
+fn pod(number: u64) -> Pod {
+    Pod {
+        name: format!("web-{number}").into(),
+        uid: format!("uid-{number}").into(),
+        spec: 0,
+        node: None,
+        nominated: None,
+        created_at: Timestamp(0),
+        terminating: false,
+        ignored: None,
+        owner: None,
+        eviction: Eviction::default(),
+    }
+}
+
+/// Every ten seconds, one of three pods is replaced.
+fn frames(count: u64) -> Vec<Frame> {
+    let mut differ = Differ::default();
+    let frame = |n: u64| {
+        let cluster = Cluster {
+            specs: vec![PodSpec::default()],
+            pods: (n..n + 3).map(pod).collect(),
+            ..Cluster::default()
+        };
+        let state = WorkloadState { cluster: Some(Arc::new(cluster)), ..WorkloadState::default() };
+        differ.observed(Timestamp(0) + Millis::secs(10 * n), &state)
+    };
+    (0..count).map(frame).collect()
+}
+
+fn header() -> Header {
+    Header::new("cluster".into(), Kind::Kubernetes, None)
+}
+
+/// The frames, and whether the file is cut off.
+fn read(bytes: &[u8]) -> (Vec<Frame>, bool) {
+    let mut reader = Reader::new(bytes).expect("a header");
+    (reader.by_ref().collect(), reader.is_cut_off())
+}
+
+#[test]
+fn only_the_first_frame_is_whole_and_a_spec_is_written_once() {
+    let summary =
+        |frame: &Frame| (frame.is_whole, frame.specs.len(), frame.pods.set.len(), frame.pods.gone.len());
+    assert_eq!(
+        frames(3).iter().map(summary).collect::<Vec<_>>(),
+        [(true, 1, 3, 0), (false, 0, 1, 1), (false, 0, 1, 1)]
+    );
+}
+
+#[test]
+fn a_file_that_is_cut_anywhere_gives_the_frames_before_the_cut() {
+    let written = frames(8);
+    let mut writer = Writer::new(Vec::new(), &header()).expect("in memory");
+    written.iter().try_for_each(|frame| writer.write(frame)).expect("in memory");
+    let bytes = writer.finish().expect("in memory");
+    assert_eq!(read(&bytes), (written.clone(), false));
+
+    let mut most = 0;
+    for part in (0..bytes.len()).map(|length| &bytes[..length]).filter(|part| Reader::new(*part).is_ok()) {
+        let (frames, is_cut_off) = read(part);
+        assert!(is_cut_off && written.starts_with(&frames) && frames.len() >= most, "{} bytes", part.len());
+        most = frames.len();
+    }
+    assert_eq!(most, written.len());
+}
+
+struct SmallDisk<'a> {
+    bytes: &'a mut Vec<u8>,
+    size: usize,
+}
+
+impl Write for SmallDisk<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match bytes.len().min(self.size - self.bytes.len()) {
+            0 if !bytes.is_empty() => Err(io::ErrorKind::StorageFull.into()),
+            room => self.bytes.write(&bytes[..room]),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_full_disk_loses_no_frame_that_was_written() {
+    let all = frames(200);
+    let mut bytes = Vec::new();
+    let mut writer =
+        Writer::new(SmallDisk { bytes: &mut bytes, size: 2000 }, &header()).expect("there is room");
+    let accepted = all.iter().take_while(|frame| writer.write(frame).is_ok()).count();
+    drop(writer);
+
+    let (frames, is_cut_off) = read(&bytes);
+    assert!(accepted > 10 && accepted < all.len(), "{accepted}");
+    assert!(is_cut_off && frames.len() >= accepted && all.starts_with(&frames));
+}
+
+/// `ostler record` wrote these beside a real control plane and a real Ray.
+#[test]
+fn format_2_opens_whole() {
+    for (name, kind) in [("cluster.changes", Kind::Kubernetes), ("ray.changes", Kind::Ray)] {
+        let file = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format_2").join(name));
+        let mut reader = Reader::new(file.expect("it is there")).expect("a header");
+        let frames: Vec<Frame> = reader.by_ref().collect();
+
+        let has_work = |frame: &Frame| {
+            !frame.pods.set.is_empty() || frame.used.set.iter().any(|(_, used)| !used.0.is_empty())
+        };
+        assert!(reader.header.kind == kind && !reader.is_cut_off(), "{name}");
+        assert!(frames[0].is_whole && frames[1..].iter().any(has_work), "{name}");
+    }
+}
