@@ -13,6 +13,7 @@ use crate::kuberay::KubeRayArgs;
 use crate::manual::{CompletionsArgs, ManArgs};
 use crate::offerings::OfferingsArgs;
 use crate::plan::PlanArgs;
+use crate::record::RecordArgs;
 use crate::replay::ReplayArgs;
 use crate::savings::SavingsArgs;
 use crate::sim::SimArgs;
@@ -49,8 +50,10 @@ pub(crate) enum Command {
     Check(CheckArgs),
     /// List the machines and prices that the `requirements` of pools expand to
     Offerings(OfferingsArgs),
-    /// Show what the nodes of a Kubernetes cluster would cost under Ostler
+    /// Show what the nodes of a cluster would cost under Ostler, now or over a recorded time
     Savings(SavingsArgs),
+    /// Record what a Kubernetes or Ray cluster does, for `ostler savings --from`, without changing anything
+    Record(RecordArgs),
     /// Move a cluster from Karpenter's NodePools to Ostler, or back
     Handover(HandoverArgs),
     /// Run the autoscaler
@@ -176,7 +179,7 @@ pub(crate) struct RunArgs {
     /// Address for the API [default: from the file, else 127.0.0.1:8270]
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
-    /// Record each state and its plan in this directory
+    /// Record each state and its plan in this directory, and every change of the workloads
     #[arg(long, value_name = "DIR")]
     pub(crate) record: Option<PathBuf>,
     /// Scoring policy for all Ray clusters [default: from the file]

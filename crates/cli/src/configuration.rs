@@ -1,5 +1,6 @@
 //! Which configuration is meant, and reading it: `ostler run`, `down` and `adopt` are given the same one.
 
+use crate::exit::Trouble;
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Loaded, Overrides};
 use ostler_console::shell_word;
@@ -95,6 +96,38 @@ impl Files {
         }
         Ok(configuration)
     }
+}
+
+/// Where a command that runs once gets its configuration from.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Source<'a> {
+    File(&'a Path),
+    /// A Ray cluster file.
+    Ray(&'a Path),
+    /// The text of a configuration.
+    BuiltIn(&'static str),
+}
+
+impl Source<'_> {
+    pub(crate) fn path(&self) -> &Path {
+        match self {
+            Self::File(path) | Self::Ray(path) => path,
+            Self::BuiltIn(_) => Path::new("ostler.yaml"),
+        }
+    }
+}
+
+/// Reads a configuration, and passes over its warnings.
+pub(crate) fn load(source: Source<'_>, overrides: &Overrides) -> Result<Configuration, Trouble> {
+    let env = |name: &str| std::env::var(name).ok();
+    let loaded = match source {
+        Source::File(path) => {
+            ostler_config::load(&crate::files::config(path)?, path, &env, &read_file, overrides)
+        }
+        Source::Ray(path) => ostler_config::load_ray(&crate::files::config(path)?, path, &env, overrides),
+        Source::BuiltIn(text) => ostler_config::load(text, source.path(), &env, &read_file, overrides),
+    };
+    loaded.map(|loaded| loaded.configuration).map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<String, String> {

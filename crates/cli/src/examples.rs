@@ -26,7 +26,16 @@ const EXAMPLES: &[(&str, &str)] = &[
          # With your own
          ostler savings --prices prices.txt
          # With your pools, limits and protections
-         ostler savings -f ostler.yaml",
+         ostler savings -f ostler.yaml
+         # What would the recorded week have cost?
+         ostler savings --from week/ --report week.html",
+    ),
+    (
+        "record",
+        "# The Kubernetes cluster of the current context
+         ostler record week/
+         # A Ray cluster
+         ostler record week/ --address 127.0.0.1:6379",
     ),
     (
         "handover",

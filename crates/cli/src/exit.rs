@@ -75,7 +75,7 @@ pub(crate) enum Trouble {
         path.display()
     )]
     NothingToCompare { path: PathBuf },
-    #[error("no recordings (*.json) in {}: `ostler run --record DIR` creates them [OSTLER-U008]", path.display())]
+    #[error("no recordings in {}: `ostler run --record DIR` creates them, and `ostler record DIR` for savings [OSTLER-U008]", path.display())]
     NoRecordings { path: PathBuf },
     #[error("no scenarios (*.yaml) in {} [OSTLER-U014]", path.display())]
     NoScenarios { path: PathBuf },

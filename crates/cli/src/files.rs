@@ -131,20 +131,29 @@ fn collect_scenarios(path: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Res
     Ok(())
 }
 
-/// The recordings of a directory by name, or the one file itself.
+/// The recorded passes of a directory by name, or the one file itself.
 pub(crate) fn recordings(path: &Path) -> Result<Vec<PathBuf>, Trouble> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
+    let found = with_extension(path, "json")?;
+    if found.is_empty() { Err(Trouble::NoRecordings { path: path.to_owned() }) } else { Ok(found) }
+}
+
+/// The files of a directory that have this extension, by name. A file stands for itself.
+pub(crate) fn with_extension(path: &Path, extension: &str) -> Result<Vec<PathBuf>, Trouble> {
     let failed =
         |error: std::io::Error| Trouble::Unreadable { path: path.to_owned(), reason: error.to_string() };
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(path).map_err(failed)?.take(RECORDINGS_MAX) {
-        let file = entry.map_err(failed)?.path();
-        if file.extension().is_some_and(|extension| extension == "json") {
-            found.push(file);
+    if path.is_dir() {
+        for entry in std::fs::read_dir(path).map_err(failed)?.take(RECORDINGS_MAX) {
+            found.push(entry.map_err(failed)?.path());
         }
+    } else {
+        found.push(path.to_owned());
     }
+
+    found.retain(|file| file.extension().is_some_and(|own| own == extension));
     found.sort();
-    if found.is_empty() { Err(Trouble::NoRecordings { path: path.to_owned() }) } else { Ok(found) }
+    Ok(found)
 }

@@ -33,6 +33,17 @@ pub(crate) struct ConnectionArgs {
     pub(crate) context: Option<String>,
 }
 
+impl ConnectionArgs {
+    /// What is given takes the place of what the configuration of a Kubernetes workload says.
+    pub(crate) fn apply_to(&self, workload: &mut ostler_config::WorkloadConfig) {
+        if let ostler_config::WorkloadKind::Kubernetes(cluster) = &mut workload.kind {
+            let own = &mut cluster.connection;
+            own.kubeconfig = self.kubeconfig.clone().or(own.kubeconfig.take());
+            own.context = self.context.clone().or(own.context.take());
+        }
+    }
+}
+
 impl From<ConnectionArgs> for Connection {
     fn from(args: ConnectionArgs) -> Self {
         Self { kubeconfig: args.kubeconfig, context: args.context, access: Access::ReadOnly }

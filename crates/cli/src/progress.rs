@@ -50,6 +50,13 @@ pub(crate) fn set(text: &str) {
     text.clone_into(&mut line().text);
 }
 
+/// Shows how far the work has come.
+pub(crate) fn bar(what: &str, percent: u64) {
+    const WIDTH: usize = 20;
+    let done = percent.min(100) as usize * WIDTH / 100;
+    set(&format!("{what} [{}{}] {percent} %", "█".repeat(done), "░".repeat(WIDTH - done)));
+}
+
 /// Erases the line while `print` runs. The next frame draws it below what was printed.
 pub(crate) fn above<T>(print: impl FnOnce() -> T) -> T {
     let mut line = line();

@@ -1,24 +1,30 @@
-//! `ostler savings`: what the nodes of a Kubernetes cluster cost now, and what Ostler's would.
+//! `ostler savings`: what the nodes of a Kubernetes cluster cost now, and what Ostler's would. With `--from`, the same
+//! for a recorded time.
+
+mod comparison;
+mod page;
+mod past;
 
 use crate::args::{Format, FormatArgs};
+use crate::configuration::{self, Source};
 use crate::exit::{Exit, Trouble, say};
 use crate::init::{ConnectionArgs, read_prices, warn};
 use crate::out::Out;
+use crate::progress;
 use crate::run::{runtime, trouble};
 use crate::table::{columns, table};
-use crate::{files, progress};
-use clap::Args;
+use clap::{ArgGroup, Args};
 use ostler_catalogue::{Live, Prices};
-use ostler_config::{Configuration, Overrides, WorkloadConfig, WorkloadKind};
+use ostler_config::{Configuration, Overrides, WorkloadConfig};
 use ostler_daemon::Pricing;
 use ostler_savings::{Savings, Size};
 use std::collections::BTreeSet;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Every setting at its default. The pool only makes the file valid.
-const DEFAULTS: &str = "
+pub(crate) const DEFAULTS: &str = "
 workloads: {cluster: {kind: kubernetes, pools: {none: {provider: none, max: 0}}}}
 providers: {none: {type: kwok}}
 ";
@@ -27,7 +33,20 @@ const LISTED_MAX: usize = 10;
 
 /// Arguments of `ostler savings`.
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("source").multiple(true).args(["file", "from"])))]
 pub(crate) struct SavingsArgs {
+    /// Play this recording of `ostler record` or `ostler run --record`, instead of reading a cluster
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["kubeconfig", "context", "time_limit", "verbose"])]
+    from: Option<PathBuf>,
+    /// With --from: also play these configurations, side by side
+    #[arg(long, value_name = "OSTLER.YAML,…", value_delimiter = ',', requires = "from")]
+    compare: Vec<PathBuf>,
+    /// With --from: also write a report with the bill over time, as one HTML file
+    #[arg(long, value_name = "FILE.html", requires = "from")]
+    report: Option<PathBuf>,
+    /// With --from: use the node types and settings of this Ray cluster file
+    #[arg(long, value_name = "CLUSTER.YAML", requires = "from", conflicts_with = "file")]
+    ray: Option<PathBuf>,
     /// Prices per hour: Karpenter's metrics (a URL or a file), a cloud's price list, or a file with lines `INSTANCE-TYPE PRICE` [default: from the
     /// configuration, or on AWS the built-in ones; without prices, cores and memory are compared]
     #[arg(long, value_name = "SOURCE", alias = "instance-types")]
@@ -38,8 +57,8 @@ pub(crate) struct SavingsArgs {
     /// Use the pools and settings of this configuration [default: pools from the nodes' labels]
     #[arg(short, long, value_name = "OSTLER.YAML")]
     file: Option<PathBuf>,
-    /// The workload of the configuration, if it has several Kubernetes clusters
-    #[arg(long, value_name = "NAME", requires = "file")]
+    /// The workload of the configuration or the recording, if it has several
+    #[arg(long, value_name = "NAME", requires = "source")]
     workload: Option<String>,
     #[command(flatten)]
     connection: ConnectionArgs,
@@ -74,14 +93,16 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble>
         given = given.map(|prices| prices.in_region(region));
     }
 
+    if let Some(from) = &args.from {
+        return past::savings(&args, from, given.as_ref(), out);
+    }
+
     let workload = workload(&args, given.as_ref())?;
     let pricing = Pricing::of(given, &workload);
     // The runtime ends here, and with it the watches and their memory.
     let question = runtime()?.block_on(ostler_daemon::observe_cluster(&workload)).map_err(trouble)?;
     if pricing.needs_a_region(&question.cluster.nodes) {
-        return Err(Trouble::Usage(
-            "the prices are for several regions, and no node has a zone; choose one with --region".to_owned(),
-        ));
+        return Err(no_region());
     }
 
     progress::set("Planning");
@@ -93,18 +114,16 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble>
     Ok(if savings.now.nodes == 0 { Exit::No } else { Exit::Done })
 }
 
+fn no_region() -> Trouble {
+    Trouble::Usage(
+        "the prices are for several regions, and no node has a zone; choose one with --region".to_owned(),
+    )
+}
+
 fn workload(args: &SavingsArgs, given: Option<&Prices>) -> Result<WorkloadConfig, Trouble> {
     let path = args.file.as_deref();
-    let text = path.map_or_else(|| Ok(DEFAULTS.to_owned()), files::config)?;
-    let (env, read) = (|name: &str| std::env::var(name).ok(), crate::configuration::read_file);
-    let loaded = ostler_config::load(
-        &text,
-        path.unwrap_or(Path::new("ostler.yaml")),
-        &env,
-        &read,
-        &Overrides::default(),
-    );
-    let mut config = loaded.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?.configuration;
+    let mut config =
+        configuration::load(path.map_or(Source::BuiltIn(DEFAULTS), Source::File), &Overrides::default())?;
     config.workloads.retain(|one| {
         one.policy.kubernetes().is_some()
             && args.workload.as_deref().is_none_or(|name| name == one.id.as_str())
@@ -118,11 +137,7 @@ fn workload(args: &SavingsArgs, given: Option<&Prices>) -> Result<WorkloadConfig
     if path.is_none() {
         workload.pools.clear();
     }
-    if let WorkloadKind::Kubernetes(cluster) = &mut workload.kind {
-        let own = &mut cluster.connection;
-        own.kubeconfig = args.connection.kubeconfig.clone().or(own.kubeconfig.take());
-        own.context = args.connection.context.clone().or(own.context.take());
-    }
+    args.connection.apply_to(&mut workload);
     Ok(workload)
 }
 

@@ -5,13 +5,13 @@ pub(crate) mod compare;
 mod variant;
 
 use crate::args::{Format, FormatArgs};
-use crate::exit::{Exit, Trouble, report};
+use crate::exit::{Exit, Trouble, say};
+use crate::histories::{self, Passes};
 use crate::out::Out;
 use crate::{files, progress};
 use clap::Args;
 use ostler_model::Millis;
-use ostler_planner::Snapshot;
-use ostler_sim::recorded::{self, Names};
+use ostler_sim::recorded;
 use ostler_sim::{Broken, Line, Remaining, START, Score, Simulation, load_scenario};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -40,7 +40,7 @@ pub(crate) struct SimArgs {
     /// Also draw the comparison as an SVG file
     #[arg(long, value_name = "FILE.svg", requires = "compare")]
     chart: Option<PathBuf>,
-    /// Turn recordings of `ostler run --record` into a scenario without names and secrets, for bug reports
+    /// Turn recordings of `ostler record` or `ostler run --record` into a scenario without names and secrets, for bug reports
     #[arg(long, value_name = "RECORDINGS", conflicts_with_all = ["paths", "file", "compare"])]
     from: Option<PathBuf>,
     #[command(flatten)]
@@ -65,7 +65,11 @@ struct Played {
 /// Plays all scenarios, whatever becomes of one.
 pub(crate) fn sim(args: &SimArgs, out: &mut Out) -> Result<Exit, Trouble> {
     if let Some(recordings) = &args.from {
-        out.verbatim(&recorded::scenario(&snapshots(recordings)?, &mut Names::hidden()))?;
+        let recorded = histories::read(recordings, Passes::Always)?;
+        for flaw in &recorded.flaws {
+            say(&format!("warning: {flaw}"));
+        }
+        out.verbatim(&recorded::scenario(&recorded.histories))?;
         return Ok(Exit::Done);
     }
     let files = files::scenarios(&[args.paths.as_slice(), &args.file].concat())?;
@@ -86,18 +90,6 @@ pub(crate) fn sim(args: &SimArgs, out: &mut Out) -> Result<Exit, Trouble> {
         out.line(&format!("{} passed, {failed} failed", files.len() - failed))?;
     }
     Ok(if failed == 0 { Exit::Done } else { Exit::No })
-}
-
-/// What recordings saw. One that cannot be read costs only itself.
-pub(crate) fn snapshots(path: &Path) -> Result<Vec<Snapshot>, Trouble> {
-    let mut snapshots = Vec::new();
-    for file in files::recordings(path)? {
-        match files::recording(&file) {
-            Ok(recording) => snapshots.push(recording.snapshot),
-            Err(trouble) => report(&trouble),
-        }
-    }
-    if snapshots.is_empty() { Err(Trouble::NoRecordings { path: path.to_owned() }) } else { Ok(snapshots) }
 }
 
 fn play(path: &Path) -> Result<Played, Trouble> {

@@ -104,7 +104,7 @@ fn rounded(price: Price) -> String {
 }
 
 /// The smallest value that `percent` of all are not above; zero of none.
-fn percentile(sorted: &[Millis], percent: usize) -> Millis {
+pub(crate) fn percentile(sorted: &[Millis], percent: usize) -> Millis {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted.get(rank.saturating_sub(1)).copied().unwrap_or_default()
 }

@@ -153,7 +153,7 @@ impl Shell {
     }
 
     /// At most one look at a source is under way; who wants one meanwhile gets one after it.
-    fn look(&mut self, now: Timestamp, source: Source) -> Option<Wish> {
+    pub(crate) fn look(&mut self, now: Timestamp, source: Source) -> Option<Wish> {
         let look = self.looks.entry(source.clone()).or_default();
         if look.under_way {
             look.again = true;

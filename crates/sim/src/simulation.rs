@@ -34,6 +34,8 @@ pub struct Simulation {
     pub plans: BTreeMap<WorkloadId, Arc<Plan>>,
     /// What plans were made of that changed something, if that is wanted: as `ostler run --record` writes it.
     pub snapshots: Option<Vec<Arc<Snapshot>>>,
+    /// `snapshots` also gets those of plans that changed nothing.
+    pub keeps_quiet_snapshots: bool,
     /// What plans have said, if that is wanted.
     pub notes: Option<Vec<Note>>,
     /// Plans in force since somebody last took them, if that is wanted.
@@ -114,6 +116,7 @@ impl Simulation {
             trace: Trace::default(),
             plans: BTreeMap::new(),
             snapshots: None,
+            keeps_quiet_snapshots: false,
             notes: None,
             published: None,
             changed_at: START,
@@ -152,6 +155,22 @@ impl Simulation {
     /// The same without checks of Ostler's promises, for those who only want to know what comes of a scenario.
     pub fn unchecked(scenario: Scenario) -> Self {
         Self { checks: Vec::new(), checks_again: false, ..Self::new(scenario) }
+    }
+
+    /// The same, with the scenario's start at another time of the calendar than [`START`].
+    pub(crate) fn beginning_at(mut self, origin: Timestamp) -> Self {
+        let later = origin.since(START);
+        self.queue =
+            self.queue.into_iter().map(|((at, number), next)| ((at + later, number), next)).collect();
+        self.world.advance(origin);
+        self
+    }
+
+    /// Ostler looks now, as it does when a workload signals a change. Its next poll is put off.
+    pub(crate) fn look_at(&mut self, source: Source) {
+        let clock = self.clock();
+        let wish = self.shell.as_mut().and_then(|shell| shell.look(clock, source));
+        self.grant(wish);
     }
 
     /// Runs to the end of the scenario.
@@ -428,7 +447,8 @@ impl Simulation {
                     {
                         self.fail("again", what);
                     }
-                    if let Some(snapshots) = self.snapshots.as_mut().filter(|_| !plan.is_empty()) {
+                    let is_wanted = self.keeps_quiet_snapshots || !plan.is_empty();
+                    if let Some(snapshots) = self.snapshots.as_mut().filter(|_| is_wanted) {
                         snapshots.push(snapshot.clone());
                     }
                     let input = Input::Planned { workload: snapshot.workload.clone(), plan: *plan };

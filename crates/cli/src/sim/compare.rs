@@ -3,15 +3,18 @@
 use super::chart;
 use super::variant::{Settings, Variant, Variants};
 use crate::args::Format;
+use crate::configuration::{self, Source};
 use crate::exit::{Exit, Trouble, say};
-use crate::files;
+use crate::histories::{self, Passes};
 use crate::out::Out;
 use crate::table::table;
+use crate::{files, progress};
 use ostler_config::scenario::Habits;
 use ostler_config::{Configuration, Overrides, WorkloadKind};
 use ostler_model::{Millis, WorkloadId};
-use ostler_sim::recorded::{self, Names};
+use ostler_sim::recorded::{Detail, PriceList, Trial, play};
 use ostler_sim::{Scenario, Score, Simulation, load_changed_scenario};
+use ostler_wire::changes::Kind;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -55,11 +58,39 @@ pub(crate) fn recordings(
     format: Format,
     out: &mut Out,
 ) -> Result<Exit, Trouble> {
-    let text = recorded::scenario(&super::snapshots(path)?, &mut Names::kept());
-    let recorded = Variant { name: "as recorded".to_owned(), settings: Settings::Changed(Vec::new()) };
-    let other = Variant { name: other.display().to_string(), settings: Settings::File(other.to_owned()) };
-    let comparison = compare(path, &text, &[recorded, other])?;
-    show(&[comparison], chart, format, out)
+    let recorded = histories::read(path, Passes::Always)?;
+    let configuration = configuration(other)?;
+    let own: Vec<Trial<'_>> =
+        recorded.histories.iter().map(|history| Trial::as_recorded(history, PriceList::NONE)).collect();
+    let changed: Vec<Trial<'_>> =
+        own.iter().map(|trial| with_settings(trial, &configuration, own.len() == 1)).collect();
+    for note in recorded.flaws.into_iter().chain(own.iter().flat_map(Trial::omissions)) {
+        say(&format!("note: {note}"));
+    }
+
+    let row = |settings: String, trials: &[Trial<'_>]| {
+        let played = play(trials, Detail::Score, &|percent| progress::bar("Replaying", percent));
+        Row { settings, score: played.score, removed: played.removed }
+    };
+    let rows = vec![row("as recorded".to_owned(), &own), row(other.display().to_string(), &changed)];
+    show(&[Comparison { scenario: path.display().to_string(), rows }], chart, format, out)
+}
+
+/// A workload gets the settings of the one with the same name, or of the only one.
+fn with_settings<'h>(trial: &Trial<'h>, other: &Configuration, is_alone: bool) -> Trial<'h> {
+    let history = trial.history;
+    let is_only = is_alone && other.workloads.len() == 1;
+    let mut same_kind = other.workloads.iter().filter(|workload| Kind::of(&workload.policy) == history.kind);
+    let Some(workload) = same_kind.find(|workload| is_only || workload.id == history.workload) else {
+        say(&format!(
+            "warning: the file has no settings for workload {}, so it keeps its own",
+            history.workload
+        ));
+        return trial.clone();
+    };
+
+    let pools: Vec<_> = workload.pools.iter().map(|pool| pool.pool.clone()).collect();
+    trial.with(&workload.policy, &pools, PriceList::NONE)
 }
 
 fn compare(path: &Path, text: &str, variants: &[Variant]) -> Result<Comparison, Trouble> {
@@ -107,11 +138,7 @@ fn scenario(path: &Path, text: &str, variant: &Variant) -> Result<Scenario, Trou
 }
 
 fn configuration(path: &Path) -> Result<Configuration, Trouble> {
-    let env = |name: &str| std::env::var(name).ok();
-    let read = crate::configuration::read_file;
-    let overrides = Overrides { check_only: true, ..Overrides::default() };
-    let loaded = ostler_config::load(&files::config(path)?, path, &env, &read, &overrides);
-    loaded.map(|loaded| loaded.configuration).map_err(|all| Trouble::Configuration(all.to_string()))
+    configuration::load(Source::File(path), &Overrides { check_only: true, ..Overrides::default() })
 }
 
 /// Workloads get the settings of those with the same name, or of the only one. New pools behave like the slowest that is

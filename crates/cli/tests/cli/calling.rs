@@ -124,7 +124,8 @@ fn help_and_version_are_results() {
           init                Write a first configuration, or convert that of your autoscaler
           check               Check a configuration file
           offerings           List the machines and prices that the `requirements` of pools expand to
-          savings             Show what the nodes of a Kubernetes cluster would cost under Ostler
+          savings             Show what the nodes of a cluster would cost under Ostler, now or over a recorded time
+          record              Record what a Kubernetes or Ray cluster does, for `ostler savings --from`, without changing anything
           handover            Move a cluster from Karpenter's NodePools to Ostler, or back
           run                 Run the autoscaler
           start               Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs

@@ -284,7 +284,7 @@ fn a_directory_planned_again() {
         "replay .",
         expect![[r#"
             --- stderr
-            error: no recordings (*.json) in .: `ostler run --record DIR` creates them [OSTLER-U008]
+            error: no recordings in .: `ostler run --record DIR` creates them, and `ostler record DIR` for savings [OSTLER-U008]
             --- exit 3
         "#]],
     );

@@ -110,6 +110,8 @@ fn outputs(names: &mut Names) {
     // With the plan of another cluster, the recording differs from what any planner makes of it.
     write("recording.json", &recording_with(&sample("polars")["plan"]));
     write("scenario.yaml", crate::sim::SPOT);
+    fs::copy(project("crates/wire/tests/format_2/ray.changes"), world.path().join("ray.changes"))
+        .expect("a copy");
     write("invalid.yaml", "workloads: 7");
     write(
         "broken.yaml",
@@ -123,6 +125,7 @@ fn outputs(names: &mut Names) {
         ("journal", "journal --store store.db"),
         ("plan --diff", "plan recording.json --diff"),
         ("replay", "replay recording.json"),
+        ("savings --from", "savings --from ray.changes"),
         ("sim", "sim scenario.yaml"),
         ("sim --compare", "sim scenario.yaml --compare ray,ray-exact"),
     ] {

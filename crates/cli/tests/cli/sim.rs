@@ -2,7 +2,8 @@
 
 use crate::world::World;
 use expect_test::expect;
-use ostler_sim::{Simulation, load_scenario};
+use ostler_model::Millis;
+use ostler_sim::{START, Simulation, load_scenario};
 use ostler_wire::Recording;
 use std::path::Path;
 
@@ -211,11 +212,13 @@ fn what_does_not_apply() {
     );
 }
 
-/// A simulated cluster is recorded as `ostler run --record` does it.
+/// A simulated cluster is recorded as earlier releases did: each pass that changes something, and the last one.
 fn record(world: &World) {
     let scenario = load_scenario(SPOT, Path::new("spot.yaml")).expect("a scenario");
     let mut simulation = Simulation::new(scenario);
     simulation.snapshots = Some(Vec::new());
+    simulation.run_until(START + Millis::secs(598)).expect("promises are kept");
+    simulation.keeps_quiet_snapshots = true;
     simulation.run().expect("promises are kept");
     std::fs::create_dir(world.path().join("recorded")).expect("a directory");
     for snapshot in simulation.snapshots.iter().flatten() {
@@ -241,15 +244,17 @@ workloads:
         expect![[r#"
             recorded
               SETTINGS     COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-              as recorded  0.0458  35 s         35.4 s         37.4 s       0         3         3        54 %
-              other.yaml   0.0858  34.3 s       34.4 s         36.4 s       0         3         3        28 %
+              as recorded  0.0451  32.4 s       32.5 s         32.5 s       0         3         3        54 %
+              other.yaml   0.0851  32.3 s       32.2 s         32.5 s       0         3         3        29 %
 
+            --- stderr
+            note: The recording has only single passes, so whatever happened between them is missing
             --- exit 0
         "#]],
     );
     world.check("sim --from recorded", expect![[r#"
         # What recordings show, written by `ostler sim --from`.
-        end: 15min
+        end: 20min
         providers:
           provider-1: {}
         workloads:
@@ -257,13 +262,13 @@ workloads:
             kind: ray
             policy: {idle_timeout: 1min}
             pools:
-              pool-1: {max: 8, price: 0.05, priority: 1, provider: provider-1, resources: {CPU: 4}, template: {boot: 2s}}
+              pool-1: {max: 8, price: 0.05, priority: 1, provider: provider-1, resources: {CPU: 4}, template: {boot: 30s}}
               pool-2: {max: 8, price: 0.2, provider: provider-1, resources: {CPU: 4}, template: {boot: 30s}}
         timeline:
-          - {at: 30s, event: refuse, pool: pool-1, error: out_of_capacity, lasts: 289s}
-          - {at: 31s, event: tasks, count: 2, shape: {CPU: 1}, lasts: 176s}
-          - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 178s}
+          - {at: 30s, event: refuse, pool: pool-1, error: out_of_capacity, lasts: 630s}
           - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 3min}
+          - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 178s}
+          - {at: 31s, event: tasks, count: 2, shape: {CPU: 1}, lasts: 176s}
         --- exit 0
     "#]]);
 }

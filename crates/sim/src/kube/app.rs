@@ -2,7 +2,9 @@
 
 use super::VirtualKube;
 use ostler_config::scenario::{DaemonSet, Pods};
-use ostler_model::kube::{AffinityTerm, Eviction, LabelSelector, PODS, PodSpec, Spread, Taint, Toleration};
+use ostler_model::kube::{
+    AffinityTerm, Eviction, LabelSelector, Owner, PODS, PodSpec, Spread, Taint, Toleration,
+};
 use ostler_model::{Millis, NodeId, Quantity, Timestamp};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +20,8 @@ pub struct App {
     pub replicas: usize,
     /// Its kind of controller; `None`: nothing makes them again.
     pub owner: Option<&'static str>,
+    /// The controller of a recorded app, which may have other apps too.
+    pub controller: Option<Arc<Owner>>,
     /// What speaks for and against moving them.
     pub eviction: Eviction,
     /// If it has one replica, that moves by starting its successor first.
@@ -58,6 +62,7 @@ impl App {
             further_specs: Vec::new(),
             replicas,
             owner,
+            controller: None,
             eviction,
             surges: false,
             ignored: None,
@@ -209,14 +214,17 @@ impl VirtualKube {
         }
         deleted.iter().for_each(|name| self.terminate(now, name));
         for (app, count) in missing {
-            (0..count).for_each(|_| self.create(now, &app));
+            for _ in 0..count {
+                self.create(now, &app);
+            }
         }
     }
 
-    pub(super) fn create(&mut self, now: Timestamp, app: &Arc<str>) {
+    /// Returns the name of the new pod.
+    pub(super) fn create(&mut self, now: Timestamp, app: &Arc<str>) -> Arc<str> {
         self.made += 1;
         let (app, number) = (app.clone(), self.made);
-        let name = format!("{app}-{number:05}").into();
+        let name: Arc<str> = format!("{app}-{number:05}").into();
         let ordinal = self.free_ordinal(&app);
         let pod = PodState {
             app,
@@ -227,8 +235,9 @@ impl VirtualKube {
             available_at: None,
             node: None,
         };
-        self.pods.insert(name, pod);
+        self.pods.insert(name.clone(), pod);
         self.touch();
+        name
     }
 
     /// Without a grace period.

@@ -77,16 +77,17 @@ impl VirtualKube {
             ready_since: lost.unwrap_or(created_at),
             created_at,
             draining: self.draining.contains_key(&member.node),
-            held: None,
+            held: member.held.clone(),
         }
     }
 
     /// `spec`: its place among the specs of the cluster.
     pub(super) fn pod(&self, name: &Arc<str>, state: &PodState, spec: u32) -> Pod {
         let app = self.apps.get(&state.app);
-        let owner = app.and_then(|app| app.owner).map(|kind| {
+        let named_as_app = |kind: &str| {
             Arc::new(Owner { kind: kind.into(), name: state.app.clone(), uid: state.app.clone() })
-        });
+        };
+        let owner = app.and_then(|app| app.controller.clone().or_else(|| app.owner.map(named_as_app)));
         let eviction =
             |app: &App| Eviction { surge: self.surge_of(name, state, app), ..app.eviction.clone() };
         Pod {
@@ -105,7 +106,7 @@ impl VirtualKube {
 
     /// The part of the cluster that does not depend on the time.
     pub(super) fn pods_and_specs(&self) -> Cluster {
-        let mut cluster = Cluster::default();
+        let mut cluster = Cluster { namespaces: self.namespaces.clone(), ..Cluster::default() };
         let mut specs: BTreeMap<&PodSpec, u32> = BTreeMap::new();
         let mut place = |spec| {
             let next = specs.len() as u32;
@@ -147,6 +148,6 @@ impl VirtualKube {
                 allowed: u32::try_from(self.available(name, now).saturating_sub(least)).unwrap_or(u32::MAX),
             })
         };
-        self.apps.iter().filter_map(budget).collect()
+        self.apps.iter().filter_map(budget).chain(self.shared_budgets_now(now)).collect()
     }
 }

@@ -7,6 +7,7 @@ mod bench;
 mod look;
 mod nodes;
 mod partition;
+mod recorded;
 mod scheduler;
 mod setbacks;
 mod spending;
@@ -23,10 +24,10 @@ use ostler_config::scenario::{DeleteNodes, Event, Habits, NotReady, OddNodes, Sc
 use ostler_engine::Setup;
 use ostler_kube_sim::ClosedNodes;
 use ostler_kube_sim::nodes::template;
-use ostler_model::kube::{KubeNode, KubePolicy, PODS, PodSpec};
+use ostler_model::kube::{Budget, KubeNode, KubePolicy, PODS, PodSpec};
 use ostler_model::{
-    CloudId, CloudInstance, EndCause, Failure, FailureClass, Millis, NodeId, Pool, PoolId, Price, Resources,
-    Timestamp, WorkloadState,
+    CloudId, CloudInstance, EndCause, Failure, FailureClass, Labels, Millis, NodeId, Pool, PoolId, Price,
+    Resources, Timestamp, WorkloadState,
 };
 use ostler_packing::pods::{self, ledger::Ledger};
 use ostler_planner::Report;
@@ -69,6 +70,16 @@ pub struct VirtualKube {
     pub fewest: BTreeMap<Arc<str>, usize>,
     /// How long pods waited for their node: the app of each, in the order in which they were placed.
     pub waits: Vec<(Arc<str>, Millis)>,
+    /// How long the pods had waited that were deleted before they had a node.
+    pub(crate) abandoned: Vec<Millis>,
+    /// Budgets that may cover several apps. `allowed` is what each allows while all of its pods are available.
+    pub(crate) shared_budgets: BTreeMap<String, Budget>,
+    /// The labels of namespaces.
+    pub(crate) namespaces: BTreeMap<Arc<str>, Labels>,
+    /// The labels of a pool's new nodes, where they are more than it declares.
+    pub(crate) known_labels: BTreeMap<PoolId, Labels>,
+    /// Leaves out `fewest`, the floor, the spending and the use, which take much of the time.
+    pub(crate) skips_books: bool,
     manifests: Manifests,
     /// Where the DaemonSets of the manifests are in `daemons`.
     daemon_places: BTreeMap<Key, usize>,
@@ -147,8 +158,10 @@ impl Cluster for VirtualKube {
         self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
-        self.count(now);
-        self.measure(now);
+        if !self.skips_books {
+            self.count(now);
+            self.measure(now);
+        }
         self.idle_until = self.idle_until.min(self.next_change(now));
     }
 

@@ -3,7 +3,7 @@
 use super::{PodState, VirtualKube};
 use crate::cluster::{Killed, running, take_oddity};
 use ostler_config::scenario::Habits;
-use ostler_model::kube::{EvictionBlocker, HOSTNAME};
+use ostler_model::kube::{Budget, EvictionBlocker, HOSTNAME};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, Motive, NodeId, Pool, Quantity, Resources,
     Timestamp,
@@ -25,6 +25,8 @@ pub(super) struct Member {
     pub(super) ready_at: Option<Timestamp>,
     /// The DaemonSets that have their pod here.
     pub(super) daemons: Vec<usize>,
+    /// Why it must not be removed, if an annotation says so.
+    pub(super) held: Option<Arc<str>>,
     /// The last time at which Ostler might give it up although pods are on it.
     pub(super) may_go_at: Option<Timestamp>,
 }
@@ -126,8 +128,9 @@ impl VirtualKube {
             let never = habits.never_ready || self.never_ready > 0;
             self.never_ready -= u32::from(self.never_ready > 0 && !habits.never_ready);
             let node = name(&machine.id);
-            let (mut labels, mut allocatable) =
-                (ostler_model::kube::node_labels(pool), pool.resources.clone());
+            let known = self.known_labels.get(&pool.id).cloned();
+            let mut labels = known.unwrap_or_else(|| ostler_model::kube::node_labels(pool));
+            let mut allocatable = pool.resources.clone();
             labels.insert(HOSTNAME.into(), node.as_str().into());
             allocatable.overwrite(&habits.allocatable);
             allocatable.drop_zeros();
@@ -139,6 +142,7 @@ impl VirtualKube {
                 habits: habits.clone(),
                 ready_at: (!never).then(|| now + habits.boot),
                 daemons: Vec::new(),
+                held: None,
                 may_go_at: None,
             };
             if let Some(order) = take_oddity(&mut self.odd_nodes, &machine.pool) {
@@ -202,6 +206,10 @@ impl VirtualKube {
         let is_last = left == 0 && self.needs_a_replica(now, &pod, drain.cause);
         let budget = self.apps.get(&pod.app).and_then(|app| app.min_available);
         if is_last && drain.cause.motive().is_choice() || budget.is_some_and(|least| left < least) {
+            return;
+        }
+        let is_used_up = |budget: &Budget| budget.allowed == 0 && budget.covers(self.spec_of(&pod));
+        if pod.is_available(now) && self.shared_budgets_now(now).iter().any(is_used_up) {
             return;
         }
 

@@ -12,7 +12,8 @@ impl VirtualKube {
     /// One round: DaemonSet pods, then the others by priority and age.
     pub(super) fn schedule(&mut self, now: Timestamp) {
         let rests = self.scheduler_rests_until.is_some_and(|until| now < until);
-        if rests || (self.waiting() == 0 && self.daemons.is_empty()) {
+        let has_all_daemons = self.members.values().all(|member| member.daemons.len() == self.daemons.len());
+        if rests || (has_all_daemons && self.waiting() == 0) {
             return;
         }
         let Some(cluster) = self.look(now).cluster else { return };

@@ -17,6 +17,9 @@ impl VirtualKube {
     pub(super) fn terminate(&mut self, now: Timestamp, name: &Arc<str>) {
         self.touch();
         let Some(mut pod) = self.pods.remove(name) else { return };
+        if pod.node.is_none() {
+            self.abandoned.push(now.since(pod.created_at));
+        }
         let Some(app) =
             self.apps.get(&pod.app).filter(|app| app.grace_period > Millis(0) && pod.node.is_some())
         else {

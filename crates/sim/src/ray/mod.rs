@@ -29,6 +29,8 @@ use trouble::Trouble;
 pub struct VirtualRay {
     /// All that was or will be asked of it.
     pub work: Vec<Work>,
+    /// How long the work waited that is over, and no longer in `work`.
+    put_away: Vec<Millis>,
     /// Nodes that died with work on them, oldest first.
     killed: Vec<Killed>,
     nodes: BTreeMap<NodeId, VirtualNode>,
@@ -67,6 +69,7 @@ impl VirtualRay {
     pub(crate) fn new(speed: &Speed) -> Self {
         let mut ray = Self {
             work: Vec::new(),
+            put_away: Vec::new(),
             killed: Vec::new(),
             nodes: BTreeMap::new(),
             speed: speed.clone(),
@@ -94,6 +97,21 @@ impl VirtualRay {
     /// Its nodes, dead ones too for a while.
     pub fn nodes(&self) -> impl Iterator<Item = &VirtualNode> {
         self.nodes.values()
+    }
+
+    /// Keeps only the waits of work that is over, so that a long recording does not slow the cluster down.
+    pub(crate) fn put_away_finished_work(&mut self) {
+        // A placement group that waits is known to Ostler by its place in the list.
+        let is_known = |work: &Work| matches!((&work.kind, &work.stage), (Kind::Gang { .. }, Stage::Waiting));
+        let fixed = self.work.iter().rposition(is_known).map_or(0, |place| place + 1);
+
+        for work in self.work.extract_if(fixed.., |work| work.is_done()) {
+            if let Some(started) = work.started {
+                self.put_away.push(started.since(work.arrives));
+            }
+        }
+        self.open = self.open.min(fixed);
+        self.started = self.started.min(fixed);
     }
 
     /// Where the head's raylet listens. Every other new head is on a new host.
@@ -411,7 +429,8 @@ impl Cluster for VirtualRay {
                 Stage::Done { .. } => Progress::Done,
             },
         };
-        work.map(request).collect()
+        let put_away = self.put_away.iter().map(|&waited| Request { waited, progress: Progress::Done });
+        put_away.chain(work.map(request)).collect()
     }
 
     fn in_use(&self) -> u64 {

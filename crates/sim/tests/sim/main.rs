@@ -14,6 +14,7 @@ mod manifests;
 mod mistakes;
 mod moves;
 mod pairs;
+mod predictions;
 mod recorded;
 mod repair;
 mod reports;

@@ -2,14 +2,15 @@
 
 use expect_test::{Expect, expect};
 use ostler_planner::Snapshot;
-use ostler_sim::recorded::{Names, scenario};
+use ostler_sim::recorded::{History, scenario};
 use ostler_sim::{Score, Simulation, load_scenario};
 use std::path::Path;
 
 /// Plays a scenario, and again what its recordings say.
 fn check(text: &str, expected: Expect) {
     let (snapshots, first) = play(text);
-    let again = scenario(&snapshots, &mut Names::hidden());
+    let history = History::of_passes(&snapshots.iter().collect::<Vec<_>>()).expect("the workload was seen");
+    let again = scenario(&[history]);
     let (_, second) = play(&again);
     let score = |score: Score| format!("{} served, {} launched", score.served, score.machines);
     expected.assert_eq(&format!("{again}# first: {}\n# again: {}\n", score(first), score(second)));
@@ -54,13 +55,13 @@ timeline:
                 kind: ray
                 policy: {idle_timeout: 1min, upscaling_speed: 50.0}
                 pools:
-                  pool-1: {labels: {label-1: value-1}, max: 2, price: 3, provider: provider-1, resources: {CPU: 8, GPU: 1, resource-1: 2}, template: {boot: 30s}}
+                  pool-1: {labels: {label-1: value-1}, max: 2, price: 3, provider: provider-1, resources: {CPU: 8, GPU: 1, resource-1: 2}, template: {boot: 49s}}
                   pool-2: {max: 8, min: 1, price: 0.2, provider: provider-1, resources: {CPU: 4, memory: 16Gi}, template: {boot: 49s}}
             timeline:
               - {at: 1min, event: refuse, pool: pool-1, error: quota, lasts: 32s}
-              - {at: 61s, event: tasks, count: 1, shape: {CPU: 1, resource-1: 1}, labels: {label-1: value-1}, lasts: 177s}
               - {at: 61s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 239s}
               - {at: 61s, event: tasks, count: 8, shape: {CPU: 1}, lasts: 188s}
+              - {at: 61s, event: tasks, count: 1, shape: {CPU: 1, resource-1: 1}, labels: {label-1: value-1}, lasts: 177s}
               - {at: 6min, event: placement_group, strategy: STRICT_SPREAD, count: 2, shape: {CPU: 2}, lasts: 2min}
             # first: 14 served, 5 launched
             # again: 14 served, 4 launched
@@ -99,10 +100,12 @@ timeline:
                   pool-1: {max: 5, price: 0.2, provider: provider-1, resources: {cpu: 4, memory: 16Gi, pods: 110}, taints: [label-1=value-1:NoSchedule], template: {boot: 30s}}
                   pool-2: {max: 5, price: 0.3, provider: provider-1, resources: {cpu: 4, memory: 16Gi, pods: 110}, template: {boot: 30s}}
             timeline:
-              - {at: 0s, event: pods, app: app-1, replicas: 3, requests: {cpu: 3}, tolerations: [label-1=value-1:NoSchedule], min_available: 0}
-              - {at: 32s, event: pods, app: app-1, replicas: 3, requests: {cpu: 3}, tolerations: [label-1=value-1:NoSchedule], min_available: 1}
-              - {at: 50s, event: pods, app: app-2, replicas: 4, requests: {cpu: 0.5}, spread: kubernetes.io/hostname}
-              - {at: 470s, event: pods, app: app-1, replicas: 1, requests: {cpu: 3}, tolerations: [label-1=value-1:NoSchedule], min_available: 1}
+              - {at: 0s, event: apply, manifests: [{kind: Deployment, metadata: {name: app-1, namespace: default}, spec: {replicas: 0, template: {metadata: {labels: {label-2: value-2}}, spec: {containers: [{name: main}], tolerations: [{effect: NoSchedule, key: label-1, operator: Equal, value: value-1}]}}}}]}
+              - {at: 0s, event: pods, app: app-1, replicas: 3, min_available: 3, requests: {cpu: 3}}
+              - {at: 32s, event: pods, app: app-1, replicas: 3, min_available: 1}
+              - {at: 50s, event: apply, manifests: [{kind: Deployment, metadata: {name: app-2, namespace: default}, spec: {replicas: 0, template: {metadata: {labels: {label-2: value-3}}, spec: {containers: [{name: main}], topologySpreadConstraints: [{labelSelector: {matchLabels: {label-2: value-3}}, maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule}]}}}}]}
+              - {at: 50s, event: pods, app: app-2, replicas: 4, requests: {cpu: 0.5}}
+              - {at: 470s, event: pods, app: app-1, replicas: 1, min_available: 1}
             # first: 12 served, 7 launched
             # again: 12 served, 7 launched
         "#]],

@@ -1,4 +1,4 @@
-//! Names as they are, or others in their place, so that a scenario can be shown to anybody.
+//! Other names in place of those that somebody has chosen: `pool-1`, `app-2`.
 
 use ostler_model::kube::{KubePolicy, Taint};
 use ostler_model::{Labels, Policy, PoolId, Resources, WorkloadPolicy};
@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 /// What names become.
 #[derive(Debug, Default)]
-pub struct Names {
-    hidden: bool,
-    given: BTreeMap<(&'static str, String), String>,
+pub(super) struct Names {
+    /// The number of each name, by what it names.
+    given: BTreeMap<&'static str, BTreeMap<String, usize>>,
 }
 
 /// Resources that everybody has.
@@ -26,32 +26,22 @@ const USUAL: [&str; 9] = [
 ];
 /// Domains of labels that everybody has.
 const WELL_KNOWN: [&str; 2] = ["kubernetes.io/", "ray.io/"];
+/// Values that nodes have without their pool saying so.
+const IMPLIED: [&str; 5] = ["", "linux", "windows", "amd64", "arm64"];
 
 impl Names {
-    /// Names stay as they are.
-    pub fn kept() -> Self {
-        Self::default()
-    }
-
-    /// Names that somebody has chosen are replaced: `pool-1`, `app-2`.
-    pub fn hidden() -> Self {
-        Self { hidden: true, ..Self::default() }
-    }
-
-    /// A name of something.
     pub(super) fn of(&mut self, what: &'static str, name: &str) -> String {
-        if self.hidden { self.numbered(what, name) } else { name.replace('/', "-") }
-    }
-
-    /// A number in place of a name, in any case.
-    pub(super) fn numbered(&mut self, what: &'static str, name: &str) -> String {
-        let number = self.given.keys().filter(|(known, _)| *known == what).count() + 1;
-        self.given.entry((what, name.to_owned())).or_insert_with(|| format!("{what}-{number}")).clone()
+        let numbers = self.given.entry(what).or_default();
+        let next = numbers.len() + 1;
+        format!("{what}-{}", numbers.entry(name.to_owned()).or_insert(next))
     }
 
     pub(super) fn pool(&mut self, id: &PoolId) -> String {
-        // The simulator has a pool of this name for the head of a Ray cluster.
-        if id.as_str() == "head" { "head-type".to_owned() } else { self.of("pool", id.as_str()) }
+        self.of("pool", id.as_str())
+    }
+
+    pub(super) fn namespace(&mut self, name: &str) -> String {
+        if ["default", "kube-system"].contains(&name) { name.to_owned() } else { self.of("namespace", name) }
     }
 
     pub(super) fn resources(&mut self, resources: &Resources) -> Resources {
@@ -60,7 +50,7 @@ impl Names {
     }
 
     fn resource(&mut self, name: &str) -> String {
-        match (self.hidden && !USUAL.contains(&name), name.contains('/')) {
+        match (!USUAL.contains(&name), name.contains('/')) {
             (true, true) => format!("example.com/{}", self.of("resource", name)),
             (true, false) => self.of("resource", name),
             _ => name.to_owned(),
@@ -68,12 +58,12 @@ impl Names {
     }
 
     pub(super) fn key(&mut self, key: &str) -> String {
-        let known = !self.hidden || WELL_KNOWN.iter().any(|domain| key.contains(domain));
+        let known = WELL_KNOWN.iter().any(|domain| key.contains(domain));
         if known { key.to_owned() } else { self.of("label", key) }
     }
 
     pub(super) fn value(&mut self, value: &str) -> String {
-        if self.hidden && !value.is_empty() { self.of("value", value) } else { value.to_owned() }
+        if IMPLIED.contains(&value) { value.to_owned() } else { self.of("value", value) }
     }
 
     pub(super) fn labels(&mut self, labels: &Labels) -> Labels {
@@ -113,9 +103,8 @@ impl Names {
                 budget.per = budget.per.take().map(|label| Arc::from(self.key(&label)));
                 budget.labels = self.labels(&budget.labels);
             }
-            // Pods of a scenario are of the usual scheduler, and of no priority.
+            // Pods of a scenario are of the usual scheduler.
             kube.schedulers = KubePolicy::default().schedulers;
-            kube.shadow = false;
         }
         policy
     }

@@ -1,0 +1,185 @@
+//! Clusters that a test changes by hand, and records as `ostler record` or `ostler run --record` would.
+
+use crate::world::World;
+use ostler_config::scenario::load_scenario;
+use ostler_model::kube::{
+    Cluster, HOSTNAME, INSTANCE_TYPE, KubeNode, NODE_POOL, Owner, PODS, Pod, PodSpec, ZONE,
+};
+use ostler_model::{Millis, Observed, Quantity, Timestamp, WorkloadState};
+use ostler_planner::{Memory, Snapshot};
+use ostler_sim::kube::App;
+use ostler_wire::changes::{Differ, Frame, Header, Kind, Writer};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+pub(crate) const START: Timestamp = Timestamp(1_790_000_000_000);
+
+/// A Kubernetes cluster whose nodes have 4 cores and 16 GiB.
+#[derive(Default)]
+pub(crate) struct Kube(pub(crate) Cluster);
+
+impl Kube {
+    /// `pool` is also its instance type, and the value of its label `disk`.
+    pub(crate) fn node(&mut self, name: &str, pool: &str) -> &mut KubeNode {
+        let labels = [
+            (HOSTNAME, name),
+            (NODE_POOL, pool),
+            (INSTANCE_TYPE, pool),
+            ("disk", pool),
+            (ZONE, "us-east-1a"),
+        ];
+        let resources = [("cpu", 4), ("memory", 16 << 30), (PODS, 110)];
+        self.0.nodes.push(KubeNode {
+            id: name.into(),
+            labels: labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
+            taints: Vec::new(),
+            unschedulable: false,
+            allocatable: resources
+                .into_iter()
+                .map(|(name, amount)| (name, Quantity::units(amount)))
+                .collect(),
+            attach_limits: Default::default(),
+            features: Default::default(),
+            ready: true,
+            ready_since: START,
+            created_at: START,
+            draining: false,
+            held: None,
+        });
+        self.0.nodes.last_mut().expect("it was just added")
+    }
+
+    /// Returns their names.
+    pub(crate) fn nodes(&mut self, count: usize, pool: &str) -> Vec<String> {
+        (0..count).map(|n| self.node(&format!("{pool}-{n}"), pool).id.to_string()).collect()
+    }
+
+    /// A pod of the ReplicaSet that its label `app` names.
+    pub(crate) fn pod(&mut self, name: &str, node: Option<&str>, spec: PodSpec) -> &mut Pod {
+        let app = spec.labels["app"].clone();
+        let pod = Pod {
+            name: name.into(),
+            uid: name.into(),
+            spec: self.spec(spec),
+            node: node.map(Into::into),
+            nominated: None,
+            created_at: START,
+            terminating: false,
+            ignored: None,
+            owner: Some(Arc::new(Owner { kind: "ReplicaSet".into(), name: app.clone(), uid: app })),
+            eviction: Default::default(),
+        };
+        self.0.pods.retain(|old| old.name != pod.name);
+        self.0.pods.push(pod);
+        self.0.pods.last_mut().expect("it was just added")
+    }
+
+    pub(crate) fn spec(&mut self, spec: PodSpec) -> u32 {
+        if !self.0.specs.contains(&spec) {
+            self.0.specs.push(spec.clone());
+        }
+        self.0.specs.iter().position(|known| *known == spec).expect("it is there") as u32
+    }
+
+    pub(crate) fn state(&self) -> WorkloadState {
+        WorkloadState { cluster: Some(Arc::new(self.0.clone())), ..WorkloadState::default() }
+    }
+}
+
+pub(crate) fn spec(app: &str, millicores: i64) -> PodSpec {
+    App::new(app, 0, millicores, 512).spec
+}
+
+pub(crate) fn owned_by(pod: &mut Pod, kind: &str) {
+    pod.owner = pod.owner.as_deref().map(|owner| Arc::new(Owner { kind: kind.into(), ..owner.clone() }));
+}
+
+/// Writes one file into the directory `recorded`.
+pub(crate) struct Recorder {
+    path: PathBuf,
+    differ: Differ,
+    writer: Writer<File>,
+    /// The settings of the shadow that records, if one does.
+    shadow: Option<Snapshot>,
+}
+
+impl Recorder {
+    /// `number` orders the files.
+    pub(crate) fn new(world: &World, kind: Kind, number: u32) -> Self {
+        let path = world.path().join(format!("recorded/prod-{number:013}.changes"));
+        std::fs::create_dir_all(world.path().join("recorded")).expect("a directory");
+        let header = Header::new("prod".into(), kind, None);
+        let writer = Writer::new(File::create(&path).expect("a file"), &header).expect("written");
+        Self { path, differ: Differ::default(), writer, shadow: None }
+    }
+
+    /// As a shadow with this workload. It also becomes `ostler.yaml`.
+    pub(crate) fn of_shadow(world: &World, workload: &str) -> Self {
+        configure(world, "ostler.yaml", workload);
+        let text = format!("workloads: {{prod: {workload}}}\nproviders: {{cloud: {{}}}}");
+        let mut config =
+            load_scenario(&text, Path::new("shadow.yaml")).expect("a workload").workloads.remove(0);
+        config.policy.make_shadow();
+
+        let kind = Kind::of(&config.policy);
+        let shadow = Snapshot {
+            now: START,
+            workload: config.id,
+            policy: config.policy,
+            pools: config.pools.into_iter().map(|pool| pool.pool).collect(),
+            state: None,
+            listings: Default::default(),
+            reports: Vec::new(),
+            instances: Vec::new(),
+            memory: Memory::default(),
+        };
+        Self { shadow: Some(shadow), ..Self::new(world, kind, 0) }
+    }
+
+    pub(crate) fn see(&mut self, second: u64, state: WorkloadState) -> &mut Self {
+        let at = START + Millis::secs(second);
+        let frame: Frame = match &mut self.shadow {
+            Some(shadow) => {
+                shadow.now = at;
+                shadow.state = Some(Observed { at, result: Ok(state) });
+                self.differ.planned(shadow).expect("it was observed")
+            }
+            None => self.differ.observed(at, &state),
+        };
+        self.writer.write(&frame).expect("written");
+        self
+    }
+
+    pub(crate) fn finish(self) -> PathBuf {
+        self.writer.finish().expect("written");
+        self.path
+    }
+
+    /// Records a state that does not change.
+    pub(crate) fn steady(mut self, seconds: u64, state: &WorkloadState) -> PathBuf {
+        self.see(0, state.clone()).see(seconds, state.clone());
+        self.finish()
+    }
+}
+
+/// Writes a configuration whose pools have the provider `cloud`.
+pub(crate) fn configure(world: &World, file: &str, workload: &str) {
+    let text = format!("workloads: {{prod: {workload}}}\nproviders: {{cloud: {{type: kwok}}}}");
+    std::fs::write(world.path().join(file), text).expect("written");
+}
+
+/// What a command that succeeds prints with `--json`.
+pub(crate) fn json(world: &World, arguments: &str) -> serde_json::Value {
+    let output = world.command(&format!("{arguments} --json")).output().expect("it runs");
+    assert!(output.status.success(), "{arguments}: {}", world.shown(&output));
+    serde_json::from_slice(&output.stdout).expect("JSON")
+}
+
+/// Saves what `sim --from` makes of the recording as `scenario.yaml`, and returns it.
+pub(crate) fn scenario(world: &World) -> String {
+    let output = world.command("sim --from recorded").output().expect("it runs");
+    assert!(output.status.success(), "{}", world.shown(&output));
+    std::fs::write(world.path().join("scenario.yaml"), &output.stdout).expect("written");
+    String::from_utf8(output.stdout).expect("text")
+}

@@ -1,0 +1,44 @@
+//! How finely a recording is played. Plans take most of the time, so their number must not follow that of the changes.
+
+use super::trial::Trial;
+use ostler_model::Millis;
+use ostler_wire::changes::Kind;
+
+/// A recording of up to an hour is played in steps of a second. A longer one has this many steps, up to their limit.
+const STEPS: u64 = 3600;
+const STEP_MIN: Millis = Millis::secs(1);
+/// Pods last for minutes, and Ray's tasks often for seconds.
+const POD_STEP_MAX: Millis = Millis::secs(30);
+const TASK_STEP_MAX: Millis = Millis::secs(5);
+/// A plan takes longer the more pods there are, so Ostler rests for one more step with each so many.
+const PODS_FOR_A_STEP: usize = 750;
+/// It still looks this often while a node is unneeded.
+const LOOKS_WHILE_UNNEEDED: u64 = 6;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Pace {
+    /// Demand changes at this interval.
+    pub(super) step: Millis,
+    /// Ostler looks at this one while nothing is pressing. It is a number of steps.
+    pub(super) rest: Millis,
+}
+
+impl Pace {
+    pub(super) fn of(trials: &[Trial<'_>], length: Millis) -> Self {
+        let has_only_pods = trials.iter().all(|trial| trial.history.kind == Kind::Kubernetes);
+        let step_max = if has_only_pods { POD_STEP_MAX } else { TASK_STEP_MAX };
+        let step = Millis::secs(length.0 / STEPS / 1000).clamp(STEP_MIN, step_max);
+
+        let steps = trials.iter().map(|trial| steps_of_rest(trial, step)).min().unwrap_or(1);
+        Self { step, rest: Millis(steps * step.0) }
+    }
+}
+
+fn steps_of_rest(trial: &Trial<'_>, step: Millis) -> u64 {
+    let Some(policy) = trial.policy.kubernetes() else { return 1 };
+    let pods = trial.history.pods.lives.iter().filter(|pod| pod.was_running).count();
+    let unneeded = policy.pools.values().filter_map(|rules| rules.unneeded).fold(policy.unneeded, Ord::min);
+
+    let wanted = 1 + (pods / PODS_FOR_A_STEP) as u64;
+    wanted.min(unneeded.0 / LOOKS_WHILE_UNNEEDED / step.0).max(1)
+}

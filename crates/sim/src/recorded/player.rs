@@ -1,0 +1,365 @@
+//! Plays trials in the simulator. Ostler takes over the nodes of the first frame, with their pods where they were.
+//!
+//! Each step of the [`Pace`] brings the demand that is nearest to it, and then Ostler looks. So no wait grows by the length
+//! of a step.
+
+use super::boots::{NOTICE, between};
+use super::controllers::Controllers;
+use super::outcome::{Lease, Outcome, Service};
+use super::pace::Pace;
+use super::tasks::Request;
+use super::trial::{Trial, empty_scenario};
+use crate::cluster::{AnyCluster, Progress};
+use crate::ray::Work;
+use crate::score::Score;
+use crate::simulation::Simulation;
+use crate::world::{START, Site, World, named_id};
+use ostler_config::scenario::{Cloud, Habits, Happening, Scenario};
+use ostler_config::{PoolConfig, WorkloadConfig};
+use ostler_engine::Source;
+use ostler_lifecycle::StateName;
+use ostler_model::kube::{self, HOSTNAME, ZoneLabels, node_labels};
+use ostler_model::{
+    CloudId, CloudPhase, InstanceId, Labels, LaunchToken, Millis, NodeKind, Pool, PoolId, ProviderId,
+    Timestamp,
+};
+use ostler_provider::{LaunchSpec, tags};
+use ostler_wire::changes::Kind;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// How much is counted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    /// What an [`Outcome`] has.
+    Bill,
+    /// Also the use of the machines, the floor and where the money went. That takes longer.
+    Score,
+}
+
+#[derive(Debug)]
+pub struct Played {
+    /// One for each trial.
+    pub outcomes: Vec<Outcome>,
+    /// Of all trials together. It counts each machine from its launch.
+    pub score: Score,
+    /// Machines that were removed.
+    pub removed: u64,
+    /// The length of a step.
+    pub step: Millis,
+    /// What went wrong in Ostler, such as a plan that its audit dropped.
+    pub fault: Option<String>,
+}
+
+/// Plays trials of different workloads side by side. `progress` hears each further percent.
+pub fn play(trials: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Played {
+    let length = trials.iter().map(|trial| trial.history.length).max().unwrap_or_default();
+    let pace = Pace::of(trials, length);
+    let step = pace.step;
+    // Schedules and budgets go by the calendar.
+    let origin = trials.iter().map(|trial| trial.history.start).min().unwrap_or(START).max(START);
+
+    let mut simulation = Simulation::unchecked(scenario(trials, length, pace)).beginning_at(origin);
+    simulation.world.measure_use = detail == Detail::Score;
+    let mut parts: Vec<Part<'_>> =
+        trials.iter().map(|trial| Part::begin(trial, &mut simulation.world, detail)).collect();
+    let initial_machines = simulation.world.machines().count() as u64;
+
+    let mut fault = None;
+    let mut run_until = |simulation: &mut Simulation, at: u64| {
+        while simulation.run_until(origin + Millis(at.min(length.0))).is_err() {
+            let broken = simulation.forgive().map(|broken| broken.what);
+            fault = fault.take().or(broken);
+        }
+    };
+    for at in (0..=length.0).step_by(step.0 as usize) {
+        if (at * 100).checked_div(length.0) != (at.saturating_sub(step.0) * 100).checked_div(length.0) {
+            progress(at * 100 / length.0);
+        }
+        for part in &mut parts {
+            part.step(&mut simulation, Millis(at), step);
+        }
+        simulation.world.turn();
+
+        run_until(&mut simulation, at + NOTICE.0 - 1);
+        for part in &mut parts {
+            part.prompt_ostler(&mut simulation, pace.rest);
+        }
+        run_until(&mut simulation, at + step.0);
+    }
+
+    let mut score = Score { simulated: length, ..Score::of(&simulation.world) };
+    score.served += parts.iter().map(|part| part.controllers.initial_pods).sum::<u64>();
+    let removed =
+        (score.machines + initial_machines).saturating_sub(simulation.world.machines().count() as u64);
+    let outcomes = parts.into_iter().map(|part| part.finish(&simulation.world, length, step)).collect();
+    Played { outcomes, score, removed, step, fault }
+}
+
+fn scenario(trials: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
+    let mut scenario = Scenario { end: length, workloads: Vec::new(), ..empty_scenario(Kind::Kubernetes) };
+    // The player has Ostler look before a poll is due.
+    scenario.speed.poll = Millis(pace.rest.0 + NOTICE.0 / 2);
+    let usual = scenario.providers.pop_first().expect("the empty scenario has a provider").1;
+
+    for trial in trials {
+        let history = trial.history;
+        let timing = history.timing;
+        let cloud =
+            Cloud { appears: Millis(0), boots: timing.launch(), stops: timing.stops, ..usual.clone() };
+        scenario.providers.insert(provider(trial), cloud);
+        scenario.workloads.push(workload(trial));
+
+        for pool in &trial.fleet.pools {
+            let habits = Habits { boot: timing.boots, ..Habits::default() };
+            scenario.habits.insert((history.workload.clone(), pool.id.clone()), habits);
+        }
+        for (at, event) in &history.events {
+            let workload = Some(history.workload.clone());
+            scenario.timeline.push(Happening { at: *at, workload, event: event.clone(), words: "".into() });
+        }
+    }
+    scenario
+}
+
+/// Each workload has a cloud of its own, which takes as long as its recorded one did.
+fn provider(trial: &Trial<'_>) -> ProviderId {
+    ProviderId::new(format!("cloud-{}", trial.history.workload.as_str().replace('/', "-")))
+}
+
+fn workload(trial: &Trial<'_>) -> WorkloadConfig {
+    let id = &trial.history.workload;
+    let config = |pool: &Pool| PoolConfig {
+        pool: Pool { workload: id.clone(), provider: provider(trial), ..pool.clone() },
+        template: serde_json::Value::Null,
+        tags: BTreeMap::new(),
+    };
+    WorkloadConfig {
+        id: id.clone(),
+        policy: trial.policy.clone(),
+        pools: trial.fleet.pools.iter().map(config).collect(),
+        ..empty_scenario(trial.history.kind).workloads.remove(0)
+    }
+}
+
+/// One trial while it is played.
+#[derive(Debug)]
+struct Part<'t> {
+    trial: &'t Trial<'t>,
+    origin: Timestamp,
+    offerings: BTreeMap<&'t PoolId, usize>,
+    controllers: Controllers<'t>,
+    /// Those that have yet to come.
+    requests: &'t [Request],
+    /// The nodes that exist. Their ends are not known yet.
+    open: BTreeMap<CloudId, Lease>,
+    closed: Vec<Lease>,
+    /// When Ostler last looked at the workload, and what was pressing then.
+    last_look: Option<(Timestamp, Pressing)>,
+}
+
+/// The pods that wait, and the nodes that are empty.
+type Pressing = (Vec<Arc<str>>, usize);
+
+impl<'t> Part<'t> {
+    fn begin(trial: &'t Trial<'t>, world: &mut World, detail: Detail) -> Self {
+        let history = trial.history;
+        let mut part = Self {
+            trial,
+            origin: world.now,
+            offerings: trial.fleet.pools.iter().enumerate().map(|(place, pool)| (&pool.id, place)).collect(),
+            controllers: Controllers::new(&history.pods, &trial.counted()),
+            requests: &history.tasks.requests,
+            open: BTreeMap::new(),
+            closed: Vec::new(),
+            last_look: None,
+        };
+
+        let initial = trial.members().filter(|(_, node, _)| node.is_initial);
+        let machines: Vec<_> = initial
+            .map(|(place, node, offering)| (place, node, part.add_machine(world, place, offering)))
+            .collect();
+        world.turn();
+
+        let now = world.now;
+        let site = part.site(world);
+        if history.kind == Kind::Kubernetes {
+            describe_nodes(trial, site);
+        }
+        if let AnyCluster::Kube(cluster) = &mut site.cluster {
+            cluster.skips_books = detail == Detail::Bill;
+            cluster.namespaces = history.pods.namespaces.clone();
+            for (place, node, machine) in machines {
+                let Some(recorded) = node.kube() else { continue };
+                let created_at = now - history.start.since(recorded.created_at);
+                let name = cluster.restore_node(&machine, recorded, created_at);
+                part.controllers.initial_nodes.extend(name.map(|name| (place, name)));
+            }
+        }
+        part
+    }
+
+    fn site<'w>(&self, world: &'w mut World) -> &'w mut Site {
+        world.sites.get_mut(&self.trial.history.workload).expect("each trial has a workload in the scenario")
+    }
+
+    /// It has Ostler's tags, so Ostler adopts it.
+    fn add_machine(&mut self, world: &mut World, number: usize, offering: usize) -> CloudId {
+        let pool = &self.trial.fleet.pools[offering];
+        let name = format!("initial-{number}");
+        let spec = LaunchSpec {
+            workload: self.trial.history.workload.clone(),
+            pool: pool.id.clone(),
+            instance: InstanceId::new(name.as_str()),
+            attempt: 0,
+            kind: NodeKind::Worker,
+            instance_type: pool.instance_type.clone(),
+            resources: pool.resources.clone(),
+            labels: pool.labels.clone(),
+            tags: BTreeMap::new(),
+            template: serde_json::Value::Null,
+            environment: BTreeMap::new(),
+        };
+        let tags =
+            tags::write("sim", &spec, &LaunchToken::of(&spec.instance, 0)).expect("it has no tags of a user");
+
+        let provider = provider(self.trial);
+        let id = CloudId::new(name);
+        world
+            .clouds
+            .get_mut(&provider)
+            .expect("each trial has a provider in the scenario")
+            .insert(id.clone(), tags);
+        let id = named_id(&provider, &id);
+        self.open.insert(id.clone(), Lease { offering, is_initial: true, from: Millis(0), to: Millis(0) });
+        id
+    }
+
+    fn step(&mut self, simulation: &mut Simulation, at: Millis, step: Millis) {
+        let half = Millis(step.0 / 2);
+        let due = Millis(at.0 + half.0);
+        let now = simulation.world.now;
+        let site = self.site(&mut simulation.world);
+
+        match &mut site.cluster {
+            AnyCluster::Kube(cluster) => self.controllers.act(cluster, now, due, half),
+            AnyCluster::Ray(cluster) => {
+                cluster.put_away_finished_work();
+                let (arrived, later) =
+                    self.requests.split_at(self.requests.partition_point(|one| one.arrived_at <= due));
+                cluster.work.extend(arrived.iter().flat_map(|request| work(request, now)));
+                self.requests = later;
+            }
+            AnyCluster::Polars(_) => {}
+        }
+
+        self.follow_machines(site, between(half, at));
+        if self.shrink_former_offerings(site) {
+            simulation.reconfigured();
+        }
+    }
+
+    /// Ostler looks at the workload when it has rested for long enough, or sooner if something is pressing or under way.
+    fn prompt_ostler(&mut self, simulation: &mut Simulation, rest: Millis) {
+        simulation.look_at(Source::Provider(provider(self.trial)));
+
+        let now = simulation.world.now;
+        let site = self.site(&mut simulation.world);
+        let pressing =
+            site.cluster.kube().map(|kube| (kube.waiting_pods(), kube.empty_nodes())).unwrap_or_default();
+        let mut states = site.records.values().map(|record| record.state().name());
+        let is_under_way = states.any(|state| state != StateName::Running && !state.is_final());
+        let may_rest = |(at, known): &(Timestamp, Pressing)| now.since(*at) < rest && *known == pressing;
+        if !is_under_way && self.last_look.as_ref().is_some_and(may_rest) {
+            return;
+        }
+
+        self.last_look = Some((now, pressing));
+        simulation.look_at(Source::Workload(self.trial.history.workload.clone()));
+    }
+
+    fn follow_machines(&mut self, site: &Site, ended_at: Millis) {
+        let history = self.trial.history;
+        let is_billed = |phase| phase != CloudPhase::Pending || history.is_billed_from_launch();
+        let machines = || site.machines.iter().filter(|machine| is_billed(machine.phase));
+        let existing: BTreeSet<&CloudId> = machines().map(|machine| &machine.id).collect();
+        for (_, lease) in self.open.extract_if(.., |id, _| !existing.contains(id)) {
+            self.closed.push(Lease { to: ended_at, ..lease });
+        }
+
+        let unbilled = if history.is_billed_from_launch() { Millis(0) } else { history.timing.launch() };
+        for machine in machines() {
+            let Some(&offering) = self.offerings.get(&machine.pool) else { continue };
+            let from = (machine.created_at.unwrap_or(self.origin) + unbilled).since(self.origin);
+            self.open.entry(machine.id.clone()).or_insert(Lease {
+                offering,
+                is_initial: false,
+                from,
+                to: from,
+            });
+        }
+    }
+
+    /// Ostler must not replace a node of an offering that its settings do not have. Returns whether a maximum has changed.
+    fn shrink_former_offerings(&self, site: &mut Site) -> bool {
+        let mut has_changed = false;
+        for &offering in &self.trial.fleet.former {
+            let pool = &mut site.setup.pools[offering];
+            let nodes =
+                self.open.values().filter(|lease| lease.offering == offering && lease.is_initial).count()
+                    as u32;
+            has_changed |= nodes < pool.max;
+            pool.max = pool.max.min(nodes);
+        }
+        has_changed
+    }
+
+    fn finish(mut self, world: &World, length: Millis, step: Millis) -> Outcome {
+        let site = &world.sites[&self.trial.history.workload];
+        self.follow_machines(site, between(Millis(step.0 / 2), length));
+        self.closed.extend(self.open.into_values().map(|lease| Lease { to: length, ..lease }));
+
+        let kube = site.cluster.kube();
+        let mut service = Service { evictions: kube.map(|cluster| cluster.evictions), ..Service::default() };
+        service.in_vain.extend(kube.iter().flat_map(|cluster| &cluster.abandoned));
+        for request in site.cluster.served(world.now) {
+            let has_node = request.progress != Progress::Waiting;
+            let waits = if has_node { &mut service.waits } else { &mut service.in_vain };
+            waits.push(request.waited);
+        }
+        Outcome::new(self.trial.history, &self.trial.fleet, &self.closed, service)
+    }
+}
+
+/// Work that had not ended when the recording did must not end sooner for Ostler.
+fn work(request: &Request, now: Timestamp) -> impl Iterator<Item = Work> {
+    let lasts = request.ran.filter(|_| !request.is_open).unwrap_or(Millis::NEVER);
+    std::iter::repeat_n(Work::new(now, lasts, request.kind.clone()), request.count as usize)
+}
+
+/// New nodes get what the recorded nodes of their offering had beyond its settings, and the labels that follow from their zone.
+fn describe_nodes(trial: &Trial<'_>, site: &mut Site) {
+    let mut shared: BTreeMap<usize, Labels> = BTreeMap::new();
+    for (_, life, offering) in trial.members().filter(|(_, life, _)| life.ready_at.is_some()) {
+        let Some(node) = life.kube() else { continue };
+        let labels = shared.entry(offering).or_insert_with(|| node.labels.clone());
+        labels.retain(|key, value| {
+            node.labels.get(key) == Some(&*value) && &**key != HOSTNAME && **value != *node.id.as_str()
+        });
+        site.habits.entry(trial.fleet.pools[offering].id.clone()).or_default().allocatable =
+            node.allocatable.clone();
+    }
+    site.configured();
+
+    let specs =
+        trial.history.pods.apps.iter().map(|app| &*app.spec).collect::<BTreeSet<_>>().into_iter().cloned();
+    let zone_labels = ZoneLabels::of(&kube::Cluster { specs: specs.collect(), ..kube::Cluster::default() });
+    let AnyCluster::Kube(cluster) = &mut site.cluster else { return };
+    for (offering, pool) in trial.fleet.pools.iter().enumerate() {
+        let mut labels = shared.remove(&offering).unwrap_or_default();
+        labels.extend(node_labels(pool).iter().map(|(key, value)| (key.clone(), value.clone())));
+        let missing = zone_labels.missing(&labels);
+        labels.extend(missing);
+        cluster.known_labels.insert(pool.id.clone(), labels);
+    }
+}
