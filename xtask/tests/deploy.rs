@@ -293,6 +293,46 @@ fn a_shadow_runs_alone() {
 }
 
 #[test]
+fn a_recorder_may_only_read_and_keeps_its_recording_on_a_volume() {
+    let Some(helm) = Helm::built() else { return };
+    let chart =
+        helm.renders("mine", Some("{record: true, permissions: {surge: true}, alerts: {enabled: true}}"));
+    let kinds: Vec<&Value> = chart.values().map(|object| &object["kind"]).collect();
+    assert_eq!(
+        kinds,
+        [
+            "ClusterRole",
+            "ClusterRoleBinding",
+            "Deployment",
+            "PersistentVolumeClaim",
+            "ResourceQuota",
+            "ServiceAccount"
+        ]
+    );
+
+    let role = chart.values().find(|object| object["kind"] == "ClusterRole").expect("it is listed");
+    let rules = role["rules"].as_array().expect("a list");
+    let mut verbs = rules.iter().flat_map(|rule| rule["verbs"].as_array().expect("a list"));
+    assert!(verbs.all(|verb| ["get", "list", "watch"].iter().any(|read| verb == read)), "{role}");
+
+    let deployment = &chart["Deployment mine/ostler"]["spec"];
+    let pod = &deployment["template"]["spec"];
+    assert_eq!(deployment["replicas"], 1);
+    assert_eq!(
+        pod["containers"][0]["args"],
+        json!(["record", "/var/lib/ostler/recording", "--log-format", "json"])
+    );
+    assert_eq!(
+        pod["containers"][0]["volumeMounts"],
+        json!([{ "name": "store", "mountPath": "/var/lib/ostler" }])
+    );
+    assert_eq!(
+        pod["volumes"],
+        json!([{ "name": "store", "persistentVolumeClaim": { "claimName": "ostler" } }])
+    );
+}
+
+#[test]
 fn a_configuration_that_makes_no_sense_is_refused() {
     let Some(helm) = Helm::built() else { return };
     for (values, why) in [

@@ -23,6 +23,10 @@ config: |
 # Only report what Ostler would do. Use this next to another autoscaler.
 shadow: false
 
+# Only record the cluster for `ostler savings --from` (docs/guides/savings.md), with rights to read and nothing else. `config` is
+# not used. The recording is on a volume as `persistence` describes it, whether that is enabled or not.
+record: false
+
 # One replica leads, and another one takes over when it stops. A shadow runs alone, and so does an Ostler without a Kubernetes
 # workload.
 replicas: 2

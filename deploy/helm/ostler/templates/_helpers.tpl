@@ -4,6 +4,7 @@ as well. Every template includes this first. The first release ran one replica, 
 */}}
 {{- define "ostler.defaults" -}}
 {{- $defaults := dict
+  "record" false
   "replicas" 1
   "api" (dict "listen" "0.0.0.0:8270" "tokenSecret" "")
   "permissions" (dict "annotatePods" true "surge" false)
@@ -100,4 +101,55 @@ as well. Every template includes this first. The first release ran one replica, 
 {{- end }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Where and as whom the pod runs. */}}
+{{- define "ostler.pod" -}}
+serviceAccountName: {{ .Release.Name }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ . }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.affinity }}
+affinity: {{- toYaml . | nindent 2 }}
+{{- end }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{/* What the container has, whichever command it runs. */}}
+{{- define "ostler.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+{{- end }}
+
+{{- define "ostler.claim" -}}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace }}
+spec:
+  accessModes: [{{ .Values.persistence.accessMode }}]
+  {{- with .Values.persistence.storageClassName }}
+  storageClassName: {{ . }}
+  {{- end }}
+  resources: {requests: {storage: {{ .Values.persistence.size }}}}
 {{- end }}

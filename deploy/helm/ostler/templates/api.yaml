@@ -1,4 +1,5 @@
 {{- include "ostler.defaults" . -}}
+{{- if not .Values.record }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -33,4 +34,5 @@ metadata:
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {{ include "ostler.selector" . }}}
+{{- end }}
 {{- end }}

@@ -1,11 +1,12 @@
 {{- include "ostler.defaults" . -}}
+{{- if not .Values.record }}
 {{- $config := include "ostler.config" . -}}
 {{- $replicas := include "ostler.replicas" . | int -}}
 {{- include "ostler.only_release" . }}
 {{- if gt $replicas 1 }}
 {{- if .Values.persistence.enabled }}{{ fail "persistence: only one replica can use the volume; set replicas=1 as well" }}{{ end }}
 {{- if eq (include "ostler.leases" .) "[]" }}{{ fail "replicas: without a Kubernetes workload there is no standby; set replicas=1" }}{{ end }}
-{{- end -}}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -16,17 +17,7 @@ data:
     {{- $config | nindent 4 }}
 {{- if .Values.persistence.enabled }}
 ---
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: {{ .Release.Name }}
-  namespace: {{ .Release.Namespace }}
-spec:
-  accessModes: [{{ .Values.persistence.accessMode }}]
-  {{- with .Values.persistence.storageClassName }}
-  storageClassName: {{ . }}
-  {{- end }}
-  resources: {requests: {storage: {{ .Values.persistence.size }}}}
+{{ include "ostler.claim" . }}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -56,22 +47,7 @@ spec:
         {{- end }}
         checksum/config: {{ sha256sum $config }}
     spec:
-      serviceAccountName: {{ .Release.Name }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.affinity }}
-      affinity: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "ostler.pod" . | nindent 6 }}
       {{- if gt $replicas 1 }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
@@ -79,16 +55,9 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {{ include "ostler.selector" . }}}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: ostler
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "ostler.container" . | nindent 10 }}
           args:
             - run
             - -f
@@ -113,11 +82,6 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: api}
             timeoutSeconds: 5
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/ostler, readOnly: true}
             - {name: api, mountPath: /etc/ostler-api, readOnly: true}
@@ -139,3 +103,4 @@ spec:
         {{- with .Values.volumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+{{- end }}

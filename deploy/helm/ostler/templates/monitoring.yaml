@@ -1,4 +1,5 @@
 {{- include "ostler.defaults" . -}}
+{{- if not .Values.record }}
 {{- with .Values.serviceMonitor }}
 {{- if .enabled }}
 apiVersion: monitoring.coreos.com/v1
@@ -40,5 +41,6 @@ metadata:
 data:
   ostler.json: |
     {{- $.Files.Get "monitoring/dashboard.json" | nindent 4 }}
+{{- end }}
 {{- end }}
 {{- end }}

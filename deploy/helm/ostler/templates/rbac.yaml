@@ -43,6 +43,7 @@ rules:
 - apiGroups: [""]
   resources: [replicationcontrollers]
   verbs: [get]
+{{- if not .Values.record }}
 # Drain nodes: set taints and annotations, and evict pods.
 - apiGroups: [""]
   resources: [nodes]
@@ -63,6 +64,7 @@ rules:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -76,6 +78,7 @@ subjects:
 - kind: ServiceAccount
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
+{{- if not .Values.record }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -121,3 +124,4 @@ subjects:
 - kind: ServiceAccount
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
+{{- end }}

@@ -1,4 +1,5 @@
 {{- include "ostler.defaults" . -}}
+{{- if not .Values.record }}
 {{- if .Values.permissions.surge }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -21,4 +22,5 @@ subjects:
 - kind: ServiceAccount
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
+{{- end }}
 {{- end }}
