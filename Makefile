@@ -143,12 +143,12 @@ bench-karpenter: controllers ## Time a plan for 10,000 pending pods of 500 const
 	$(bench-build) --bin xtask
 	$(BENCH)/xtask bench-karpenter $(KARPENTER) $(if $(SMALLEST),--apps 10)
 
-bench-day: $(if $(LIVE),controllers) ## What generated days of jobs, web services and a mix cost (LIVE=1 on real control planes, beside Karpenter)
+bench-day: $(if $(LIVE),controllers) ## What generated days of jobs, web services and a mix cost (LIVE=1 on real control planes, beside Karpenter; PREDICT=1 checks `savings --from`)
 ifndef OSTLER
 	$(call step,building ostler)
 	$(bench-build) --bin ostler
 endif
-	@python3 tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
+	@python3 tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(PREDICT),--predict) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
 		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(POLICY:%=--policy %) \
 		$(if $(DELETION_COSTS),--deletion-costs) $(if $(SEEDS),--seeds $(SEEDS))
 
@@ -177,6 +177,11 @@ bench-offerings: kube-lab ## Time to plan and memory with every EC2 type, for 1,
 	$(bench-build) --bin ostler --example offerings
 	$(BENCH)/examples/offerings $(BENCH)/ostler $(if $(SMALLEST),1)
 
+bench-week: ## Size of a recorded week of 100 nodes and 3,000 pods, and the time and memory to play it (HOURS=N)
+	$(call step,building ostler and the benchmark)
+	$(bench-build) --bin ostler --example week
+	$(BENCH)/examples/week $(BENCH)/ostler $(if $(SMALLEST),0.1,$(HOURS))
+
 bench-kuberay: controllers ray-env ## Compare Ostler with Ray's own autoscaler on the same RayCluster (RUNS=N)
 	$(call step,building ostler and the benchmark)
 	$(bench-build) --bin ostler --example kuberay_side_by_side
@@ -196,6 +201,11 @@ bench-libraries: ray-env ## Machine-seconds and time to the result of Data, Trai
 	$(call step,building ostler)
 	$(bench-build) --bin ostler
 	$(SANDBOX) $(RAY)/bin/python tools/ray/libraries.py $(BENCH)/ostler $(if $(SMALLEST),--only tune --runs 1 --count 1 --seconds 3,$(RUNS:%=--runs %))
+
+bench-prediction: ray-env ## Record a Ray job under Ray's own autoscaler, predict Ostler's machine time, and run it under Ostler
+	$(call step,building ostler)
+	$(bench-build) --bin ostler
+	$(SANDBOX) $(RAY)/bin/python tools/ray/prediction.py $(BENCH)/ostler $(if $(SMALLEST),--smallest)
 
 bench-aws: ray-env ssh-env moto-env ## Time launching and listing many machines on a simulated AWS, also with Ray's node provider (MACHINES=N)
 	cargo build --profile test --bin ostler --test aws --test ssh
@@ -231,4 +241,4 @@ docs: ## Update the generated pages in docs/reference
 .PHONY: help demo demo-polars demo-kubernetes dist picture quick test check lint docs fuzz-ray oracle-kube oracle-karpenter oracle-karpenter-live \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
 	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle \
-	bench-karpenter bench-libraries bench-offerings bench-plan bench-polars bench-store
+	bench-karpenter bench-libraries bench-offerings bench-plan bench-polars bench-prediction bench-store bench-week

@@ -13,6 +13,7 @@ from pathlib import Path
 from generate import KINDS, Day
 from live import side_by_side
 from outcome import Failure, Outcome, comparison, print_head, print_row
+from prediction import Prediction, predict
 from settings import POLICIES, Settings
 from simulate import simulate
 
@@ -21,6 +22,7 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("ostler", help="the program")
     parser.add_argument("--live", action="store_true", help="on real control planes, beside Karpenter")
+    parser.add_argument("--predict", action="store_true", help="also predict Ostler's live day from Karpenter's")
     parser.add_argument("--kind", choices=KINDS, help="default: all")
     parser.add_argument("--seeds", type=int, nargs="+", help="default: 1 2 3, or 1 if live")
     parser.add_argument("--hours", type=float, help="default: 24, or 12 if live")
@@ -30,6 +32,8 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--smallest", action="store_true", help="one seed, half an hour, and a tenth of the pods")
     parser.add_argument("--keep", action="store_true", help="keep the scenarios and logs")
     args = parser.parse_args()
+    if args.predict and not args.live:
+        parser.error("--predict needs --live")
     if args.hours is None:
         args.hours = 0.5 if args.smallest else 12 if args.live else 24
     if not 0.1 <= args.hours <= 24:
@@ -43,10 +47,9 @@ def arguments() -> argparse.Namespace:
     return args
 
 
-def play(day: Day, args: argparse.Namespace, root: Path) -> tuple[dict[str, Outcome], float]:
+def play(day: Day, args: argparse.Namespace, directory: Path) -> tuple[dict[str, Outcome], float]:
     """Returns the outcome under each autoscaler, and the floor."""
-    settings = Settings(args.speed, args.policy, args.deletion_costs)
-    directory = root / f"{day.kind}-{day.seed}"
+    settings = Settings(args.speed, args.policy, args.deletion_costs, str(args.ostler) if args.predict else "")
     directory.mkdir()
     if not args.live:
         outcome, floor = simulate(day, settings, args.ostler, directory)
@@ -64,24 +67,32 @@ def main() -> None:
     print(f"Days of {args.hours:g} h, {how}. Amounts are dollars.\n")
     print_head()
     pairs: dict[str, list[tuple[Outcome, Outcome]]] = {}
+    predictions: dict[str, Prediction] = {}
     kinds, share = [args.kind] if args.kind else KINDS, 0.1 if args.smallest else 1
     days = [Day(kind, seed, args.hours, share) for kind in kinds for seed in args.seeds]
     try:
         # Live days must take turns, since a busy machine raises Karpenter's bill more than Ostler's.
         for day in days:
-            outcomes, floor = play(day, args, root)
+            directory = root / f"{day.kind}-{day.seed}"
+            outcomes, floor = play(day, args, directory)
             for autoscaler, outcome in outcomes.items():
                 print_row(day, autoscaler, outcome, floor)
             if args.live:
                 pairs.setdefault(day.kind, []).append((outcomes["Ostler"], outcomes["Karpenter"]))
+            if args.predict:
+                predictions[f"{day.kind} {day.seed}"] = predict(args.ostler, directory, outcomes, args.speed)
     except (Failure, OSError, KeyboardInterrupt) as error:
         sys.exit(f"error: {str(error) or 'interrupted'}\nThe scenarios and logs are in {root}.")
     for kind, of_kind in pairs.items():
         print(f"\n{kind}, Ostler over Karpenter: {comparison(of_kind)}")
+    for name, prediction in predictions.items():
+        print(f"\n{name}, from the recording under Karpenter:\n{prediction}")
     if args.keep:
         print(f"\nThe scenarios and logs are in {root}.")
     else:
         shutil.rmtree(root)
+    if not args.smallest and not all(prediction.is_within_goals() for prediction in predictions.values()):
+        sys.exit("A prediction has missed its goal.")
 
 
 if __name__ == "__main__":

@@ -35,6 +35,12 @@ class Lab:
                 command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
 
+    def stop(self, name: str) -> None:
+        process = self.processes.pop(name)
+        process.terminate()
+        if process.wait(PATIENCE_S):
+            raise Failure(f"{name} exited with {process.returncode}; see {self.directory / name}.log")
+
     def check(self) -> None:
         for name, process in self.processes.items():
             if process.poll() is not None:

@@ -16,6 +16,7 @@ from lab import Lab
 from machines import BOOT_S
 from manifests import BUDGETS, DAEMON_SETS, DEPLOYMENTS, JOBS, NODES, PODS
 from outcome import Failure, Outcome
+from prediction import RECORDING
 
 WRITERS = 6
 DAEMON = "daemon"
@@ -42,7 +43,8 @@ class SeenPod:
 class Replay:
     """All state belongs to the thread that calls `run`. The others only talk to the API server."""
 
-    def __init__(self, lab: Lab, autoscaler: Autoscaler, day: Day, speed: float) -> None:
+    def __init__(self, lab: Lab, autoscaler: Autoscaler, day: Day, speed: float, recorder: str = "") -> None:
+        self.recorder = recorder
         self.lab, self.autoscaler, self.day, self.speed = lab, autoscaler, day, speed
         self.job_lengths = {pod.app: pod.end - pod.start for pod in day.pods if is_job(pod.app)}
         self.started: float | None = None
@@ -69,11 +71,22 @@ class Replay:
         self.lab.start("autoscaler", self.autoscaler.command, self.autoscaler.environment)
         self.until("the first pods to run", lambda: self.all_run(0))
         self.until("the disruption budgets to count their pods", self.budgets_count)
+        if self.recorder:
+            self.start_recorder()
         self.started = time.monotonic()
         end = self.day.seconds
         self.until("the end of the day", lambda: self.now() >= end, end / self.speed + PATIENCE_S)
+        if self.recorder:
+            self.lab.stop("recorder")
         self.until("the last pods to run", lambda: self.all_run(end - 1))
         return self.outcome()
+
+    def start_recorder(self) -> None:
+        """The day begins with the recording, so that both bills are for the same time."""
+        recording = self.lab.directory / RECORDING
+        command = [self.recorder, "record", str(recording), f"--kubeconfig={self.lab.kubeconfig}", "--interval=200ms"]
+        self.lab.start("recorder", command, {})
+        self.until("the recorder", lambda: any(recording.glob("*.changes")))
 
     def in_background(self, work: Callable[[], None]) -> None:
         def report_failure() -> None:

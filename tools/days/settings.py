@@ -13,6 +13,8 @@ class Settings(NamedTuple):
     # This is Karpenter's `consolidationPolicy`.
     policy: str
     deletion_costs: bool
+    # The `ostler` that records the day under Karpenter. Empty if none does.
+    recorder: str = ""
 
     def scale_down(self) -> Json:
         """Defaults are left out, because older releases would refuse a setting that they do not know."""

@@ -162,6 +162,8 @@ async def browser(suite: Suite) -> None:
     await suite.systems("browser-env")
     command = (CACHE / "browser-env/bin/python", "tools/browser/test.py", OSTLER)
     await suite.run(Job("browser", "the page in Chromium", command, BUSY))
+    command = (CACHE / "browser-env/bin/python", "tools/browser/report.py", OSTLER)
+    await suite.run(Job("browser", "the report of savings in Chromium", command, BUSY))
 
 
 async def polars(suite: Suite) -> None:
@@ -177,6 +179,7 @@ async def benchmarks(suite: Suite) -> None:
         "kubernetes-load": LIGHT,
         "latency": RAY,
         "libraries": 2 * RAY,
+        "prediction": 2 * RAY,
         "kubernetes-idle": LIGHT,
         "idle": LIGHT,
         "polars": LIGHT,
@@ -186,6 +189,7 @@ async def benchmarks(suite: Suite) -> None:
         "ray": 0,
         "kubernetes": 0,
         "day": 0,
+        "week": 0,
         "plan": 0,
         "karpenter": 0,
     }
