@@ -55,6 +55,7 @@ impl WorkloadSession {
                 let (workload, expected_version) = (self.setup.workload.clone(), self.version);
                 outputs.push(Output::Commit { workload, expected_version, plan: plan.clone() });
                 self.stage = Stage::Accepting(plan, answered);
+                self.stalled_at = None;
             }
             None => answered.into_iter().for_each(|one| reply(one.request.id, one.answer, outputs)),
         }

@@ -49,8 +49,8 @@ pub(crate) struct WorkloadSession {
     slept: Option<Millis>,
     /// Until then, requests may have been missed.
     deaf_until: Timestamp,
-    /// When the last stall of the process began.
-    stalled_at: Option<Timestamp>,
+    /// When the process first stalled after the last request. Only that stall can have held up its answer.
+    pub(crate) stalled_at: Option<Timestamp>,
     /// Its records have been read once.
     pub(crate) loaded: bool,
     /// Requests that wait for their turn, in the order in which they came.
@@ -161,7 +161,7 @@ impl WorkloadSession {
 
     /// A request may be on its way to the store, so this also applies to the next memory.
     pub(crate) fn stalled(&mut self, since: Timestamp) {
-        self.stalled_at = Some(since);
+        self.stalled_at.get_or_insert(since);
         self.memory.stalled(since);
     }
 
