@@ -72,7 +72,7 @@ async fn ended(ray: &RayWorkload, id: &NodeId) {
 
 /// A driver whose actor keeps one CPU of `instance` in use.
 fn occupy(cluster: &Cluster, instance: &str) -> Driver {
-    let mut driver = cluster.start_driver(&format!(
+    let script = format!(
         r#"
 import ray, time
 ray.init()
@@ -84,12 +84,17 @@ ray.get(busy.ping.remote())
 print("occupied")
 time.sleep(3600)
 "#
-    ));
+    );
+    let mut driver = start_on_head(cluster, &script);
     driver.wait_until_said("occupied");
     driver
 }
 
-/// A driver joins any node with its address, and dies with that node. So workers get another one than the head.
+/// A driver joins any node with its address, and dies with that node. Only the head has this one.
+fn start_on_head(cluster: &Cluster, script: &str) -> Driver {
+    cluster.start_driver(&script.replace("ray.init(", "ray.init(_node_ip_address='127.0.0.1', "))
+}
+
 fn start_worker(cluster: &Cluster, instance: &str) {
     let resources = format!(r#"--resources={{"{instance}": 1, "ssd": 2}}"#);
     cluster.start_worker(instance, "cpu2", 2, &[&resources, "--node-ip-address=127.0.0.2"]);
@@ -340,7 +345,7 @@ impl Subject for Real<'_> {
 
 async fn work_on_a_drained_node_ends_well(cluster: &Cluster, ray: &RayWorkload) {
     let gate = Gate::new(cluster, "drained");
-    let mut driver = cluster.start_driver(&gate.script(
+    let script = gate.script(
         r#"
 @ray.remote(num_cpus=1, max_retries=0)
 def work():
@@ -349,7 +354,8 @@ def work():
     return "well done"
 print(ray.get(work.remote()))
 "#,
-    ));
+    );
+    let mut driver = start_on_head(cluster, &script);
     driver.wait_until_said("at work");
     let has_only_a_task = |state: &WorkloadState| {
         let mut busy = state.nodes.iter().filter(|node| !node.head && node.status == NodeStatus::Running);
