@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What nodes are made of. Offerings are known by their place in `pools`.
 #[derive(Debug, Clone, Default)]
 pub struct Fleet {
-    /// The offerings.
+    /// All offerings, also those that only existing nodes have.
     pub pools: Vec<Pool>,
     /// The offering of each node that counts.
     pub members: BTreeMap<NodeId, usize>,

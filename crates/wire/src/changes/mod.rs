@@ -121,7 +121,7 @@ pub struct Worker {
     pub is_head: bool,
     /// Its capacity, without what Ray adds by itself.
     pub total: Resources,
-    /// Its labels.
+    /// Those of placement groups and the id of the node are left out.
     pub labels: Labels,
     /// The provider's machine type, if the node knows it.
     pub instance_type: String,
