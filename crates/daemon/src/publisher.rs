@@ -104,7 +104,7 @@ fn differs(old: &Published, new: &Published) -> bool {
     !new.events.is_empty() || same != *old
 }
 
-/// What to tell, from the records and the newest look.
+/// What to tell, from the records and the observation that the report was made from.
 pub(crate) fn published<'i>(
     state: &WorkloadState,
     report: &Report,

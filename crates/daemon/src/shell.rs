@@ -172,7 +172,7 @@ struct Shell {
     idle_hooks: IdleHooks,
     handovers: Handovers,
     sources: Sources,
-    /// The snapshot of each workload's newest plan, to be saved if the plan turns out to be bad.
+    /// The snapshot of each workload's newest plan. The engine begins no plan before it has published the last one.
     snapshots: BTreeMap<WorkloadId, Arc<Snapshot>>,
     /// The minimums of providers that the engine knows.
     minimums: Minimums,
@@ -356,7 +356,9 @@ impl Shell {
         }
         let records: BTreeMap<_, _> = self.engine.records(workload).map(|i| (i.id(), i)).collect();
         let wording = self.connections.wording(workload, plan);
-        self.status.in_force(workload, plan, &wording, |id| records.get(id).copied());
+        let snapshot = self.snapshots.get(workload);
+        let cluster = snapshot.and_then(|snapshot| snapshot.seen()?.0.cluster.clone());
+        self.status.in_force(workload, plan, cluster, &wording, |id| records.get(id).copied());
         let events = words::events(plan, wording.terms);
         words::log(workload, plan, &wording, &events);
         let config = self.connections.config();
@@ -364,19 +366,18 @@ impl Shell {
         if config.is_some_and(|config| config.policy.is_shadow()) {
             return; // the workload's users would take what would be for what is
         }
-        let Some(state) = self.engine.state(workload).and_then(|look| look.result.as_ref().ok()) else {
+        // A plan names demand by its place in the observation that it was made from. A newer one has other places.
+        let Some(snapshot) = snapshot else { return };
+        let Some((state, _)) = snapshot.seen() else {
             return; // nobody there to be told
         };
         if let Some(config) = config {
             self.idle_hooks.follow(config, &plan.report);
         }
-        if let Some(snapshot) = self.snapshots.get(workload) {
-            self.handovers.follow(&self.connections, snapshot);
-        }
-        let pools = self.snapshots.get(workload).map_or(&[][..], |snapshot| &snapshot.pools);
-        let mut letter = published(state, &plan.report, pools, records.values().copied(), events);
+        self.handovers.follow(&self.connections, snapshot);
+
+        let mut letter = published(state, &plan.report, &snapshot.pools, records.values().copied(), events);
         if let Some(policy) = config.map(|config| &config.policy).filter(|policy| policy.ray().is_some())
-            && let Some(snapshot) = self.snapshots.get(workload)
             && plan.report.hold.is_none()
         {
             let pools = snapshot.pools_with_measured_memory();

@@ -7,11 +7,11 @@ use crate::plan::Subject;
 use crate::reason::Reason;
 use crate::snapshot::Snapshot;
 use alloc::borrow::Cow;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{Node, Pool, PoolId, Resources, Want};
+use ostler_model::{LaunchCause, Pool, PoolId, Resources, Want};
 use serde::{Deserialize, Serialize};
 
 const MEMORY: &str = "memory";
@@ -25,37 +25,50 @@ pub struct Measured {
     pub launch_hash: String,
 }
 
+impl Measured {
+    fn of(pool: &Pool, resources: Resources) -> Option<Self> {
+        (!resources.0.is_empty()).then(|| Self { resources, launch_hash: pool.launch_hash.clone() })
+    }
+}
+
 /// What has been measured of the pools that may have workers.
+#[derive(Default)]
 pub(crate) struct Sizes {
     /// Those that declare no resources, each with its size if that is known.
     whole: BTreeMap<PoolId, Option<Measured>>,
     /// Those that declare no memory, and have had a node.
     memory: BTreeMap<PoolId, Measured>,
-    /// Without prices, memory makes a type look larger than those that were never launched. So it counts only while
-    /// demand asks for it.
-    memory_counts: bool,
+    /// The requests that ask for memory, by kind and place. Without prices, memory makes a type look larger than those that
+    /// were never launched. So it counts only while there are any.
+    wants_of_memory: BTreeSet<(LaunchCause, usize)>,
 }
 
 impl Sizes {
     pub(crate) fn of(snapshot: &Snapshot) -> Self {
-        let mut sizes = Self { whole: BTreeMap::new(), memory: BTreeMap::new(), memory_counts: false };
+        let mut sizes = Self::default();
         if snapshot.policy.ray().is_none() {
             return sizes;
         }
 
+        let workers = workers_by_pool(snapshot);
         for pool in snapshot.pools.iter().filter(|pool| pool.max > 0) {
             let remembered = snapshot.memory.measured.get(&pool.id);
+            let totals = workers.get(&pool.id).into_iter().flatten().copied();
             if pool.resources.0.is_empty() {
                 let remembered = remembered.filter(|size| size.launch_hash == pool.launch_hash);
-                sizes.whole.insert(pool.id.clone(), measure(snapshot, pool).or_else(|| remembered.cloned()));
+                let size = Measured::of(pool, largest(totals)).or_else(|| remembered.cloned());
+                sizes.whole.insert(pool.id.clone(), size);
             } else if pool.resources.get(MEMORY).is_zero() {
                 // An older configuration is a better guess than none, and its first new node corrects it.
-                let size = measure(snapshot, pool).or_else(|| remembered.cloned()).and_then(only_memory);
+                let size = most_memory(pool, totals)
+                    .or_else(|| most_memory(pool, remembered.map(|size| &size.resources).into_iter()));
                 sizes.memory.extend(size.map(|size| (pool.id.clone(), size)));
             }
         }
 
-        sizes.memory_counts = !sizes.memory.is_empty() && asks_for_memory(snapshot);
+        if !sizes.memory.is_empty() {
+            sizes.wants_of_memory = wants_of_memory(snapshot);
+        }
         sizes
     }
 
@@ -67,7 +80,7 @@ impl Sizes {
 
         for n in 0..snapshot.pools.len() {
             let id = &snapshot.pools[n].id;
-            let memory = self.memory.get(id).filter(|_| self.memory_counts);
+            let memory = self.memory.get(id).filter(|_| !self.wants_of_memory.is_empty());
             if let Some(size) = self.whole.get(id).and_then(Option::as_ref).or(memory) {
                 snapshot.to_mut().pools[n].resources.overwrite(&size.resources);
             }
@@ -78,8 +91,9 @@ impl Sizes {
     /// Remembers the sizes, and says which are unknown. Ray cancels tasks that are reported as impossible, and the next
     /// machine of a measured pool may be large enough for any task.
     pub(crate) fn review(self, draft: &mut Draft<'_>) {
-        if !self.whole.is_empty() || self.memory_counts {
-            draft.report.unplaced.iter_mut().for_each(|demand| demand.impossible = false);
+        for demand in &mut draft.report.unplaced {
+            let asks_for_memory = self.wants_of_memory.contains(&(demand.kind, demand.index));
+            demand.impossible &= self.whole.is_empty() && !asks_for_memory;
         }
         for (pool, _) in self.whole.iter().filter(|(_, size)| size.is_none()) {
             if !draft.report.unplaced.is_empty() {
@@ -96,10 +110,10 @@ impl Sizes {
 impl Snapshot {
     /// The pools with the memory that their nodes have had, where they declare none.
     pub fn pools_with_measured_memory(&self) -> Vec<Pool> {
-        let sizes = Sizes::of(self);
         let mut pools = self.pools.clone();
-        for pool in &mut pools {
-            if let Some(size) = sizes.memory.get(&pool.id) {
+        for pool in pools.iter_mut().filter(|pool| pool.resources.get(MEMORY).is_zero()) {
+            let measured = self.memory.measured.get(&pool.id).map(|size| &size.resources);
+            if let Some(size) = most_memory(pool, measured.into_iter()) {
                 pool.resources.overwrite(&size.resources);
             }
         }
@@ -107,24 +121,31 @@ impl Snapshot {
     }
 }
 
-fn asks_for_memory(snapshot: &Snapshot) -> bool {
-    let Some((state, _)) = snapshot.seen() else { return false };
-    let demand = &state.demand;
-    let mut bundles =
-        Want::all(&demand.tasks, &demand.gangs, &demand.floors).flat_map(Want::versions).flatten();
-    bundles.any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
+fn wants_of_memory(snapshot: &Snapshot) -> BTreeSet<(LaunchCause, usize)> {
+    let Some((state, _)) = snapshot.seen() else { return BTreeSet::new() };
+    let asks_for_memory = |want: &Want<'_>| {
+        want.versions().flatten().any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
+    };
+
+    let wants = Want::all(&state.demand.tasks, &state.demand.gangs, &state.demand.floors);
+    wants.filter(asks_for_memory).map(|want| (want.cause, want.index)).collect()
 }
 
-fn only_memory(size: Measured) -> Option<Measured> {
-    let memory = size.resources.get(MEMORY);
-    (!memory.is_zero()).then(|| Measured { resources: [(MEMORY, memory)].into_iter().collect(), ..size })
+/// The resources of each worker that is up.
+fn workers_by_pool(snapshot: &Snapshot) -> BTreeMap<&PoolId, Vec<&Resources>> {
+    let nodes = snapshot.seen().into_iter().flat_map(|(state, _)| state.nodes.iter());
+    let mut workers: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for node in nodes.filter(|node| !node.head && node.status.is_up()) {
+        if let Some(pool) = &node.pool {
+            workers.entry(pool).or_default().push(&node.total);
+        }
+    }
+    workers
 }
 
-fn measure(snapshot: &Snapshot, pool: &Pool) -> Option<Measured> {
-    let (state, _) = snapshot.seen()?;
-    let is_worker = |node: &&Node| !node.head && node.status.is_up() && node.pool.as_ref() == Some(&pool.id);
-    let resources = largest(state.nodes.iter().filter(is_worker).map(|node| &node.total));
-    (!resources.0.is_empty()).then(|| Measured { resources, launch_hash: pool.launch_hash.clone() })
+fn most_memory<'r>(pool: &Pool, machines: impl Iterator<Item = &'r Resources>) -> Option<Measured> {
+    let memory = machines.map(|total| total.get(MEMORY)).max().filter(|memory| !memory.is_zero())?;
+    Measured::of(pool, [(MEMORY, memory)].into_iter().collect())
 }
 
 /// The largest amount of each resource that any of these machines has.

@@ -54,7 +54,7 @@ impl Snapshot {
     }
 
     /// The workload's state, if the newest observation succeeded.
-    pub(crate) fn seen(&self) -> Option<(&WorkloadState, Timestamp)> {
+    pub fn seen(&self) -> Option<(&WorkloadState, Timestamp)> {
         let observed = self.state.as_ref()?;
         observed.result.as_ref().ok().map(|state| (state, observed.at))
     }

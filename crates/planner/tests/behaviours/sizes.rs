@@ -43,6 +43,11 @@ fn memory_that_is_not_declared_is_measured() {
 
     let too_large = format!("{measured}\ntask 1 CPU=1 memory=1000");
     assert_eq!((launches(&too_large), impossible(&too_large).len()), (0, 0), "Ray must not cancel it");
+    assert_eq!(
+        impossible(&format!("{too_large}\ntask 1 CPU=8")),
+        ["{CPU: 8}"],
+        "no memory would help this one"
+    );
 
     let later = then(measured, "pool cpu CPU=2 max=5\ntask 1 CPU=1 memory=8");
     assert!(!later.is_empty(), "the memory is remembered when the node has gone");
