@@ -223,6 +223,9 @@ pub struct Consolidation {
     pub since: Timestamp,
     /// The lowest hourly price of the nodes from which one began.
     pub bill: Price,
+    /// How many pods with a required pod affinity were pending then. Fewer of them outweigh a higher price.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub followers: u64,
     /// A hash for each kind of pods that was moved from that price or a higher one.
     #[serde(default)]
     pub moved: BTreeSet<u64>,

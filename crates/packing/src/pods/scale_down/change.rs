@@ -125,6 +125,27 @@ impl Mover {
         trial.map(|trial| self.undo(sim, trial)).err().map(|(machine, _)| machine)
     }
 
+    /// How many of so many pending pods of a spec would then fit on the new machines. Nothing is changed.
+    pub(super) fn followers_after(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        change: &Change,
+        spec: u32,
+        count: usize,
+    ) -> usize {
+        let first = sim.opened.len();
+        let Ok(trial) = self.try_change(sim, change) else { return 0 };
+        let nodes: Vec<NodeIx> = sim.opened[first..].iter().map(|one| one.node).collect();
+
+        let mut served = 0;
+        while let Some(&node) = nodes.iter().find(|&&node| served < count && sim.ledger.fits(spec, node)) {
+            sim.ledger.place(spec, node);
+            served += 1;
+        }
+        self.undo(sim, trial);
+        served
+    }
+
     /// Later changes start from this one. Returns the machine that each pod goes to.
     pub(super) fn keep(&mut self, sim: &Simulation<'_>, trial: Trial) -> Vec<(u32, MachineIx)> {
         trial.emptied.iter().for_each(|(node, _)| drop(self.headroom.remove(node)));
@@ -234,8 +255,12 @@ impl Mover {
         // Until it is gone, the node is an empty domain for pods with a topology spread.
         let has_spread =
             sim.specs_on(machine).any(|spec| sim.ledger.spec(spec).is_some_and(|one| !one.spread.is_empty()));
-        let moves = match self.move_pods(sim, machine, node, !has_spread) {
-            Err(Stuck::Pod(_)) if has_spread && spread::may_vanish(sim, machine) => {
+        // Replicas that must run together cannot start elsewhere while the last one waits here for one of them to be ready.
+        let is_tied = |spec: u32| self.replicas[spec as usize] > 1 && sim.ledger.follows(spec, spec);
+        let may_be_gone = sim.machine(machine).broken || !sim.specs_on(machine).any(is_tied);
+
+        let moves = match self.move_pods(sim, machine, node, may_be_gone && !has_spread) {
+            Err(Stuck::Pod(_)) if may_be_gone && has_spread && spread::may_vanish(sim, machine) => {
                 self.move_pods(sim, machine, node, true)
             }
             moves => moves,
@@ -319,12 +344,19 @@ impl Change {
         self.remove.iter().map(|&machine| sim.machine(machine).price).sum()
     }
 
+    fn new_price(&self, sim: &Simulation<'_>) -> Price {
+        self.add.iter().map(|&(pool, count)| sim.problem.pools[pool].price.times(count)).sum()
+    }
+
+    /// By how much it raises the hourly bill, which may be less than nothing.
+    pub(super) fn rise(&self, sim: &Simulation<'_>) -> i128 {
+        i128::from(self.new_price(sim).0) - i128::from(self.price(sim).0)
+    }
+
     /// Per hour, after the cost of the moves.
     pub(super) fn saving(&self, sim: &Simulation<'_>) -> Price {
-        let new: Price =
-            self.add.iter().map(|&(pool, count)| sim.problem.pools[pool].price.times(count)).sum();
         let moves = self.remove.iter().map(|&machine| sim.movable(machine).count()).sum();
-        self.price(sim) - new - sim.problem.policy.cost.of_moves(moves)
+        self.price(sim) - self.new_price(sim) - sim.problem.policy.cost.of_moves(moves)
     }
 
     /// Does it save `min_saving`, and keep to minimums and shares?

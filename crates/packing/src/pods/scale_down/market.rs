@@ -38,6 +38,8 @@ pub(super) struct Terms {
     /// So many pending pods of this spec must get a place too.
     pub(super) pending: Option<(u32, usize)>,
     pub(super) search: Option<Millis>,
+    /// They were not searched for, so no quote says how cheap they are.
+    pub(super) is_given: bool,
 }
 
 /// Finds offers.
@@ -91,22 +93,6 @@ impl Market<'_> {
         let mut change = offer.change.clone();
         change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
         scores.into_iter().find_map(|score| self.mover.stuck(sim, &change, score))
-    }
-
-    /// Would a pending pod of this spec have a node once the scheduler has placed the evicted ones?
-    pub(super) fn serves(&mut self, sim: &mut Simulation<'_>, offer: &Offer, spec: u32) -> bool {
-        let first = sim.opened.len();
-        let Ok(trial) = self.mover.try_change(sim, &offer.change) else { return false };
-        let staying = sim
-            .problem
-            .each_machine()
-            .filter(|machine| sim.takes[*machine] && !offer.change.remove.contains(machine));
-        let mut nodes = staying
-            .filter_map(|machine| sim.nodes[machine])
-            .chain(sim.opened[first..].iter().map(|one| one.node));
-        let fits = nodes.any(|node| sim.ledger.fits(spec, node));
-        self.mover.undo(sim, trial);
-        fits
     }
 
     /// Opens machines as for pending pods. Returns whether all have a place.

@@ -32,6 +32,7 @@ pub(super) fn shrink(sim: &mut Simulation<'_>, grown: &Grown, decision: &mut Dec
     }
     let mut probes = Probes::of(sim);
     let mut review = Review::of(sim, &mut probes, grown, decision);
+    replace::for_followers(sim, &mut probes, grown, &mut review, decision);
     let mut mover = remove::machines(sim, &mut probes, grown, &mut review);
     coming::unneeded(sim, decision, &mut review);
     replace::machines(sim, &mut probes, &mut mover, &mut review, decision);

@@ -7,6 +7,7 @@ use crate::fleet::MachineIx;
 use crate::pods::bound::BoundPod;
 use crate::pods::keep;
 use crate::pods::ledger::NodeIx;
+use crate::pods::problem::Keep;
 use crate::pods::scale_up::has_room;
 use crate::pods::simulation::{Simulation, What};
 use alloc::collections::btree_map::Entry;
@@ -74,7 +75,9 @@ impl Targets {
         let mut order = Vec::new();
         for &machine in &sim.order {
             let (record, standing) = (sim.machine(machine), &review.machines[machine]);
-            let is_there = record.replaces || !(record.stage.is_coming() || record.replaced);
+            let is_replaced =
+                record.replaced || standing.verdict == Verdict::Unneeded(Keep::ReplacementComing);
+            let is_there = record.replaces || !(record.stage.is_coming() || is_replaced);
             let Some(node) = sim.nodes[machine].filter(|_| sim.takes[machine] && is_there) else { continue };
             let is_fixed = matches!(standing.verdict, Verdict::Fixed(_));
             takes[node.0 as usize] = match () {

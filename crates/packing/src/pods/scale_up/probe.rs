@@ -63,7 +63,7 @@ impl Probes {
     }
 
     /// Pools that suit this spec, and whose machines are large enough for it.
-    pub(super) fn holds(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
+    pub(in crate::pods) fn holds(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
         let suits = self.suits(sim, spec).clone();
         suits.iter().filter(|&pool| has_room(sim.ledger.request(spec), &self.free[pool])).collect()
     }

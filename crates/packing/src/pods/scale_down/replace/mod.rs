@@ -1,6 +1,7 @@
-//! Changes that launch machines in the place of others: of those that are due, of small ones in a full pool, and of
-//! [dear ones](savings).
+//! Changes that launch machines in the place of others: of those that are due, of small ones in a full pool, of those
+//! without room for [followers], and of [dear ones](savings).
 
+mod followers;
 mod savings;
 
 use super::change::Mover;
@@ -8,10 +9,10 @@ use super::market::{Market, Offer, Terms};
 use super::score::{self, Score};
 use super::spread;
 use super::verdict::{Review, Verdict};
-use crate::decision::{Removal, Unfit};
+use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
-use crate::pods::problem::{Decision, Keep, Unplaced};
-use crate::pods::scale_up::has_room;
+use crate::pods::problem::{Decision, Keep};
+use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,28 @@ use ostler_model::{EndCause, Millis};
 
 /// How many machines are tried on their own.
 const SINGLES: usize = 200;
+
+/// Begins at most one replacement for pods that must run beside others. It comes before all removals, since these would
+/// count on the same nodes.
+pub(super) fn for_followers<'a>(
+    sim: &mut Simulation<'a>,
+    probes: &mut Probes,
+    grown: &Grown,
+    review: &mut Review<'a>,
+    decision: &mut Decision,
+) {
+    let stranded: Vec<_> = grown.unplaced.iter().filter(|left| followers::is_stranded(left)).collect();
+    if stranded.is_empty() {
+        return;
+    }
+
+    let mover = &mut Mover::of(sim, grown, review);
+    let mut search =
+        Search { unsettled: unsettled(sim, review), market: Market { mover, probes }, sim, review };
+    if let Some(offer) = stranded.into_iter().take(SINGLES).find_map(|left| search.for_followers(left)) {
+        search.begin(offer, decision);
+    }
+}
 
 /// Begins at most one replacement in each part of the cluster.
 pub(super) fn machines<'a>(
@@ -32,6 +55,9 @@ pub(super) fn machines<'a>(
 ) {
     let is_stuck = |&machine: &MachineIx| matches!(review.machines[machine].verdict, Verdict::Stuck(_));
     let mut stuck: Vec<MachineIx> = sim.problem.each_machine().filter(is_stuck).collect();
+    for begun in decision.replacements.iter().map(|change| review.parts.number(sim, change.remove[0])) {
+        stuck.retain(|&machine| review.parts.number(sim, machine) != begun);
+    }
     stuck.sort_by_cached_key(|&machine| review.rank(sim, machine));
     let mut search =
         Search { unsettled: unsettled(sim, review), market: Market { mover, probes }, sim, review };
@@ -72,7 +98,6 @@ impl Search<'_, '_> {
 
         // Every set is tried even after one is chosen, because that keeps the waits of its machines running.
         let mut chosen = self.for_due(stuck).or_else(|| self.for_pending(&free, decision));
-        chosen = chosen.or_else(|| decision.unplaced.iter().find_map(|left| self.for_followers(&free, left)));
         for set in [free, blocked].into_iter().filter(|set| !set.is_empty()) {
             chosen = chosen.or(self.for_savings(set));
         }
@@ -90,7 +115,9 @@ impl Search<'_, '_> {
         for &machine in old {
             self.review.machines[machine].verdict = Verdict::Unneeded(Keep::ReplacementComing);
         }
-        self.market.offer(self.sim, old, offer.terms, |_| true, Some(decision));
+        if !offer.terms.is_given {
+            self.market.offer(self.sim, old, offer.terms, |_| true, Some(decision));
+        }
 
         // The limits of the whole cluster also count for the other parts.
         for &(pool, count) in &offer.change.add {
@@ -174,34 +201,6 @@ impl Search<'_, '_> {
                 ..Terms::default()
             };
             self.possible(machine, terms).filter(|offer| is_sound(self.sim, offer))
-        })
-    }
-
-    /// Pods that must run beside others on full nodes cannot use a new node, unless those others move there.
-    fn for_followers(&mut self, free: &[MachineIx], left: &Unplaced) -> Option<Offer> {
-        let count = usize::try_from(left.count).ok()?;
-        let leads = |spec: u32| self.sim.ledger.follows(left.spec, spec);
-        let is_too_full = |&machine: &MachineIx| {
-            let lacks_room = |node| !has_room(self.sim.ledger.request(left.spec), self.sim.ledger.free(node));
-            self.sim.specs_on(machine).any(leads) && self.sim.nodes[machine].is_some_and(lacks_room)
-        };
-        // A pod that a new node would take is only kept out by a limit.
-        if !left.why.iter().any(|(_, why)| matches!(why, Unfit::Affinity { .. })) {
-            return None;
-        }
-
-        let mut old: Vec<MachineIx> = free.iter().copied().filter(is_too_full).collect();
-        old.retain(|&machine| {
-            self.is_candidate(machine) && self.waits_for(machine, EndCause::Consolidated).is_none()
-        });
-        old.truncate(count.min(SINGLES));
-
-        // One node may do for all. Followers that avoid each other need one each.
-        let tries = [(old.get(..1)?, count), (&old[..], count), (&old[..], old.len())];
-        tries.into_iter().find_map(|(old, count)| {
-            let terms = Terms { pending: Some((left.spec, count)), ..preferred(self.sim, old) };
-            let offer = self.market.offer(self.sim, old, terms, |_| true, None)?;
-            self.market.serves(self.sim, &offer, left.spec).then_some(offer)
         })
     }
 

@@ -1,6 +1,6 @@
 //! What came of the last consolidations. The scheduler may place evicted pods worse than predicted, so that one needs a new
 //! node, which then looks just as unneeded as the old one. While the load stays the same, pods that have been moved are
-//! therefore moved again only from a lower bill, and so consolidation comes to an end.
+//! therefore moved again only from a lower bill or with fewer pending followers, and so consolidation comes to an end.
 
 use crate::draft::Draft;
 use crate::memory::{Consolidation, KubeMemory};
@@ -28,7 +28,7 @@ pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
             continue;
         }
 
-        if part.bill() >= last.bill {
+        if !part.has_improved() {
             let specs = (0..).zip(&problem.cluster.specs).zip(part.pods_by_spec());
             bounced.extend(
                 specs
@@ -66,9 +66,9 @@ pub(super) fn begin(
         let known = known.into_iter().find(|last| Part::of(problem, last).is_the_same());
         let mut last = known.unwrap_or_else(|| first(problem, decision, pool));
 
-        let bill = Part::of(problem, &last).bill();
-        if bill < last.bill {
-            last.bill = bill;
+        let part = Part::of(problem, &last);
+        if part.has_improved() {
+            (last.followers, last.bill) = (part.followers(), part.bill());
             last.moved.clear();
         }
         last.moved.extend(kinds_on(problem, &nodes));
@@ -107,6 +107,7 @@ fn first(problem: &Problem<'_>, decision: &Decision, pool: usize) -> Consolidati
         unrelated,
         since,
         bill: Price::ZERO,
+        followers: 0,
         pools: 0,
         load: [0; 2],
         pods: 0,
@@ -114,7 +115,8 @@ fn first(problem: &Problem<'_>, decision: &Decision, pool: usize) -> Consolidati
     };
     let part = Part::of(problem, &blank);
     let load = part.load();
-    Consolidation { bill: part.bill(), pools: part.pools(), load, pods: fingerprint(&load), ..blank }
+    let (bill, followers) = (part.bill(), part.followers());
+    Consolidation { bill, followers, pools: part.pools(), load, pods: fingerprint(&load), ..blank }
 }
 
 fn kinds_on(problem: &Problem<'_>, nodes: &BTreeSet<&str>) -> Vec<u64> {
@@ -160,6 +162,19 @@ impl<'p> Part<'p> {
 
     fn is_moving(&self) -> bool {
         self.machines().any(|one| one.stage.is_leaving() || one.stage == Stage::Ending)
+    }
+
+    fn has_improved(&self) -> bool {
+        (self.followers(), self.bill()) < (self.last.followers, self.last.bill)
+    }
+
+    /// How many pods wait that must run beside others.
+    fn followers(&self) -> u64 {
+        let cluster = self.problem.cluster;
+        let waiting = cluster.pods.iter().filter(|pod| pod.waits());
+        let specs = waiting.filter_map(|pod| cluster.specs.get(pod.spec as usize));
+        let is_related = |spec: &&PodSpec| self.options().any(|pool| pool.suits(spec));
+        specs.filter(|spec| !spec.affinity.is_empty()).filter(is_related).count() as u64
     }
 
     /// Of the machines that stay or come. One without a price counts too.

@@ -1,0 +1,89 @@
+//! Replacements for pending pods that must run beside others. A new node is of no use to such a follower, unless its leader
+//! moves there too.
+
+use super::{SINGLES, Search, preferred};
+use crate::decision::Unfit;
+use crate::fleet::MachineIx;
+use crate::pods::problem::{Change, Unplaced};
+use crate::pods::scale_down::market::{Offer, Terms};
+use crate::pods::scale_down::verdict::Verdict;
+use crate::pods::scale_up::has_room;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use ostler_model::EndCause;
+
+/// So many of the leaders' machines are tried on their own.
+const LEADERS: usize = 8;
+
+/// A pod that a new node would take is only kept out by a limit.
+pub(super) fn is_stranded(left: &Unplaced) -> bool {
+    left.why.iter().any(|(_, why)| matches!(why, Unfit::Affinity { .. }))
+}
+
+impl Search<'_, '_> {
+    /// The offer under which the most of these pods get a node, and of those the cheapest.
+    pub(super) fn for_followers(&mut self, left: &Unplaced) -> Option<Offer> {
+        let count = usize::try_from(left.count).ok()?;
+        let old = self.too_full_for(left.spec);
+
+        // One node may do for all. Followers that avoid each other need one each.
+        let several = &old[..old.len().min(count).min(SINGLES)];
+        let together = [(old.get(..1)?, count), (several, count), (several, several.len())];
+        let mut offers = Vec::new();
+        for (old, count) in together {
+            let terms = Terms { pending: Some((left.spec, count)), ..preferred(self.sim, old) };
+            offers.extend(self.market.offer(self.sim, old, terms, |_| true, None));
+        }
+
+        // The scheduler does not know the offer. A larger machine than the pods need may be what draws the leader.
+        for &machine in old.iter().take(LEADERS) {
+            offers.extend(self.swaps(machine, left.spec));
+        }
+
+        let judged = offers.into_iter().filter_map(|offer| {
+            let served = self.market.mover.followers_after(self.sim, &offer.change, left.spec, count);
+            (served > 0).then(|| ((Reverse(served), offer.change.rise(self.sim)), offer))
+        });
+        judged.min_by_key(|(rank, _)| *rank).map(|(_, offer)| offer)
+    }
+
+    /// The machines that have a leader of such a pod, no room for it, and no reason to stay.
+    fn too_full_for(&mut self, spec: u32) -> Vec<MachineIx> {
+        let sim = &*self.sim;
+        let is_too_full = |&machine: &MachineIx| {
+            let lacks_room = |node| !has_room(sim.ledger.request(spec), sim.ledger.free(node));
+            sim.specs_on(machine).any(|other| sim.ledger.follows(spec, other))
+                && sim.nodes[machine].is_some_and(lacks_room)
+        };
+        let may_go = |&machine: &MachineIx| {
+            let (record, standing) = (sim.machine(machine), &self.review.machines[machine]);
+            standing.verdict == Verdict::Open
+                && standing.blocker.is_none()
+                && !record.outdated
+                && record.pool.is_some_and(|pool| self.review.sizes.keep(pool).is_none())
+                && self.is_candidate(machine)
+        };
+
+        let mut old: Vec<MachineIx> = sim.order.iter().copied().filter(may_go).filter(is_too_full).collect();
+        old.retain(|&machine| self.waits_for(machine, EndCause::Consolidated).is_none());
+        old.sort_by_cached_key(|&machine| self.review.rank(self.sim, machine));
+        old
+    }
+
+    /// One machine of each pool that could take such a pod, in the place of this one.
+    fn swaps(&mut self, machine: MachineIx, spec: u32) -> Vec<Offer> {
+        let terms = Terms { is_given: true, ..preferred(self.sim, &[machine]) };
+        let pools = self.market.probes.holds(self.sim, spec);
+        let is_open = |&pool: &usize| {
+            let option = &self.sim.problem.pools[pool];
+            Some(option.priority) >= terms.priority
+                && !(option.unavailable || option.recently_failed)
+                && self.sim.supply.left(pool) > 0
+        };
+        let swap = |pool| Offer {
+            change: Change { remove: alloc::vec![machine], add: alloc::vec![(pool, 1)] },
+            terms,
+        };
+        pools.iter().filter(is_open).map(swap).collect()
+    }
+}
