@@ -1,7 +1,13 @@
 //! The page about the command line, made from the commands themselves.
 
-use clap::Command;
+use clap::builder::Resettable::Reset;
+use clap::{Arg, Command};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt::Write;
+
+/// An option that so many commands share is described once.
+const COMMON: usize = 3;
 
 /// `UPDATE_DOCS=1` writes it.
 #[test]
@@ -65,10 +71,15 @@ fn page() -> String {
          and long work shows its progress. `NO_COLOR=1` turns colour off, and `CLICOLOR_FORCE=1` turns it on for pipes.\n\n\
          In JSON, times and durations are milliseconds, and costs and prices are millionths: 269831 is 0.269831.\n",
     );
-    for command in root.get_subcommands_mut().filter(|command| command.get_name() != "help") {
-        let name = command.get_name().to_owned();
-        let _ = write!(page, "\n## `ostler {name}`\n\n```text\n{}\n```\n", help(command));
+    let commands: Vec<Command> =
+        root.get_subcommands().filter(|one| one.get_name() != "help").cloned().collect();
+    let common = common_options(&commands);
+    let list = Command::new("ostler").disable_help_flag(true).help_template("{options}").next_line_help(true);
+    let _ = write!(page, "\n## Common options\n\n```text\n{}\n```\n", help(list.args(common.values())));
+    for command in commands {
+        write_command(&mut page, command, &common);
     }
+
     page.push_str(
         "\n## Errors\n\nErrors of the commands themselves. [errors.md](errors.md) lists all others.\n\n",
     );
@@ -79,10 +90,46 @@ fn page() -> String {
     page
 }
 
+/// The options that several commands have with the same help, by that help. Of those with one name, the most common counts.
+fn common_options(commands: &[Command]) -> BTreeMap<String, Arg> {
+    let mut alike: BTreeMap<String, Vec<&Arg>> = BTreeMap::new();
+    for option in commands.iter().flat_map(Command::get_arguments).filter(|arg| arg.get_long().is_some()) {
+        alike.entry(describe(option)).or_default().push(option);
+    }
+
+    let mut groups: Vec<_> = alike.into_iter().filter(|(_, uses)| uses.len() >= COMMON).collect();
+    groups.sort_by_key(|(_, uses)| (uses[0].get_long(), Reverse(uses.len())));
+    groups.dedup_by_key(|(_, uses)| uses[0].get_long());
+    groups.into_iter().map(|(text, uses)| (text, on_its_own(uses[0]))).collect()
+}
+
+/// Without its ties to the other arguments of a command.
+fn on_its_own(option: &Arg) -> Arg {
+    let untied = option.clone().conflicts_with(Reset).requires(Reset).required_unless_present(Reset);
+    untied.group(Reset).required(false).help_heading(None).display_order(0)
+}
+
+fn describe(option: &Arg) -> String {
+    let help = option.get_long_help().or(option.get_help()).map(ToString::to_string);
+    format!("{option} {help:?} {:?} {:?}", option.get_default_values(), option.get_possible_values())
+}
+
+fn write_command(page: &mut String, command: Command, common: &BTreeMap<String, Arg>) {
+    let is_common = |arg: &Arg| common.contains_key(&describe(arg));
+    let names = command.get_arguments().filter(|arg| is_common(arg)).filter_map(Arg::get_long);
+    let names: Vec<String> = names.filter(|&name| name != "help").map(|name| format!("`--{name}`")).collect();
+
+    let _ = write!(page, "\n## `ostler {}`\n\n", command.get_name());
+    let hide_if_common = |arg: Arg| if is_common(&arg) { arg.hide(true) } else { arg };
+    let _ = writeln!(page, "```text\n{}\n```", help(command.mut_args(hide_if_common)));
+    if !names.is_empty() {
+        let _ = writeln!(page, "\n[Common options](#common-options): {}.", names.join(", "));
+    }
+}
+
 /// The long help, without what the environment of this run would put into it.
-fn help(command: &mut Command) -> String {
-    let quiet = std::mem::take(command).term_width(100).mut_args(|arg| arg.hide_env_values(true));
-    *command = quiet;
-    let text = command.render_long_help().to_string();
+fn help(command: Command) -> String {
+    let mut quiet = command.term_width(100).mut_args(|arg| arg.hide_env_values(true));
+    let text = quiet.render_long_help().to_string();
     text.lines().map(str::trim_end).collect::<Vec<_>>().join("\n").trim_end().to_owned()
 }

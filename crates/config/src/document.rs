@@ -112,7 +112,7 @@ pub(crate) fn write_section(page: &mut String, section: &Section) {
 }
 
 /// The same, with one row that links to each of the `shared` groups in place of its settings.
-fn write_section_without(page: &mut String, section: &Section, shared: &[Section]) {
+pub(crate) fn write_section_without(page: &mut String, section: &Section, shared: &[Section]) {
     let head = format!("\n## {}\n\n{}\n\n", section.title, section.about.trim());
     if page.contains(&head) {
         return; // several kinds have this section

@@ -27,7 +27,7 @@ pub use write::{write_resources, write_span, write_workload};
 use crate::configuration::{Overrides, ProviderConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, Diagnostics, suggest};
-use crate::document::{section_schema, write_section};
+use crate::document::{section_schema, write_section, write_section_without};
 use crate::file::File;
 use crate::kubernetes::{self, KubeConnection, KwokConfig};
 use crate::ostler::Workload;
@@ -370,6 +370,11 @@ pub fn scenario_page() -> String {
         setting.sections = Vec::new;
     });
     write_section(&mut page, &world);
-    Event::sections().iter().for_each(|event| write_section(&mut page, event));
+
+    let shared = [Section { title: "Every event", ..Section::of::<events::When>() }];
+    write_section(&mut page, &shared[0]);
+    for event in Event::sections() {
+        write_section_without(&mut page, &event, &shared);
+    }
     page
 }
