@@ -109,9 +109,10 @@ impl Rig {
         .await;
     }
 
-    /// How many worker pods the operator has created so far.
+    /// How many worker pods have come to a node so far. The operator's log lacks one if it was killed while creating it.
     pub(crate) fn created(&self) -> usize {
-        self.operator.log().matches("Created worker Pod for RayCluster").count()
+        let pods = std::fs::read_dir(self.lab.directory().join("pods")).expect("each pod leaves a directory");
+        pods.flatten().filter(|pod| pod.file_name().to_string_lossy().contains("-worker-")).count()
     }
 
     pub(crate) async fn head(&self) -> String {

@@ -10,6 +10,7 @@ use nix::sys::signal::Signal;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -100,10 +101,14 @@ impl RunningPod {
 
     pub(super) fn write_hosts(&self, hosts: &str) {
         let path = self.dir.join("hosts");
-        // In place: the containers have mounted this very file.
-        if std::fs::read_to_string(&path).is_ok_and(|present| present != hosts) {
-            std::fs::write(&path, hosts).expect("hosts can be written");
+        if std::fs::read_to_string(&path).ok().is_none_or(|present| present == hosts) {
+            return;
         }
+
+        // The containers have mounted this very file, and must not find it empty meanwhile.
+        let mut file = std::fs::File::options().write(true).open(&path).expect("hosts can be opened");
+        file.write_all(hosts.as_bytes()).expect("hosts can be written");
+        file.set_len(hosts.len() as u64).expect("hosts can be shortened");
     }
 
     pub(super) fn command(&self, container: &str, in_image: bool, words: &[&str]) -> Command {
@@ -216,7 +221,9 @@ impl RunningPod {
         };
         self.parts().identity = identity.clone();
         // The next look for pods writes the hosts.
-        self.pause(2 * super::LOOK_EVERY).await;
+        let hosts = self.dir.join("hosts");
+        let is_listed = || std::fs::read_to_string(&hosts).is_ok_and(|text| text.contains(self.name()));
+        while !is_listed() && !self.pause(LOOK_EVERY).await {}
         Ok(identity)
     }
 
