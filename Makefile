@@ -172,10 +172,10 @@ bench-kubernetes-idle: ## CPU time and memory of Ostler with 10,000 idle nodes a
 	$(bench-build) --bin ostler --example kubernetes_idle
 	$(BENCH)/examples/kubernetes_idle $(BENCH)/ostler $(if $(SMALLEST),10:100 6,$(or $(SIZE),10000:100000))
 
-bench-offerings: kube-lab ## Time to plan and memory with every EC2 type, for 1,000 pending pods
+bench-offerings: kube-lab ## Time to plan and memory with every EC2 type, for 1,000 pending pods (SEARCH=DURATION sets cost.search)
 	$(call step,building ostler and the benchmark)
 	$(bench-build) --bin ostler --example offerings
-	$(BENCH)/examples/offerings $(BENCH)/ostler $(if $(SMALLEST),1)
+	$(BENCH)/examples/offerings $(BENCH)/ostler $(if $(SMALLEST),1,50) $(SEARCH)
 
 bench-week: ## Size of a recorded week of 100 nodes and 3,000 pods, and the time and memory to play it (HOURS=N)
 	$(call step,building ostler and the benchmark)

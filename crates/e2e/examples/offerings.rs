@@ -1,6 +1,6 @@
 //! What Ostler costs with every EC2 type in three zones, as spot and on-demand, when 1,000 pods of 50 apps are pending.
 //!
-//!   cargo run --release --example offerings -- OSTLER-BINARY [APPS]        (`make bench-offerings`)
+//!   cargo run --release --example offerings -- OSTLER-BINARY [APPS] [COST.SEARCH]        (`make bench-offerings`)
 //!
 //! Exit code 1: at the full size, it has missed a goal.
 #![allow(clippy::print_stdout, reason = "its purpose")]
@@ -24,6 +24,7 @@ const GOAL_MB: f64 = 200.0;
 async fn main() -> ExitCode {
     let binary = std::env::args().nth(1).expect("the path of `ostler`");
     let apps = std::env::args().nth(2).map_or(APPS, |apps| apps.parse().expect("a number of apps"));
+    let search = std::env::args().nth(3);
 
     let lab = Lab::start().await;
     let pods: Api<Pod> = Api::namespaced(lab.client().await, "default");
@@ -36,7 +37,11 @@ async fn main() -> ExitCode {
     .await;
 
     let (file, log) = (lab.directory().join("ostler.yaml"), lab.directory().join("ostler.log"));
-    fs::write(&file, configuration(&lab).to_string()).expect("a file");
+    let mut configuration = configuration(&lab);
+    if let Some(search) = search {
+        configuration["workloads"]["prod"]["cost"] = json!({"search": search});
+    }
+    fs::write(&file, configuration.to_string()).expect("a file");
     let mut command = Command::new(binary);
     command.args(["run", "--log-format", "json", "-f"]).arg(file).kill_on_drop(true);
     command.env("OSTLER_LOG", "info,ostler_daemon::planning=debug,ostler_daemon::shell=debug");
