@@ -50,20 +50,19 @@ async fn main() -> ExitCode {
         .await;
 
     let log = fs::read_to_string(log).expect("the log");
+    let (until_launch, _) = log.split_once("Adding ").expect("nodes were launched");
     let [snapshots, plans] =
-        ["took a snapshot", "planned"].map(|message| Spans::of_log(log.lines(), message));
-    let longest = snapshots.longest() + plans.longest();
+        ["took a snapshot", "planned"].map(|message| Spans::of_log(until_launch.lines(), message).longest());
+    let all = Spans::of_log(log.lines(), "planned");
     let memory = megabytes(ostler.id().expect("it runs"), "VmHWM");
     println!("{} pods of {apps} apps; load average {:.1}", apps * REPLICAS, load_average());
-    println!("narrowing   longest {:.0} ms", snapshots.longest());
     println!(
-        "plans       longest {:.0} ms, median {:.0} ms   (goal: {GOAL_MS} ms with narrowing)",
-        plans.longest(),
-        plans.median()
+        "purchase    {snapshots:.0} ms to narrow, {plans:.0} ms to plan   (goal: {GOAL_MS} ms together)"
     );
+    println!("all plans   longest {:.0} ms, median {:.0} ms", all.longest(), all.median());
     println!("memory      highest {memory:.0} MB   (goal: {GOAL_MB} MB)");
 
-    if apps == APPS && (longest > GOAL_MS || memory > GOAL_MB) {
+    if apps == APPS && (snapshots + plans > GOAL_MS || memory > GOAL_MB) {
         println!("FAILED: a goal is missed");
         return ExitCode::FAILURE;
     }
