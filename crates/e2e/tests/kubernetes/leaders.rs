@@ -69,9 +69,9 @@ async fn the_second_takes_over_from_one_that_was_killed() {
 /// have stores of their own, as on two hosts: nothing but the Lease stands between them.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_that_slept_over_its_term_does_nothing_more() {
-    // Long enough for the first to be put to sleep before it decides.
-    let batch = json!({"batch": {"idle": "1500ms", "max": "3s"}});
-    let (mut world, mut first) = two(&[Pool::of("general", 5)], &batch, Records::Apart).await;
+    // Long enough for the first to be put to sleep before it decides. A batch may already be about to end when the pod comes.
+    let delay = json!({"new_pod_delay": "4s"});
+    let (mut world, mut first) = two(&[Pool::of("general", 5)], &delay, Records::Apart).await;
     world.deploy(Deployment::of("web", 1, "3")).await;
     world.until("the first brings a node", |seen| seen.running("web") == 1).await;
     // The pod can run before Ostler has seen its node join.
