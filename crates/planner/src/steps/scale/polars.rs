@@ -8,6 +8,7 @@ use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use crate::report::TargetReport;
 use crate::steps::overrides::hold_if_paused;
+use crate::supply::markets;
 use crate::target_status::TargetStatus;
 use alloc::vec::Vec;
 use ostler_model::Timestamp;
@@ -40,8 +41,8 @@ pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {
     for (&n, &cause) in &answer.removals {
         carry_out::remove(draft, serials[n], cause, seen_at);
     }
-    for launch in &answer.launches {
-        carry_out::launch(draft, launch);
+    for launch in markets::spread(draft, &answer.launches, false) {
+        carry_out::launch(draft, &launch);
     }
     say(draft, &answer);
 }

@@ -1,0 +1,18 @@
+# Spot workers should be spread over types of nearly the same price.
+end: 5min
+speed: {poll: 10s}
+providers:
+  cloud: {boots: 45s, prices: "m6i.xlarge 0.060 spot\nm5.xlarge 0.062 spot\nm7i.xlarge 0.080 spot"}
+workloads:
+  prod:
+    kind: polars
+    pools:
+      general:
+        provider: cloud
+        max: 100
+        requirements:
+        - {key: node.kubernetes.io/instance-type, operator: In, values: [m6i.xlarge, m5.xlarge, m7i.xlarge]}
+        - {key: karpenter.sh/capacity-type, operator: In, values: [spot]}
+timeline:
+  - {at: 0s, event: query, workers: 6, lasts: 2h}
+expect: {machines: {general/m6i.xlarge-spot: 3, general/m5.xlarge-spot: 3}}
