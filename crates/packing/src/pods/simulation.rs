@@ -221,6 +221,12 @@ impl<'a> Simulation<'a> {
         (self.there_of[pool] + self.new_of[pool]) as u64
     }
 
+    /// Is a further machine of the pool allowed, and likely to come?
+    pub(super) fn can_launch(&self, pool: usize) -> bool {
+        let option = &self.problem.pools[pool];
+        !option.unavailable && !option.recently_failed && self.supply.left(pool) > 0
+    }
+
     /// Would the pool and its group have their minimums at these sizes?
     pub(super) fn has_minimum(&self, pool: usize, size_of: impl Fn(usize) -> u64) -> bool {
         let option = &self.problem.pools[pool];

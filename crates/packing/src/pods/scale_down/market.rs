@@ -22,6 +22,8 @@ const SURCHARGE_PARTS: u128 = 1_000;
 pub(super) struct Offer {
     pub(super) change: Change,
     pub(super) terms: Terms,
+    /// Only a search can quote how cheap the new machines are.
+    pub(super) is_searched: bool,
 }
 
 /// How the new machines are chosen.
@@ -38,8 +40,6 @@ pub(super) struct Terms {
     /// So many pending pods of this spec must get a place too.
     pub(super) pending: Option<(u32, usize)>,
     pub(super) search: Option<Millis>,
-    /// They were not searched for, so no quote says how cheap they are.
-    pub(super) is_given: bool,
 }
 
 /// Finds offers.
@@ -79,7 +79,7 @@ impl Market<'_> {
         self.mover.undo(sim, trial);
         taking.into_iter().for_each(|machine| sim.takes[machine] = true);
         let change = Change { remove: old.to_vec(), add: add.into_iter().collect() };
-        (is_served && !change.add.is_empty()).then_some(Offer { change, terms })
+        (is_served && !change.add.is_empty()).then_some(Offer { change, terms, is_searched: true })
     }
 
     /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores.

@@ -40,11 +40,7 @@ impl Probes {
             sim.ledger.back_to(mark);
         }
 
-        let is_open = |&pool: &usize| {
-            let option = &problem.pools[pool];
-            !option.unavailable && !option.recently_failed && sim.supply.left(pool) > 0
-        };
-        let open = (0..problem.pools.len()).filter(is_open).collect();
+        let open = (0..problem.pools.len()).filter(|&pool| sim.can_launch(pool)).collect();
         Self { free, topology, classes, suits: BTreeMap::new(), none: Bits::default(), open, mixes: None }
     }
 

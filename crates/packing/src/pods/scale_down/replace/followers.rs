@@ -28,7 +28,8 @@ impl Search<'_, '_> {
 
         // One node may do for all. Followers that avoid each other need one each.
         let several = &old[..old.len().min(count).min(SINGLES)];
-        let together = [(old.get(..1)?, count), (several, count), (several, several.len())];
+        let mut together = alloc::vec![(old.get(..1)?, count), (several, count), (several, several.len())];
+        together.dedup();
         let mut offers = Vec::new();
         for (old, count) in together {
             let terms = Terms { pending: Some((left.spec, count)), ..preferred(self.sim, old) };
@@ -72,17 +73,15 @@ impl Search<'_, '_> {
 
     /// One machine of each pool that could take such a pod, in the place of this one.
     fn swaps(&mut self, machine: MachineIx, spec: u32) -> Vec<Offer> {
-        let terms = Terms { is_given: true, ..preferred(self.sim, &[machine]) };
+        let terms = preferred(self.sim, &[machine]);
         let pools = self.market.probes.holds(self.sim, spec);
         let is_open = |&pool: &usize| {
-            let option = &self.sim.problem.pools[pool];
-            Some(option.priority) >= terms.priority
-                && !(option.unavailable || option.recently_failed)
-                && self.sim.supply.left(pool) > 0
+            self.sim.can_launch(pool) && Some(self.sim.problem.pools[pool].priority) >= terms.priority
         };
         let swap = |pool| Offer {
             change: Change { remove: alloc::vec![machine], add: alloc::vec![(pool, 1)] },
             terms,
+            is_searched: false,
         };
         pools.iter().filter(is_open).map(swap).collect()
     }

@@ -115,7 +115,7 @@ impl Search<'_, '_> {
         for &machine in old {
             self.review.machines[machine].verdict = Verdict::Unneeded(Keep::ReplacementComing);
         }
-        if !offer.terms.is_given {
+        if offer.is_searched {
             self.market.offer(self.sim, old, offer.terms, |_| true, Some(decision));
         }
 
