@@ -97,6 +97,8 @@ fn days(law: Law, mut first: Day, random: &mut Random) -> [Day; 2] {
                 .push(format!("at: {}s, event: restart, every: 2min", day::ASKED_AT + random.between(0, 40)));
         }
         Law::Renames => {
+            // A scenario can rename only a plain pool.
+            (first.has_requirements, second.has_requirements) = (false, false);
             let (at, pool) = (day::ASKED_AT + random.between(0, 90), random.between(0, 1));
             second.events.push(format!("at: {at}s, event: remove_pool, pool: p{pool}, rename: renamed"));
         }

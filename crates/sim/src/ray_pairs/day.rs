@@ -1,6 +1,7 @@
 //! A small cluster with tight limits, one request, and whether any fleet holds it.
 
 use crate::random::Random;
+use ostler_model::kube::INSTANCE_TYPE;
 use std::fmt::Write;
 
 /// When the request arrives, in seconds. Earlier work is over by then.
@@ -35,6 +36,8 @@ pub(super) struct Request {
 pub(super) struct Day {
     pub(super) workload: Workload,
     pub(super) pools: Vec<Pool>,
+    /// The pools are written as the offerings of one pool, which share the sum of their minimums and maximums.
+    pub(super) has_requirements: bool,
     /// The most machines, cents for an hour, and CPUs.
     pub(super) limits: [Option<u64>; 3],
     /// It runs until the end of the day.
@@ -110,6 +113,7 @@ impl Day {
         Self {
             workload,
             pools,
+            has_requirements: seed % 2 == 1,
             limits,
             request,
             standing: 0,
@@ -126,13 +130,7 @@ impl Day {
 
     /// Does any fleet within the minimums, maximums and limits hold the request and the standing one? Tries all.
     pub(super) fn fits(&self) -> bool {
-        let mut fleets: Vec<Vec<u64>> = vec![Vec::new()];
-        for pool in &self.pools {
-            let with =
-                |fleet: Vec<u64>| (pool.min..=pool.max).map(move |count| [&fleet[..], &[count]].concat());
-            fleets = fleets.into_iter().flat_map(with).collect();
-        }
-        fleets.iter().any(|fleet| {
+        self.fleets().iter().any(|fleet| {
             let sum = |each: &dyn Fn(&Pool) -> u64| -> u64 {
                 self.pools.iter().zip(fleet).map(|(pool, count)| each(pool) * count).sum()
             };
@@ -142,11 +140,33 @@ impl Day {
         })
     }
 
+    /// Every count of machines for each pool that the minimums and maximums allow.
+    fn fleets(&self) -> Vec<Vec<u64>> {
+        let (least, most) = self.bounds();
+        let mut fleets: Vec<Vec<u64>> = vec![Vec::new()];
+        for pool in &self.pools {
+            let with = |fleet: Vec<u64>| {
+                let left = most - fleet.iter().sum::<u64>();
+                let counts = if self.has_requirements { 0..=left } else { pool.min..=pool.max };
+                counts.map(move |count| [&fleet[..], &[count]].concat())
+            };
+            fleets = fleets.into_iter().flat_map(with).collect();
+        }
+        fleets.retain(|fleet| fleet.iter().sum::<u64>() >= least);
+        fleets
+    }
+
+    /// The fewest and the most machines of all pools.
+    fn bounds(&self) -> (u64, u64) {
+        self.pools.iter().fold((0, 0), |(least, most), pool| (least + pool.min, most + pool.max))
+    }
+
     pub(super) fn scenario(&self) -> String {
         let is_ray = self.workload == Workload::Ray;
         let mut text = format!(
-            "end: {}min\nspeed: {{poll: 10s}}\nproviders: {{cloud: {{boots: 30s, stops: 10s}}}}\nworkloads:\n  main:\n    kind: {}\n",
+            "end: {}min\nspeed: {{poll: 10s}}\nproviders: {{cloud: {{boots: 30s, stops: 10s{}}}}}\nworkloads:\n  main:\n    kind: {}\n",
             self.minutes,
+            if self.has_requirements { self.price_table() } else { String::new() },
             if is_ray { "ray" } else { "polars" }
         );
         let [machines, cents, cpus] = self.limits;
@@ -161,15 +181,7 @@ impl Day {
             _ = writeln!(text, "    limits: {{{}}}", limits.join(", "));
         }
         text += "    pools:\n";
-        for (n, Pool { cpus, gpus, cents, min, max }) in self.pools.iter().enumerate() {
-            let size =
-                if is_ray { format!("resources: {}, ", resources(*cpus, *gpus)) } else { String::new() };
-            _ = writeln!(
-                text,
-                "      p{n}: {{provider: cloud, {size}price: {}, min: {min}, max: {max}}}",
-                price(*cents)
-            );
-        }
+        text += &if self.has_requirements { self.pool_with_requirements() } else { self.plain_pools() };
         let request = match self.workload {
             Workload::Ray => self.request.event(ASKED_AT, 3600),
             Workload::Polars => {
@@ -187,6 +199,39 @@ impl Day {
             _ = writeln!(text, "  - {{{event}}}");
         }
         text
+    }
+
+    fn plain_pools(&self) -> String {
+        let mut text = String::new();
+        for (n, Pool { cpus, gpus, cents, min, max }) in self.pools.iter().enumerate() {
+            let size = match self.workload {
+                Workload::Ray => format!("resources: {}, ", resources(*cpus, *gpus)),
+                Workload::Polars => String::new(),
+            };
+            let price = price(*cents);
+            _ = writeln!(
+                text,
+                "      p{n}: {{provider: cloud, {size}price: {price}, min: {min}, max: {max}}}"
+            );
+        }
+        text
+    }
+
+    fn pool_with_requirements(&self) -> String {
+        let (min, max) = self.bounds();
+        let types: Vec<String> = (0..self.pools.len()).map(|n| format!("type{n}")).collect();
+        let rule = format!("{{key: {INSTANCE_TYPE}, operator: In, values: [{}]}}", types.join(", "));
+        format!("      p0: {{provider: cloud, min: {min}, max: {max}, requirements: [{rule}]}}\n")
+    }
+
+    /// The provider's setting that describes the offerings.
+    fn price_table(&self) -> String {
+        let line = |(n, Pool { cpus, gpus, cents, .. }): (usize, &Pool)| {
+            let devices = if *gpus > 0 { format!(" nvidia.com/gpu={gpus}") } else { String::new() };
+            format!("type{n} {cpus} {}Gi {}{devices}", 4 * cpus, price(*cents))
+        };
+        let lines: Vec<String> = self.pools.iter().enumerate().map(line).collect();
+        format!(", prices: {:?}", lines.join("\n"))
     }
 }
 
