@@ -16,7 +16,8 @@ class ProcessProvider(NotingProvider):
             name = uuid.uuid4().hex
             identity = {"RAY_CLOUD_INSTANCE_ID": name, "RAY_NODE_TYPE_NAME": tags["ray-user-node-type"]}
             command = ["sh", "-c", self.provider_config["command"]]
-            RUNNING[name] = subprocess.Popen(command, env=os.environ | identity, start_new_session=True)
+            # A session of its own would get a larger share of the cores than Ostler's workers do.
+            RUNNING[name] = subprocess.Popen(command, env=os.environ | identity, process_group=0)
             self.nodes[name] = dict(tags)
 
     def terminate_node(self, node_id: str) -> None:
