@@ -38,7 +38,8 @@ def main(crowd):
     for name, times in (("wall time", wall), ("thread time", cpu)):
         print(f"{name}: longest {times[-1]:.1f} ms, 99% below {times[len(times) * 99 // 100]:.1f} ms, busy {sum(times) / SECONDS / 10:.1f}%")
     print(f"the page: {len(files)} files, {sum(map(len, files))} bytes, {sum(len(gzip.compress(file)) for file in files)} with gzip")
-    sys.exit(cpu[-1] > LONGEST_MS and not SMALLEST)
+    if cpu[-1] > LONGEST_MS and not SMALLEST:
+        sys.exit(f"MISSED: the longest task takes over {LONGEST_MS} ms")
 
 
 if __name__ == "__main__":

@@ -154,7 +154,9 @@ def main() -> None:
     print(f"{'median (range)':30}{'Ostler':20}Ray")
     libraries = [options.only] if options.only else list(PROGRAMS)
     missed = [library for library in libraries if not race(clusters, library, options.count, options.runs)]
-    print("The goal of being worse in neither is", f"missed for {', '.join(missed)}." if missed else "met.")
+    # A single run has no spread to judge by.
+    if missed and options.runs > 1:
+        sys.exit(f"The goal of being worse in neither is missed for {', '.join(missed)}.")
 
 
 if __name__ == "__main__":

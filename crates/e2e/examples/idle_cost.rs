@@ -5,25 +5,28 @@
 
 use ostler_e2e::{Ostler, cpu_seconds, load_average, megabytes, ostler_binary};
 use ostler_testkit::gcs::{Gcs, Script, head, worker};
+use ostler_testkit::goals::judge;
 use ostler_testkit::ray::wait_for;
 use ostler_workload_ray::proto::autoscaler::{NodeState, NodeStatus};
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 /// Whatever follows the last launch (quick looks, commits, a report to Ray) is over by then.
 const SETTLE: Duration = Duration::from_secs(15);
+/// The size that the goals are for.
+const NODES: u64 = 100;
 /// Of a core.
 const GOAL_PERCENT: f64 = 1.0;
 const GOAL_MB: f64 = 50.0;
 
-fn main() {
+fn main() -> ExitCode {
     let argument = |n: usize, default: u64| {
         std::env::args().nth(n).map_or(default, |text| text.parse().expect("a number"))
     };
-    let (nodes, seconds) = (argument(1, 100), argument(2, 60));
+    let (nodes, seconds) = (argument(1, NODES), argument(2, 60));
     assert!(nodes <= 250, "a scripted GCS names its nodes by one byte");
 
     let dir = tempfile::tempdir().expect("a directory");
@@ -57,6 +60,11 @@ fn main() {
         load_average(),
         ostler_binary().display()
     ));
+
+    if nodes != NODES {
+        return ExitCode::SUCCESS;
+    }
+    judge(&[("the percentage of a core", percent, GOAL_PERCENT), ("the memory in MB", most, GOAL_MB)])
 }
 
 /// A pipe that this program holds open: every machine reads it, and ends with this program however it ends.

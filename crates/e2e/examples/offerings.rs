@@ -8,6 +8,7 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use ostler_e2e::{Spans, load_average, megabytes};
+use ostler_testkit::goals::judge;
 use ostler_testkit::kube::{Lab, wait_until};
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -62,11 +63,10 @@ async fn main() -> ExitCode {
     println!("all plans   longest {:.0} ms, median {:.0} ms", all.longest(), all.median());
     println!("memory      highest {memory:.0} MB   (goal: {GOAL_MB} MB)");
 
-    if apps == APPS && (snapshots + plans > GOAL_MS || memory > GOAL_MB) {
-        println!("FAILED: a goal is missed");
-        return ExitCode::FAILURE;
+    if apps != APPS {
+        return ExitCode::SUCCESS;
     }
-    ExitCode::SUCCESS
+    judge(&[("the purchase in ms", snapshots + plans, GOAL_MS), ("the memory in MB", memory, GOAL_MB)])
 }
 
 async fn until(pods: &Api<Pod>, what: &str, holds: fn(&Pod) -> bool) {

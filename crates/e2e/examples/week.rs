@@ -15,6 +15,7 @@ use ostler_model::kube::{
     PodSpec, Spread, ZONE,
 };
 use ostler_model::{Millis, NodeId, Quantity, Resources, Timestamp};
+use ostler_testkit::goals::judge;
 use ostler_wire::changes::{Frame, Header, Kind, Writer};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -57,17 +58,12 @@ fn main() -> ExitCode {
     let part = measure(&binary, &dir.join("part"), 48.0);
     let growth = (whole.seconds / hours) / (part.seconds / 48.0);
     println!("an hour of the week takes {growth:.2} times as long as one of its first two days");
-    let goals = [
-        ("disk", whole.disk_mb, GOAL_DISK_MB),
-        ("time", whole.seconds, GOAL_SECONDS),
-        ("memory", whole.memory_mb, GOAL_MEMORY_MB),
-        ("growth", growth, GOAL_GROWTH),
-    ];
-    let missed: Vec<_> = goals.iter().filter(|(_, found, goal)| found > goal).collect();
-    for (what, found, goal) in &missed {
-        println!("MISSED: {what} is {found:.2}, and the goal is {goal}");
-    }
-    if missed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    judge(&[
+        ("the size in MB", whole.disk_mb, GOAL_DISK_MB),
+        ("the time in seconds", whole.seconds, GOAL_SECONDS),
+        ("the memory in MB", whole.memory_mb, GOAL_MEMORY_MB),
+        ("the growth", growth, GOAL_GROWTH),
+    ])
 }
 
 struct Measured {

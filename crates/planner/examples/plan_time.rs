@@ -14,6 +14,7 @@ use ostler_model::{
     Timestamp, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Snapshot, plan};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,11 +22,16 @@ const NOW: Timestamp = Timestamp(1_000_000);
 const POOLS: usize = 5;
 const SHAPES: usize = 100;
 const RUNS: u32 = 5;
+/// The goals are for this many nodes.
+const FULL_SIZE: usize = 10_000;
+const GOAL_MS: f64 = 500.0;
+const GOAL_MIB: u64 = 250;
 
-fn main() {
+fn main() -> ExitCode {
+    let mut misses = false;
     println!("instances  what                       steps    plan ms   audit ms  peak MiB so far");
     let given: Vec<usize> = std::env::args().skip(1).map(|text| text.parse().expect("a number")).collect();
-    for count in if given.is_empty() { vec![1_000, 10_000] } else { given } {
+    for count in if given.is_empty() { vec![1_000, FULL_SIZE] } else { given } {
         for (what, dead, gone, idle) in [
             ("nothing changes", 0, 0, 0),
             ("a tenth has died", 10, 0, 0),
@@ -38,14 +44,18 @@ fn main() {
                 (node.status, node.idle) = (NodeStatus::Idle, Millis::secs(idle));
                 node.available = node.total.clone();
             }
-            measure(what, &snapshot);
+            misses |= measure(what, &snapshot);
         }
-        measure("Ray, pending tasks", &with_tasks(count));
-        measure("Kubernetes, pending pods", &with_pods(count));
+        misses |= measure("Ray, pending tasks", &with_tasks(count));
+        misses |= measure("Kubernetes, pending pods", &with_pods(count));
     }
+
+    println!("The goals of {GOAL_MS} ms and {GOAL_MIB} MiB are {}.", if misses { "MISSED" } else { "met" });
+    ExitCode::from(u8::from(misses))
 }
 
-fn measure(what: &str, snapshot: &Snapshot) {
+/// Prints a row, and returns whether it misses a goal.
+fn measure(what: &str, snapshot: &Snapshot) -> bool {
     let planned = plan(snapshot);
     let plan_time = millis(time(|| drop(plan(snapshot))));
     let audit_time = millis(time(|| drop(ostler_audit::check(snapshot, &planned))));
@@ -54,6 +64,7 @@ fn measure(what: &str, snapshot: &Snapshot) {
         status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
     let (count, steps, peak) = (snapshot.instances.len(), planned.steps.len(), peak.unwrap_or(0_u64) / 1024);
     println!("{count:>9}  {what:<24}  {steps:>6}  {plan_time:>9.2}  {audit_time:>9.2}  {peak:>15}");
+    count == FULL_SIZE && (plan_time + audit_time > GOAL_MS || peak > GOAL_MIB)
 }
 
 /// From a quarter of a CPU to 2.5 CPUs, and from 1 to 10 GiB.

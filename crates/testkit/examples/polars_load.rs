@@ -7,16 +7,23 @@
 #![allow(clippy::print_stdout, reason = "its output is its result")]
 
 use ostler_polars_scheduler::Call;
+use ostler_testkit::goals::judge;
 use ostler_testkit::polars::Client;
 use ostler_workload_polars::proto;
 use proto::scaling_service_client::ScalingServiceClient;
 use std::net::SocketAddr;
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
+
+/// The load that the goals are for, in requests per second.
+const RATE: u64 = 1000;
+const GOAL_GET_P99_MS: f64 = 20.0;
+const GOAL_POST_MEDIAN_MS: f64 = 5.0;
 
 fn number(name: &str, default: u64) -> u64 {
     let words: Vec<String> = std::env::args().collect();
@@ -29,11 +36,11 @@ fn address(n: usize) -> SocketAddr {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() {
+async fn main() -> ExitCode {
     let (rest, grpc) = (address(1), address(2));
     let seconds = Duration::from_secs(number("--seconds", 30));
     let (rate, streams, connections) =
-        (number("--rate", 1000), number("--streams", 500), number("--connections", 50));
+        (number("--rate", RATE), number("--streams", 500), number("--connections", 50));
     let messages = Arc::new(AtomicU64::new(0));
     for _ in 0..streams {
         let channel = Endpoint::from_shared(format!("http://{grpc}"))
@@ -52,7 +59,7 @@ async fn main() {
         });
     }
     println!("{streams} streams are open; server: {}", memory());
-    let changing = tokio::spawn(change(rest));
+    let changing = tokio::spawn(change(rest, seconds));
     let each = Duration::from_secs_f64(connections as f64 / rate as f64);
     let readers = (0..connections).map(|n| {
         let offset = each.mul_f64(n as f64 / connections as f64);
@@ -63,9 +70,19 @@ async fn main() {
     for reader in readers {
         times.extend(reader.await.expect("no reader fails"));
     }
-    changing.abort();
-    report("GET", &mut times, seconds);
+    let mut changes = changing.await.expect("no change fails");
+
+    let (_, get_p99) = report("GET", &mut times, seconds);
+    let (post_median, _) = report("POST", &mut changes, seconds);
     println!("{} messages on the streams; server: {}", messages.load(Ordering::Relaxed), memory());
+
+    if rate != RATE {
+        return ExitCode::SUCCESS;
+    }
+    judge(&[
+        ("the p99 of GET in ms", get_p99, GOAL_GET_P99_MS),
+        ("the median of POST in ms", post_median, GOAL_POST_MEDIAN_MS),
+    ])
 }
 
 /// From the moment at which the request should have been sent, so that a stall is not left out.
@@ -86,23 +103,21 @@ async fn read(rest: SocketAddr, each: Duration, offset: Duration, seconds: Durat
     times
 }
 
-async fn change(rest: SocketAddr) {
+async fn change(rest: SocketAddr, seconds: Duration) -> Vec<Duration> {
     let client = Client::Rest(rest);
-    let mut times = Vec::new();
-    for n in 0.. {
-        let call = Call::ScaleTo { amount: 1 + n % 3, keep: Default::default(), delete: Default::default() };
+    let (end, mut times) = (Instant::now() + seconds, Vec::new());
+    for amount in (1..=3).cycle().take_while(|_| Instant::now() < end) {
+        let call = Call::ScaleTo { amount, keep: Default::default(), delete: Default::default() };
         let begun = Instant::now();
         client.call(&call).await;
         times.push(begun.elapsed());
-        if n % 20 == 19 {
-            report("POST", &mut times, Duration::from_secs(10));
-            times.clear();
-        }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
+    times
 }
 
-fn report(what: &str, times: &mut [Duration], seconds: Duration) {
+/// Returns the median and the p99, in milliseconds.
+fn report(what: &str, times: &mut [Duration], seconds: Duration) -> (f64, f64) {
     times.sort();
     let at = |share: f64| times[((times.len() - 1) as f64 * share) as usize].as_secs_f64() * 1000.0;
     println!(
@@ -114,6 +129,7 @@ fn report(what: &str, times: &mut [Duration], seconds: Duration) {
         at(0.999),
         at(1.0)
     );
+    (at(0.5), at(0.99))
 }
 
 /// What the server's process holds, if its number was given.

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "gcs")]
 pub mod gcs;
+pub mod goals;
 #[cfg(feature = "kube")]
 pub mod kube;
 #[cfg(feature = "polars")]

@@ -13,6 +13,7 @@ mod server;
 
 use ostler_e2e::{Spans, cpu_seconds, load_average, megabytes};
 use ostler_provider_externalgrpc::double::{Cloud, Fleet};
+use ostler_testkit::goals::judge;
 use ostler_testkit::kube::{LARGE_POOL, Large};
 use serde_json::json;
 use server::Server;
@@ -80,16 +81,14 @@ async fn main() -> ExitCode {
     let (now, most) = (megabytes(pid, "VmRSS"), megabytes(pid, "VmHWM"));
     println!("memory                {now:.0} MB, highest {most:.0} MB   (goal: at most {GOAL_MB} MB)");
 
-    let goals = [
-        ("CPU time at rest", quiet.percent(), GOAL_AT_REST),
-        ("CPU time while pods change", changed.percent(), GOAL_WITH_CHANGES),
-        ("memory", most, GOAL_MB),
-    ];
-    let missed: Vec<_> = goals.iter().filter(|(_, used, goal)| size == FULL_SIZE && used > goal).collect();
-    for (what, ..) in &missed {
-        println!("FAILED: the {what} is above its goal");
+    if size != FULL_SIZE {
+        return ExitCode::SUCCESS;
     }
-    if missed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    judge(&[
+        ("the percentage of a core at rest", quiet.percent(), GOAL_AT_REST),
+        ("the percentage of a core while pods change", changed.percent(), GOAL_WITH_CHANGES),
+        ("the memory in MB", most, GOAL_MB),
+    ])
 }
 
 /// As many machines as nodes.

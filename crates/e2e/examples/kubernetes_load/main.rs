@@ -30,6 +30,9 @@ const SHARE_MAX: f64 = 20.0;
 const SPARE_PATCHES: u64 = 20;
 /// At the end there may be a quarter more nodes than one plan for all pods would buy, and one more for each pool.
 const SPARE_NODES_PERCENT: u64 = 25;
+/// So many pods should run after that time. The scheduler sets the pace, so a miss is no fault of the run.
+const GOAL_PODS: usize = 10_000;
+const GOAL_SECONDS: f64 = 130.0;
 const REST: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 /// All of a phase is over by then, on a loaded machine too.
@@ -280,6 +283,9 @@ impl Load {
         println!(
             "until all pods run  {seconds:.0} s\npatches of nodes until then  {patches}, {most} at most"
         );
+        if seconds > GOAL_SECONDS && self.size.pods == GOAL_PODS {
+            println!("MISSED: the goal is that all pods run after {GOAL_SECONDS} s");
+        }
         if patches > most {
             faults.push(format!(
                 "Ostler patched nodes {patches} times while the cluster grew, more than {most}"
