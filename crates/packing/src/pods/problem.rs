@@ -159,11 +159,6 @@ impl<'a> Problem<'a> {
         pool.map_or(self.policy.unneeded, |pool| self.policy.unneeded_for(&pool.id, is_empty))
     }
 
-    /// A node that is needed again keeps at most this much of its wait, so it never goes the moment that it is unneeded.
-    pub fn kept_wait(&self, machine: MachineIx) -> Millis {
-        Millis(self.unneeded_for(machine, false).0 / 10 * 9)
-    }
-
     /// The node of a machine, if it has one.
     pub(super) fn node(&self, machine: MachineIx) -> Option<&'a KubeNode> {
         self.cluster.nodes.get(self.machines[machine].node?)

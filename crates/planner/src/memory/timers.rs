@@ -61,7 +61,7 @@ enum Counts {
 }
 
 impl Memory {
-    /// Visits every timestamp. The patterns name every field, so a new one does not compile until it is classified.
+    /// Visits every timestamp of the past. The patterns name every field, so a new one does not compile until it is classified.
     #[rustfmt::skip]
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
@@ -71,8 +71,10 @@ impl Memory {
             mark: _, sites: _, identity: _, measured: _, known_pools: _, on_trial: _, task_retries: _,
         } = self;
         let KubeMemory {
+            // These lie in the future. Whoever reads one limits how far.
+            waste_fades_at: _,
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation, other_consolidations,
-            waste_fades_at, broken_since, growth: pod_growth, devices: _, used: _, moves: _, seats: _,
+            broken_since, growth: pod_growth, devices: _, used: _, moves: _, seats: _,
             failed_drains, learned, healed_at, partition: _,
         } = kube;
         [unneeded_since, unready_since, broken_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
@@ -90,7 +92,7 @@ impl Memory {
                 .chain(losses.as_mut().map(|one| &mut one.at))
                 .chain(smaller.as_mut().map(|one| &mut one.at))
         });
-        pools.chain([needed_until, drain_failed, waste_fades_at].into_iter().flat_map(|timers| timers.values_mut()))
+        pools.chain([needed_until, drain_failed].into_iter().flat_map(|timers| timers.values_mut()))
             .chain(target.as_mut().map(|one| &mut one.accepted_at))
             .chain(refused.as_mut().map(|one| &mut one.at))
             .chain(spending.as_mut().map(|one| &mut one.since))

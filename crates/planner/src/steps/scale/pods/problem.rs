@@ -1,6 +1,6 @@
 //! Describes records, nodes and pools as a question for `packing::pods`.
 
-use super::{failed_drains, outcome, pools, rules};
+use super::{failed_drains, outcome, pools, rules, waste};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::TakenTurn;
@@ -102,8 +102,10 @@ fn machines(
             outdated: is_outdated(draft, instance),
             broken: false,
             keep: keep(draft, policy, instance, node.map(|node| &cluster.nodes[node])),
-            unneeded_since: node
-                .and_then(|node| draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now)),
+            unneeded_since: node.and_then(|node| {
+                let kept = waste::kept_of(policy.unneeded_for(instance.pool(), false));
+                draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now, kept)
+            }),
             unready_since: node
                 .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id))
                 .map(|&since| draft.memory.kube.wait_began(since) + unobserved),
@@ -231,7 +233,8 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let unneeded = decision.unneeded.iter().filter_map(|&machine| node_of(machine).cloned()).collect();
     let machines =
         (0..problem.machines.len()).map(MachineIx).filter(|&n| problem.machines[n].unneeded_since.is_some());
-    let waits: BTreeMap<_, _> = machines.filter_map(|n| Some((node_of(n)?, problem.kept_wait(n)))).collect();
+    let kept = |machine| waste::kept_of(problem.unneeded_for(machine, false));
+    let waits: BTreeMap<_, _> = machines.filter_map(|n| Some((node_of(n)?, kept(n)))).collect();
     draft.memory.kube.add_up_waste(&unneeded, now, |node| waits.get(node).copied().unwrap_or_default());
     draft.memory.kube.used = decision.used.iter().filter_map(|&machine| node_of(machine).cloned()).collect();
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();

@@ -1,0 +1,17 @@
+# A node that is needed for one minute in eight should go, although it is never unneeded for 15 minutes on end.
+end: 1410s
+speed: {poll: 10s}
+providers:
+  cloud: {boots: 30s}
+workloads:
+  prod:
+    kind: kubernetes
+    pools:
+      general: {provider: cloud, resources: {cpu: 4, memory: 16Gi}, max: 10, price: 0.2}
+timeline:
+  - {at: 0s, event: pods, app: burst, replicas: 2, requests: {cpu: 2400m}}
+  - {at: 1min, event: pods, app: web, replicas: 2, requests: {cpu: 1500m}}
+  - {at: 2min, event: pods, app: burst, replicas: 0, requests: {cpu: 2400m}}
+  - {at: 8min, every: 8min, event: pods, app: burst, replicas: 1, requests: {cpu: 2400m}}
+  - {at: 9min, every: 8min, event: pods, app: burst, replicas: 0, requests: {cpu: 2400m}}
+expect: {waiting: 0, machines: {general: 1}}
