@@ -14,6 +14,7 @@ use ostler_model::{
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError};
 use ostler_store::SqliteStore;
 use ostler_testkit::polars::http;
+use ostler_testkit::ports::free_address;
 use ostler_workload_polars::proto::{self, scaling_service_client::ScalingServiceClient};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -134,8 +135,7 @@ struct Daemon {
 
 impl Daemon {
     fn start(provider: &Arc<Scripted>, dir: &Path) -> Self {
-        let free = || std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-        let (rest, grpc) = (free().expect("a free port"), free().expect("a free port"));
+        let (rest, grpc) = (free_address(), free_address());
         let text = format!(
             "
 # A request that waited for a call of the provider would never be answered.

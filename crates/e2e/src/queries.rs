@@ -2,6 +2,7 @@
 
 use crate::binary::ostler_binary;
 use crate::stream::Stream;
+use ostler_testkit::ports::free_address;
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::Path;
@@ -47,8 +48,7 @@ impl Scheduler {
             }
             Err(_) => Stream { lasts: Duration::from_secs(30), speed: 10 },
         };
-        let service =
-            TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a port");
+        let service = free_address();
         let configuration = format!(
             "api: {{listen: '127.0.0.1:0'}}\nstore: {{path: queries.db}}\nworkloads:\n  analytics:\n    kind: polars\n\
              \x20   rest: {{listen: '{service}'}}\n\

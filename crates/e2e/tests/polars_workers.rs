@@ -4,9 +4,10 @@
 mod bad_days;
 
 use ostler_e2e::ostler_binary;
+use ostler_testkit::ports::free_address;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -23,10 +24,12 @@ struct Service {
 
 impl Service {
     fn new(max: u32, worker: &str) -> Self {
-        let free =
-            || TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port");
-        let service =
-            Self { dir: tempfile::tempdir().expect("a directory"), rest: free(), child: None, disk: None };
+        let service = Self {
+            dir: tempfile::tempdir().expect("a directory"),
+            rest: free_address(),
+            child: None,
+            disk: None,
+        };
         service.configure(max, worker);
         service
     }

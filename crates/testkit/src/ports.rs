@@ -1,6 +1,6 @@
 //! Ports for servers that tests start.
 
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Above the ports of Ray's workers, and below those that the kernel hands out. A port from the kernel may be handed
@@ -16,4 +16,9 @@ pub fn free_port() -> u16 {
     let mut ports =
         (0..COUNT).map(|_| (FIRST + (start + CALLS.fetch_add(1, Ordering::Relaxed)) % COUNT) as u16);
     ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("a free port")
+}
+
+/// Such a port on loopback.
+pub fn free_address() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], free_port()))
 }

@@ -1,6 +1,7 @@
 //! `start`, `stop` and `down` beside an Ostler that runs.
 
 use crate::site::{Cloud, Site};
+use ostler_testkit::ports::free_address;
 
 /// Stops what a failed test has left in the background.
 struct Started(Site);
@@ -84,8 +85,7 @@ fn a_shadow_runs_beside_a_live_ostler_with_the_same_file() {
 
     let (code, said) = site.call("start -f ostler.yaml --shadow");
     assert!(code == 3 && said.contains("needs an address of its own"), "{said}");
-    let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-    let api = free.expect("a free port");
+    let api = free_address();
     let (code, said) = site.call(&format!("start -f ostler.yaml --shadow --listen {api}"));
     assert!(
         code == 0 && said.contains("gets no requests for workers") && !said.contains("stopped"),

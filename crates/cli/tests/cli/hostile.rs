@@ -1,7 +1,8 @@
 //! A running Ostler and clients that ask for too much. Others must not notice them.
 
+use ostler_testkit::ports::free_address;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -25,8 +26,7 @@ struct Ostler {
 impl Ostler {
     /// Allows it to open this many files.
     fn start(files: u32) -> Self {
-        let free = || TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-        let [api, rest, grpc] = [(); 3].map(|()| free().expect("a free port"));
+        let [api, rest, grpc] = [(); 3].map(|()| free_address());
         let dir = TempDir::new().expect("a directory");
         let text = format!(
             "

@@ -1,8 +1,9 @@
 //! A running Ostler that scales a Polars cluster with a provider of the user's own. Several can share one cloud.
 
+use ostler_testkit::ports::free_address;
 use serde_json::{Value, json};
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -71,8 +72,7 @@ pub(crate) struct Site {
 impl Site {
     /// Every site has the same file, except for its ports.
     pub(crate) fn on(cloud: &Cloud) -> Self {
-        let sockets = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-        let [rest, api] = sockets.map(|socket| socket.local_addr().expect("an address"));
+        let (rest, api) = (free_address(), free_address());
         let site = Self { dir: TempDir::new().expect("a directory"), rest, api, child: None };
         let text = format!(
             "workloads:

@@ -9,10 +9,10 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Client, ResourceExt};
 use ostler_provider::tags;
 use ostler_testkit::kube::Lab;
+use ostler_testkit::ports::free_address;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -43,8 +43,7 @@ impl Cluster {
         }
         let ostler = lab.kubeconfig_of("ostler", "ostler").await;
         let simulator = lab.kubeconfig_of("default", "simulator").await;
-        let socket = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-        let api = socket.expect("a free port").to_string();
+        let api = free_address().to_string();
         let config = work::configuration(size, &ostler, &simulator, &api);
         fs::write(dir.path().join("ostler.yaml"), config).expect("a configuration can be written");
         let mut command = Command::new(binary);

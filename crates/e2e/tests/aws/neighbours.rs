@@ -3,9 +3,9 @@
 use crate::cloud::Cloud;
 use crate::ostler::Ostler;
 use ostler_testkit::kube::wait_until;
+use ostler_testkit::ports::free_address;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::net::TcpListener;
 use std::process::Command;
 use std::time::Duration;
 
@@ -20,8 +20,7 @@ struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     fn start(cloud: &'a Cloud, template: &Value) -> Self {
-        let socket = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-        let mut cluster = Self { cloud, ostler: Ostler::new(), address: socket.expect("a port").to_string() };
+        let mut cluster = Self { cloud, ostler: Ostler::new(), address: free_address().to_string() };
         cluster.configure(template);
         cluster.ostler.start(&[]);
         cluster

@@ -2,9 +2,9 @@
 
 use ostler_e2e::ostler_binary;
 use ostler_testkit::kube::wait_until;
+use ostler_testkit::ports::free_address;
 use serde_json::Value;
 use std::fs::{self, OpenOptions};
-use std::net::TcpListener;
 use std::ops::RangeBounds;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -22,8 +22,7 @@ impl Ostler {
     /// One that does not run yet.
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let socket = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-        Self { dir, api: socket.expect("a free port").to_string(), child: None }
+        Self { dir, api: free_address().to_string(), child: None }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {

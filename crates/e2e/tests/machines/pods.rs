@@ -15,9 +15,10 @@ use ostler_provider_kwok::{KwokProvider, NodeSpec};
 use ostler_provider_pods::{PodsConfig, PodsProvider};
 use ostler_testkit::kube::{Lab, wait_until};
 use ostler_testkit::polars::Client as Scheduler;
+use ostler_testkit::ports::free_address;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -259,7 +260,7 @@ async fn configuration(cluster: &Cluster, rest: SocketAddr) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn polars_workers_come_and_go_as_pods() {
     let cluster = Cluster::new("pods-polars").await;
-    let rest = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port");
+    let rest = free_address();
     let scheduler = Scheduler::Rest(rest);
     let mut ostler = Ostler::new();
     ostler.configure(configuration(&cluster, rest).await);

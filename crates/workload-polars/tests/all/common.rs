@@ -3,6 +3,7 @@
 use ostler_http::Followed;
 use ostler_model::{Scale, ScaleRequest};
 use ostler_testkit::polars::http;
+use ostler_testkit::ports::free_address;
 use ostler_workload::{Outcome, Workload};
 use ostler_workload_polars::{Config, PolarsWorkload, Probe, ProbeKind, Rest, Sockets, proto};
 use proto::scaling_service_client::ScalingServiceClient;
@@ -20,10 +21,6 @@ pub(crate) struct Served {
     pub(crate) rest: SocketAddr,
     pub(crate) grpc: SocketAddr,
     pub(crate) wishes: Arc<Mutex<Vec<ScaleRequest>>>,
-}
-
-pub(crate) fn free() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port")
 }
 
 pub(crate) fn config(rest: SocketAddr, grpc: SocketAddr) -> Config {
@@ -46,7 +43,7 @@ pub(crate) fn config(rest: SocketAddr, grpc: SocketAddr) -> Config {
 
 /// A service whose loop answers every wish so.
 pub(crate) fn serve(outcome: Outcome, change: impl FnOnce(&mut Config)) -> Served {
-    let (rest, grpc) = (free(), free());
+    let (rest, grpc) = (free_address(), free_address());
     let mut config = config(rest, grpc);
     change(&mut config);
     let workload =

@@ -1,9 +1,10 @@
 //! The service as a scheduler meets it: real sockets, and behind them a loop that says what the test wants.
 
-use super::common::{JSON, SHOWN, client, config, free, scale_to, serve};
+use super::common::{JSON, SHOWN, client, config, scale_to, serve};
 use ostler_http::{Followed, Token};
 use ostler_model::{CloudInstance, CloudPhase, NodeKind, ProviderId, Scale, ScaleRequest};
 use ostler_testkit::polars::http;
+use ostler_testkit::ports::free_address;
 use ostler_workload::{Outcome, Workload};
 use ostler_workload_polars::{Config, PolarsError, PolarsWorkload, ProbeKind, Rest, Sockets, proto};
 use std::collections::BTreeSet;
@@ -159,7 +160,7 @@ async fn strangers_stay_out() {
 async fn others_than_this_host_only_with_protection() {
     let everywhere = |port: SocketAddr| SocketAddr::from(([0, 0, 0, 0], port.port()));
     let is_refused = |change: fn(&mut Config)| {
-        let mut config = config(everywhere(free()), everywhere(free()));
+        let mut config = config(everywhere(free_address()), everywhere(free_address()));
         change(&mut config);
         let started = PolarsWorkload::start(config, BTreeSet::new(), &Sockets::default());
         matches!(started, Err(PolarsError::Open { .. })) // another test may have taken the port meanwhile
@@ -175,7 +176,7 @@ async fn others_than_this_host_only_with_protection() {
 /// After a change of the configuration the new service has the socket of the old one: nobody is refused meanwhile.
 #[tokio::test]
 async fn a_new_service_takes_over_the_socket() {
-    let (rest, grpc, sockets) = (free(), free(), Sockets::default());
+    let (rest, grpc, sockets) = (free_address(), free_address(), Sockets::default());
     let start =
         || PolarsWorkload::start(config(rest, grpc), BTreeSet::new(), &sockets).expect("the port is ours");
     let mut now = start();
@@ -189,7 +190,7 @@ async fn a_new_service_takes_over_the_socket() {
 
 #[tokio::test]
 async fn workers_are_ready_when_their_probe_says_so() {
-    let port = free();
+    let port = free_address();
     let served = serve(Outcome::Accepted, |config| config.probe.kind = ProbeKind::Tcp(port.port()));
     let provider = ProviderId::from("p");
     let machine = CloudInstance {
@@ -226,7 +227,7 @@ async fn workers_are_ready_when_their_probe_says_so() {
 
 #[tokio::test]
 async fn several_clusters_share_a_port_below_their_paths() {
-    let (address, sockets) = (free(), Sockets::default());
+    let (address, sockets) = (free_address(), Sockets::default());
     let start = |path: &str, desired| {
         let rest = Some(Rest { listen: address, path: Followed::fixed(path.to_owned()), secret: false });
         let config = Config { rest, grpc: None, ..config(address, address) };

@@ -1,9 +1,10 @@
 //! The service by TLS.
 
-use super::common::{Served, config, free, serve};
+use super::common::{Served, config, serve};
 use super::frozen::frozen;
 use ostler_http::{Followed, TlsFiles, Token};
 use ostler_testkit::polars::http;
+use ostler_testkit::ports::free_address;
 use ostler_workload::Outcome;
 use ostler_workload_polars::{PolarsError, PolarsWorkload, Sockets, proto};
 use proto::scaling_service_client::ScalingServiceClient;
@@ -246,7 +247,7 @@ async fn a_callers_certificate_protects_and_ours_alone_does_not() {
     let (ca, callers) = (Authority::new(), Authority::new());
     let start = |files: TlsFiles| {
         let everywhere = |port: SocketAddr| SocketAddr::from(([0, 0, 0, 0], port.port()));
-        let mut config = config(everywhere(free()), everywhere(free()));
+        let mut config = config(everywhere(free_address()), everywhere(free_address()));
         config.tls = Some(files);
         PolarsWorkload::start(config, BTreeSet::new(), &Sockets::default()).map(drop)
     };
@@ -276,9 +277,9 @@ async fn a_callers_certificate_protects_and_ours_alone_does_not() {
 async fn a_connection_from_before_does_not_slip_through() {
     let (ca, callers) = (Authority::new(), Authority::new());
     let files = Files::of(&ca.issues("localhost"), Some(&callers));
-    let (rest, sockets) = (free(), Sockets::default());
+    let (rest, sockets) = (free_address(), Sockets::default());
     let start = |tls| {
-        let mut config = config(rest, free());
+        let mut config = config(rest, free_address());
         (config.tls, config.token) = (tls, Token::new("t").map(Followed::fixed));
         PolarsWorkload::start(config, BTreeSet::new(), &sockets).expect("the port is ours")
     };
