@@ -21,14 +21,7 @@ async fn nodes_are_as_karpenter_describes_them() {
 
     let claims: Vec<Value> = offerings.keys().map(|name| claim(name, &class)).collect();
     account.create(&json!({"apiVersion": "v1", "kind": "List", "items": claims}));
-    // Karpenter deletes the claims of types that moto does not offer in these zones.
-    wait_until("each claim is launched or gone", PATIENCE, async || {
-        tokio::time::sleep(std::time::Duration::from_secs(3)).await;
-        let is_done =
-            account.claims().await.iter().all(|claim| claim.data["status"]["providerID"].is_string());
-        is_done.then_some(()).ok_or_else(|| account.logs())
-    })
-    .await;
+    until_launched_or_gone(&account).await;
 
     let launched = account.claims().await;
     assert!(
@@ -46,6 +39,21 @@ async fn nodes_are_as_karpenter_describes_them() {
         }
     }
     assert_eq!(found.keys().collect::<Vec<_>>(), DIFFERENCES, "{found:?}");
+}
+
+/// Karpenter deletes the claims of types that moto does not offer in these zones. On a busy machine all of them together take
+/// many minutes, so only a time without progress counts as a failure.
+async fn until_launched_or_gone(account: &Account) {
+    let is_waiting = |claim: &&DynamicObject| !claim.data["status"]["providerID"].is_string();
+    let waiting = async || account.claims().await.iter().filter(is_waiting).count();
+
+    while let before @ 1.. = waiting().await {
+        wait_until("a further claim is launched or gone", PATIENCE, async || {
+            tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+            (waiting().await < before).then_some(()).ok_or_else(|| account.logs())
+        })
+        .await;
+    }
 }
 
 /// By the name of the type.
