@@ -31,7 +31,8 @@ fn main() -> ExitCode {
     let mut misses = false;
     println!("instances  what                       steps    plan ms   audit ms  peak MiB so far");
     let given: Vec<usize> = std::env::args().skip(1).map(|text| text.parse().expect("a number")).collect();
-    for count in if given.is_empty() { vec![1_000, FULL_SIZE] } else { given } {
+    let counts = if given.is_empty() { vec![1_000, FULL_SIZE] } else { given };
+    for &count in &counts {
         for (what, dead, gone, idle) in [
             ("nothing changes", 0, 0, 0),
             ("a tenth has died", 10, 0, 0),
@@ -50,7 +51,12 @@ fn main() -> ExitCode {
         misses |= measure("Kubernetes, pending pods", &with_pods(count));
     }
 
-    println!("The goals of {GOAL_MS} ms and {GOAL_MIB} MiB are {}.", if misses { "MISSED" } else { "met" });
+    if counts.contains(&FULL_SIZE) {
+        println!(
+            "The goals of {GOAL_MS} ms and {GOAL_MIB} MiB are {}.",
+            if misses { "MISSED" } else { "met" }
+        );
+    }
     ExitCode::from(u8::from(misses))
 }
 
