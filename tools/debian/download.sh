@@ -3,9 +3,11 @@
 # keeps lists of packages of its own.
 #
 #   tools/debian/download.sh [--dependencies] PACKAGE …        --dependencies: also those that this system lacks
+#
+# DEB_ARCH names another architecture than this system's, such as arm64.
 set -eu
 
-state=${XDG_CACHE_HOME:-$HOME/.cache}/ostler/apt
+state=${XDG_CACHE_HOME:-$HOME/.cache}/ostler/apt${DEB_ARCH:+-$DEB_ARCH}
 command -v apt-get >/dev/null || { echo "this system has no apt-get to download packages with: $*" >&2; exit 1; }
 
 mkdir -p "$state/lists/partial" "$state/cache/archives/partial"
@@ -24,7 +26,7 @@ Dir::Cache "$state/cache";
 APT::Sandbox::User "$(id -un)";
 Debug::NoLocking "true";
 END
-apt() { apt-get -q -c "$state/apt.conf" "$@"; }
+apt() { apt-get -q -c "$state/apt.conf" ${DEB_ARCH:+-o "APT::Architecture=$DEB_ARCH" -o "APT::Architectures=$DEB_ARCH"} "$@"; }
 
 download() {
     lacking=

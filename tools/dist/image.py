@@ -11,10 +11,15 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostler" / "image-packages"
-PACKAGES = {"bash-static": ["bin/bash-static"], "libc6": ["ld-linux", "libc.so.", "libm.so."], "libgcc-s1": ["libgcc_s.so."]}
+# A binary that is linked for an old glibc also asks for the libraries that newer ones have merged into libc.
+MERGED = ["libpthread.so.", "libdl.so.", "librt.so.", "libutil.so."]
+PACKAGES = {"bash-static": ["bin/bash-static"], "libc6": ["ld-linux", "libc.so.", "libm.so.", *MERGED], "libgcc-s1": ["libgcc_s.so."]}
 AUTHORITIES = "etc/ssl/certs/ca-certificates.crt"
 MACHINE = platform.machine()
-ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[MACHINE]
+OWN_ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[MACHINE]
+ARCHITECTURE = os.environ.get("DEB_ARCH") or OWN_ARCHITECTURE
+if ARCHITECTURE != OWN_ARCHITECTURE:
+    CACHE /= ARCHITECTURE
 # The user of Ray's own images, so that Ostler can write to the logs of the session.
 USER, GROUP = 1000, 100
 # Tests package debug builds, which are large.

@@ -13,13 +13,15 @@ case " $* " in *' --zig '*) packages="$packages ziglang==0.17.1" ;; esac
 # shellcheck disable=SC2086 # several packages
 "$env/bin/pip" install --quiet --disable-pip-version-check $packages
 
-rm -rf "$dir"
+rm -rf "$dir"/ostler* "$dir/unpacked"
 PATH=$env/bin:$PATH maturin build --out "$dir" "$@"
 
 # The tarball has the wheel's binary.
 wheel=$(echo "$dir"/*.whl)
 version=$(basename "$wheel" | cut -d- -f2)
-name=ostler-$version-$(uname -m)-linux
+case $wheel in *aarch64.whl) machine=aarch64 architecture=arm64 ;; *) machine=x86_64 architecture=amd64 ;; esac
+[ "$machine" = "$(uname -m)" ] || export DEB_ARCH=$architecture
+name=ostler-$version-$machine-linux
 "$env/bin/python" -m zipfile -e "$wheel" "$dir/unpacked"
 mkdir "$dir/$name"
 install -m 755 "$dir"/unpacked/*.data/scripts/ostler "$dir/$name/ostler"
