@@ -13,9 +13,9 @@ use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
 use ostler_provider_kwok::ENDED;
 use ostler_testkit::kube::Lab;
+use ostler_testkit::ports::free_address;
 use serde_json::json;
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
@@ -82,8 +82,7 @@ async fn asked_to_end() {
 
 async fn show(begun: Instant, lab: &Lab, binary: &Path, dir: &Path) -> bool {
     say(begun, &format!("ready; look for yourself:  export KUBECONFIG={}", lab.kubeconfig().display()));
-    let listener = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-    let api = listener.expect("a free port").to_string();
+    let api = free_address().to_string();
     let file = dir.join("ostler.yaml");
     fs::write(&file, configuration(lab.kubeconfig(), &api, "v1")).expect("a file");
     say(begun, &format!("starting Ostler: ostler run -f ostler.yaml     (its page: http://{api}/)"));
