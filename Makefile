@@ -47,10 +47,11 @@ demo-kubernetes: kube-lab ## Watch a real Kubernetes cluster grow and shrink, in
 	$(call step,the demo)
 	$(DEBUG)/examples/kubernetes_demo $(DEBUG)/ostler
 
-# With one unit of code generation for each crate, generic code is compiled once and the packages are smaller.
 TRIPLE_amd64 := x86_64-unknown-linux-gnu
 TRIPLE_arm64 := aarch64-unknown-linux-gnu
 TRIPLE = $(or $(TRIPLE_$(ARCH)),$(error ARCH is amd64 or arm64, not $(ARCH)))
+
+# With one unit of code generation for each crate, generic code is compiled once and the packages are smaller.
 dist: ## Build a wheel, a tarball and a container image for Linux, in dist/ (ARCH=arm64 for Arm, in dist/arm64/)
 	$(call step,building the packages (about 20 minutes on two cores the first time))
 	$(if $(ARCH),rustup target add $(TRIPLE))

@@ -71,7 +71,7 @@ impl Memory {
             mark: _, sites: _, identity: _, measured: _, known_pools: _, on_trial: _, task_retries: _,
         } = self;
         let KubeMemory {
-            // These lie in the future. Whoever reads one limits how far.
+            // These times are in the future, so `not_after` would erase them. `wastes_since` caps them instead.
             waste_fades_at: _,
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation, other_consolidations,
             broken_since, growth: pod_growth, devices: _, used: _, moves: _, seats: _,
