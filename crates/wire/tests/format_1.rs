@@ -1,5 +1,5 @@
 //! Stores, recordings and a history of format 1 still open, with everything in them. Commit 3fd5612 wrote those in
-//! `format_1`, and live runs of commits 784708c and e7f56f0 those in the folders of these names.
+//! `format_1`, and live runs of later releases those in the folders that are named after their commits.
 
 use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, PoolId, Price, WorkloadId};
@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 const WORKLOADS: [&str; 3] = ["kubernetes", "polars", "ray"];
-const RELEASES: [&str; 3] = [".", "784708c", "e7f56f0"];
-const LIVE_RUNS: [&str; 2] = ["784708c", "e7f56f0"];
+const RELEASES: [&str; 4] = [".", "784708c", "e7f56f0", "3c758af8"];
+const LIVE_RUNS: [&str; 3] = ["784708c", "e7f56f0", "3c758af8"];
 
 fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format_1").join(name)
@@ -72,9 +72,13 @@ fn timers_back_offs_and_overrides_keep_their_effect() {
 
 #[test]
 fn the_pools_that_kubernetes_remembered_are_still_known() {
-    for release in LIVE_RUNS {
+    for (release, pool, price) in [
+        ("784708c", "general", 200_000),
+        ("e7f56f0", "general", 200_000),
+        ("3c758af8", "general/m6i.large-on-demand-us-east-1a", 96_000),
+    ] {
         let known = recording(&format!("{release}/kubernetes")).snapshot.memory.known_pools;
-        assert_eq!(known.get(&PoolId::from("general")).map(|pool| pool.price), Some(Price(200_000)));
+        assert_eq!(known.get(&PoolId::from(pool)).map(|pool| pool.price), Some(Price(price)), "{release}");
     }
 }
 

@@ -39,13 +39,14 @@ async fn the_contract_of_a_store_is_kept() {
     });
 }
 
-/// Live runs of two releases wrote these ConfigMaps: the first a snapshot and one commit after it, the second only commits.
+/// Live runs of releases wrote these ConfigMaps: the first a snapshot and one commit after it, the others only commits.
 #[tokio::test(flavor = "multi_thread")]
 async fn config_maps_of_format_1_open_whole() {
     let world = World::shared().await;
     for (release, name, workloads, entries) in [
         ("784708c", "ostler", [("kubernetes", 6, 4), ("polars", 288, 8), ("ray", 10, 5)], 626),
         ("e7f56f0", "released", [("kubernetes", 14, 3), ("polars", 9, 3), ("ray", 5, 2)], 38),
+        ("3c758af8", "third", [("kubernetes", 13, 5), ("polars", 5, 2), ("ray", 5, 1)], 34),
     ] {
         let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/tests/format_1");
         world.lab.create(format!("{samples}/{release}/configmaps.json").as_ref());
