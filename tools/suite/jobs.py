@@ -16,6 +16,8 @@ from typing import Literal
 ROOT = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostler"
 SANDBOX = ROOT / "tools/suite/sandbox.sh"
+# Control planes need up to a third less CPU time when they collect their garbage less often.
+GO_SETTINGS = {"GOGC": "400"}
 
 CARGO_RESULT = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed", re.MULTILINE)
 UNITTEST_RESULT = re.compile(r"^Ran (\d+) tests? in .*\n\nOK", re.MULTILINE)
@@ -148,7 +150,7 @@ async def _execute(job: Job, log: Path) -> str:
             process = await asyncio.create_subprocess_exec(
                 *_wrapped(job),
                 cwd=job.directory,
-                env={**os.environ, "TMPDIR": scratch, **job.environment},
+                env={**os.environ, **GO_SETTINGS, "TMPDIR": scratch, **job.environment},
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

@@ -127,10 +127,10 @@ impl Lab {
         };
         let file = definitions.display().to_string();
         let added = run(&["apply", "--server-side", "--output=name", "-f", &file]).expect("good definitions");
-        for kind in added.lines().filter_map(|name| name.split_once('/')).map(|(_, kind)| kind) {
-            wait_until(&format!("{kind} to be served"), PATIENCE, async || run(&["get", kind]).map(drop))
-                .await;
-        }
+        let kinds: Vec<&str> = added.lines().filter_map(|name| Some(name.split_once('/')?.1)).collect();
+        let kinds = kinds.join(",");
+        wait_until(&format!("{kinds} to be served"), PATIENCE, async || run(&["get", &kinds]).map(drop))
+            .await;
     }
 
     /// Creates the objects of a manifest, or of all manifests in a folder.
