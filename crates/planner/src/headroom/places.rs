@@ -26,7 +26,8 @@ impl<R> Growth<R> {
         R: Request,
     {
         let ago = |times: u64| now - Millis(auto.used_every.0.saturating_mul(times));
-        self.forget(ago(USES as u64));
+        // The next use may follow the end of a burst, while `recurs` counts from its start.
+        self.forget(ago(USES as u64) - self.burst(auto));
         let last = self.periods.iter().rfind(|period| !period.arrived.is_empty());
         if last.is_none_or(|last| last.since < ago(SILENCE)) {
             return Vec::new();
@@ -71,19 +72,20 @@ impl<R> Growth<R> {
         counts[..counts.partition_point(recurs)].last().copied().unwrap_or(0)
     }
 
-    /// Have [`USES`] bursts followed each other after at most `used_every`, on average? If they came more slowly, the first would be
-    /// forgotten and the place would go before the next one.
+    /// Have there been [`USES`] bursts, of which the first is still remembered after one more of their longest pause? Otherwise the
+    /// place would go before the next one. Even pauses may thus last `used_every`.
     fn recurs(&self, uses: &[Timestamp], auto: AutoHeadroom) -> bool {
         let burst = self.burst(auto);
         let next_burst =
             |&start: &Timestamp| uses.get(uses.partition_point(|&at| at <= start + burst)).copied();
         // A job that runs exactly that often is not seen at exactly the same moment each time.
-        let longest =
-            auto.used_every.0.saturating_mul(USES as u64 - 1).saturating_add(auto.used_every.0 / 30);
+        let remembered = auto.used_every.0.saturating_mul(USES as u64).saturating_add(auto.used_every.0 / 20);
 
         uses.iter().any(|&first| {
-            let last = core::iter::successors(Some(first), next_burst).nth(USES - 1);
-            last.is_some_and(|last| last.since(first).0 <= longest)
+            let starts: Vec<Timestamp> = core::iter::successors(Some(first), next_burst).take(USES).collect();
+            let Some(&last) = starts.get(USES - 1) else { return false };
+            let pause = starts.windows(2).map(|two| two[1].since(two[0])).max().unwrap_or_default();
+            (last + pause).since(first).0 <= remembered
         })
     }
 

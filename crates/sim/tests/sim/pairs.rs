@@ -46,6 +46,12 @@ fn headroom_never_pays_for_nothing() {
     pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Headroom);
 }
 
+/// Each run of this job is long enough to count as two bursts, and the next one comes after 56 minutes.
+#[test]
+fn headroom_is_not_kept_for_bursts_whose_longest_pause_outlasts_it() {
+    pairs(&mut [Days::new(5000)], Law::Headroom);
+}
+
 #[test]
 fn unrelated_pools_do_not_delay_each_other() {
     pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Unrelated);
