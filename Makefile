@@ -29,6 +29,10 @@ endif
 help: ## Show this list
 	@grep -hE '^[a-z%-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
 
+# Somebody waits for this first build, and does not debug it.
+demo demo-polars demo-kubernetes: export CARGO_INCREMENTAL = 0
+demo demo-polars demo-kubernetes: export CARGO_PROFILE_DEV_DEBUG = false
+
 demo: ## Watch a real Ray cluster grow and shrink, in about two minutes (KEEP=1 to go on with it)
 	$(call step,installing Ray and building ostler (a few minutes the first time))
 	tools/ray-env/make.sh 2.61.0 & ray=$$!; cargo build --bin ostler; wait $$ray
