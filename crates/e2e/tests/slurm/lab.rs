@@ -39,7 +39,9 @@ impl Lab {
         options.extend([file("seed-file", "munge.seed"), "--foreground".into(), "--force".into()]);
         lab.daemon("munged", &options);
         lab.wait_for("munged", |lab| lab.dir.path().join("munge.sock").exists());
-        let conf = lab.conf().display().to_string();
+        // Each job that starts reads the file of the daemons, and is cancelled if that is being rewritten just then.
+        let conf = dir.join("daemons.conf").display().to_string();
+        fs::copy(lab.conf(), &conf).expect("a copy");
         lab.daemon("slurmctld", &["-D".into(), "-c".into(), "-f".into(), conf.clone()]);
         for node in 1..=4 {
             let steps = format!("-d{}", unpacked().join("bin/slurmstepd").display());
@@ -51,6 +53,7 @@ impl Lab {
         lab
     }
 
+    /// The file that Slurm's commands read.
     pub(crate) fn conf(&self) -> PathBuf {
         self.dir.path().join("slurm.conf")
     }
