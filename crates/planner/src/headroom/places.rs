@@ -25,11 +25,10 @@ impl<R> Growth<R> {
     where
         R: Request,
     {
-        let ago = |times: u64| now - Millis(auto.used_every.0.saturating_mul(times));
         // The next use may follow the end of a burst, while `recurs` counts from its start.
-        self.forget(ago(USES as u64) - self.burst(auto));
+        self.forget(now - horizon(auto) - self.burst(auto));
         let last = self.periods.iter().rfind(|period| !period.arrived.is_empty());
-        if last.is_none_or(|last| last.since < ago(SILENCE)) {
+        if last.is_none_or(|last| now.since(last.since).0 > auto.used_every.0.saturating_mul(SILENCE)) {
             return Vec::new();
         }
         let (mut unserved, order) = (self.table(), largest_first(&self.shapes));
@@ -78,14 +77,12 @@ impl<R> Growth<R> {
         let burst = self.burst(auto);
         let next_burst =
             |&start: &Timestamp| uses.get(uses.partition_point(|&at| at <= start + burst)).copied();
-        // A job that runs exactly that often is not seen at exactly the same moment each time.
-        let remembered = auto.used_every.0.saturating_mul(USES as u64).saturating_add(auto.used_every.0 / 20);
 
         uses.iter().any(|&first| {
             let starts: Vec<Timestamp> = core::iter::successors(Some(first), next_burst).take(USES).collect();
             let Some(&last) = starts.get(USES - 1) else { return false };
             let pause = starts.windows(2).map(|two| two[1].since(two[0])).max().unwrap_or_default();
-            (last + pause).since(first).0 <= remembered
+            (last + pause).since(first) <= horizon(auto)
         })
     }
 
@@ -102,6 +99,12 @@ impl<R> Growth<R> {
         };
         self.periods.iter().map(|period| row(&period.arrived)).collect()
     }
+}
+
+/// For how long a burst counts. It is a little longer than [`USES`] times `used_every`, because a job that runs exactly that
+/// often is not seen at exactly the same moment each time.
+const fn horizon(auto: AutoHeadroom) -> Millis {
+    Millis(auto.used_every.0.saturating_mul(USES as u64).saturating_add(auto.used_every.0 / 20))
 }
 
 /// The price of the cheapest machine that holds the shape.
