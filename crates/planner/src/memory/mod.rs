@@ -163,6 +163,9 @@ pub struct KubeMemory {
     /// Nodes that were unneeded and are needed again. That time counts for nothing from then on.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub waste_fades_at: Timers<NodeId>,
+    /// How long the nodes of both kinds last had to wait, if that is longer than `unneeded`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub long_waits: BTreeMap<NodeId, Millis>,
     /// Since when nodes have been observed not to be ready.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     pub unready_since: Timers<NodeId>,

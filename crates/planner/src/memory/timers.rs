@@ -72,7 +72,7 @@ impl Memory {
         } = self;
         let KubeMemory {
             // These times are in the future, so `not_after` would erase them. `wastes_since` caps them instead.
-            waste_fades_at: _,
+            waste_fades_at: _, long_waits: _,
             unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation, other_consolidations,
             broken_since, growth: pod_growth, devices: _, used: _, moves: _, seats: _,
             failed_drains, learned, healed_at, partition: _,

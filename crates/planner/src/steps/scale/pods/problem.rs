@@ -1,9 +1,9 @@
 //! Describes records, nodes and pools as a question for `packing::pods`.
 
-use super::{failed_drains, outcome, pools, rules, waste};
+use super::{failed_drains, outcome, pools, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
-use crate::memory::TakenTurn;
+use crate::memory::{KubeMemory, TakenTurn};
 use crate::steps::scale::trials;
 use crate::supply::{markets, minimum, places};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -103,8 +103,8 @@ fn machines(
             broken: false,
             keep: keep(draft, policy, instance, node.map(|node| &cluster.nodes[node])),
             unneeded_since: node.and_then(|node| {
-                let kept = waste::kept_of(policy.unneeded_for(instance.pool(), false));
-                draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now, kept)
+                let usual = policy.unneeded_for(instance.pool(), false);
+                draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now, usual)
             }),
             unready_since: node
                 .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id))
@@ -228,15 +228,8 @@ fn turn(draft: &Draft<'_>) -> Turn {
 
 /// Updates the memory: for how long nodes have been unneeded, and what is over.
 pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) {
-    let (now, problem) = (draft.snapshot.now, &question.problem);
-    let node_of = |machine: MachineIx| Some(&problem.cluster.nodes.get(problem.machines[machine].node?)?.id);
-    let unneeded = decision.unneeded.iter().filter_map(|&machine| node_of(machine).cloned()).collect();
-    let machines =
-        (0..problem.machines.len()).map(MachineIx).filter(|&n| problem.machines[n].unneeded_since.is_some());
-    let kept = |machine| waste::kept_of(problem.unneeded_for(machine, false));
-    let waits: BTreeMap<_, _> = machines.filter_map(|n| Some((node_of(n)?, kept(n)))).collect();
-    draft.memory.kube.add_up_waste(&unneeded, now, |node| waits.get(node).copied().unwrap_or_default());
-    draft.memory.kube.used = decision.used.iter().filter_map(|&machine| node_of(machine).cloned()).collect();
+    let now = draft.snapshot.now;
+    remember_waste(&mut draft.memory.kube, &question.problem, decision);
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
     draft.memory.kube.drain_failed.retain(|node, at| nodes.contains(node) && now.since(*at) < wait);
@@ -245,4 +238,24 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());
     let all_seen = from == Turn::default() && next == Turn::default();
     draft.memory.kube.turn = (!all_seen).then_some(TakenTurn { at: now, from, next });
+}
+
+fn remember_waste(kube: &mut KubeMemory, problem: &Problem<'_>, decision: &Decision) {
+    let node_of = |machine: MachineIx| Some(&problem.cluster.nodes.get(problem.machines[machine].node?)?.id);
+    let nodes = |machines: &[MachineIx]| machines.iter().filter_map(|&n| node_of(n).cloned()).collect();
+
+    let waiting =
+        (0..problem.machines.len()).map(MachineIx).filter(|&n| problem.machines[n].unneeded_since.is_some());
+    let usual: BTreeMap<_, _> =
+        waiting.filter_map(|n| Some((node_of(n)?, problem.unneeded_for(n, false)))).collect();
+    kube.add_up_waste(&nodes(&decision.unneeded), problem.now, |node| {
+        usual.get(node).copied().unwrap_or_default()
+    });
+    kube.used = nodes(&decision.used);
+
+    for &(machine, waste) in &decision.waste {
+        if let Some(node) = node_of(machine).filter(|node| kube.unneeded_since.contains_key(*node)) {
+            kube.note_wait(node, waste.until.since(waste.since), problem.unneeded_for(machine, false));
+        }
+    }
 }
