@@ -118,11 +118,11 @@ impl Mover {
         sim: &mut Simulation<'_>,
         change: &Change,
         score: Score,
-    ) -> Option<MachineIx> {
+    ) -> Option<(MachineIx, Stuck)> {
         let usual = core::mem::replace(&mut self.score, score);
         let trial = self.try_change(sim, change);
         self.score = usual;
-        trial.map(|trial| self.undo(sim, trial)).err().map(|(machine, _)| machine)
+        trial.map(|trial| self.undo(sim, trial)).err()
     }
 
     /// How many of so many pending pods of a spec would then fit on the new machines. Nothing is changed.

@@ -37,7 +37,8 @@ pub(super) fn machines(
     // The nodes that are to take the pods of others stay open, unless they have to go themselves.
     let may_close = |machine: &MachineIx| {
         let standing = &review.machines[*machine];
-        let is_target = targets.contains(machine) && !matches!(standing.verdict, Verdict::Unneeded(_));
+        let is_target =
+            targets.contains(machine) && standing.verdict != Verdict::Unneeded(Keep::ReplacementComing);
         sim.machine(*machine).stage == Stage::Up
             && (!is_target || standing.due.is_some() || standing.costs_more_than_spares)
     };
@@ -75,13 +76,12 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
         let worth = u32::try_from(standing.yields / 1_000).unwrap_or(u32::MAX);
         return Some(Closed::Overpriced { worth, last: standing.costs_more_than_spares });
     }
-    // A node is closed for the last quarter of its wait, so not for every dip in the load. One that is needed again stays
+    // A node is closed after three quarters of `unneeded`, so not for every dip in the load. One that is needed again stays
     // closed until its wait has run down to that, so it does not open for every pod that comes and goes either.
     let (is_unneeded, unneeded) =
         (matches!(standing.verdict, Verdict::Unneeded(_)), problem.unneeded_for(machine, false));
-    let until =
-        standing.waste.map(|waste| waste.until).or(record.unneeded_since.map(|since| since + unneeded));
-    let goes_soon = until.is_some_and(|until| until.since(problem.now).0 <= unneeded.0 / 4);
+    let ends = [standing.waste.map(|waste| waste.until), record.unneeded_since.map(|since| since + unneeded)];
+    let goes_soon = ends.into_iter().flatten().any(|until| until.since(problem.now).0 <= unneeded.0 / 4);
     // Changes are tried with all unneeded nodes closed.
     (goes_soon || is_unneeded && (pods_move || record.replaced)).then_some(Closed::Unneeded)
 }

@@ -1,6 +1,6 @@
 //! New machines that can stand in for a set of old ones.
 
-use super::change::{Mover, Room};
+use super::change::{Mover, Room, Stuck};
 use super::score::Score;
 use super::spread;
 use super::verdict::Review;
@@ -89,10 +89,39 @@ impl Market<'_> {
         review: &Review<'_>,
         offer: &Offer,
         scores: impl IntoIterator<Item = Score>,
-    ) -> Option<MachineIx> {
+    ) -> Option<(MachineIx, Stuck)> {
         let mut change = offer.change.clone();
         change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
         scores.into_iter().find_map(|score| self.mover.stuck(sim, &change, score))
+    }
+
+    /// The offer with one more machine for a pod that would be stuck on an old one. It takes the place of the old one in every
+    /// spread and affinity, and is as large as the others.
+    pub(super) fn enlarged(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        offer: &Offer,
+        old: MachineIx,
+        spec: u32,
+    ) -> Option<Offer> {
+        let (pools, site) = (&sim.problem.pools, self.probes.topology[sim.machine(old).pool?]);
+        let (preferred, holds) = (self.probes.preferred(sim, spec), self.probes.holds(sim, spec));
+        let add = || offer.change.add.iter().copied();
+        let will_do = |&pool: &usize| {
+            preferred.has(pool)
+                && self.probes.topology[pool] == site
+                && Some(pools[pool].priority) >= offer.terms.priority
+                && !pools[pool].price.is_zero()
+                && sim.can_launch(pool)
+                && sim.supply.allows(add().chain([(pool, 1)]))
+        };
+        let largest = add().map(|(pool, _)| pools[pool].price.0).max()?;
+        let pool = holds.iter().filter(will_do).min_by_key(|&pool| pools[pool].price.0.abs_diff(largest))?;
+
+        let mut counts: BTreeMap<usize, u64> = add().collect();
+        *counts.entry(pool).or_default() += 1;
+        let change = Change { remove: offer.change.remove.clone(), add: counts.into_iter().collect() };
+        Some(Offer { change, terms: offer.terms, is_searched: false })
     }
 
     /// Opens machines as for pending pods. Returns whether all have a place.

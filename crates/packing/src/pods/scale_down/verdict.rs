@@ -54,6 +54,8 @@ pub(super) struct Standing {
     pub(super) blocker: Option<Keep>,
     /// A pending pod could use it.
     pub(super) wanted: Option<Keep>,
+    /// A drain that is under way, or begins now, moves pods to it.
+    pub(super) expects_pods: bool,
     /// The worth of its pods for its price, in thousandths of a percent.
     pub(super) yields: u64,
     /// It wastes more than spare nodes would cost, so its room is no headroom.
@@ -110,6 +112,7 @@ impl<'a> Review<'a> {
                 due: None,
                 pinned_above: None,
                 wanted: wanted.remove(&machine),
+                expects_pods: grown.promised.contains(&machine),
                 yields: yields(sim, &worth, machine),
                 costs_more_than_spares: grown.dearer_than_spares.contains(&machine),
                 waste: None,
@@ -154,7 +157,10 @@ impl<'a> Review<'a> {
         match verdict {
             Some(verdict) => self.machines[machine].verdict = verdict,
             None if self.drain(sim, Removal { machine, cause }) => {
-                self.moved.extend(moves.iter().map(|&(pod, to)| (pod as usize, to)));
+                for &(pod, to) in moves {
+                    self.moved.push((pod as usize, to));
+                    self.machines[to].expects_pods = true;
+                }
             }
             None => {}
         }

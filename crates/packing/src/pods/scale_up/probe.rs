@@ -12,7 +12,7 @@ pub(in crate::pods) struct Probes {
     /// What is free on one, by pool.
     pub(in crate::pods) free: Vec<Vec<i64>>,
     /// By pool. The new machines of pools with the same number are alike to every spread and affinity.
-    pub(super) topology: Vec<usize>,
+    pub(in crate::pods) topology: Vec<usize>,
     /// Sets of pools that are alike to every selector and toleration.
     classes: BTreeMap<u32, Vec<usize>>,
     /// Pools whose labels, taints and features suit a nature of pods.

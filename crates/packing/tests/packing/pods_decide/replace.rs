@@ -88,3 +88,34 @@ fn the_old_go_once_the_new_are_up() {
         "#]],
     );
 }
+
+/// Otherwise each small node that comes and goes would start the wait of the dear one anew.
+#[test]
+fn a_node_that_could_take_other_pods_is_replaced_unless_they_are_on_their_way() {
+    let world = |waited: u32| {
+        format!(
+            "policy unneeded=900
+             pool dear cpu=16 mem=64 price=2
+             pool small cpu=4 mem=16 price=0.2
+             node n1 dear unneeded=9000
+             node n2 small unneeded={waited}
+             pods 2 a cpu=4 mem=1 on=n1 age=9000
+             pods 1 b cpu=0.1 mem=1 on=n2 age=9000"
+        )
+    };
+    check(
+        &world(100),
+        &expect![[r#"
+            replace n1 by small x2
+            keep n1: replacement_coming, unneeded
+            keep n2: not_long_enough, unneeded
+        "#]],
+    );
+    check(
+        &world(1000),
+        &expect![[r#"
+            remove n2 as underused
+            keep n1: used percent 50
+        "#]],
+    );
+}

@@ -4,7 +4,7 @@
 use super::{SINGLES, Search, preferred};
 use crate::fleet::MachineIx;
 use crate::pods::problem::{Change, Keep};
-use crate::pods::scale_down::change::Room;
+use crate::pods::scale_down::change::{Room, Stuck};
 use crate::pods::scale_down::market::{Offer, Terms};
 use crate::pods::scale_down::score::{self, Score};
 use crate::pods::scale_down::spread;
@@ -19,6 +19,8 @@ use ostler_model::{EndCause, Millis, Price};
 const LARGEST_SET: usize = 128;
 /// How many offers are checked pod by pod.
 const FINALISTS: usize = 20;
+/// The most machines that are added to an offer which the scheduler would not fill as planned.
+const MOST_ADDED: usize = 8;
 /// Moving a pod to a new machine costs as much as running it for so many percent of `unneeded`.
 const MOVE: u64 = 200;
 
@@ -78,12 +80,11 @@ impl Search<'_, '_> {
             || self.review.worth.of_machine(self.sim, machine).is_none()
     }
 
-    /// A machine that is to take the pods of others waits until they have come.
+    /// A machine to which a drain moves pods waits until they have come. One that only could take those of an unneeded
+    /// machine is a candidate, or each of these would interrupt its wait.
     pub(super) fn is_candidate(&self, machine: MachineIx) -> bool {
-        let sim = &*self.sim;
-        let is_taken = self.review.machines[machine].due.is_some()
-            || sim.machine(machine).replaced
-            || self.market.mover.received.contains(&machine);
+        let (sim, standing) = (&*self.sim, &self.review.machines[machine]);
+        let is_taken = standing.due.is_some() || standing.expects_pods || sim.machine(machine).replaced;
         !is_taken
             && sim.problem.consolidates(machine)
             && !sim.has_bounced(machine)
@@ -148,24 +149,49 @@ impl Search<'_, '_> {
     }
 
     /// The possible offer that saves the most. Pods move one machine at a time, which packs less tightly than planned, so
-    /// an offer loses the machines that would be stuck. It must not rest on luck, since a failed one has cost a launch too.
+    /// an offer may have to replace fewer machines, or buy more.
     fn best(&mut self, mut found: Vec<Offer>) -> Option<Offer> {
         found.sort_by_cached_key(|offer| (Reverse(offer.change.saving(self.sim)), offer.change.remove.len()));
         let mut best: Option<Offer> = None;
-        for mut offer in found.into_iter().take(FINALISTS) {
+        for offer in found.into_iter().take(FINALISTS) {
             let to_beat = best.as_ref().map(|best| best.change.saving(self.sim));
-            while offer.change.pays(self.sim) && Some(offer.change.saving(self.sim)) > to_beat {
-                let scores = core::iter::once(score::scheduler as Score).chain(score::DEVIATIONS);
-                match self.market.stuck(self.sim, self.review, &offer, scores) {
-                    Some(machine) => offer.change.remove.retain(|&old| old != machine),
-                    None => {
-                        best = Some(offer);
-                        break;
-                    }
-                }
-            }
+            let possible = self.with_fewer_old(offer.clone(), to_beat);
+            best = possible.or_else(|| self.with_more_new(offer, to_beat)).or(best);
         }
         best
+    }
+
+    /// Leaves out the old machines that would be stuck.
+    fn with_fewer_old(&mut self, mut offer: Offer, to_beat: Option<Price>) -> Option<Offer> {
+        while self.beats(&offer, to_beat) {
+            let Some((machine, _)) = self.stuck(&offer) else { return Some(offer) };
+            offer.change.remove.retain(|&old| old != machine);
+        }
+        None
+    }
+
+    /// Adds a machine wherever a pod would be stuck.
+    fn with_more_new(&mut self, mut offer: Offer, to_beat: Option<Price>) -> Option<Offer> {
+        for _ in 0..=MOST_ADDED {
+            if !self.beats(&offer, to_beat) {
+                break;
+            }
+            let Some((machine, stuck)) = self.stuck(&offer) else { return Some(offer) };
+            let Stuck::Pod(pod) = stuck else { break };
+            let spec = self.sim.problem.cluster.pods[pod as usize].spec;
+            offer = self.market.enlarged(self.sim, &offer, machine, spec)?;
+        }
+        None
+    }
+
+    fn beats(&self, offer: &Offer, saving: Option<Price>) -> bool {
+        offer.change.pays(self.sim) && Some(offer.change.saving(self.sim)) > saving
+    }
+
+    /// An offer must not rest on luck, since a failed one has cost a launch too.
+    fn stuck(&mut self, offer: &Offer) -> Option<(MachineIx, Stuck)> {
+        let scores = core::iter::once(score::scheduler as Score).chain(score::DEVIATIONS);
+        self.market.stuck(self.sim, self.review, offer, scores)
     }
 
     /// If there are too many, half are those that yield the least, and the others take turns.
