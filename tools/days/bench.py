@@ -86,7 +86,7 @@ def main() -> None:
     for kind, of_kind in pairs.items():
         print(f"\n{kind}, Ostler over Karpenter: {comparison(of_kind)}")
     for name, prediction in predictions.items():
-        print(f"\n{name}, from the recording under Karpenter:\n{prediction}")
+        print(f"\n{name}, by `ostler savings --from`:\n{prediction}")
     if args.keep:
         print(f"\nThe scenarios and logs are in {root}.")
     else:

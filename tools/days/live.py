@@ -62,8 +62,7 @@ def side_by_side(day: Day, settings: Settings, ostler: Path, directory: Path) ->
 def play(name: str, program: Path, kube_lab: Path, directory: Path, day: Day, settings: Settings) -> Outcome:
     lab = Lab(kube_lab, directory)
     set_up = autoscalers.ostler if name == "Ostler" else autoscalers.karpenter
-    recorder = settings.recorder if name == "Karpenter" else ""
-    return Replay(lab, set_up(program, lab, day, settings), day, settings.speed, recorder).run()
+    return Replay(lab, set_up(program, lab, day, settings), day, settings.speed, settings.recorder).run()
 
 
 def main() -> None:

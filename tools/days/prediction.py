@@ -1,4 +1,4 @@
-"""Compares what `ostler savings --from` makes of a day under Karpenter with what both live days measured."""
+"""Compares what `ostler savings --from` makes of the recordings of a pair with what its live days measured."""
 
 import json
 import subprocess
@@ -36,12 +36,18 @@ class Pair:
 class Prediction:
     actual: Pair
     predicted: Pair
+    # This begins with the same nodes as the live run, so it shows how much of the error is the simulator's.
+    replayed: Pair
 
     def is_within_goals(self) -> bool:
         return abs(self.actual.error) <= ACTUAL_GOAL and abs(self.predicted.error) <= PREDICTED_GOAL
 
     def __str__(self) -> str:
-        return f"  actual:    {self.actual}\n  predicted: {self.predicted}"
+        return (
+            f"  Karpenter's day, as recorded:      {self.actual}\n"
+            f"  Ostler's, from Karpenter's nodes:  {self.predicted}\n"
+            f"  Ostler's, from its own recording:  {self.replayed}"
+        )
 
 
 def outcome(row: Json, speed: float) -> Outcome:
@@ -50,14 +56,21 @@ def outcome(row: Json, speed: float) -> Outcome:
     return Outcome(row["cost"] * speed, row["launches"], row["evictions"], median, p95, longest)
 
 
-def predict(ostler: Path, directory: Path, live: dict[str, Outcome], speed: float) -> Prediction:
-    """Plays the recording with the file under which Ostler ran."""
-    recording, file = directory / "karpenter" / RECORDING, directory / "ostler" / "ostler.yaml"
+def savings(ostler: Path, directory: Path, recorded: str) -> Json:
+    """Plays the recording of one autoscaler with the file under which Ostler ran."""
+    recording, file = directory / recorded / RECORDING, directory / "ostler" / "ostler.yaml"
     command = [str(ostler), "savings", f"--from={recording}", f"--file={file}", "--json"]
     done = subprocess.run(command, capture_output=True, text=True)
     if done.returncode:
         raise Failure(f"`ostler savings` failed: {done.stderr or done.stdout}")
+    result: Json = json.loads(done.stdout)
+    return result
 
-    result = json.loads(done.stdout)
-    actual = Pair(outcome(result["actual"], speed), live["Karpenter"])
-    return Prediction(actual, Pair(outcome(result["rows"][0], speed), live["Ostler"]))
+
+def predict(ostler: Path, directory: Path, live: dict[str, Outcome], speed: float) -> Prediction:
+    theirs, own = savings(ostler, directory, "karpenter"), savings(ostler, directory, "ostler")
+    return Prediction(
+        actual=Pair(outcome(theirs["actual"], speed), live["Karpenter"]),
+        predicted=Pair(outcome(theirs["rows"][0], speed), live["Ostler"]),
+        replayed=Pair(outcome(own["rows"][0], speed), live["Ostler"]),
+    )

@@ -13,7 +13,7 @@ class Settings(NamedTuple):
     # This is Karpenter's `consolidationPolicy`.
     policy: str
     deletion_costs: bool
-    # The `ostler` that records the day under Karpenter. Empty if none does.
+    # The `ostler` that records the day. Empty if none does.
     recorder: str = ""
 
     def scale_down(self) -> Json:
