@@ -11,13 +11,19 @@ use ostler_daemon::{
 };
 use ostler_http::Token;
 use std::future::Future;
+use std::io;
+use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
+
+/// A child that a killed Ostler was starting keeps its sockets until its `exec`.
+const ADDRESS_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Runs until it is stopped.
 pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
@@ -76,7 +82,7 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
         file.map(Token::follow).transpose().map_err(|error| trouble(format!("{error} [OSTLER-D011]")))
     };
     let tokens = Tokens { read: follow(api.token_file)?, admin: follow(api.admin_token_file)? };
-    let listener = TcpListener::bind(api.listen).await.map_err(|error| {
+    let listener = listen(api.listen).await.map_err(|error| {
         let mut reason = error.to_string();
         if configuration.is_shadow() {
             reason.push_str(". A shadow beside another Ostler needs an address of its own");
@@ -166,6 +172,18 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     Ok(Exit::Done)
 }
 
+async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let until = Instant::now() + ADDRESS_PATIENCE;
+    loop {
+        match TcpListener::bind(address).await {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < until => {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            bound => return bound,
+        }
+    }
+}
+
 /// Tells `ostler start`, or systemd for a unit of `Type=notify`, that Ostler runs.
 fn notify_ready() {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
@@ -244,8 +262,21 @@ fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_address_that_is_about_to_be_free_is_waited_for() {
+        let of_the_child = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = of_the_child.local_addr().expect("an address");
+        tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            drop(of_the_child);
+        });
+        listen(address).await.expect("it is free after a moment");
+    }
+
     #[test]
     fn a_name_cannot_forge_a_line_of_the_log() {
-        assert_eq!(super::escaped("a\nERROR b\u{1b}[2J"), r"a\nERROR b\u{1b}[2J");
+        assert_eq!(escaped("a\nERROR b\u{1b}[2J"), r"a\nERROR b\u{1b}[2J");
     }
 }

@@ -8,6 +8,11 @@ use crate::error::StoreError;
 use std::ffi::OsString;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// A child that a killed Ostler was starting keeps the lock until its `exec`.
+const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct ProcessLock {
@@ -27,7 +32,7 @@ impl ProcessLock {
         self.held.is_some()
     }
 
-    /// Tries to take it, without waiting. `true`: it was free and is ours now.
+    /// Tries to take it, for a moment. `true`: it was free and is ours now.
     pub(super) fn take(&mut self) -> Result<bool, StoreError> {
         if self.is_held() {
             return Ok(false);
@@ -37,11 +42,17 @@ impl ProcessLock {
         // Closed on exec, so that a machine which we start as a child process does not hold the lock after us.
         let file =
             File::options().write(true).create(true).truncate(false).open(&self.path).map_err(failed)?;
-        match file.try_lock() {
-            Ok(()) => self.held = Some(file),
-            Err(TryLockError::WouldBlock) => return Ok(false),
-            Err(TryLockError::Error(error)) => return Err(failed(error)),
+
+        let until = Instant::now() + LOCK_PATIENCE;
+        loop {
+            match file.try_lock() {
+                Ok(()) => break,
+                Err(TryLockError::WouldBlock) if Instant::now() < until => sleep(Duration::from_millis(10)),
+                Err(TryLockError::WouldBlock) => return Ok(false),
+                Err(TryLockError::Error(error)) => return Err(failed(error)),
+            }
         }
+        self.held = Some(file);
         Ok(true)
     }
 
@@ -74,5 +85,20 @@ mod tests {
         assert!(!second.take().expect("the file opens"));
         drop(first);
         assert!(second.take().expect("the file opens"));
+    }
+
+    #[test]
+    fn a_child_of_a_killed_holder_is_waited_for() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = directory.path().join("ostler.db");
+        let (mut killed, mut next) = (ProcessLock::beside(&store), ProcessLock::beside(&store));
+        assert!(killed.take().expect("the file opens"));
+
+        let of_the_child = killed.held.take();
+        std::thread::spawn(move || {
+            sleep(Duration::from_millis(100));
+            drop(of_the_child);
+        });
+        assert!(next.take().expect("the file opens"));
     }
 }
