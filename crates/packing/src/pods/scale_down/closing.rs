@@ -34,13 +34,9 @@ pub(super) fn machines(
         sim.machine(machine).stage.is_leaving() || review.machines[machine].verdict == Verdict::Drain
     };
     let pods_move = sim.problem.each_machine().any(|machine| is_draining(machine) && has_pods(machine));
-    // The nodes that are to take the pods of others stay open, unless they have to go themselves.
-    let may_close = |machine: &MachineIx| {
-        let standing = &review.machines[*machine];
-        let is_target =
-            targets.contains(machine) && standing.verdict != Verdict::Unneeded(Keep::ReplacementComing);
-        sim.machine(*machine).stage == Stage::Up
-            && (!is_target || standing.due.is_some() || standing.costs_more_than_spares)
+    let may_close = |&machine: &MachineIx| {
+        let stays_open = targets.contains(&machine) && review.machines[machine].stays_open_as_target();
+        sim.machine(machine).stage == Stage::Up && !stays_open
     };
     let up = sim.problem.each_machine().filter(may_close);
     closed.extend(reserved(sim, decision));

@@ -42,6 +42,13 @@ pub(super) struct Terms {
     pub(super) search: Option<Millis>,
 }
 
+impl Terms {
+    /// Whether an offer may have machines of this pool.
+    pub(super) fn admit(&self, sim: &Simulation<'_>, pool: usize) -> bool {
+        sim.can_launch(pool) && Some(sim.problem.pools[pool].priority) >= self.priority
+    }
+}
+
 /// Finds offers.
 pub(super) struct Market<'m> {
     pub(super) mover: &'m mut Mover,
@@ -110,9 +117,8 @@ impl Market<'_> {
         let will_do = |&pool: &usize| {
             preferred.has(pool)
                 && self.probes.topology[pool] == site
-                && Some(pools[pool].priority) >= offer.terms.priority
+                && offer.terms.admit(sim, pool)
                 && !pools[pool].price.is_zero()
-                && sim.can_launch(pool)
                 && sim.supply.allows(add().chain([(pool, 1)]))
         };
         let largest = add().map(|(pool, _)| pools[pool].price.0).max()?;

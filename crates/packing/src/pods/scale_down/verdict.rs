@@ -65,6 +65,13 @@ pub(super) struct Standing {
 }
 
 impl Standing {
+    /// A node that is to take the pods of others stays open for them, unless it has to go itself.
+    pub(super) fn stays_open_as_target(&self) -> bool {
+        self.due.is_none()
+            && !self.costs_more_than_spares
+            && self.verdict != Verdict::Unneeded(Keep::ReplacementComing)
+    }
+
     fn overdue(&self, machine: MachineIx) -> Option<Overdue> {
         let cause = self.due.or(self.pinned_above)?;
         match self.blocker.as_ref().or(self.verdict.reason())? {

@@ -75,14 +75,11 @@ impl Search<'_, '_> {
     fn swaps(&mut self, machine: MachineIx, spec: u32) -> Vec<Offer> {
         let terms = preferred(self.sim, &[machine]);
         let pools = self.market.probes.holds(self.sim, spec);
-        let is_open = |&pool: &usize| {
-            self.sim.can_launch(pool) && Some(self.sim.problem.pools[pool].priority) >= terms.priority
-        };
         let swap = |pool| Offer {
             change: Change { remove: alloc::vec![machine], add: alloc::vec![(pool, 1)] },
             terms,
             is_searched: false,
         };
-        pools.iter().filter(is_open).map(swap).collect()
+        pools.iter().filter(|&pool| terms.admit(self.sim, pool)).map(swap).collect()
     }
 }

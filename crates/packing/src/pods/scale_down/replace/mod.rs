@@ -130,9 +130,10 @@ impl Search<'_, '_> {
     /// Why the replacement of a machine cannot be launched yet.
     fn waits_for(&mut self, machine: MachineIx, cause: EndCause) -> Option<Keep> {
         // It would stand idle while a pod blocks the drain. But if Jobs keep arriving, only a new node empties the old one.
-        // One that is to take the pods of others is not closed, so Jobs come to it anyway.
-        let stays_open = cause == EndCause::Consolidated && self.market.mover.received.contains(&machine);
-        if let Some(blocker) = &self.review.machines[machine].blocker
+        // Jobs come to an open node anyway.
+        let standing = &self.review.machines[machine];
+        let stays_open = self.market.mover.received.contains(&machine) && standing.stays_open_as_target();
+        if let Some(blocker) = &standing.blocker
             && (stays_open || !gets_new_jobs(self.sim, machine))
         {
             return Some(blocker.clone());

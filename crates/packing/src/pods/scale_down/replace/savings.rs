@@ -148,38 +148,62 @@ impl Search<'_, '_> {
         [Some(mixed), uniform].into_iter().flatten().collect()
     }
 
-    /// The possible offer that saves the most. Pods move one machine at a time, which packs less tightly than planned, so
-    /// an offer may have to replace fewer machines, or buy more.
+    /// The possible offer that saves the most.
     fn best(&mut self, mut found: Vec<Offer>) -> Option<Offer> {
         found.sort_by_cached_key(|offer| (Reverse(offer.change.saving(self.sim)), offer.change.remove.len()));
         let mut best: Option<Offer> = None;
         for offer in found.into_iter().take(FINALISTS) {
             let to_beat = best.as_ref().map(|best| best.change.saving(self.sim));
-            let possible = self.with_fewer_old(offer.clone(), to_beat);
-            best = possible.or_else(|| self.with_more_new(offer, to_beat)).or(best);
+            best = self.made_possible(offer, to_beat).or(best);
         }
         best
     }
 
-    /// Leaves out the old machines that would be stuck.
-    fn with_fewer_old(&mut self, mut offer: Offer, to_beat: Option<Price>) -> Option<Offer> {
-        while self.beats(&offer, to_beat) {
-            let Some((machine, _)) = self.stuck(&offer) else { return Some(offer) };
-            offer.change.remove.retain(|&old| old != machine);
+    /// Pods move one machine at a time, which packs less tightly than planned. So an offer may have to replace fewer
+    /// machines, or buy more.
+    fn made_possible(&mut self, offer: Offer, to_beat: Option<Price>) -> Option<Offer> {
+        if !self.beats(&offer, to_beat) {
+            return None;
         }
-        None
+        let Some(first) = self.stuck(&offer) else { return Some(offer) };
+
+        self.with_fewer_old(offer.clone(), first.0, to_beat)
+            .or_else(|| self.with_more_new(offer, first, to_beat))
     }
 
-    /// Adds a machine wherever a pod would be stuck.
-    fn with_more_new(&mut self, mut offer: Offer, to_beat: Option<Price>) -> Option<Offer> {
-        for _ in 0..=MOST_ADDED {
+    /// Leaves out the old machines that would be stuck, beginning with this one.
+    fn with_fewer_old(
+        &mut self,
+        mut offer: Offer,
+        mut machine: MachineIx,
+        to_beat: Option<Price>,
+    ) -> Option<Offer> {
+        loop {
+            offer.change.remove.retain(|&old| old != machine);
             if !self.beats(&offer, to_beat) {
-                break;
+                return None;
             }
-            let Some((machine, stuck)) = self.stuck(&offer) else { return Some(offer) };
-            let Stuck::Pod(pod) = stuck else { break };
+            let Some((next, _)) = self.stuck(&offer) else { return Some(offer) };
+            machine = next;
+        }
+    }
+
+    /// Adds a machine wherever a pod would be stuck, beginning with this one.
+    fn with_more_new(
+        &mut self,
+        mut offer: Offer,
+        mut stuck: (MachineIx, Stuck),
+        to_beat: Option<Price>,
+    ) -> Option<Offer> {
+        for _ in 0..MOST_ADDED {
+            let (machine, Stuck::Pod(pod)) = stuck else { return None };
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
             offer = self.market.enlarged(self.sim, &offer, machine, spec)?;
+            if !self.beats(&offer, to_beat) {
+                return None;
+            }
+            let Some(next) = self.stuck(&offer) else { return Some(offer) };
+            stuck = next;
         }
         None
     }
