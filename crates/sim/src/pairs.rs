@@ -1,14 +1,16 @@
 //! Random days of a small Kubernetes cluster, each played twice with one difference. More choice must never hurt.
 
 mod headroom;
+mod moves;
 mod unrelated;
 
 use crate::random::Random;
 use crate::score::Score;
 use crate::simulation::Simulation;
 use crate::world::START;
+use moves::Minute;
 use ostler_config::scenario::load_scenario;
-use ostler_model::{Millis, NodeId, Price};
+use ostler_model::{Millis, Price};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
@@ -91,7 +93,7 @@ struct Choices {
 struct Day {
     text: String,
     score: Score,
-    /// For each move of the steady pod, whether the bill was lower once its node had gone.
+    /// For each move of the steady pod, whether the bill was lower once the drains had ended.
     moves: Vec<bool>,
 }
 
@@ -175,23 +177,15 @@ fn play(text: String) -> Result<Day, String> {
         load_scenario(&text, Path::new("scenario")).map_err(|problems| format!("{problems}\n{text}"))?;
     let end = scenario.end;
     let mut simulation = Simulation::new(scenario);
-    let mut minutes: Vec<(Option<NodeId>, Price)> = Vec::new();
+    let mut minutes = Vec::new();
     for minute in 1..=end.0 / 60_000 {
         simulation
             .run_until(START + Millis::secs(60 * minute))
             .map_err(|broken| format!("{broken}\n{text}"))?;
-        let sites = || simulation.world.sites.values();
-        let mut pods = sites().filter_map(|site| site.cluster.kube()).flat_map(|cluster| &cluster.pods);
-        let node = pods.find(|(name, _)| name.starts_with("steady-")).and_then(|(_, pod)| pod.node.clone());
-        minutes.push((node, sites().map(|site| site.price).sum()));
+        minutes.push(Minute::of(&simulation.world));
     }
-    let has_moved = |&at: &usize| minutes[at - 1].0.is_some() && minutes[at - 1].0 != minutes[at].0;
-    // A replacement is launched a few minutes before the move, and the drain may take as many after it.
-    let fell = |at: usize| {
-        let mut after = minutes[at..].iter().take(10).map(|(_, price)| *price);
-        after.any(|price| price < minutes[at.saturating_sub(5)].1)
-    };
-    let moves = (1..minutes.len()).filter(has_moved).map(fell).collect();
+
+    let moves = moves::of(&minutes);
     Ok(Day { text, score: Score::of(&simulation.world), moves })
 }
 

@@ -1,0 +1,66 @@
+//! Whether the moves of a day's steady pod have paid.
+
+use crate::world::World;
+use ostler_model::{NodeId, Price};
+
+/// A replacement is launched up to so many minutes before the move.
+const BEFORE: usize = 5;
+/// Further drains of the same change, and the ends of its machines, follow within so many minutes.
+const AFTER: usize = 10;
+
+pub(super) struct Minute {
+    /// Where the steady pod runs.
+    node: Option<NodeId>,
+    bill: Price,
+    is_draining: bool,
+}
+
+impl Minute {
+    pub(super) fn of(world: &World) -> Self {
+        let clusters = || world.sites.values().filter_map(|site| site.cluster.kube());
+        let steady =
+            clusters().flat_map(|cluster| &cluster.pods).find(|(name, _)| name.starts_with("steady-"));
+        Self {
+            node: steady.and_then(|(_, pod)| pod.node.clone()),
+            bill: world.sites.values().map(|site| site.price).sum(),
+            is_draining: clusters().any(|cluster| cluster.is_draining()),
+        }
+    }
+}
+
+/// For each move, whether the bill fell. A PodDisruptionBudget can make a drain last for as long as its pods take to start.
+pub(super) fn of(minutes: &[Minute]) -> Vec<bool> {
+    let has_moved = |&at: &usize| minutes[at - 1].node.is_some() && minutes[at - 1].node != minutes[at].node;
+    let fell = |at: usize| {
+        let before = minutes[at.saturating_sub(BEFORE)].bill;
+        let draining = minutes[at..].iter().take_while(|minute| minute.is_draining).count();
+        minutes[at..].iter().take(draining + AFTER).any(|minute| minute.bill < before)
+    };
+    (1..minutes.len()).filter(has_moved).map(fell).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The pod moves from a bill of 100, and both nodes cost 180 during a drain of 20 minutes.
+    fn day(bill_after: u64, waits: usize) -> Vec<Minute> {
+        let stretches = [
+            (10, "old", 100, false),
+            (20, "new", 180, true),
+            (waits, "new", 100, false),
+            (1, "new", bill_after, false),
+        ];
+        let stretch = |(length, node, bill, is_draining)| {
+            (0..length).map(move |_| Minute { node: Some(NodeId::new(node)), bill: Price(bill), is_draining })
+        };
+        stretches.into_iter().flat_map(stretch).collect()
+    }
+
+    #[test]
+    fn a_move_is_judged_when_its_drain_has_ended() {
+        assert_eq!(of(&day(80, 0)), [true]);
+        assert_eq!(of(&day(100, 0)), [false]);
+        assert_eq!(of(&day(80, AFTER)), [false], "a later saving is another change's");
+    }
+}
