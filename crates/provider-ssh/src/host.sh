@@ -17,9 +17,11 @@ files() { printf %s ~/.ostler/"$(printf %s "$1" | tr -c 'A-Za-z0-9._-' _)"; }
 # Every process of the machine has the token of its launch in its environment, or its id if Ray's autoscaler started it. That id is the
 # host's address, so the workers of other clusters have it too. A Ray node that was started by hand has only its node id.
 processes() {
+    visible=$(environments)
+    commands=$(echo "$visible" | sed 's/environ$/cmdline/')
     {
-        grep -lzsxF -e "OSTLER_LAUNCH_TOKEN=$token" ${alone:+-e "RAY_CLOUD_INSTANCE_ID=$id"} /proc/[0-9]*/environ
-        for node in $nodes; do grep -lzsx -e "--node[_]id=$node" /proc/[0-9]*/cmdline; done
+        grep -lzsxF -e "OSTLER_LAUNCH_TOKEN=$token" ${alone:+-e "RAY_CLOUD_INSTANCE_ID=$id"} /dev/null $visible
+        for node in $nodes; do grep -lzsx -e "--node[_]id=$node" /dev/null $commands; done
     } | tr -dc '0-9\n' | while read -r pid; do kill -0 "$pid" 2>/dev/null && echo "$pid"; done
 }
 signal() { for pid in $(processes); do kill "-$1" "$pid" 2>/dev/null; done; }

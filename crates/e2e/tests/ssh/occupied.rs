@@ -181,6 +181,28 @@ async fn a_container_is_stopped_once_the_cluster_has_named_its_node() {
     assert_eq!(fs::read_to_string(home.join("ran")).expect("it was called"), "stop\n");
 }
 
+/// All hosts of these tests share one table of processes, and most launches have the same token.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_a_machine_reaches_only_its_own_host() {
+    let (place, elsewhere) = (Place::new(1), Place::new(1));
+    let provider = place.open("ours");
+    let id = launch(&provider, &spec("i")).await.expect("a free host");
+    let mut ours = Raylet::start(&home(&place, 0), "n", &[]);
+    take_over(&provider, &cluster(&[node("n", Some(id.as_str()), "10.0.0.2")])).await;
+
+    let other_home = home(&elsewhere, 0);
+    let mut namesakes = [
+        Raylet::start(&other_home, "n", &[]),
+        Raylet::start(&other_home, "by-token", &[("OSTLER_LAUNCH_TOKEN", "i.1")]),
+        Raylet::start(&other_home, "by-id", &[("RAY_CLOUD_INSTANCE_ID", id.as_str())]),
+    ];
+    provider.terminate(&id).await.expect("it is accepted");
+    until("the claim is released", || place.hosts().claimed() == 0).await;
+
+    until("the worker is gone", || !ours.runs()).await;
+    assert_eq!(namesakes.each_mut().map(Raylet::runs), [true; 3]);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_claim_survives_a_cleaner_of_temporary_files() {
     let place = Place::new(1);
