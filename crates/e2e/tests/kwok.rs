@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod, PodCondition};
-use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};
-use kube::{Client, Resource, ResourceExt};
+use kube::api::{Api, DeleteParams, Patch, PatchParams, PostParams};
+use kube::{Client, ResourceExt};
 use ostler_model::{CloudId, CloudPhase, FailureClass, Labels, LaunchToken, Millis, Quantity, Resources};
 use ostler_provider::{LaunchSpec, Provider, conformance};
 use ostler_provider_kwok::{FAULT, KwokProvider, NodeSpec};
@@ -296,10 +296,12 @@ async fn restarts_lose_nothing() {
     lab.revive(Component::ApiServer).await;
     place.pod("p", json!({})).await;
     place.until_pod("p", "runs", |pod| phase(pod) == Some("Running")).await;
+
+    // Otherwise its garbage collector would remove the pod of a missing node.
+    lab.kill(Component::ControllerManager);
     place.provider.terminate(&id).await.expect("accepted");
     place.provider = Arc::new(KwokProvider::with_client("again", place.client.clone()).expect("a good site"));
     place.until_node(&name, "is gone", |node| node.is_none()).await;
-    let left = place.pods().list(&ListParams::default()).await.expect("a list").items;
-    assert!(left.iter().all(|pod| pod.meta().deletion_timestamp.is_some()), "no pod is left: {left:?}");
+    place.until_pod("p", "is gone", |pod| pod.is_none()).await;
     assert_eq!(place.provider.capabilities().appears_within, Millis(0));
 }

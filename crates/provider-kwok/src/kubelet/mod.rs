@@ -18,6 +18,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tokio_stream::StreamExt;
 use world::{Action, Key, World};
 
@@ -141,7 +142,7 @@ async fn run(hands: Hands) {
     let mut nodes = pin!(watch(Api::<Node>::all(hands.client.clone()), site).default_backoff());
     let mut pods = pin!(watch(Api::<Pod>::all(hands.client.clone()), bound).default_backoff());
     let (mut listed_nodes, mut listed_pods) = (BTreeSet::new(), BTreeSet::new());
-    let mut sweep = tokio::time::interval(SWEEP);
+    let mut sweep = tokio::time::interval_at(Instant::now() + SWEEP, SWEEP);
     let mut requests: JoinSet<(Key, Action, Result<(), kube::Error>)> = JoinSet::new();
     let mut sweeping: JoinSet<Result<Vec<String>, kube::Error>> = JoinSet::new();
     loop {
@@ -151,7 +152,13 @@ async fn run(hands: Hands) {
                 Ok((key, action, result)) => settle(&mut world, &mut agenda, key, &action, result),
                 Err(error) => { tracing::error!(%error, "a request of the simulated kubelet failed"); Vec::new() }
             },
-            Some(event) = nodes.next() => see_nodes(&mut world, &mut agenda, &mut listed_nodes, event),
+            Some(event) = nodes.next() => {
+                // Only the leases tell of nodes that went before this list, and an earlier sweep could miss one.
+                if matches!(event, Ok(Event::InitDone)) {
+                    sweep.reset_immediately();
+                }
+                see_nodes(&mut world, &mut agenda, &mut listed_nodes, event)
+            }
             Some(event) = pods.next() => see_pods(&mut world, &mut agenda, &mut listed_pods, event),
             _ = sweep.tick() => {
                 let hands = hands.clone();
