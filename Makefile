@@ -210,7 +210,7 @@ bench-latency: ray-env ## Time from a new task to the launch, compared with Ray'
 bench-libraries: ray-env ## Machine-seconds and time to the result of Data, Train, Tune and Serve, beside Ray's own autoscaler (RUNS=N)
 	$(call step,building ostler)
 	$(bench-build) --bin ostler
-	$(SANDBOX) $(RAY)/bin/python tools/ray/libraries.py $(BENCH)/ostler $(if $(SMALLEST),--only tune --runs 1 --count 1 --seconds 3,$(RUNS:%=--runs %))
+	$(SANDBOX) $(RAY)-libraries/bin/python tools/ray/libraries.py $(BENCH)/ostler $(if $(SMALLEST),--only tune --runs 1 --count 1 --seconds 3,$(RUNS:%=--runs %))
 
 bench-prediction: ray-env ## Record a Ray job under Ray's own autoscaler, predict Ostler's machine time, and run it under Ostler
 	$(call step,building ostler)

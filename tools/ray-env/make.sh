@@ -2,20 +2,23 @@
 # Makes the Python environments with the real Rays that tests, demo and benchmarks run against, outside of the
 # clone. Does nothing for those that are there.
 #
-#   tools/ray-env/make.sh [VERSION …]        default: all versions that are tested, the newest with its libraries
+#   tools/ray-env/make.sh [VERSION …]        default: all that are tested
 #
-# They go to ${XDG_CACHE_HOME:-$HOME/.cache}/ostler/ray-VERSION.
+# They go to ${XDG_CACHE_HOME:-$HOME/.cache}/ostler/ray-VERSION. A VERSION that ends in -libraries also gets Data, Train,
+# Tune and Serve. They have an environment of their own, because each `ray` command imports Serve and pandas if it can.
 set -eu
 
-newest=2.61.0
-versions=${*:-"$newest 2.60.0 2.48.0"}
+versions=${*:-"2.61.0 2.61.0-libraries 2.60.0 2.48.0"}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ostler
 python=${PYTHON:-python3.11}
 
 say() { printf 'ray-env: %s\n' "$*" >&2; }
 
 # The stamp is written last and names what was installed, so a half-made environment is made again.
-want() { printf 'ray[default]==%s setuptools<81' "$1"; } # Ray 2.48 imports pkg_resources, which later ones lack
+want() {
+    case $1 in *-libraries) extras=default,data,train,tune,serve ;; *) extras=default ;; esac
+    printf 'ray[%s]==%s setuptools<81' "$extras" "${1%-libraries}" # Ray 2.48 imports pkg_resources, which later ones lack
+}
 
 make_one() {
     version=$1
@@ -50,10 +53,3 @@ for version in $versions; do
     mkdir -p "$cache/ray-$version/minimal"
     echo 'raise ModuleNotFoundError("this Ray is minimal")' >"$cache/ray-$version/minimal/aiohttp_cors.py"
 done
-
-# The demo names its version, and need not wait for these.
-if [ $# = 0 ] && [ ! -e "$cache/ray-$newest/.ostler-libraries" ]; then
-    say "Ray $newest: adding Data, Train, Tune and Serve …"
-    "$cache/ray-$newest/bin/pip" install --quiet --disable-pip-version-check "ray[data,train,tune,serve]==$newest"
-    touch "$cache/ray-$newest/.ostler-libraries"
-fi

@@ -17,6 +17,8 @@ use tempfile::TempDir;
 
 /// The newest Ray that is supported.
 pub const NEWEST: &str = "2.61.0";
+/// The newest Ray with Data, Train, Tune and Serve, whose nodes take longer to start.
+pub const WITH_LIBRARIES: &str = "2.61.0-libraries";
 /// The oldest.
 pub const OLDEST: &str = "2.48.0";
 /// The token of the newest Ray's clusters, unless a test sets another.
@@ -139,7 +141,7 @@ impl Cluster {
         let environment = environment(&options.version);
         // Paths of sockets are short by law (107 bytes), and Ray puts 60 bytes of its own behind this one.
         let dir = tempfile::Builder::new().prefix("o").tempdir_in("/tmp").expect("a directory in /tmp");
-        if options.version == NEWEST {
+        if options.version.starts_with(NEWEST) {
             fs::create_dir(dir.path().join(".ray")).expect("a directory");
             fs::write(dir.path().join(".ray/auth_token"), TOKEN).expect("a token file");
         }

@@ -1,7 +1,7 @@
 //! Ray's libraries, from zero workers through a renewal and back to zero. The programs are those of `make bench-libraries`.
 
 use ostler_e2e::{Gate, World, alone, pools, step};
-use ostler_testkit::ray::{Cluster, NEWEST, Options, TOKEN, wait_for};
+use ostler_testkit::ray::{Cluster, Options, TOKEN, WITH_LIBRARIES, wait_for};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/ray/library_programs.py");
 
@@ -38,7 +38,7 @@ fn cluster_file(cluster: &Cluster, image: &str) -> String {
 /// `reaction` is the reason code of what Ostler does about the outdated node.
 fn through_a_renewal(library: &str, reaction: &str) {
     let _alone = alone();
-    let cluster = Cluster::start(Options::of(NEWEST));
+    let cluster = Cluster::start(Options::of(WITH_LIBRARIES));
     let world = World::start(&cluster, &cluster_file(&cluster, "old"));
     let starts = cluster.dir().join("starts");
     let count = || std::fs::read_to_string(&starts).map_or(0, |text| text.len());
@@ -68,7 +68,7 @@ fn through_a_renewal(library: &str, reaction: &str) {
 #[test]
 fn a_train_run_above_the_maximum_fails_early_and_keeps_nothing() {
     let _alone = alone();
-    let cluster = Cluster::start(Options::of(NEWEST));
+    let cluster = Cluster::start(Options::of(WITH_LIBRARIES));
     let world = World::start(&cluster, &cluster_file(&cluster, "old"));
 
     let outcome = cluster
