@@ -19,7 +19,7 @@ use ostler_daemon::{
     Claims, Connections, Heartbeat, Held, Inventory, Objection, Options, RealOutside, StatusStore, Targets,
 };
 use ostler_lifecycle::{Instance, State, StateName};
-use ostler_model::{CloudId, Millis};
+use ostler_model::{CloudId, Millis, counted};
 use ostler_store::{SqliteStore, Store, StoreError};
 use ostler_wire::record_from_text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -324,5 +324,5 @@ fn summary(
 }
 
 fn count_of(machines: usize) -> String {
-    format!("{machines} {}", if machines == 1 { "machine" } else { "machines" })
+    counted(machines, "machine")
 }

@@ -11,6 +11,7 @@ use ostler_console::{
     DemandView, MachineView, NodeView, PoolView, ProviderView, View, Why, WorkloadView, view,
 };
 use ostler_lifecycle::StateName;
+use ostler_model::counted;
 use std::io;
 use std::thread::sleep;
 use std::time::Duration;
@@ -123,9 +124,8 @@ fn problems(view: &View) -> Vec<String> {
     }
     for WorkloadView { name, pool_term, pools, demand, warnings, faults, .. } in &view.workloads {
         let unplaced: u64 = demand.iter().filter(|one| one.kind != "pod").map(|one| one.unplaced).sum();
-        let requests = if unplaced == 1 { "request" } else { "requests" };
-        let unplaced =
-            (unplaced > 0).then(|| format!("no {pool_term} can take {unplaced} pending {requests} now"));
+        let requests = counted(unplaced, "pending request");
+        let unplaced = (unplaced > 0).then(|| format!("no {pool_term} can take {requests} now"));
         let pools = pools
             .iter()
             .filter_map(|one| Some(format!("{pool_term} {}: {}", one.name, one.trouble.as_ref()?)));

@@ -1,5 +1,6 @@
 //! What is wrong with a configuration: each problem with its place, a stable code and a hint.
 
+use ostler_model::counted;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -156,9 +157,9 @@ impl fmt::Display for Diagnostics {
         }
         let errors = self.all.iter().filter(|one| one.severity == Severity::Error).count();
         let warnings = self.all.len() - errors;
-        write!(f, "{errors} {}", if errors == 1 { "error" } else { "errors" })?;
+        write!(f, "{}", counted(errors, "error"))?;
         if warnings > 0 {
-            write!(f, ", {warnings} {}", if warnings == 1 { "warning" } else { "warnings" })?;
+            write!(f, ", {}", counted(warnings, "warning"))?;
         }
         if self.left_off > 0 {
             write!(f, ", and {} more that are not shown", self.left_off)?;

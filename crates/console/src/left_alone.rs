@@ -1,6 +1,6 @@
 //! What `status` and `down` say about machines that Ostler leaves alone because it cannot tell whose they are.
 
-use ostler_model::{CloudId, Price, WorkloadId};
+use ostler_model::{CloudId, Price, WorkloadId, counted};
 use ostler_planner::{HeldMachine, Report};
 
 /// More machines than these are not named one by one.
@@ -72,8 +72,7 @@ impl Machines {
 
     fn counted(&self) -> String {
         match self.count {
-            1 => "1 machine".to_owned(),
-            count @ ..=NAMED_MAX => format!("{count} machines"),
+            count @ ..=NAMED_MAX => counted(count, "machine"),
             count => format!("{count} machines ({} …)", self.ids),
         }
     }

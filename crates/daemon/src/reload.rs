@@ -3,7 +3,7 @@
 
 use crate::error::DaemonError;
 use ostler_config::{Configuration, ProviderConfig};
-use ostler_model::{Pool, PoolId, ProviderId, WorkloadId};
+use ostler_model::{Pool, PoolId, ProviderId, WorkloadId, counted};
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -75,10 +75,11 @@ pub(crate) fn check(
             if count == 0 || keeps(new, &workload.id, pool, old) {
                 continue;
             }
+            let lost = counted(count, "machine");
             let text = format!(
-                "this change would lose the {count} machines that pool {} of workload {} has at provider {}. Keep the \
+                "this change would lose the {lost} that pool {} of workload {} has at provider {}. Keep the \
                  workload and its provider's connection settings, or first set `max: 0` for the pool and wait until \
-                 they are gone",
+                 it is empty",
                 pool.id, workload.id, pool.provider
             );
             return Err(DaemonError::Unusable(format!("{text} [OSTLER-D015]")));
@@ -183,21 +184,21 @@ pub(crate) mod tests {
             "here: {type: process",
             "here: {type: process, state_dir: /elsewhere",
             expect![[r#"
-            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
+            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until it is empty [OSTLER-D015]
             without machines: taken over"#]],
         );
         changed(
             "provider: here",
             "provider: there",
             expect![[r#"
-            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
+            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until it is empty [OSTLER-D015]
             without machines: taken over"#]],
         );
         changed(
             "workloads: {w:",
             "workloads: {renamed:",
             expect![[r#"
-            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until they are gone [OSTLER-D015]
+            this change would lose the 2 machines that pool cpu of workload w has at provider here. Keep the workload and its provider's connection settings, or first set `max: 0` for the pool and wait until it is empty [OSTLER-D015]
             without machines: taken over"#]],
         );
     }

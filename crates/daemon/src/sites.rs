@@ -5,7 +5,7 @@ use crate::store_writer::{decode, host_name};
 use ostler_config::{Configuration, PolarsConfig, PoolConfig, ProviderConfig, WorkloadConfig, WorkloadKind};
 use ostler_lifecycle::StateName;
 use ostler_model::whereabouts::Vantage;
-use ostler_model::{ClusterMark, Ownership, ProviderId};
+use ostler_model::{ClusterMark, Ownership, ProviderId, counted};
 use ostler_store::Store;
 use std::os::unix::fs::MetadataExt;
 use std::time::UNIX_EPOCH;
@@ -58,8 +58,9 @@ pub fn check_sites(store: &dyn Store, config: &Configuration) -> Result<(), Daem
                 workload.pools.iter().find(|one| one.pool.id.is_part_of(pool)).map(|one| &one.pool.provider);
             let mut providers = config.providers.keys().filter(|id| provider.is_none_or(|own| own == *id));
             if count > 0 && !providers.any(|id| site(config, id).as_ref() == Some(before)) {
+                let lost = counted(count, "machine");
                 return Err(DaemonError::Unusable(format!(
-                    "this configuration would lose the {count} machines that pool {pool} of workload {} has at the provider \
+                    "this configuration would lose the {lost} that pool {pool} of workload {} has at the provider \
                      with {before}. Restore that (`site` defaults to the provider's name), or first run `ostler down` with \
                      the earlier configuration [OSTLER-D015]",
                     workload.id

@@ -3,7 +3,7 @@
 use crate::clock::now;
 use ostler_console::{Line, Wording};
 use ostler_lifecycle::{Event as Change, Instance, StateName};
-use ostler_model::{PoolId, WorkloadId};
+use ostler_model::{PoolId, WorkloadId, counted};
 use ostler_planner::{Note, Plan, Reason, Severity, Step, Subject, Vocabulary};
 use ostler_store::JournalEntry;
 use ostler_workload::{Event, Severity as Loudness};
@@ -123,8 +123,7 @@ fn pending(plan: &Plan, words: Vocabulary) -> Vec<(Loudness, String)> {
     let line = |(reason, demand): (&Reason, Vec<&str>)| {
         let others = match demand.len() - 1 {
             0 => String::new(),
-            1 => " and 1 other request".to_owned(),
-            n => format!(" and {n} other requests"),
+            n => format!(" and {}", counted(n, "other request")),
         };
         let text = format!("{}{others}: {}.", demand[0], reason.text(words, plan.report.at));
         (Loudness::Warning, text)

@@ -100,7 +100,7 @@ async fn show(begun: Instant, lab: &Lab, binary: &Path, dir: &Path) -> bool {
         journal.args(["journal", "--limit", "12", "--store"]).arg(dir.join("ostler.db"));
         let said = journal.output().map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
         said.unwrap_or_default().lines().for_each(|line| println!("      | {line}"));
-        say(begun, &format!("done: 0 -> {} -> 1 nodes, every pod found its place", demo.most));
+        say(begun, &format!("done: 0 -> {} -> 1 node, every pod found its place", demo.most));
         if std::env::var("KEEP").is_ok_and(|keep| !keep.is_empty() && keep != "0") {
             demo.keep(lab, binary, dir).await;
         }

@@ -22,6 +22,7 @@ pub mod label;
 pub mod node;
 pub mod observation;
 pub mod ownership;
+mod plural;
 pub mod policy;
 pub mod pool;
 pub mod price;
@@ -48,6 +49,7 @@ pub use observation::{
     EffectOutcome, EffectReport, Failure, FailureClass, Observed, OtherAutoscaler, Scope, WorkloadState,
 };
 pub use ownership::{ClusterMark, Ownership};
+pub use plural::counted;
 pub use policy::{
     IdleStop, PolarsPolicy, Policy, RayPolicy, ScheduledMin, Scoring, Timeouts, WorkloadPolicy,
 };

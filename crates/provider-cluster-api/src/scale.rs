@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_kube_client::{annotations, now};
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Timestamp};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Timestamp, counted};
 use ostler_provider::{LaunchSpec, ProviderError, ServedPool, tags};
 use ostler_replicas::{
     self as replicas, Answers, Decision, Ledger, Member, Pace, Refusal, Replacements, Requests, Rules,
@@ -201,8 +201,8 @@ impl Pool {
                 not_yet(format!("machine {} stays while {blocker}", machine.name_any()))
             } else if replicas <= observed.min {
                 let message = format!(
-                    "{name} is at its minimum of {} machines; lower its annotation to remove more",
-                    observed.min
+                    "{name} is at its minimum of {}; lower its annotation to remove more",
+                    counted(observed.min, "machine")
                 );
                 ProviderError::new(FailureClass::Permanent, "OSTLER-P647", message)
             } else {
@@ -256,7 +256,8 @@ impl Pool {
         match refusal {
             Refusal::Full => {
                 let cause = deletion(group).map(|deletion| format!(", since {deletion}")).unwrap_or_default();
-                let message = format!("pool {pool}: {name} is at its maximum of {max} machines{cause}");
+                let max = counted(max, "machine");
+                let message = format!("pool {pool}: {name} is at its maximum of {max}{cause}");
                 ProviderError::new(FailureClass::Quota, "OSTLER-P646", message)
             }
             Refusal::Replaced => not_yet(format!("launch {launch} was replaced by a later attempt")),

@@ -7,7 +7,7 @@ use crate::look::{Look, Seen};
 use crate::state::{Lowering, Raised, Record, Stage, Step};
 use crate::store::Store;
 use async_trait::async_trait;
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, NodeKind, Timestamp};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, NodeKind, Timestamp, counted};
 use ostler_provider::ProviderError;
 pub(crate) use ostler_provider::now;
 use ostler_replicas::{
@@ -279,8 +279,9 @@ impl NodeGroup {
         match refusal {
             Refusal::Full => {
                 let text = format!(
-                    "group {} is at its maximum of {max} machines. Raise it on the server",
-                    self.id()
+                    "group {} is at its maximum of {}. Raise it on the server",
+                    self.id(),
+                    counted(max, "machine")
                 );
                 refuse(FailureClass::Quota, FULL, text)
             }

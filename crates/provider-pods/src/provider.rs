@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject};
 use ostler_kube_client::{Connection, KubeError, Machines, Permission, is_label_value, object_name, require};
-use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, PoolId, WorkloadId};
+use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, PoolId, WorkloadId, counted};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -137,8 +137,9 @@ impl PodsProvider {
         if let Source::Deployment(name) = Source::read(pool.pool.as_str(), &pool.template)? {
             let replicas = self.deployment(&pool.pool, &name).await?["replicas"].as_u64().unwrap_or(1);
             if replicas > 0 {
+                let pods = counted(replicas, "pod");
                 let message = format!(
-                    "pool {}: Deployment {name} runs {replicas} pods itself, which Ostler does not count; run `kubectl scale \
+                    "pool {}: Deployment {name} runs {pods} itself, which Ostler does not count; run `kubectl scale \
                      --namespace {} deployment {name} --replicas=0`",
                     pool.pool, self.namespace
                 );

@@ -354,6 +354,7 @@ fn none_free(spots: &[&Arc<Spot>]) -> ProviderError {
         (1, 0) => "the only host is in use".to_owned(),
         (_, 0) => format!("all {used} hosts are in use"),
         (0, _) => "no host can be used".to_owned(),
+        (1, _) => format!("1 host is in use, and {} cannot be used", troubles.len()),
         _ => format!("{used} hosts are in use, and {} cannot be used", troubles.len()),
     };
     if let Some(first) = troubles.first() {

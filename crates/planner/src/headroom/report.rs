@@ -9,7 +9,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::PODS;
-use ostler_model::{LaunchCause, PoolHeadroom, PoolId, Price};
+use ostler_model::{LaunchCause, PoolHeadroom, PoolId, Price, counted};
 use ostler_packing::decision::Unfit;
 use ostler_packing::pods::problem::Keep as NodeStays;
 use ostler_packing::ray::problem::Keep;
@@ -44,14 +44,14 @@ impl HeadroomReport {
     /// `Headroom: 2 × {CPU: 4}, with 1 spare node for 0.42 per hour`
     pub fn text(&self, words: Vocabulary) -> String {
         let cost = if self.price.is_zero() { String::new() } else { format!(" for {} per hour", self.price) };
-        let plural = if self.machines == 1 { "" } else { "s" };
         match self.list() {
             None if self.machines == 0 => {
                 "Headroom: none, because demand has not grown often enough".to_string()
             }
             places => {
                 let places = places.unwrap_or_else(|| "none".to_string());
-                format!("Headroom: {places}, with {} spare {}{plural}{cost}", self.machines, words.node())
+                let spares = counted(self.machines, &format!("spare {}", words.node()));
+                format!("Headroom: {places}, with {spares}{cost}")
             }
         }
     }

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{
-    Floor, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape, Want, WorkloadPolicy,
+    Floor, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape, Want, WorkloadPolicy, counted,
 };
 
 /// Whose terms a text uses.
@@ -157,9 +157,4 @@ impl Vocabulary {
     fn parts<'s>(self, parts: impl Iterator<Item = (u64, &'s Shape)>) -> String {
         parts.map(|(count, shape)| format!("{count} × {}", self.shape(shape))).collect::<Vec<_>>().join(" + ")
     }
-}
-
-/// `1 node`, `2 nodes`.
-pub(super) fn counted(count: u64, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }

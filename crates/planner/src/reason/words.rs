@@ -1,11 +1,10 @@
 //! Reasons as people read them: in a table, after a name, or after "Removing 2 nodes:".
 
-use super::vocabulary::counted;
 use super::{HoldReason, Reason, Vocabulary};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use ostler_model::{EndCause, LaunchCause, Millis, NodeId, Timestamp};
+use ostler_model::{EndCause, LaunchCause, Millis, NodeId, Timestamp, counted};
 use ostler_packing::pods::problem::{Closed, Keep as NodeStays};
 use ostler_packing::ray::problem::{FaultKind, Keep};
 
@@ -25,7 +24,7 @@ impl Reason {
                 "the provider accepted the launch but does not list the machine (attempt {attempt}), trying again"
             ),
             Self::LaunchGivenUp { attempts } => {
-                format!("no machine after {}, giving up", counted((*attempts).into(), "attempt"))
+                format!("no machine after {}, giving up", counted(*attempts, "attempt"))
             }
             Self::LaunchRefused { failure } => format!("launch failed: {failure}"),
             Self::PoolLosesMachines { until } => {
@@ -42,7 +41,7 @@ impl Reason {
                 let more = if *count > first.len() { ", …" } else { "" };
                 format!(
                     "leaving {} alone that may belong to another cluster ({}{more}); if not, use `ostler adopt`",
-                    counted(*count as u64, "machine"),
+                    counted(*count, "machine"),
                     first.join(", ")
                 )
             }

@@ -19,6 +19,7 @@ use kube::{Client, ResourceExt};
 use old::{Old, cordon};
 use ostler_kube_client::convert::name;
 use ostler_kube_client::{Connection, KubeError, status};
+use ostler_model::counted;
 use ostler_model::kube::{HandoverVerdict, NODE_POOL};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -218,7 +219,8 @@ impl Run<'_> {
     /// Drains the nodes, and deletes their claims. If that fails, they return to service.
     async fn retire(&mut self, batch: Vec<Old>, interrupt: Interrupt<'_>) -> Result<(), KubeError> {
         for old in &batch {
-            (self.say)(&format!("draining {}, which has {} pods", old.claim, old.pods.len()));
+            let pods = counted(old.pods.len(), "pod");
+            (self.say)(&format!("draining {}, which has {pods}", old.claim));
         }
         let drained = tokio::select! {
             drained = drain::drain(&self.client, &self.options, &batch) => drained,

@@ -57,13 +57,13 @@ pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
         let schedule = text(&budget["schedule"]);
         let Some(Schedule { starts, days, is_exact }) = Schedule::read(&schedule) else {
             source.note(&format!(
-                "Ostler has no schedule like `{schedule}`, so the budget of {nodes} nodes always applies"
+                "Ostler has no schedule like `{schedule}`, so the budget with `nodes: {nodes}` always applies"
             ));
             converted.push(ours);
             continue;
         };
         if !is_exact {
-            source.note(&format!("Ostler's schedules have no dates, so the budget of {nodes} nodes at `{schedule}` applies on more days"));
+            source.note(&format!("Ostler's schedules have no dates, so the budget with `nodes: {nodes}` at `{schedule}` applies on more days"));
         }
         if !days.is_empty() {
             ours["days"] = json!(days);
