@@ -11,8 +11,8 @@ use ostler_console::{Counters, JournalLine, ReadModel, Wording, left_alone};
 use ostler_engine::Input;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::{Cluster, PodSpec};
-use ostler_model::{CloudInstance, InstanceId, Node, ProviderId, Timestamp, WorkloadId};
-use ostler_planner::{DemandReport, InstanceReport, Plan, Reason, Report};
+use ostler_model::{CloudInstance, EndCause, InstanceId, Node, ProviderId, Timestamp, WorkloadId, counted};
+use ostler_planner::{DemandReport, InstanceReport, Plan, Reason, Report, Step};
 use ostler_savings::{Question, Savings};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use parking_lot::Mutex;
@@ -279,8 +279,9 @@ impl State {
             .iter()
             .map(|why| format!("Nothing changes until the store can be written: {why}"));
         let unclaimed = self.unclaimed.iter().map(|((provider, workload), count)| {
+            let machines = counted(*count, "machine");
             format!(
-                "{count} machines at provider {provider} belong to workload {workload}, which is not configured: they \
+                "Provider {provider} has {machines} of workload {workload}, which is not configured. Such machines \
                  keep running. If they are not another cluster's, configure it again under this name, or terminate them"
             )
         });
@@ -345,11 +346,15 @@ fn renumber(unplaced: &mut Vec<DemandReport>, then: &[PodSpec], now: &[PodSpec])
 fn count(
     counters: &mut Counters,
     workload: &WorkloadId,
-    step: &ostler_planner::Step,
+    step: &Step,
     event: &Event,
     record: Option<&Instance>,
 ) {
     let pool = (workload.to_string(), step.pool.to_string());
+    if let Some(cause) = removal(step, record) {
+        *counters.removals.entry((pool.0.clone(), pool.1.clone(), cause.code().to_owned())).or_default() += 1;
+    }
+
     let launches = counters.launches.entry(pool.clone()).or_default();
     match event {
         Event::LaunchRequested { .. } => launches.requested += 1,
@@ -365,18 +370,25 @@ fn count(
         {
             *counters.terminated.entry(pool).or_default() += 1;
         }
-        // The removal was counted at the first attempt.
-        Event::TerminationRequested { .. }
-            if record.is_some_and(|one| one.failed_termination().is_some()) => {}
-        Event::DrainRequested { cause, .. }
-        | Event::Withdrawn { cause }
-        | Event::TerminationRequested { cause } => {
-            *counters.removals.entry((pool.0, pool.1, cause.code().to_owned())).or_default() += 1;
-        }
         Event::DrainCancelled if matches!(step.reason, Reason::DrainRejected { .. }) => {
             *counters.drains_rejected.entry(workload.to_string()).or_default() += 1;
         }
         _ => {}
+    }
+}
+
+/// A removal counts once, when it can no longer be cancelled: at the first request to end the machine, or when the machine
+/// ends by itself after its drain.
+fn removal(step: &Step, record: Option<&Instance>) -> Option<EndCause> {
+    match (step.event.as_ref()?, &step.reason) {
+        (Event::Withdrawn { cause }, _) => Some(*cause),
+        (Event::TerminationRequested { cause }, _) => {
+            record.is_none_or(|record| record.failed_termination().is_none()).then_some(*cause)
+        }
+        (Event::MachineGone { .. }, Reason::Removed { cause }) => {
+            record.is_some_and(|record| !was_terminated(record)).then_some(*cause)
+        }
+        _ => None,
     }
 }
 
@@ -495,6 +507,7 @@ impl ReadModel for StatusStore {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ostler_model::{Failure, FailureClass, NodeKind};
 
     #[test]
     fn pods_without_a_node_keep_their_reason_when_others_come_and_go() {
@@ -513,5 +526,33 @@ mod tests {
         let mut unplaced = vec![left(0, "moves"), left(1, "goes"), left(2, "stays")];
         renumber(&mut unplaced, &specs(&["moves", "goes", "stays"]), &specs(&["new", "moves", "stays"]));
         assert_eq!(unplaced, [left(1, "moves"), left(2, "stays")]);
+    }
+
+    /// The removals that these events count for a running node.
+    fn removals(events: &[Event]) -> usize {
+        let mut record =
+            Instance::adopted("i".into(), 1, "p".into(), NodeKind::Worker, "c".into(), Timestamp(0));
+        record.transition(&Event::NodeUp { node: "n".into() }, Timestamp(0)).expect("legal");
+
+        let counts = |event: &&Event| {
+            record.transition(event, Timestamp(1)).expect("legal");
+            let reason = Reason::Removed { cause: EndCause::Idle };
+            let step = Step { instance: "i".into(), pool: "p".into(), event: Some((*event).clone()), reason };
+            removal(&step, Some(&record)).is_some()
+        };
+        events.iter().filter(counts).count()
+    }
+
+    #[test]
+    fn a_drained_node_counts_as_one_removal_and_a_cancelled_drain_as_none() {
+        let cause = EndCause::Idle;
+        let drain = || Event::DrainRequested { cause, deadline: None, starting: None };
+        let end = || Event::TerminationRequested { cause };
+        let gone = || Event::MachineGone { cause };
+        let refused = Event::TerminationFailed { failure: Failure::new(FailureClass::Transient, "later") };
+
+        assert_eq!(removals(&[drain(), Event::NodeGone { cause }, end(), refused, end(), gone()]), 1);
+        assert_eq!(removals(&[drain(), gone()]), 1);
+        assert_eq!(removals(&[drain(), Event::DrainCancelled]), 0);
     }
 }

@@ -231,7 +231,7 @@ mod tests {
             Change::LaunchRequested { launch_hash: String::new() },
             Change::Allocated { cloud: "m-1".into() },
             Change::NodeUp { node: "n-1".into() },
-            Change::DrainRequested { cause: EndCause::Underused, deadline: None },
+            Change::DrainRequested { cause: EndCause::Underused, deadline: None, starting: None },
             Change::NodeDraining,
             Change::NodeGone { cause: EndCause::NodeDraining },
             Change::TerminationRequested { cause: EndCause::Underused },

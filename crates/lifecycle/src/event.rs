@@ -52,6 +52,9 @@ pub enum Event {
         cause: EndCause,
         /// By when its work should have left.
         deadline: Option<Timestamp>,
+        /// The node, if it has registered but never counted as up.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        starting: Option<NodeId>,
     },
     /// The workload refused to let the node go, did nothing about it in time, or took its drain back: it goes on
     /// working.

@@ -31,7 +31,7 @@ impl Instance {
     /// # Errors
     /// [`IllegalTransition`] if the table has no such edge; the record is then unchanged.
     pub fn transition(&mut self, event: &Event, now: Timestamp) -> Result<(), IllegalTransition> {
-        let Some(next) = next(&self.0.state, event) else {
+        let Some(next) = next(&self.0.state, event, self.was_starting()) else {
             return Err(IllegalTransition {
                 instance: self.0.id.clone(),
                 from: self.0.state.name(),
@@ -60,10 +60,18 @@ impl Instance {
         fields.history.push(Entered { state: fields.state.name(), at: fields.since });
         Ok(())
     }
+
+    /// Did its drain, if it has one, begin before its node had come up?
+    fn was_starting(&self) -> bool {
+        use StateName::{Allocated, DrainRequested, Draining, Installing, UndrainRequested};
+        let mut states = self.0.history.iter().rev().map(|entered| entered.state);
+        let before = states.find(|state| !matches!(state, DrainRequested | Draining | UndrainRequested));
+        matches!(before, Some(Allocated | Installing))
+    }
 }
 
 /// The state after an event, `None` if it cannot happen.
-fn next(state: &State, event: &Event) -> Option<State> {
+fn next(state: &State, event: &Event, was_starting: bool) -> Option<State> {
     use Event as E;
     use State as S;
     Some(match (event, state) {
@@ -92,18 +100,26 @@ fn next(state: &State, event: &Event) -> Option<State> {
             S::Running { cloud: cloud.clone(), node: node.clone() }
         }
         // It should go; the workload decides whether it may.
-        (E::DrainRequested { cause, deadline }, S::Running { cloud, node }) => {
+        (E::DrainRequested { cause, deadline, .. }, S::Running { cloud, node })
+        | (
+            E::DrainRequested { cause, deadline, starting: Some(node) },
+            S::Allocated { cloud } | S::Installing { cloud },
+        ) => {
             S::DrainRequested { cloud: cloud.clone(), node: node.clone(), cause: *cause, deadline: *deadline }
         }
-        // The workload said no, or did nothing: it works on.
-        (E::DrainCancelled, S::DrainRequested { cloud, node, .. }) => {
-            S::Running { cloud: cloud.clone(), node: node.clone() }
-        }
-        // The workload cancelled the drain: Ostler asked for it, or something on the node cannot be moved.
+        // The workload refused the drain, did nothing about it, or cancelled it. The machine is what it was before.
         (
             E::DrainCancelled,
-            S::Draining { cloud, node: Some(node), .. } | S::UndrainRequested { cloud, node },
-        ) => S::Running { cloud: cloud.clone(), node: node.clone() },
+            S::DrainRequested { cloud, node, .. }
+            | S::Draining { cloud, node: Some(node), .. }
+            | S::UndrainRequested { cloud, node },
+        ) => {
+            if was_starting {
+                S::Allocated { cloud: cloud.clone() }
+            } else {
+                S::Running { cloud: cloud.clone(), node: node.clone() }
+            }
+        }
         // It is needed again, or marked for a drain that is not wanted. Repeated if it fails.
         (
             E::UndrainRequested,

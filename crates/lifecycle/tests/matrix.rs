@@ -20,7 +20,7 @@ fn events() -> Vec<Event> {
         Event::InstallStarted,
         Event::InstallFailed { failure: failure() },
         Event::NodeUp { node: "n".into() },
-        Event::DrainRequested { cause: EndCause::Idle, deadline: None },
+        Event::DrainRequested { cause: EndCause::Idle, deadline: None, starting: None },
         Event::DrainCancelled,
         Event::NodeDraining,
         Event::NodeGone { cause: EndCause::NodeDead },
@@ -168,17 +168,32 @@ fn a_refused_drain_is_repeated_with_growing_delays() {
     let mut waits = Vec::new();
     for second in [1, 2, 3, 4, 5, 6, 7, 8, 9, 5_000] {
         let at = Timestamp(second * 1000);
-        i.transition(&Event::DrainRequested { cause: EndCause::Idle, deadline: None }, at).expect("legal");
+        i.transition(&Event::DrainRequested { cause: EndCause::Idle, deadline: None, starting: None }, at)
+            .expect("legal");
         waits.push(due_effect(&i).expect("drain").not_before.since(i.since()).0 / 1000);
         i.transition(&Event::DrainCancelled, at).expect("legal");
     }
     assert_eq!(waits, [0, 1, 2, 4, 8, 16, 32, 60, 60, 0]);
 }
 
+#[test]
+fn a_node_that_never_came_up_does_not_run_after_its_drain() {
+    let drain = |starting| Event::DrainRequested { cause: EndCause::NeverJoined, deadline: None, starting };
+    let mut i = Instance::adopted("i".into(), 1, "p".into(), NodeKind::Worker, "c".into(), Timestamp(0));
+    assert!(i.transition(&drain(None), Timestamp(1)).is_err(), "there is no node to drain");
+
+    for event in [drain(Some("n".into())), Event::NodeDraining, Event::UndrainRequested] {
+        i.transition(&event, Timestamp(1)).expect("legal");
+        assert_eq!(i.state().node(), Some(&"n".into()));
+    }
+    i.transition(&Event::DrainCancelled, Timestamp(2)).expect("legal");
+    assert_eq!(i.state().name(), StateName::Allocated);
+}
+
 /// Ray never takes a drain back; a Kubernetes cluster does (`docs/internals/adr/0007-kubernetes-nodes.md`).
 #[test]
 fn a_drain_can_be_taken_back() {
-    let drain = Event::DrainRequested { cause: EndCause::Underused, deadline: None };
+    let drain = Event::DrainRequested { cause: EndCause::Underused, deadline: None, starting: None };
     let back = Event::UndrainRequested;
     let paths: [(&str, &[Event]); 6] = [
         ("left over", std::slice::from_ref(&back)),

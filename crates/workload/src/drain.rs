@@ -38,8 +38,12 @@ pub enum DrainCause {
 impl DrainCause {
     /// For a machine of this pool. `unused` is the time for which its node has been idle.
     pub fn of(cause: EndCause, policy: &Policy, pool: &PoolId, unused: Millis) -> Self {
+        // A node that gets a pod while it is being given up has started after all.
+        if cause.is_idle() || matches!(cause, EndCause::NeverJoined | EndCause::PendingIdle) {
+            return Self::Idle { unused };
+        }
+
         match Motive::of(cause) {
-            Motive::Saving if cause.is_idle() => Self::Idle { unused },
             Motive::Saving => Self::Saving,
             Motive::Renewal => {
                 let rules = policy.kubernetes().and_then(|policy| pool.setting_in(&policy.pools));

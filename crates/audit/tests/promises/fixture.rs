@@ -124,7 +124,13 @@ pub(super) fn add(snapshot: &Snapshot, plan: &mut Plan, id: &str, event: Event, 
 }
 
 pub(super) fn drain(snapshot: &Snapshot, plan: &mut Plan, id: &str, cause: EndCause) {
-    add(snapshot, plan, id, Event::DrainRequested { cause, deadline: None }, Reason::Removed { cause });
+    add(
+        snapshot,
+        plan,
+        id,
+        Event::DrainRequested { cause, deadline: None, starting: None },
+        Reason::Removed { cause },
+    );
 }
 
 /// A launch for a demand that is there.

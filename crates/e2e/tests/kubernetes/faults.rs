@@ -86,6 +86,7 @@ async fn a_node_that_never_becomes_ready_is_replaced_elsewhere() {
     let mut world = World::with(&[broken, Pool::of("good", 2)], knobs).await;
     world.deploy(Deployment::of("web", 1, "3")).await;
     world.until("the cheap pool is tried", |seen| seen.pool("broken").len() == 1).await;
+    world.until("its node is drained", |seen| seen.pool("broken").iter().any(|node| is_marked(node))).await;
     world
         .until("the pod runs on a good node", |seen| seen.running("web") == 1 && seen.pool("good").len() == 1)
         .await;
@@ -93,6 +94,8 @@ async fn a_node_that_never_becomes_ready_is_replaced_elsewhere() {
     world
         .throughout(Duration::from_secs(4), "it is not tried again", |seen| seen.pool("broken").is_empty())
         .await;
+    let removals = r#"ostler_removals_total{workload="prod",pool="broken",cause="never_joined"}"#;
+    world.ostler.until_metric(removals, 1.0..=1.0).await;
     world.finish(&[]).await;
 }
 

@@ -34,6 +34,7 @@ impl Intent {
     pub(crate) const fn of(event: &Event) -> Option<Self> {
         match event {
             Event::TerminationRequested { cause }
+            | Event::DrainRequested { cause, starting: Some(_), .. }
             | Event::NodeGone { cause: cause @ (EndCause::NodeLost | EndCause::Unready) } => {
                 Some(Self::End(*cause))
             }

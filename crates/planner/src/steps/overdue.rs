@@ -1,5 +1,6 @@
 //! Handles records that have been in a state for too long. The rules and defaults are those of Ray 2.60.0.
 
+use super::scale::carry_out::drain_of_starting_node;
 use crate::draft::{Draft, Serial};
 use crate::evidence::{Hold, Intent};
 use crate::plan::{Severity, Subject};
@@ -105,7 +106,13 @@ fn never_joined(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
             // Machines that started together are late once.
             memory.late += u32::from(memory.timed_out_at.is_none_or(|at| at <= instance.since()));
             memory.timed_out_at = Some(draft.snapshot.now);
-            draft.apply(serial, Event::AllocationTimedOut, Reason::NodeNeverJoined { after });
+
+            let drain = drain_of_starting_node(draft, serial, EndCause::NeverJoined);
+            draft.apply(
+                serial,
+                drain.unwrap_or(Event::AllocationTimedOut),
+                Reason::NodeNeverJoined { after },
+            );
         }
         Err(Hold::Kept) => {
             draft.note(

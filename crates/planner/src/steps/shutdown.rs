@@ -109,7 +109,8 @@ fn end(draft: &mut Draft<'_>, serial: Serial, due: bool) {
         }
         // What was seen before the node came up, or came back from a drain, says nothing about it.
         Running if snapshot.seen().is_some_and(|(_, seen_at)| seen_at > instance.since()) => {
-            let event = Event::DrainRequested { cause: CAUSE, deadline: snapshot.policy.shutdown };
+            let event =
+                Event::DrainRequested { cause: CAUSE, deadline: snapshot.policy.shutdown, starting: None };
             draft.apply(serial, event, reason);
         }
         Allocated | Installing => match working_node(snapshot, instance).filter(|_| drains && !due) {

@@ -542,7 +542,7 @@ fn end_cause(words: &Words<'_>) -> EndCause {
 fn way_to(state: &str, cause: EndCause, cloud: &str, node: &str) -> Vec<Event> {
     let allocated = Event::Allocated { cloud: cloud.into() };
     let up = Event::NodeUp { node: node.into() };
-    let drain = Event::DrainRequested { cause, deadline: None };
+    let drain = Event::DrainRequested { cause, deadline: None, starting: None };
     let gone = Event::NodeGone { cause };
     let end = Event::TerminationRequested { cause };
     let failed = || failure("transient");

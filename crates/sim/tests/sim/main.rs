@@ -22,6 +22,7 @@ mod requirements;
 mod scenario;
 mod setbacks;
 mod settings;
+mod starting;
 mod waste;
 
 /// As in `ostler`. The simulator spends much of its time allocating.

@@ -6,7 +6,7 @@ use crate::reason::Reason;
 use crate::steps::reclaim::time_to_stop;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, Timestamp};
+use ostler_model::{EndCause, NodeStatus, Timestamp};
 use ostler_packing::decision::Launch;
 use ostler_packing::quote::Quote;
 
@@ -46,13 +46,29 @@ pub(crate) fn remove(draft: &mut Draft<'_>, serial: Serial, cause: EndCause, see
         // A launch in flight cannot be cancelled. Its record stays, and counts toward the limits, until the machine
         // appears; then the machine is terminated. If the record closed now, its successor would be one too many.
         StateName::Requested => None,
-        StateName::Allocated | StateName::Installing => Some(Event::TerminationRequested { cause }),
+        StateName::Allocated | StateName::Installing => {
+            drain_of_starting_node(draft, serial, cause).or(Some(Event::TerminationRequested { cause }))
+        }
         StateName::Running => release(draft, serial, cause, seen_at),
         _ => None,
     };
     if let Some(event) = event {
         draft.apply(serial, event, Reason::Removed { cause });
     }
+}
+
+/// A Kubernetes node that has registered can get a pod at any moment, so it is drained although it does not count as up.
+/// `None` if the machine has no such node, if it is drained already, or if a drain would leave it standing.
+pub(crate) fn drain_of_starting_node(draft: &Draft<'_>, serial: Serial, cause: EndCause) -> Option<Event> {
+    let (snapshot, instance) = (draft.snapshot, &draft.instances[&serial]);
+    let drains = snapshot.policy.kubernetes().is_some() && snapshot.policy.shutdown.is_none();
+    if !drains || draft.notices.cannot_end(instance) {
+        return None;
+    }
+
+    let node = draft.members().node_on(instance).filter(|node| node.status != NodeStatus::Drained)?;
+    let deadline = Some(snapshot.now + snapshot.policy.drain_grace);
+    Some(Event::DrainRequested { cause, deadline, starting: Some(node.id.clone()) })
 }
 
 /// How a machine goes whose node is up.
@@ -78,5 +94,5 @@ fn release(draft: &Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestam
         _ => policy.drain_grace,
     };
     let deadline = (!is_empty).then(|| end.min(draft.snapshot.now + lasts));
-    Some(Event::DrainRequested { cause, deadline })
+    Some(Event::DrainRequested { cause, deadline, starting: None })
 }
