@@ -23,10 +23,13 @@ pub(crate) fn machines(draft: &mut Draft<'_>, state: &WorkloadState) {
     let mut machines = listed(draft);
     machines.sort_by(|a, b| a.id.cmp(&b.id));
     if !are_as_recorded(draft, &machines) {
-        catch_up(draft, &machines);
+        let is_old_copy = catch_up(draft, &machines);
         claim(draft, &machines);
         end_vanished(draft, &machines, state);
         adopt(draft, &machines);
+        if is_old_copy {
+            requeue_without_room(draft);
+        }
     }
     review_unowned(draft, &machines);
 }
@@ -73,8 +76,8 @@ fn listed<'a>(draft: &Draft<'a>) -> Vec<&'a CloudInstance> {
 }
 
 /// Machines of records that the store has never had: it may be an old copy. The names of these records are not given a
-/// second time, and nobody knows how many workers were asked for since.
-fn catch_up(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
+/// second time, and nobody knows how many workers were asked for since. Returns whether the store is such a copy.
+fn catch_up(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -> bool {
     let owners = draft.owners();
     let records: BTreeSet<&InstanceId> = draft.instances.values().map(Instance::id).collect();
     let asked_at = draft.memory.target.as_ref().map(|target| target.accepted_at);
@@ -97,6 +100,18 @@ fn catch_up(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
             (draft.memory.target, draft.memory.refused) = (None, None);
         }
         draft.announce(Subject::Workload, Severity::Warning, Reason::StoreOutdated);
+    }
+    is_old
+}
+
+/// An old copy repeats the launches that were in flight at its time. Those whose room has been taken since wait again.
+fn requeue_without_room(draft: &mut Draft<'_>) {
+    let (mut supply, places) = (draft.supply(|one| one.state().cloud().is_some()), draft.pool_places());
+    for serial in draft.serials(|one| one.state().name() == StateName::Requested) {
+        let Some(&pool) = places.get(draft.instances[&serial].pool()) else { continue };
+        if supply.take_up_to(pool, 1) == 0 {
+            draft.apply(serial, Event::LaunchRequeued, Reason::StoreOutdated);
+        }
     }
 }
 
