@@ -99,8 +99,7 @@ impl Mover {
         change: &Change,
     ) -> Result<Trial, (MachineIx, Stuck)> {
         let mut trial = self.begin(sim, &change.remove)?;
-        let pools = change.add.iter().flat_map(|&(pool, count)| (0..count).map(move |_| pool));
-        self.targets.added = pools.map(|pool| sim.open(pool, LaunchCause::Replacement)).collect();
+        self.targets.added = change.open(sim);
         let result = self.empty_in_turn(sim, &change.remove, &mut trial);
         self.targets.added.clear();
         match result {
@@ -123,6 +122,24 @@ impl Mover {
         let trial = self.try_change(sim, change);
         self.score = usual;
         trial.map(|trial| self.undo(sim, trial)).err()
+    }
+
+    /// A machine that could not be emptied if all drains ran at once, as they do when the budgets allow it. Nothing is changed.
+    pub(super) fn stuck_together(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        change: &Change,
+    ) -> Option<(MachineIx, Stuck)> {
+        let trial = match self.begin(sim, &change.remove) {
+            Ok(trial) => trial,
+            Err(stuck) => return Some(stuck),
+        };
+
+        self.targets.added = change.open(sim);
+        let result = self.empty_together(sim, &change.remove);
+        self.targets.added.clear();
+        self.undo(sim, trial);
+        result.err()
     }
 
     /// How many of so many pending pods of a spec would then fit on the new machines. Nothing is changed.
@@ -245,6 +262,33 @@ impl Mover {
         Ok(())
     }
 
+    /// The pods of all machines are evicted in one order, so the last replica of an app may come after all other pods.
+    fn empty_together(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        machines: &[MachineIx],
+    ) -> Result<(), (MachineIx, Stuck)> {
+        let mut pods = Vec::new();
+        let mut hosts = BTreeMap::new();
+        for &machine in machines {
+            let Some(node) = sim.nodes[machine] else { continue };
+            sim.ledger.remove_node(node);
+            for pod in sim.movable(machine).filter(|pod| !pod.must_complete()) {
+                hosts.insert(pod.at, machine);
+                pods.push(pod);
+            }
+        }
+
+        for pod in self.in_waves(sim, pods).concat() {
+            let machine = hosts[&pod.at];
+            let seeker = seeker(sim, machine, (pod.spec, None));
+            let found = self.targets.find(sim, seeker, &SpreadOut::default(), self.score);
+            let found = found.map_err(|OutOfWork| (machine, Stuck::Work))?;
+            sim.ledger.place(pod.spec, found.ok_or((machine, Stuck::Pod(pod.at)))?);
+        }
+        Ok(())
+    }
+
     fn empty(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -337,6 +381,12 @@ impl Mover {
 impl Change {
     pub(super) fn removal(machine: MachineIx) -> Self {
         Self { remove: alloc::vec![machine], add: Vec::new() }
+    }
+
+    /// Puts the new machines on the ledger.
+    fn open(&self, sim: &mut Simulation<'_>) -> Vec<NodeIx> {
+        let pools = self.add.iter().flat_map(|&(pool, count)| (0..count).map(move |_| pool));
+        pools.map(|pool| sim.open(pool, LaunchCause::Replacement)).collect()
     }
 
     /// What the old machines cost per hour.

@@ -89,7 +89,8 @@ impl Market<'_> {
         (is_served && !change.add.is_empty()).then_some(Offer { change, terms, is_searched: true })
     }
 
-    /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores.
+    /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores or when all
+    /// are drained at once.
     pub(super) fn stuck(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -99,7 +100,12 @@ impl Market<'_> {
     ) -> Option<(MachineIx, Stuck)> {
         let mut change = offer.change.clone();
         change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
-        scores.into_iter().find_map(|score| self.mover.stuck(sim, &change, score))
+
+        let stuck = scores.into_iter().find_map(|score| self.mover.stuck(sim, &change, score));
+        if stuck.is_some() || change.remove.len() == 1 {
+            return stuck;
+        }
+        self.mover.stuck_together(sim, &change)
     }
 
     /// The offer with one more machine for a pod that would be stuck on an old one. It takes the place of the old one in every
