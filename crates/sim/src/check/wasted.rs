@@ -1,7 +1,7 @@
 //! `wasted`: machines are not launched and removed again, over and over, for the same demand.
 
 use super::Check;
-use crate::world::World;
+use crate::world::{Site, World};
 use ostler_model::{CloudId, EndCause, Millis, PoolId, WorkloadId};
 use std::collections::BTreeMap;
 
@@ -12,8 +12,7 @@ const LATER: Millis = Millis::secs(120);
 pub(super) struct Wasted {
     /// Machines that came in calm times, and have not had work.
     new: BTreeMap<CloudId, (WorkloadId, PoolId)>,
-    /// Those of them that Ostler ended. Ray machines that were given up as they joined count apart for each demand, which
-    /// is known by the number of requests so far.
+    /// Those of them that Ostler ended, for each [`demand`].
     removed: BTreeMap<(WorkloadId, PoolId, Option<usize>), u32>,
     /// How many machines Ostler had ended at the last check.
     ended: usize,
@@ -55,8 +54,7 @@ impl Check for Wasted {
                 continue;
             }
             let most = site.pool(&pool).map_or(0, |pool| pool.max);
-            let is_given_up = world.ended[&machine] == EndCause::NeverNeeded;
-            let demand = is_given_up.then(|| site.cluster.served(world.now).len());
+            let demand = demand(world, site, world.ended[&machine]);
             let removed = self.removed.entry((id, pool.clone(), demand)).or_insert(0);
             *removed += 1;
             if *removed > most {
@@ -66,5 +64,15 @@ impl Check for Wasted {
             }
         }
         Ok(())
+    }
+}
+
+/// Room may come free while the machines for a burst boot. Those that go unused then count apart for each burst, which is
+/// known by the number of requests so far. The pod that follows an eviction is no new request.
+fn demand(world: &World, site: &Site, cause: EndCause) -> Option<usize> {
+    let requests = || site.cluster.served(world.now).len();
+    match site.cluster.kube() {
+        Some(cluster) if cause == EndCause::Idle => Some(requests().saturating_sub(cluster.evictions)),
+        _ => (cause == EndCause::NeverNeeded).then(requests),
     }
 }

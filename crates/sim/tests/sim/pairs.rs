@@ -57,6 +57,12 @@ fn headroom_is_not_kept_for_bursts_whose_longest_pause_outlasts_it() {
     pairs(&mut [Days::new(5000)], Law::Headroom);
 }
 
+/// Each step of this job ends while the machines for the next one boot, so many of them never get work.
+#[test]
+fn machines_that_go_unused_in_different_bursts_are_no_loop() {
+    pairs(&mut [Days::new(291)], Law::Headroom);
+}
+
 #[test]
 fn unrelated_pools_do_not_delay_each_other() {
     pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Unrelated);
