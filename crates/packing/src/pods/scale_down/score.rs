@@ -8,13 +8,22 @@ pub(super) type Score = fn(&Ledger<'_>, u32, NodeIx) -> i64;
 
 /// CPU and memory, in 2^-20 of the node.
 fn parts(amounts: &[i64], has: &[i64]) -> [i64; 2] {
-    [0, 1]
-        .map(|c| ((i128::from(amounts[c].clamp(0, has[c].max(0))) << 20) / i128::from(has[c].max(1))) as i64)
+    [part(amounts[0], has[0]), part(amounts[1], has[1])]
+}
+
+fn part(amount: i64, has: i64) -> i64 {
+    let (amount, has) = (amount.min(has).max(0), has.max(1));
+    // Large plans spend much of their time here, and only amounts from 8 TiB need the slow division of 128 bits.
+    match amount.checked_mul(1 << 20) {
+        Some(scaled) => scaled / has,
+        None => ((i128::from(amount) << 20) / i128::from(has)) as i64,
+    }
 }
 
 /// The best that could happen: the room has the proportions of the pod. This is the square of the cosine between them.
 pub(super) fn tightest(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
-    let [ask, free] = [ledger.request(spec), ledger.free(node)].map(|one| parts(one, ledger.capacity(node)));
+    let has = ledger.capacity(node);
+    let (ask, free) = (parts(ledger.request(spec), has), parts(ledger.free(node), has));
     let dot = |a: [i64; 2], b: [i64; 2]| i128::from(a[0] * b[0] + a[1] * b[1]);
     (((dot(ask, free).pow(2) / dot(free, free).max(1)) << 20) / dot(ask, ask).max(1)) as i64
 }
@@ -40,9 +49,23 @@ fn deviating<const SEED: i64>(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i
 
 /// The part of the node that stays free, with a bonus if the pod evens out CPU and memory.
 fn emptiness(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
-    let [ask, before] =
-        [ledger.request(spec), ledger.free(node)].map(|one| parts(one, ledger.capacity(node)));
+    let has = ledger.capacity(node);
+    let (ask, before) = (parts(ledger.request(spec), has), parts(ledger.free(node), has));
     let after = [before[0] - ask[0], before[1] - ask[1]];
     let evens_out = (before[0] - before[1]).abs() - (after[0] - after[1]).abs();
     (after[0] + after[1]) / 2 + evens_out / 4
+}
+
+#[cfg(test)]
+mod tests {
+    use super::part;
+
+    #[test]
+    fn a_part_is_the_same_for_nodes_of_any_size() {
+        for has in [4, 1 << 30, 1 << 43, 1 << 45, 1 << 62] {
+            let parts = [-1, has / 4, has, has + 1].map(|amount| part(amount, has));
+            assert_eq!(parts, [0, 1 << 18, 1 << 20, 1 << 20], "{has}");
+        }
+        assert_eq!([part(1, 0), part(1, -1)], [0, 0]);
+    }
 }
