@@ -82,7 +82,13 @@ impl Comparison {
         if change.ends_with("more") {
             return format!("{start}. Ostler would have cost more: {} ({change})", amount(ostler));
         }
-        format!("{start}; with Ostler {} ({change})", amount(ostler))
+
+        let caveat = if self.serves_less(row) { ", but not all work would have run" } else { "" };
+        format!("{start}; with Ostler {} ({change}){caveat}", amount(ostler))
+    }
+
+    fn serves_less(&self, row: &Row) -> bool {
+        row.outcome.unserved > self.actual.unserved
     }
 
     /// What must be read beside the headline, a sentence each.
@@ -95,7 +101,7 @@ impl Comparison {
                 amount(row.outcome.amount())
             ));
         }
-        if let Some(row) = self.rows.first().filter(|row| row.outcome.unserved > self.actual.unserved) {
+        if let Some(row) = self.rows.first().filter(|row| self.serves_less(row)) {
             let what = if self.kind == Kind::Kubernetes { "Pods" } else { "Requests" };
             let Outcome { unserved, .. } = row.outcome;
             lines.push(format!(

@@ -107,6 +107,8 @@ fn pods_that_ostler_would_not_serve_are_named_beside_the_saving() {
     configure(&world, "ostler.yaml", &pool("price: 0.2").replace("max: 20", "max: 1"));
     let shown =
         world.shown(&world.command("savings --from recorded -f ostler.yaml").output().expect("it runs"));
+    let headline = shown.lines().next().expect("a headline");
+    assert!(headline.ends_with("less), but not all work would have run"), "{shown}");
     assert_eq!(shown.lines().nth(1), Some("Pods that would never have got a node: 2, against 0"), "{shown}");
 }
 
