@@ -160,6 +160,15 @@ fn an_estimate_that_is_cut_short_says_so_and_has_no_half_replacement() {
     assert!(!savings.settled && savings.ostler.price <= savings.now.price, "{savings:?}");
 }
 
+#[test]
+fn a_node_that_another_autoscaler_removes_stays_for_that_reason() {
+    let mut question = question(&[(4, 0)]);
+    Arc::make_mut(&mut question.cluster).nodes[0].held = Some("another autoscaler removes it".into());
+
+    let savings = run(question);
+    assert!(savings.staying[0].example.contains("another autoscaler"), "{savings:?}");
+}
+
 /// Where the pod of the first node goes, if the other nodes must stay.
 fn destination(mut question: Question) -> String {
     let others = &mut Arc::make_mut(&mut question.cluster).nodes[1..];

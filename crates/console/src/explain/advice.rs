@@ -89,7 +89,10 @@ const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
         NodeStays::DrainBudget => {
             ["It goes sooner with a larger disruption budget.", "バジェットを増やせば早く削除される。"]
         }
-        NodeStays::Held => ["It can go if you remove the annotation.", "アノテーションを外せば削除できる。"],
+        NodeStays::Held => [
+            "If an annotation keeps it, it can go once you remove that.",
+            "アノテーションが原因なら、それを外せば削除できる。",
+        ],
         NodeStays::Off => ["It can go if you enable scale-down.", "縮小を有効にすれば削除できる。"],
         _ => return None,
     })

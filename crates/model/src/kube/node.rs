@@ -37,7 +37,7 @@ pub struct KubeNode {
     pub created_at: Timestamp,
     /// Tainted by us for a drain.
     pub draining: bool,
-    /// Why it must not be removed, if an annotation says so.
+    /// Why Ostler must not remove it: an annotation, the taint of another autoscaler, or a pod that cannot be read.
     pub held: Option<Arc<str>>,
 }
 

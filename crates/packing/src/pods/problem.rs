@@ -501,7 +501,7 @@ pub enum Keep {
     PendingPod { pod: Arc<str> },
     /// The drain budget is used up.
     DrainBudget,
-    /// An annotation keeps it.
+    /// It is protected, or its node is `held`.
     Held,
     /// It could not be drained recently.
     DrainFailed,

@@ -403,7 +403,9 @@ impl Vocabulary {
             NodeStays::Quiet => "scale-down pauses after a new node (`scale_down.delay_after_add`)",
             NodeStays::PendingPod { pod } => return format!("pod {pod} is pending and could run here"),
             NodeStays::DrainBudget => "the disruption budget allows no more drains at the moment",
-            NodeStays::Held => "an annotation disables its scale-down",
+            NodeStays::Held => {
+                "an annotation keeps it, another autoscaler is removing it, or a pod on it cannot be read"
+            }
             NodeStays::DrainFailed => "its last drain failed",
             NodeStays::TooManyUnready => "not ready, but too many nodes are not ready at once",
             NodeStays::Unseen => "its provider cannot be reached",
