@@ -49,10 +49,15 @@ struct Script {
 
 impl Server {
     async fn start(pods: Vec<Value>) -> Self {
-        Self::with(pods, Script::default()).await
+        Self::with(pods, Script::default(), PATIENCE).await
     }
 
-    async fn with(pods: Vec<Value>, mut script: Script) -> Self {
+    /// For the tests that wait for an outage. In the others, a busy host must not be taken for one.
+    async fn with_short_outage() -> Self {
+        Self::with(Vec::new(), Script::default(), Duration::from_secs(4)).await
+    }
+
+    async fn with(pods: Vec<Value>, mut script: Script, outage: Duration) -> Self {
         let node = json!({"metadata": {"name": "n1"}, "status": {"allocatable": {"cpu": "4", "pods": "10"},
             "conditions": [{"type": "Ready", "status": "True"}]}});
         script.lists.extend([(PODS.to_owned(), pods), ("/api/v1/nodes".to_owned(), vec![node])]);
@@ -69,7 +74,7 @@ impl Server {
             "users": [{"name": "u", "user": {"token": "t"}}]});
         std::fs::write(&kubeconfig, text.to_string()).expect("a file");
         let connection = Connection::read_write(kubeconfig);
-        let config = Config { connection, outage: Duration::from_secs(4), ..Config::default() };
+        let config = Config { connection, outage, ..Config::default() };
         Self { script, workload: KubernetesWorkload::start(config).expect("it starts"), _dir: dir }
     }
 
@@ -80,12 +85,13 @@ impl Server {
     /// Sends a line to those who watch this, once somebody does.
     async fn send(&self, path: &str, line: &str) {
         let line = Bytes::from(format!("{line}\n"));
+        self.until_watch(path, |watch| watch.send(line.clone()).is_ok()).await;
+    }
+
+    /// A look answers as soon as everything is listed, so the watches may begin after it.
+    async fn until_watch(&self, path: &str, is_done: impl Fn(&broadcast::Sender<Bytes>) -> bool) {
         let begun = std::time::Instant::now();
-        loop {
-            let sent = self.script().watches.get(path).is_some_and(|watch| watch.send(line.clone()).is_ok());
-            if sent {
-                return;
-            }
+        while !self.script().watches.get(path).is_some_and(&is_done) {
             assert!(begun.elapsed() < PATIENCE, "nobody watches {path}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -233,8 +239,9 @@ async fn a_history_that_is_gone_is_listed_anew() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_right_that_is_taken_away_is_named_until_it_is_back() {
-    let server = Server::start(Vec::new()).await;
+    let server = Server::with_short_outage().await;
     server.sees("a look", Result::is_ok).await;
+    server.until_watch(BUDGETS, |watch| watch.receiver_count() > 0).await;
     server.script().forbidden.insert(BUDGETS.to_owned());
     let end = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 410, "reason": "Expired",
         "message": "gone", "metadata": {}});
@@ -290,7 +297,7 @@ async fn pods_are_read_by_the_rules_of_the_release_and_again_when_it_is_another(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn silence_is_an_outage() {
-    let server = Server::start(Vec::new()).await;
+    let server = Server::with_short_outage().await;
     server.sees("a look", Result::is_ok).await;
     server.script().silent = true;
     let away = |seen: &Result<WorkloadState, WorkloadError>| {
@@ -370,7 +377,7 @@ async fn pod_groups_are_read_and_a_missing_permission_for_them_only_warns() {
         forbidden: [GROUPS.to_owned()].into(),
         ..Script::default()
     };
-    let server = Server::with(vec![pod("a", "1")], script).await;
+    let server = Server::with(vec![pod("a", "1")], script, PATIENCE).await;
     assert_eq!(pods(&server.workload.observe().await), ["a"]);
     let warnings = server.workload.warnings();
     assert!(matches!(&warnings[..], [one] if one.contains("podgroups")), "{warnings:?}");
