@@ -3,7 +3,7 @@
 
 use crate::clock::now;
 use crate::error::DaemonError;
-use crate::sources::within;
+use crate::sources::{first_look, within};
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Access, Millis, Timestamp, WorkloadId};
 use ostler_wire::changes::{Differ, EXTENSION, Frame, Header, Kind, Reader, Writer};
@@ -26,8 +26,6 @@ const BYTES_MAX: u64 = 1 << 30;
 const SILENCE: Millis = Millis::secs(90);
 /// A disk that was full is tried again after this time.
 const RETRY_AFTER: Millis = Millis::secs(60);
-/// Listing 150,000 pods takes about a minute.
-const FIRST_LOOK_WITHIN: Millis = Millis::secs(300);
 
 /// Writes the files of one workload. Dropping it completes the last one.
 #[derive(Debug)]
@@ -157,7 +155,7 @@ pub async fn record_changes(
     let mut stop = std::pin::pin!(stop);
 
     let first = tokio::select! {
-        first = within(FIRST_LOOK_WITHIN, workload.observe()) => first,
+        first = first_look(&*workload) => first,
         () = &mut stop => return Ok(()),
     };
     let first = first

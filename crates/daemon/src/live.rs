@@ -4,7 +4,7 @@ use crate::connect::{Purpose, RealOutside};
 use crate::connections::{Connect, Connected, LaunchContext, served};
 use crate::error::DaemonError;
 use crate::promises;
-use crate::sources::within;
+use crate::sources::{first_look, within};
 use crate::wrong_cluster::{self, Sign};
 use ostler_config::{Configuration, PoolConfig, WorkloadConfig};
 use ostler_model::{CloudInstance, Failure, FailureClass, Millis, PoolId, ProviderId, WorkloadState};
@@ -21,6 +21,9 @@ const ADDRESS_TAKEN: &str = "[OSTLER-L001]";
 
 /// An API server that has just started or got new kinds of objects turns requests away for a second or two.
 const ATTEMPTS: u32 = 5;
+
+/// Asking for all permissions takes about 70 calls in a row, and the cluster may be on another continent.
+const PERMISSIONS_WITHIN: Millis = Millis::secs(60);
 
 /// Something that the configuration names and that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
@@ -222,13 +225,14 @@ async fn reach(
     let connected = connect.workload(config, &workload.id);
     let connected = connected.map_err(|error| text(&error, &format!("workload {}: ", workload.id)))?;
     let permitted = async { Ok::<_, Failure>(crate::kubernetes::check_workload(workload).await) };
-    within(config.deadlines.observe, permitted).await.map_err(|failure| failure.message)??;
+    within(PERMISSIONS_WITHIN.max(config.deadlines.observe), permitted)
+        .await
+        .map_err(|failure| failure.message)??;
     // A scaling service answers once it knows the machines of its providers.
     for pool in &workload.pools {
         connected.workload.machines(&pool.pool.provider, Some(&[]));
     }
-    let seen = within(config.deadlines.observe, connected.workload.observe()).await;
-    seen.map_err(|failure| failure.message)
+    first_look(&*connected.workload).await.map_err(|failure| failure.message)
 }
 
 /// Which part it is about is said once.

@@ -3,13 +3,12 @@
 use crate::clock::now;
 use crate::error::DaemonError;
 use crate::pricing::Pricing;
-use crate::sources::within;
+use crate::sources::first_look;
 use crate::status_store::StatusStore;
 use ostler_config::{WorkloadConfig, WorkloadKind};
 use ostler_console::{Counters, ShadowSavings};
-use ostler_model::{Millis, WorkloadId};
+use ostler_model::WorkloadId;
 use ostler_savings::{Question, Savings};
-use ostler_workload::Workload;
 use ostler_workload_kubernetes::KubernetesWorkload;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +16,6 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-/// Listing 150,000 pods takes about a minute.
-const OBSERVE_WITHIN: Millis = Millis::secs(300);
 const ESTIMATE_WITHIN: Duration = Duration::from_secs(30);
 /// A shadow pauses for at least this long between two estimates, and for so many times as long as the last one took.
 const PAUSE: (Duration, u32) = (Duration::from_secs(5), 50);
@@ -34,8 +31,7 @@ pub async fn observe_cluster(config: &WorkloadConfig) -> Result<Question, Daemon
     };
     let workload = KubernetesWorkload::start(crate::kubernetes::client(config, kind));
     let workload = workload.map_err(|error| unusable(error.to_string()))?;
-    let state =
-        within(OBSERVE_WITHIN, workload.observe()).await.map_err(|failure| unusable(failure.message))?;
+    let state = first_look(&workload).await.map_err(|failure| unusable(failure.message))?;
     Ok(question(config, state.cluster.unwrap_or_default()))
 }
 

@@ -3,7 +3,8 @@
 use crate::clock::{duration, micros, now};
 use crate::connections::Connections;
 use ostler_engine::{Input, Source};
-use ostler_model::{Backoff, Failure, FailureClass, Millis, Observed, ProviderId, WorkloadId};
+use ostler_model::{Backoff, Failure, FailureClass, Millis, Observed, ProviderId, WorkloadId, WorkloadState};
+use ostler_workload::Workload;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -25,6 +26,8 @@ const HURRY: [Duration; 4] = [
 ];
 /// The longest wait between two looks at a source that fails.
 const BACKOFF_MAX: Millis = Millis::secs(30);
+/// Listing 150,000 pods takes about a minute.
+const FIRST_LOOK_WITHIN: Millis = Millis::secs(300);
 
 /// Starts and stops pollers as the configuration changes.
 #[derive(Debug)]
@@ -206,6 +209,12 @@ async fn look_at_provider(id: &ProviderId, connections: &Connections) -> Option<
     });
     let failure = result.as_ref().err().cloned();
     Some((Input::Listed { provider: id.clone(), look: Observed { at, result } }, failure))
+}
+
+/// For commands that cannot try again later. The first look at a cluster lists all of it, so `deadlines.observe` is too
+/// short. A workload that is silent reports that sooner by itself.
+pub(crate) async fn first_look(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
+    within(FIRST_LOOK_WITHIN, workload.observe()).await
 }
 
 /// The answer, or a failure when it does not come in time.

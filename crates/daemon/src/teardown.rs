@@ -4,7 +4,7 @@ use crate::connections::Connections;
 use crate::error::DaemonError;
 use crate::inventory::Inventory;
 use crate::kubernetes;
-use crate::sources::within;
+use crate::sources::{first_look, within};
 use crate::store_writer::decode;
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Millis, WorkloadId, WorkloadState};
@@ -36,7 +36,6 @@ pub enum Objection {
 #[derive(Debug)]
 pub struct Targets {
     clusters: Vec<Target>,
-    observe_within: Millis,
 }
 
 #[derive(Debug)]
@@ -59,12 +58,11 @@ struct Kubernetes {
 impl Targets {
     /// Asks each Kubernetes cluster for its id.
     pub async fn find(configuration: &Configuration) -> Self {
-        let observe_within = configuration.deadlines.observe;
         let mut clusters = Vec::new();
         for workload in &configuration.workloads {
-            clusters.extend(Target::find(workload, observe_within).await);
+            clusters.extend(Target::find(workload, configuration.deadlines.observe).await);
         }
-        Self { clusters, observe_within }
+        Self { clusters }
     }
 
     /// One line for each cluster.
@@ -110,7 +108,7 @@ impl Targets {
         {
             let Some(connected) = connections.workload(&target.workload) else { continue };
             // The machines of a cluster that is gone must still be able to end.
-            let Some(state) = self.observe(&*connected.workload).await else { continue };
+            let Some(state) = observe(&*connected.workload).await else { continue };
             if let Some(other) = other_ostler(&state) {
                 return Some(target.is_taken(other));
             }
@@ -118,17 +116,17 @@ impl Targets {
         }
         objections.into_iter().next()
     }
+}
 
-    /// Waits until the signature of an Ostler that has died has faded.
-    async fn observe(&self, workload: &dyn Workload) -> Option<WorkloadState> {
-        let begun = Instant::now();
-        loop {
-            let state = within(self.observe_within, workload.observe()).await.ok()?;
-            if other_ostler(&state).is_none() || begun.elapsed() > SIGNATURE_FADES {
-                return Some(state);
-            }
-            tokio::time::sleep(BETWEEN_LOOKS).await;
+/// Waits until the signature of an Ostler that has died has faded.
+async fn observe(workload: &dyn Workload) -> Option<WorkloadState> {
+    let begun = Instant::now();
+    loop {
+        let state = first_look(workload).await.ok()?;
+        if other_ostler(&state).is_none() || begun.elapsed() > SIGNATURE_FADES {
+            return Some(state);
         }
+        tokio::time::sleep(BETWEEN_LOOKS).await;
     }
 }
 
@@ -216,5 +214,40 @@ impl Target {
             Some(_) => "Switch with `kubectl config use-context NAME` or the workload's `context`",
             None => "Correct the workload's `address`",
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ostler_model::NodeId;
+    use ostler_workload::{Capabilities, DrainAnswer, DrainRequest, Published, WorkloadError};
+
+    #[derive(Debug)]
+    struct LargeCluster;
+
+    #[async_trait::async_trait]
+    impl Workload for LargeCluster {
+        fn capabilities(&self) -> Capabilities {
+            Capabilities { undrain: true, rejects_busy_drain: true }
+        }
+
+        async fn observe(&self) -> Result<WorkloadState, WorkloadError> {
+            tokio::time::sleep(Duration::from_secs(90)).await;
+            Ok(WorkloadState::default())
+        }
+
+        async fn drain(&self, _: &NodeId, _: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
+            panic!("nothing may be changed")
+        }
+
+        async fn publish(&self, _: &Published) -> Result<(), WorkloadError> {
+            panic!("nothing may be changed")
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_cluster_that_takes_long_to_list_is_not_taken_for_gone() {
+        assert!(observe(&LargeCluster).await.is_some());
     }
 }

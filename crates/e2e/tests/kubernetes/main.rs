@@ -9,6 +9,7 @@ mod choice;
 mod claims;
 mod demand;
 mod deploy;
+mod distance;
 mod down;
 mod external;
 mod eye;
