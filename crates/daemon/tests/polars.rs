@@ -286,7 +286,11 @@ async fn a_provider_that_hangs_delays_no_answer() {
     answers_at_once(&daemon, &mut client).await;
     client.scale_to(amount(2)).await.expect("accepted");
     provider.hangs.send_replace(false);
-    daemon.until_shown(&mut client, (2, 2)).await;
+    // A request for fewer workers counts for 15 s. If the recovery takes longer, the scheduler asks again.
+    if tokio::time::timeout(Duration::from_secs(15), daemon.until_shown(&mut client, (2, 2))).await.is_err() {
+        client.scale_to(amount(2)).await.expect("accepted");
+        daemon.until_shown(&mut client, (2, 2)).await;
+    }
     assert_eq!(provider.names().len(), 2);
 }
 

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -16,6 +16,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const LARGE: usize = 64 << 20;
 /// The preface of HTTP/2 and empty settings.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+
+/// Only one test asks for `/slow`.
+static SLOW_HAS_BEGUN: Notify = Notify::const_new();
 
 /// A server that runs until the sender is dropped.
 async fn start() -> (SocketAddr, oneshot::Sender<()>, JoinHandle<()>) {
@@ -28,7 +31,13 @@ async fn start() -> (SocketAddr, oneshot::Sender<()>, JoinHandle<()>) {
     };
     let router = Router::new()
         .route("/", get(async || "here").post(async || "not read"))
-        .route("/slow", get(move || slow(300)))
+        .route(
+            "/slow",
+            get(move || {
+                SLOW_HAS_BEGUN.notify_one();
+                slow(300)
+            }),
+        )
         .route("/slower", get(move || slow(3000)))
         .route("/large", get(async || vec![b'x'; LARGE]))
         .route("/refused", get(async || disconnect("no".into_response())));
@@ -122,7 +131,7 @@ async fn an_idle_connection_is_closed() {
 async fn running_requests_finish_before_it_stops() {
     let (address, stop, served) = start().await;
     let stream = send(address, b"GET /slow HTTP/1.1\r\nhost: x\r\n\r\n").await;
-    sleep(Duration::from_millis(100)).await;
+    SLOW_HAS_BEGUN.notified().await;
     drop(stop);
     timeout(PATIENCE, served).await.expect("it stops").expect("no panic");
     assert!(read_to_end(stream).await.0.ends_with(b"done"));

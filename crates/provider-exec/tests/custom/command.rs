@@ -73,17 +73,24 @@ async fn a_refusal_reaches_the_planner_with_its_class() {
 #[tokio::test]
 async fn a_command_that_hangs_is_killed() {
     let place = Place::script("echo $$ >\"$MACHINES/pid\"; sleep 600");
-    let error = place.open_with("ours", Millis(500)).list().await.expect_err("no answer");
-    assert!(error.message.contains("no answer within 0.5 s"), "{error}");
+    let error = place.open_with("ours", Millis(2_500)).list().await.expect_err("no answer");
+    assert!(error.message.contains("no answer within 2.5 s"), "{error}");
     until_gone(&place).await;
 }
 
 #[tokio::test]
 async fn a_command_that_nobody_waits_for_is_killed_as_well() {
     let place = Place::script("echo $$ >\"$MACHINES/pid\"; sleep 600");
-    let provider = place.open_with("ours", Millis::secs(2));
-    let waited = tokio::time::timeout(Duration::from_secs(1), provider.list()).await;
-    assert!(waited.is_err(), "it hangs");
+    let provider = place.open_with("ours", Millis(2_500));
+    let has_started = async {
+        while !place.dir.path().join("machines/pid").exists() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        answer = provider.list() => panic!("it should hang, but answered {answer:?}"),
+        () = has_started => {}
+    }
     until_gone(&place).await;
 }
 

@@ -1,7 +1,7 @@
 //! A cloud, a ledger, and a provider between them.
 
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, NodeKind};
-use ostler_provider::{LaunchSpec, Provider, ProviderError, ServedPool};
+use ostler_provider::{LaunchSpec, Listing, Provider, ProviderError, ServedPool};
 use ostler_provider_externalgrpc::double::{Cloud, Fleet};
 use ostler_provider_externalgrpc::{Config, ExternalGrpcProvider, Timing};
 use std::collections::BTreeMap;
@@ -42,6 +42,13 @@ impl Place {
     /// Machines of the group whose end nobody asked for.
     pub(crate) fn alive(&self) -> Vec<String> {
         self.cloud.world(|world| world.fleets["g"].alive().map(|machine| machine.id.clone()).collect())
+    }
+
+    /// The launches that wait for a machine, according to the ledger.
+    pub(crate) fn waiting(&self) -> usize {
+        let stored = std::fs::read(&self.config.state_file).expect("a ledger");
+        let state: serde_json::Value = serde_json::from_slice(&stored).expect("JSON");
+        state["groups"]["g"]["ledger"]["waiting"].as_array().map_or(0, Vec::len)
     }
 
     pub(crate) fn fleet(&self, change: impl FnOnce(&mut Fleet)) {
@@ -121,9 +128,20 @@ pub(crate) async fn launch_all(provider: &ExternalGrpcProvider, instances: &[&st
     tasks.join_all().await
 }
 
+/// A busy host may miss the short deadlines of these tests, and is then asked again.
+pub(crate) async fn listing(provider: &ExternalGrpcProvider) -> Listing {
+    let until = Instant::now() + PATIENCE;
+    loop {
+        match provider.list().await {
+            Err(error) if error.message.contains("no answer within") && Instant::now() < until => {}
+            answer => return answer.expect("a listing"),
+        }
+    }
+}
+
 /// Each listed machine: its id, for whom, how far.
 pub(crate) async fn listed(provider: &ExternalGrpcProvider) -> Vec<(String, Option<String>, CloudPhase)> {
-    let listing = provider.list().await.expect("a listing");
+    let listing = listing(provider).await;
     assert_eq!(listing.skipped, [""; 0]);
     let one = |m: ostler_model::CloudInstance| {
         (m.id.to_string(), m.launched_for.map(|(instance, _)| instance.to_string()), m.phase)

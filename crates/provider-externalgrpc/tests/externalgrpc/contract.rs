@@ -1,6 +1,6 @@
 //! The contract, against a cloud in memory.
 
-use crate::common::{Place, ms, spec};
+use crate::common::{Place, spec};
 use async_trait::async_trait;
 use ostler_model::CloudId;
 use ostler_provider::{LaunchSpec, Provider, conformance};
@@ -39,10 +39,7 @@ impl conformance::Subject for Subject {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keeps_the_contract() {
-    let mut place = Place::new(Fleet::default()).await;
-    // The suite waits so long several times.
-    place.config.timeout = ms(500);
-    let subject = Subject(place);
+    let subject = Subject(Place::new(Fleet::default()).await);
     conformance::suite(&subject).await;
     let place = subject.0;
     assert_eq!((place.target(), place.alive()), (0, vec![]), "nothing is left, and nothing is wanted");

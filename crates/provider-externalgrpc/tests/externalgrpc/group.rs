@@ -1,10 +1,11 @@
 //! What groups of machines do to those who ask them: names of cases are those of trouble that others have
 //! had.
 
-use crate::common::{Place, launch, launch_all, listed, ms, spec, try_launch, until};
+use crate::common::{PATIENCE, Place, launch, launch_all, listed, listing, ms, spec, try_launch, until};
 use ostler_model::{CloudPhase, FailureClass, LaunchToken};
 use ostler_provider::Provider;
 use ostler_provider_externalgrpc::double::{Fault, Fleet};
+use std::time::Instant;
 use tonic::Code;
 
 const STOCKOUT: (&str, &str, i32) = ("STOCKOUT", "no such machine in zone a", 1);
@@ -57,7 +58,6 @@ async fn an_end_of_a_broken_machine_that_is_not_heard_is_asked_again() {
 async fn what_does_not_come_is_taken_back_once() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default().with(&["a", "b"]) }).await;
     place.config.timing.patience = ms(100);
-    place.config.timeout = ms(2_000);
     place.config.timing.give_up_after = ms(4_000);
     let provider = place.open().await;
     let mut tasks = tokio::task::JoinSet::new();
@@ -89,7 +89,6 @@ async fn what_does_not_come_is_taken_back_once() {
 #[tokio::test]
 async fn a_size_whose_answer_was_lost_is_taken_back_once() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default() }).await;
-    place.config.timeout = ms(1_000);
     place.config.timing.give_up_after = ms(1_500);
     place.cloud.world(|world| world.fault("NodeGroupDecreaseTargetSize", &[Fault::LostAnswer]));
     let provider = place.open().await;
@@ -101,7 +100,6 @@ async fn a_size_whose_answer_was_lost_is_taken_back_once() {
 #[tokio::test]
 async fn taking_back_leaves_what_the_cloud_replaces() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default().with(&["a", "b", "c", "d"]) }).await;
-    place.config.timeout = ms(1_000);
     place.config.timing.give_up_after = ms(1_500);
     place.cloud.world(|world| world.fault("NodeGroupDecreaseTargetSize", &[Fault::LostAnswer]));
     let provider = place.open().await;
@@ -114,7 +112,7 @@ async fn taking_back_leaves_what_the_cloud_replaces() {
 
 #[tokio::test]
 async fn a_repeated_end_lowers_the_size_once() {
-    let place = Place::new(Fleet { notices: ms(600), ..Fleet::default() }).await;
+    let place = Place::new(Fleet { notices: PATIENCE, ..Fleet::default() }).await;
     let mut provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j", "k"]).await;
     for round in 0..10 {
@@ -127,6 +125,7 @@ async fn a_repeated_end_lowers_the_size_once() {
     let shown = listed(&provider).await.into_iter().find(|(id, ..)| *id == ids[0].as_str());
     assert_eq!(shown.map(|(.., phase)| phase), Some(CloudPhase::Stopping), "the cloud has not noticed yet");
     assert_eq!((place.count("NodeGroupDeleteNodes"), place.target()), (1, 2));
+    place.fleet(|fleet| fleet.notices = ms(0));
     until("it is gone", async || listed(&provider).await.len() == 2).await;
     provider.terminate(&ids[0]).await.expect("it has ended");
     assert_eq!((place.count("NodeGroupDeleteNodes"), place.target(), place.alive().len()), (1, 2, 2));
@@ -134,8 +133,7 @@ async fn a_repeated_end_lowers_the_size_once() {
 
 #[tokio::test]
 async fn an_end_whose_answer_was_lost_is_not_asked_again() {
-    let mut place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default() }).await;
-    place.config.timeout = ms(1_000);
+    let place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default() }).await;
     let provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j"]).await;
     place.cloud.world(|world| world.fault("NodeGroupDeleteNodes", &[Fault::LostAnswer]));
@@ -186,10 +184,15 @@ async fn an_end_that_was_not_heard_is_asked_again() {
     let provider = place.open().await;
     let ids = launch_all(&provider, &["i", "j"]).await;
     place.cloud.world(|world| world.fault("NodeGroupDeleteNodes", &[Fault::Status(Code::Unavailable)]));
+    let began = Instant::now();
     provider.terminate(&ids[0]).await.expect_err("not heard");
-    let error = provider.terminate(&ids[0]).await.expect_err("it may still be heard");
-    assert_eq!((error.class, place.count("NodeGroupDeleteNodes")), (FailureClass::Transient, 1), "{error}");
-    until("it is asked again", async || provider.terminate(&ids[0]).await.is_ok()).await;
+    until("it is asked again", async || {
+        let answer = provider.terminate(&ids[0]).await;
+        answer.inspect_err(|error| assert_eq!(error.class, FailureClass::Transient, "{error}")).is_ok()
+    })
+    .await;
+    // The ledger counts whole milliseconds.
+    assert!(began.elapsed() + ms(1) >= place.config.timing.settle, "the first call may still be heard");
     until("it is gone", async || listed(&provider).await.len() == 1).await;
     assert_eq!((place.count("NodeGroupDeleteNodes"), place.target()), (2, 1));
 }
@@ -209,13 +212,18 @@ async fn an_end_that_never_comes_is_said_and_costs_no_other_machine() {
 
 #[tokio::test]
 async fn what_the_cloud_replaces_is_used_first() {
-    let place = Place::new(Fleet { appears: ms(300), ..Fleet::default().with(&["a", "b", "c"]) }).await;
+    let place = Place::new(Fleet { dry: true, ..Fleet::default().with(&["a", "b", "c"]) }).await;
     let provider = place.open().await;
     assert_eq!(listed(&provider).await.len(), 3);
     // Two vanish, and the group makes others in their place.
     place.fleet(|fleet| fleet.machines.truncate(1));
     assert_eq!(listed(&provider).await.len(), 1);
-    let ids = launch_all(&provider, &["i", "j"]).await;
+    // A machine that came before its launch would be adopted instead.
+    let come_late = async {
+        until("both launches wait", async || place.waiting() == 2).await;
+        place.fleet(|fleet| fleet.dry = false);
+    };
+    let (ids, ()) = tokio::join!(launch_all(&provider, &["i", "j"]), come_late);
     assert_eq!((ids.len(), place.target()), (2, 3));
     assert_eq!(place.changes(), [""; 0], "nothing was asked for");
     launch(&provider, "k").await;
@@ -284,7 +292,7 @@ async fn a_new_attempt_takes_the_place_of_the_one_before() {
     until("it is there", async || try_launch(&provider, "i", 3).await.is_ok()).await;
     assert_eq!(place.changes(), ["increase g +1"]);
     assert_eq!(listed(&provider).await.len(), 1);
-    assert_eq!(provider.list().await.expect("a listing").instances[0].launched_for, Some(("i".into(), 3)));
+    assert_eq!(listing(&provider).await.instances[0].launched_for, Some(("i".into(), 3)));
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Servers that are none, that say too much, or odd things; and TLS.
 
-use crate::common::{Place, config, launch, listed, ms, pool, serving, spec, try_launch};
+use crate::common::{PATIENCE, Place, config, launch, listed, ms, pool, serving, spec, try_launch};
 use ostler_model::{FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, Provider, ServedPool};
 use ostler_provider_externalgrpc::double::{Cloud, Fault, Fleet};
@@ -56,9 +56,8 @@ async fn a_server_that_is_none_is_said_in_time() {
 #[tokio::test]
 async fn a_server_that_hangs_costs_one_deadline() {
     let mut place = Place::new(Fleet::default()).await;
-    place.config.timeout = ms(300);
     // Nobody else calls in between.
-    place.config.timing.poll = ms(2_000);
+    place.config.timing.poll = PATIENCE;
     let provider = place.open().await;
     for call in ["Refresh", "NodeGroupNodes", "NodeGroupTargetSize", "NodeGroups", "NodeGroupIncreaseSize"] {
         place.cloud.world(|world| world.fault(call, &[Fault::Hang]));

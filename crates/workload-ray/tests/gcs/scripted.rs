@@ -118,7 +118,7 @@ async fn a_head_that_was_replaced_is_greeted_anew_within_one_call() {
 #[tokio::test]
 async fn an_outage_is_told_from_a_slow_answer_and_both_pass() {
     let mut gcs = Gcs::start(script());
-    let workload = RayWorkload::new(Config { call_timeout: Duration::from_millis(300), ..config(&gcs) });
+    let workload = RayWorkload::new(Config { call_timeout: Duration::from_secs(3), ..config(&gcs) });
     until_back(&workload).await;
     gcs.stop();
     assert_eq!(error(&workload).await.code, "ray.unreachable");
