@@ -131,12 +131,12 @@ async fn one_leads_at_a_time_and_the_term_rises() {
     let lease = |holder: &str| Lease {
         name: "ostler".into(),
         holder: holder.into(),
-        lasts: Duration::from_secs(3),
+        lasts: Duration::from_secs(9),
         release: None,
     };
     let first = lease("a").hold(&config, |_| (), || true).await.expect("the Lease");
     let waiting =
-        tokio::time::timeout(Duration::from_secs(6), lease("b").hold(&config, |_| (), || true)).await;
+        tokio::time::timeout(Duration::from_secs(12), lease("b").hold(&config, |_| (), || true)).await;
     assert!(waiting.is_err(), "the first renews it");
     let term = first.term();
     first.release().await;
@@ -157,7 +157,7 @@ async fn one_leads_at_a_time_and_the_term_rises() {
         .expect("in time")
         .expect("the Lease");
     println!("taken over {:?} after its holder died", begun.elapsed());
-    assert!(third.term() > term && begun.elapsed() >= Duration::from_secs(2));
+    assert!(third.term() > term && begun.elapsed() >= Duration::from_secs(6));
 
     // Somebody takes it by force: the third hears of it.
     let leases: Api<k8s_openapi::api::coordination::v1::Lease> =

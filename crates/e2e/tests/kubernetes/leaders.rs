@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 /// Said by the one that leads.
 const LEADS: &str = "this Ostler holds the Lease";
 
-/// A Lease of this scenario.
+/// Shorter than the usual Lease, but long enough for a busy API server to answer a renewal.
 fn lease() -> Value {
-    json!({"lease": {"name": "lead", "duration": "5s"}})
+    json!({"lease": {"name": "lead", "duration": "10s"}})
 }
 
 /// Where two Ostlers keep their records.
