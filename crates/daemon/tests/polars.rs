@@ -291,7 +291,12 @@ async fn a_provider_that_hangs_delays_no_answer() {
         client.scale_to(amount(2)).await.expect("accepted");
         daemon.until_shown(&mut client, (2, 2)).await;
     }
-    assert_eq!(provider.names().len(), 2);
+    // A worker no longer counts once its end is decided, which is before the provider hears of it.
+    let begun = Instant::now();
+    while provider.names().len() != 2 {
+        assert!(begun.elapsed() < PATIENCE, "{:?}", provider.names());
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
 
 #[tokio::test]
