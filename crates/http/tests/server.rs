@@ -131,7 +131,7 @@ async fn an_idle_connection_is_closed() {
 async fn running_requests_finish_before_it_stops() {
     let (address, stop, served) = start().await;
     let stream = send(address, b"GET /slow HTTP/1.1\r\nhost: x\r\n\r\n").await;
-    SLOW_HAS_BEGUN.notified().await;
+    timeout(PATIENCE, SLOW_HAS_BEGUN.notified()).await.expect("the request arrives");
     drop(stop);
     timeout(PATIENCE, served).await.expect("it stops").expect("no panic");
     assert!(read_to_end(stream).await.0.ends_with(b"done"));

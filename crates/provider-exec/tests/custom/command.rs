@@ -82,8 +82,10 @@ async fn a_command_that_hangs_is_killed() {
 async fn a_command_that_nobody_waits_for_is_killed_as_well() {
     let place = Place::script("echo $$ >\"$MACHINES/pid\"; sleep 600");
     let provider = place.open_with("ours", Millis(2_500));
+    // The shell creates the file before it writes to it.
+    let file = place.dir.path().join("machines/pid");
     let has_started = async {
-        while !place.dir.path().join("machines/pid").exists() {
+        while !std::fs::read_to_string(&file).is_ok_and(|pid| pid.ends_with('\n')) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };

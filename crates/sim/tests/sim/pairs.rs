@@ -57,7 +57,7 @@ fn headroom_is_not_kept_for_bursts_whose_longest_pause_outlasts_it() {
     pairs(&mut [Days::new(5000)], Law::Headroom);
 }
 
-/// Each step of this job ends while the machines for the next one boot, so many of them never get work.
+/// While the machines for one step of this job boot, the step before it ends and frees its room. Many new machines stay empty.
 #[test]
 fn machines_that_go_unused_in_different_bursts_are_no_loop() {
     pairs(&mut [Days::new(291)], Law::Headroom);
