@@ -8,6 +8,7 @@ mod kube_case;
 mod kube_weigh;
 mod oracle;
 mod pairs;
+mod plan_hashes;
 mod policy;
 mod race;
 mod ray_prices;
@@ -34,6 +35,8 @@ enum Chore {
     BadDays(bad_days::BadDays),
     /// Play random days twice with one difference, and check that more choice never hurts.
     Pairs(pairs::Pairs),
+    /// Print a hash of all plans and stored memories for each scenario and random day. A refactoring keeps them.
+    PlanHashes(plan_hashes::PlanHashes),
     /// Play a scenario, print how it went, and check what it expects.
     Play(bad_days::Play),
     /// Compare decisions with those of another scheduler, recorded in a file.
@@ -55,6 +58,7 @@ fn main() -> ExitCode {
     let outcome = match Cli::parse().chore {
         Chore::BadDays(bad_days) => bad_days::run(&bad_days),
         Chore::Pairs(pairs) => Ok(pairs::run(&pairs)),
+        Chore::PlanHashes(hashes) => plan_hashes::run(&hashes),
         Chore::Play(play) => bad_days::play_file(&play),
         Chore::Oracle(oracle) => oracle::run(oracle),
         Chore::BenchRay(bench) => bench::run(&bench),
