@@ -5,8 +5,8 @@
 
 use crate::race::{self, cpu_time};
 use clap::Args;
-use ostler_model::{Pool, Price, Quantity, Resources, Shape, Task};
-use ostler_packing::ray::problem::{Decision, PoolOption, Problem};
+use ostler_model::{Offering, Pool, Price, Quantity, Resources, Shape, Task};
+use ostler_packing::ray::problem::{Decision, OfferingOption, Problem};
 use ostler_packing::{ray, ray_exact};
 use serde_json::{Value, json};
 
@@ -148,7 +148,8 @@ fn outcome(class: &Class, seed: u64) -> Result<Outcome, String> {
     let left = |decision: &Decision| decision.unplaced_tasks.iter().map(|left| left.count).sum::<u64>();
     let (pods, bound) = race::checked(&as_pods(&machines, &demand))?;
     let price = |decision: &Decision| {
-        let each = decision.launches.iter().map(|launch| machines[launch.pool].price * launch.count as f64);
+        let each =
+            decision.launches.iter().map(|launch| machines[launch.offering].price * launch.count as f64);
         each.sum::<f64>() / bound
     };
     if ours.quote.is_none_or(|quote| quote.bound.0 as f64 > (pods * 1e6).round()) {
@@ -238,21 +239,12 @@ fn demand(class: &Class, machines: &[Machine], dice: &mut Dice) -> Vec<(Amounts,
 }
 
 fn problem(machines: &[Machine], demand: &[(Amounts, u64)]) -> Problem {
-    let pool = |(n, machine): (usize, &Machine)| PoolOption {
-        pool: Pool {
-            id: format!("type-{n}").into(),
-            workload: "ray".into(),
-            provider: "none".into(),
+    let offering = |(n, machine): (usize, &Machine)| OfferingOption {
+        offering: Offering {
             resources: resources(&machine.has),
-            labels: Default::default(),
-            min: 0,
             max: 100_000,
-            idle_timeout: None,
-            priority: 0,
             price: Price((machine.price * 1e6).round() as u64),
-            launch_hash: String::new(),
-            instance_type: String::new(),
-            node: None,
+            ..Offering::only_one_of(Pool::new(format!("type-{n}").into(), "ray".into(), "none".into()))
         },
         availability: Quantity::ONE,
         recoverable: Quantity::ONE,
@@ -264,7 +256,7 @@ fn problem(machines: &[Machine], demand: &[(Amounts, u64)]) -> Problem {
         count: *count,
     };
     Problem {
-        pools: machines.iter().enumerate().map(pool).collect(),
+        offerings: machines.iter().enumerate().map(offering).collect(),
         tasks: demand.iter().map(task).collect(),
         conserve_gpu: true,
         ..Problem::default()

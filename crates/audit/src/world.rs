@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State, StateName};
 use ostler_model::{
-    CloudId, CloudInstance, EndNotice, InstanceId, Node, NodeId, Pool, PoolId, WorkloadState,
+    CloudId, CloudInstance, EndNotice, InstanceId, Node, NodeId, Offering, OfferingId, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Snapshot, Step};
 
@@ -19,8 +19,8 @@ pub(crate) struct World<'a> {
     /// The record before each step, in step with the plan's; `None` where the step makes it.
     pub(crate) moved: Vec<Option<State>>,
     pub(crate) nodes: BTreeMap<&'a NodeId, &'a Node>,
-    notices: BTreeMap<(&'a CloudId, &'a PoolId), &'a EndNotice>,
-    pub(crate) machines_by_id: BTreeMap<(&'a CloudId, &'a PoolId), &'a CloudInstance>,
+    notices: BTreeMap<(&'a CloudId, &'a OfferingId), &'a EndNotice>,
+    pub(crate) machines_by_id: BTreeMap<(&'a CloudId, &'a OfferingId), &'a CloudInstance>,
     /// The machines that nodes name.
     pub(crate) hosts: BTreeSet<&'a CloudId>,
     pub(crate) state: Option<&'a WorkloadState>,
@@ -68,12 +68,15 @@ impl<'a> World<'a> {
         })
     }
 
-    /// Workers whose machine exists or has been asked for, in all and of one pool.
-    pub(crate) fn machines<'i>(instances: impl Iterator<Item = &'i Instance>, pool: Option<&PoolId>) -> u64 {
+    /// Workers whose machine exists or has been asked for, in all and of one offering.
+    pub(crate) fn machines<'i>(
+        instances: impl Iterator<Item = &'i Instance>,
+        offering: Option<&OfferingId>,
+    ) -> u64 {
         let exists = |i: &&Instance| {
             !i.state().name().is_final()
                 && i.state().name() != StateName::Queued
-                && pool.is_none_or(|pool| i.pool() == pool)
+                && offering.is_none_or(|offering| i.offering() == offering)
         };
         instances.filter(exists).count() as u64
     }
@@ -90,7 +93,7 @@ impl<'a> World<'a> {
 
     /// The machine of a record, if it is listed.
     pub(crate) fn machine(&self, record: &Instance) -> Option<&'a CloudInstance> {
-        self.machines_by_id.get(&(record.state().cloud()?, record.pool())).copied()
+        self.machines_by_id.get(&(record.state().cloud()?, record.offering())).copied()
     }
 
     /// Does a node name this machine, or, for Ray, have its address and name none?
@@ -104,7 +107,7 @@ impl<'a> World<'a> {
 
     /// What the provider has announced for the machine of this record.
     pub(crate) fn notice(&self, record: &Instance) -> Option<&'a EndNotice> {
-        self.notices.get(&(record.state().cloud()?, record.pool())).copied()
+        self.notices.get(&(record.state().cloud()?, record.offering())).copied()
     }
 
     /// Will the machine of this node be taken away?
@@ -112,16 +115,17 @@ impl<'a> World<'a> {
         node.cloud.as_ref().is_some_and(|cloud| self.notices.keys().any(|(announced, _)| *announced == cloud))
     }
 
-    /// A pool of the configuration.
-    pub(crate) fn pool(&self, id: &PoolId) -> Option<&'a Pool> {
-        self.snapshot.pools.iter().find(|pool| pool.id == *id)
+    /// An offering of the configuration.
+    pub(crate) fn offering(&self, id: &OfferingId) -> Option<&'a Offering> {
+        self.snapshot.offerings.iter().find(|offering| offering.id == *id)
     }
 
-    /// The pools of the configuration, then those that have left it and that the store knows.
-    pub(crate) fn all_pools(&self) -> impl Iterator<Item = &'a Pool> {
-        let configured: BTreeSet<&PoolId> = self.snapshot.pools.iter().map(|pool| &pool.id).collect();
-        let known = self.snapshot.memory.known_pools.values();
-        self.snapshot.pools.iter().chain(known.filter(move |pool| !configured.contains(&pool.id)))
+    /// The offerings of the configuration, then those that have left it and that the store knows.
+    pub(crate) fn all_pools(&self) -> impl Iterator<Item = &'a Offering> {
+        let configured: BTreeSet<&OfferingId> =
+            self.snapshot.offerings.iter().map(|offering| &offering.id).collect();
+        let known = self.snapshot.memory.known_offerings.values();
+        self.snapshot.offerings.iter().chain(known.filter(move |offering| !configured.contains(&offering.id)))
     }
 
     /// Steps with their events, without those that make a record.
@@ -161,9 +165,9 @@ fn kept(
     }
 }
 
-fn is_listed(snapshot: &Snapshot, cloud: &CloudId, pool: &PoolId) -> bool {
+fn is_listed(snapshot: &Snapshot, cloud: &CloudId, offering: &OfferingId) -> bool {
     let mut machines = snapshot.listings.values().flat_map(|look| look.result.iter().flatten());
-    machines.any(|machine| machine.id == *cloud && machine.pool == *pool)
+    machines.any(|machine| machine.id == *cloud && machine.pool == *offering)
 }
 
 fn replay_step(
@@ -177,8 +181,8 @@ fn replay_step(
         Some(event) => {
             let instance = after.get_mut(id).ok_or_else(|| format!("{id} has no record for {event}"))?;
             if let Event::Allocated { cloud } = event
-                && step.pool != *instance.pool()
-                && step.pool.group() == instance.pool().group()
+                && step.pool != *instance.offering()
+                && step.pool.presumed_pool() == instance.offering().presumed_pool()
                 && is_listed(snapshot, cloud, &step.pool)
             {
                 instance.correct_offering(step.pool.clone());
@@ -199,13 +203,13 @@ fn replay_step(
 /// The record as it was at its birth: rebuilt from what never changes.
 fn born(made: &Instance, snapshot: &Snapshot) -> Result<Instance, String> {
     let first = made.history().first().map(|entered| entered.state);
-    let (id, serial, pool) = (made.id().clone(), made.serial(), made.pool().clone());
+    let (id, serial, offering) = (made.id().clone(), made.serial(), made.offering().clone());
     match (first, made.launched_for(), made.state().cloud()) {
         (Some(StateName::Queued), Some(cause), _) => {
-            Ok(Instance::queued(id, serial, pool, cause, snapshot.now))
+            Ok(Instance::queued(id, serial, offering, cause, snapshot.now))
         }
         (Some(StateName::Allocated), None, Some(cloud)) => {
-            Ok(Instance::adopted(id, serial, pool, made.kind(), cloud.clone(), snapshot.now)
+            Ok(Instance::adopted(id, serial, offering, made.kind(), cloud.clone(), snapshot.now)
                 .named(Some(made.name()))
                 .launched_with(made.launch_hash()))
         }

@@ -40,7 +40,7 @@ pub struct Identity {
 
 /// A type of machine in one zone, with one capacity type.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Offering {
+pub struct PricedType {
     pub identity: Identity,
     pub machine: Arc<MachineType>,
     /// What work can use of it. That is empty if nothing describes its type.
@@ -73,11 +73,11 @@ impl Catalogue {
     ///
     /// # Errors
     /// Nothing is left.
-    pub fn offerings(&self, wish: &Wish, keep: &BTreeSet<Identity>) -> Result<Vec<Offering>, Excluded> {
+    pub fn offerings(&self, wish: &Wish, keep: &BTreeSet<Identity>) -> Result<Vec<PricedType>, Excluded> {
         let chosen = self.candidates(wish);
         let is_there: BTreeSet<&Identity> = chosen.iter().flatten().map(|one| &one.identity).collect();
         let kept = keep.iter().filter(|identity| !is_there.contains(identity));
-        let kept: Vec<Offering> = kept.filter_map(|identity| self.kept(wish, identity)).collect();
+        let kept: Vec<PricedType> = kept.filter_map(|identity| self.kept(wish, identity)).collect();
         let mut all = if kept.is_empty() { chosen? } else { chosen.unwrap_or_default() };
         all.extend(kept);
         all.sort_by(|a, b| a.order().cmp(&b.order()));
@@ -111,7 +111,7 @@ impl Catalogue {
     ///
     /// # Errors
     /// Nothing is left.
-    pub fn candidates(&self, wish: &Wish) -> Result<Vec<Offering>, Excluded> {
+    pub fn candidates(&self, wish: &Wish) -> Result<Vec<PricedType>, Excluded> {
         let zones = self.zones(wish);
         let regions = self.regions().len();
         if regions > 1 && zones.as_ref().is_none_or(|zones| zones.contains(&"")) {
@@ -136,7 +136,7 @@ impl Catalogue {
             example.clone_from(&machine.name);
         }
         // A type without a price is probably not sold here.
-        let is_priced = |one: &Offering| one.priced.source != Source::Size || is_named(&one.machine.name);
+        let is_priced = |one: &PricedType| one.priced.source != Source::Size || is_named(&one.machine.name);
         if candidates.iter().any(is_priced) {
             candidates.retain(is_priced);
         }
@@ -202,22 +202,22 @@ impl Catalogue {
         }
     }
 
-    fn kept(&self, wish: &Wish, identity: &Identity) -> Option<Offering> {
+    fn kept(&self, wish: &Wish, identity: &Identity) -> Option<PricedType> {
         let machine = self.machine(&identity.instance_type);
         let is_allowed = wish.on_types().all(|one| one.is_met_by(&machine.label(&one.key)) != Some(false))
             && wish.allows(identity.capacity)
             && wish.reaches(&identity.zone);
         let resources = machine.offers(&wish.shape);
-        is_allowed.then(|| Offering {
+        is_allowed.then(|| PricedType {
             is_chosen: false,
             ..self.offering(identity.clone(), machine.into(), resources)
         })
     }
 
-    fn offering(&self, identity: Identity, machine: Arc<MachineType>, resources: Resources) -> Offering {
+    fn offering(&self, identity: Identity, machine: Arc<MachineType>, resources: Resources) -> PricedType {
         let priced = self.price(&machine, identity.capacity, &identity.zone);
         let is_sold = self.sells(&machine, identity.capacity, &identity.zone);
-        Offering { identity, machine, resources, priced, is_chosen: true, is_sold }
+        PricedType { identity, machine, resources, priced, is_chosen: true, is_sold }
     }
 }
 
@@ -242,7 +242,7 @@ impl Wish {
     }
 }
 
-impl Offering {
+impl PricedType {
     /// While a spot price is not known, spot still comes before on-demand.
     pub(crate) fn order(&self) -> impl Ord + '_ {
         (self.priced.price, std::cmp::Reverse(self.identity.capacity), &self.identity)

@@ -19,7 +19,7 @@ mod table;
 
 pub use catalogue::{Catalogue, Discount, Priced, Source};
 pub use ec2::{PRICES_OF as BUILT_IN_PRICES, machine as ec2_type};
-pub use expand::{Excluded, Identity, Offering, Wish};
+pub use expand::{Excluded, Identity, PricedType, Wish};
 pub use live::{Live, NodeClass};
 pub use machine::{AWS, DISK, Label, MachineType, Shape, describes_type, ray_resources};
 pub use prices::{CAPACITY_TYPE, Capacity, Prices};

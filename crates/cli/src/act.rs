@@ -9,7 +9,7 @@ use crate::{files, progress};
 use clap::Args;
 use ostler_config::Overrides;
 use ostler_lifecycle::StateName;
-use ostler_model::{InstanceId, PoolId, WorkloadId};
+use ostler_model::{InstanceId, OfferingId, WorkloadId};
 use ostler_planner::{Action, InstanceReport, Vocabulary};
 use ostler_wire::{Status, WorkloadStatus};
 use std::collections::HashSet;
@@ -219,9 +219,9 @@ impl PoolArgs {
         let mut workloads = searched(&status, self.workload.as_deref())?;
         workloads.retain(|of| {
             // An offering that is not in use has no row, but its pool has.
-            let name = PoolId::from(self.pool.as_str());
-            let is_it = |id: &PoolId| id.is_part_of(&name) || name.is_part_of(id);
-            of.report.iter().flat_map(|report| &report.pools).any(|one| is_it(&one.pool))
+            let name = OfferingId::from(self.pool.as_str());
+            let Some(report) = &of.report else { return false };
+            report.pools.iter().any(|row| row.pool_name() == name.as_str() || report.counts_in(&name, row))
         });
         let of = only("pool", &self.pool, workloads, |of| format!("{} of {}", self.pool, of.workload))?;
         self.shared.act(&api, of, action, &self.pool, out).map(|()| Exit::Done)

@@ -10,7 +10,7 @@ use crate::run::{runtime, start_log, trouble};
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Overrides};
 use ostler_daemon::{Connections, Inventory, RealOutside};
-use ostler_model::{CloudId, PoolId, WorkloadId};
+use ostler_model::{CloudId, OfferingId, WorkloadId};
 use ostler_planner::{Action, HeldMachine};
 use ostler_store::{Store, Term};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -90,7 +90,7 @@ fn through_api(args: &AdoptArgs, configuration: &Configuration, out: &mut Out) -
 /// Adopts nothing if one of the named machines is not among those that are left alone: the ids may be meant for another cluster.
 fn adopt_each(
     args: &AdoptArgs,
-    mut waiting: Vec<(WorkloadId, CloudId, PoolId)>,
+    mut waiting: Vec<(WorkloadId, CloudId, OfferingId)>,
     out: &mut Out,
     mut adopt: impl FnMut(&WorkloadId, &CloudId) -> Result<(), Trouble>,
 ) -> Result<Exit, Trouble> {

@@ -213,7 +213,7 @@ impl Expected {
         let launched =
             inventory.records().filter(|(_, record)| record.launched_for().is_some() && !is_gone(record));
         let recorded = launched
-            .filter_map(|(workload, record)| Some((workload, record.pool(), record.state().cloud()?)));
+            .filter_map(|(workload, record)| Some((workload, record.offering(), record.state().cloud()?)));
         let mut owned: BTreeMap<String, BTreeSet<CloudId>> = BTreeMap::new();
         for (workload, pool, id) in listed.chain(recorded) {
             if !unowned.contains(&(workload.clone(), id.clone())) {
@@ -233,7 +233,7 @@ impl Expected {
                 let is_launched = record.launched_for().is_some() || record.name() != record.id();
                 if let Some(cloud) = record.state().cloud().filter(|_| is_launched) {
                     owned
-                        .entry(format!("{}/{}", workload.id, record.pool()))
+                        .entry(format!("{}/{}", workload.id, record.offering()))
                         .or_default()
                         .insert(cloud.clone());
                 }

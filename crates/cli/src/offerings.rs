@@ -8,9 +8,9 @@ use crate::out::Out;
 use crate::run::runtime;
 use crate::table::table;
 use clap::Args;
-use ostler_catalogue::{Offering, Source};
+use ostler_catalogue::{PricedType, Source};
 use ostler_config::{Overrides, WorkloadConfig};
-use ostler_model::{Labels, Millis, Pool, Resources, Timestamp};
+use ostler_model::{Labels, Millis, Offering, Resources, Timestamp};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -39,7 +39,7 @@ struct Listed<'c> {
     workload: &'c str,
     pool: &'c str,
     /// As `ostler status` calls it.
-    offering: &'c str,
+    priced_type: &'c str,
     instance_type: &'c str,
     capacity_type: &'static str,
     zone: Option<&'c str>,
@@ -71,8 +71,9 @@ pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Out) -> Result<Exit, Tro
     }
     let problems = config.workloads.iter().flat_map(|workload| &workload.expansion.problems);
     problems.for_each(|problem| say(&format!("warning: {problem}")));
-    let is_meant =
-        |(pool, _): &(&Pool, &Offering)| args.pool.as_deref().is_none_or(|name| pool.group() == name);
+    let is_meant = |(offering, _): &(&Offering, &PricedType)| {
+        args.pool.as_deref().is_none_or(|name| offering.pool.name.as_str() == name)
+    };
     let all: Vec<_> = config.workloads.iter().flat_map(of_workload).filter(is_meant).collect();
     match args.format.format {
         Format::Json => out.json(&all.iter().copied().map(listed).collect::<Vec<_>>())?,
@@ -83,9 +84,12 @@ pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Out) -> Result<Exit, Tro
             ];
             // The variants of an offering differ in nothing that the table shows.
             let mut rows = all.clone();
-            rows.dedup_by_key(|(pool, offering)| (&pool.workload, pool.group(), &offering.identity));
+            rows.dedup_by_key(|(offering, priced_type)| {
+                (&offering.pool.workload, offering.pool.name.as_str(), &priced_type.identity)
+            });
             out.lines(table(0, &heads, &rows.into_iter().map(row).collect::<Vec<_>>()))?;
-            let sources: BTreeSet<Source> = all.iter().map(|(_, offering)| offering.priced.source).collect();
+            let sources: BTreeSet<Source> =
+                all.iter().map(|(_, priced_type)| priced_type.priced.source).collect();
             out.line("")?;
             out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), source.meaning())))?;
         }
@@ -93,51 +97,54 @@ pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Out) -> Result<Exit, Tro
     Ok(if all.is_empty() { Exit::No } else { Exit::Done })
 }
 
-fn of_workload(workload: &WorkloadConfig) -> impl Iterator<Item = (&Pool, &Offering)> {
-    workload.pools.iter().filter_map(|one| Some((&one.pool, workload.expansion.offerings.get(&one.pool.id)?)))
+fn of_workload(workload: &WorkloadConfig) -> impl Iterator<Item = (&Offering, &PricedType)> {
+    workload
+        .offerings
+        .iter()
+        .filter_map(|one| Some((&one.offering, workload.expansion.offerings.get(&one.offering.id)?)))
 }
 
-fn listed<'c>((pool, offering): (&'c Pool, &'c Offering)) -> Listed<'c> {
+fn listed<'c>((offering, priced_type): (&'c Offering, &'c PricedType)) -> Listed<'c> {
     Listed {
-        workload: pool.workload.as_str(),
-        pool: pool.group(),
-        offering: pool.id.as_str(),
-        instance_type: &pool.instance_type,
-        capacity_type: offering.identity.capacity.name(),
-        zone: Some(offering.identity.zone.as_str()).filter(|zone| !zone.is_empty()),
-        resources: &pool.resources,
-        labels: pool
+        workload: offering.pool.workload.as_str(),
+        pool: offering.pool.name.as_str(),
+        priced_type: offering.id.as_str(),
+        instance_type: &offering.instance_type,
+        capacity_type: priced_type.identity.capacity.name(),
+        zone: Some(priced_type.identity.zone.as_str()).filter(|zone| !zone.is_empty()),
+        resources: &offering.resources,
+        labels: offering
             .node
             .iter()
             .flat_map(|node| node.provider_labels.clone())
-            .chain(pool.labels.clone())
+            .chain(offering.labels.clone())
             .collect(),
-        price: pool.price.0 as f64 / 1e6,
-        discount: offering.priced.discount,
-        source: offering.priced.source.name(),
-        priced_at: offering.priced.at,
+        price: offering.price.0 as f64 / 1e6,
+        discount: priced_type.priced.discount,
+        source: priced_type.priced.source.name(),
+        priced_at: priced_type.priced.at,
     }
 }
 
-fn row((pool, offering): (&Pool, &Offering)) -> Vec<String> {
+fn row((offering, priced_type): (&Offering, &PricedType)) -> Vec<String> {
     let sum = |is_it: fn(&str) -> bool| -> f64 {
-        pool.resources.iter().filter(|(name, _)| is_it(name)).map(|(_, amount)| amount.to_f64()).sum()
+        offering.resources.iter().filter(|(name, _)| is_it(name)).map(|(_, amount)| amount.to_f64()).sum()
     };
     let or_dash = |amount: f64| if amount > 0.0 { amount.to_string() } else { "-".to_owned() };
-    let (priced, zone) = (offering.priced, &offering.identity.zone);
+    let (priced, zone) = (priced_type.priced, &priced_type.identity.zone);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let age = priced.at.map(|at| Millis::secs(now.saturating_sub(at.0 / 1000)).to_string());
     let discount = if priced.discount > 0 { format!(", {}% off", priced.discount) } else { String::new() };
     vec![
-        pool.group().to_owned(),
-        pool.instance_type.clone(),
-        offering.identity.capacity.to_string(),
+        offering.pool.name.as_str().to_owned(),
+        offering.instance_type.clone(),
+        priced_type.identity.capacity.to_string(),
         if zone.is_empty() { "any".to_owned() } else { zone.clone() },
         or_dash(sum(|name| name.eq_ignore_ascii_case("cpu"))),
         format!("{:.1}", sum(|name| name == "memory") / GIB),
         or_dash(sum(|name| name == "GPU" || name.ends_with("/gpu"))),
         or_dash(sum(|name| name == "pods")),
-        pool.price.to_string(),
+        offering.price.to_string(),
         format!("{}{discount}", priced.source.name()),
         age.unwrap_or_else(|| "-".to_owned()),
     ]

@@ -135,7 +135,7 @@ fn workload(args: &SavingsArgs, given: Option<&Prices>) -> Result<WorkloadConfig
         ));
     };
     if path.is_none() {
-        workload.pools.clear();
+        workload.offerings.clear();
     }
     args.connection.apply_to(&mut workload);
     Ok(workload)

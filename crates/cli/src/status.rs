@@ -148,21 +148,21 @@ fn workload_text(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut
     out.lines(workload.would.iter().take(limit).map(indented))?;
     out.lines(left_off(workload.would.len(), limit))?;
     out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
-    let (pool, nodes) =
+    let (offering, nodes) =
         (workload.pool_term.to_uppercase(), format!("{}S", workload.node_term.to_uppercase()));
-    let pools = workload.pools.iter().map(|one| match pool_of(one, &workload.pools) {
-        Some(pool) => (pool.states.is_empty(), offering_row(one)),
+    let offerings = workload.pools.iter().map(|one| match pool_of(one, &workload.pools) {
+        Some(offering) => (offering.states.is_empty(), offering_row(one)),
         None => (one.states.is_empty(), pool_row(one)),
     });
-    part(out, &[&pool, "MIN", "MAX", &nodes], pools, limit)?;
+    part(out, &[&offering, "MIN", "MAX", &nodes], offerings, limit)?;
     let heads: &[&str] = if verbose {
-        &["ID", &pool, "STATE", "FOR", "LAUNCHED FOR", "MACHINE", "NODE", "REASON"]
+        &["ID", &offering, "STATE", "FOR", "LAUNCHED FOR", "MACHINE", "NODE", "REASON"]
     } else {
-        &["ID", &pool, "STATE", "FOR", "NODE", "REASON"]
+        &["ID", &offering, "STATE", "FOR", "NODE", "REASON"]
     };
     part(out, heads, workload.machines.iter().map(|one| (rank(one), machine(one, verbose))), limit)?;
     if verbose {
-        let heads = ["NODE", &pool, "STATUS", "IDLE", "ADDRESS", "MACHINE TYPE", "USED", "ACTIVITY"];
+        let heads = ["NODE", &offering, "STATUS", "IDLE", "ADDRESS", "MACHINE TYPE", "USED", "ACTIVITY"];
         part(out, &heads, workload.nodes.iter().map(|one| ((), node(one))), limit)?;
     }
     let demand = workload.demand.iter().map(|one| (one.unplaced == 0, demand(one)));

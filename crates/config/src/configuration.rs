@@ -15,7 +15,7 @@ pub use crate::requirements::{Expansion, PriceConfig};
 pub use crate::service::{ApiConfig, ClusterStore, Deadlines, StoreConfig};
 pub use crate::slurm::SlurmConfig;
 pub use crate::ssh::{Hidden, LoginConfig, RayNodesConfig, SshConfig};
-use ostler_model::{Millis, Policy, Pool, ProviderId, Scoring, WorkloadId};
+use ostler_model::{Millis, Offering, Policy, ProviderId, Scoring, WorkloadId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
@@ -51,8 +51,8 @@ pub struct WorkloadConfig {
     pub kind: WorkloadKind,
     /// How to scale it.
     pub policy: Policy,
-    /// Its pools, in the order of the file (Ray decides by this order).
-    pub pools: Vec<PoolConfig>,
+    /// The offerings of its pools, in the order of the file (Ray decides by this order).
+    pub offerings: Vec<OfferingConfig>,
     /// Which of them are offerings of a pool with `requirements`.
     pub expansion: Expansion,
 }
@@ -98,21 +98,20 @@ pub enum RayAuth {
     FileIfThere(PathBuf),
 }
 
-/// A pool, and how its provider makes a machine.
+/// An offering, and how its provider makes a machine.
 #[derive(Clone, PartialEq, Eq)]
-pub struct PoolConfig {
-    /// What planning knows of the pool.
-    pub pool: Pool,
+pub struct OfferingConfig {
+    pub offering: Offering,
     /// The provider's own settings; `null` if there are none.
     pub template: serde_json::Value,
     /// The user's tags for each machine.
     pub tags: BTreeMap<String, String>,
 }
 
-impl fmt::Debug for PoolConfig {
+impl fmt::Debug for OfferingConfig {
     /// Without the template, which may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PoolConfig").field("pool", &self.pool).finish_non_exhaustive()
+        f.debug_struct("OfferingConfig").field("offering", &self.offering).finish_non_exhaustive()
     }
 }
 

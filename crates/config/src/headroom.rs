@@ -1,6 +1,6 @@
 //! Spare capacity: that of a pool, `headroom: auto`, and both in Ray's own files.
 
-use crate::configuration::PoolConfig;
+use crate::configuration::OfferingConfig;
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::file::File;
@@ -9,7 +9,7 @@ use crate::settings::{Range, Section, Settings, settings};
 use crate::value::{Named, Value};
 use crate::yaml::{self, Dialect};
 use ostler_model::{
-    AutoHeadroom, Millis, Policy, Pool, PoolHeadroom, Quantity, Resources, Timestamp, WorkloadPolicy,
+    AutoHeadroom, Millis, Offering, Policy, PoolHeadroom, Quantity, Resources, Timestamp, WorkloadPolicy,
 };
 use serde_json::{Value as Json, json};
 use std::path::Path;
@@ -90,7 +90,7 @@ pub(crate) fn apply<'s>(
     of_pools: impl Iterator<Item = (&'s String, &'s Option<RayHeadroom>)>,
     at: &Cursor<'_>,
     policy: &mut Policy,
-    pools: &[PoolConfig],
+    offerings: &[OfferingConfig],
 ) {
     let is_exact = policy.is_ray_exact();
     let check_scoring = |at: &Cursor<'_>| {
@@ -107,16 +107,17 @@ pub(crate) fn apply<'s>(
     let named = at.key("pools");
     for (name, headroom) in of_pools {
         let at = named.key(name);
-        let Some(pool) = pools.iter().find(|pool| pool.pool.id.as_str() == name) else {
-            let hint = suggest(name, pools.iter().map(|pool| pool.pool.id.as_str()));
+        let Some(configured) = offerings.iter().find(|one| one.offering.id.as_str() == name) else {
+            let hint = suggest(name, offerings.iter().map(|one| one.offering.id.as_str()));
             at.file.error(Code::UnknownPool, at.key_at, format!("{at}: there is no such node type"), hint);
             continue;
         };
         let Some(RayHeadroom { count, shape }) = headroom.clone() else { continue };
-        let (at, headroom) = (at.key("headroom"), PoolHeadroom { pool: pool.pool.id.clone(), shape, count });
+        let (at, headroom) =
+            (at.key("headroom"), PoolHeadroom { pool: (&configured.offering.id).into(), shape, count });
         check_scoring(&at);
         check_shape(&at.key("shape"), &headroom.shape);
-        check(&at, &headroom, &[&pool.pool], policy);
+        check(&at, &headroom, &[&configured.offering], policy);
         if let WorkloadPolicy::Ray(ray) = &mut policy.workload {
             ray.headroom.push(headroom);
         }
@@ -130,22 +131,27 @@ fn check_shape(at: &Cursor<'_>, shape: &Resources) {
 }
 
 /// Reads `provider.ostler` of a cluster file, or the same section elsewhere.
-pub(crate) fn apply_extras(at: &Cursor<'_>, policy: &mut Policy, pools: &[PoolConfig]) {
+pub(crate) fn apply_extras(at: &Cursor<'_>, policy: &mut Policy, offerings: &[OfferingConfig]) {
     let Some(extras) = at.section::<RayExtras>(None) else { return };
     apply(
         extras.headroom,
-        extras.pools.0.iter().map(|(name, pool)| (name, &pool.headroom)),
+        extras.pools.0.iter().map(|(name, offering)| (name, &offering.headroom)),
         at,
         policy,
-        pools,
+        offerings,
     );
 }
 
 /// An invalid annotation is ignored with a warning, because the cluster must still be scaled.
-pub(crate) fn apply_annotation(text: &str, file: &File<'_>, policy: &mut Policy, pools: &[PoolConfig]) {
+pub(crate) fn apply_annotation(
+    text: &str,
+    file: &File<'_>,
+    policy: &mut Policy,
+    offerings: &[OfferingConfig],
+) {
     let (inner, mut changed) = (file.beside(Path::new(ANNOTATION), text), policy.clone());
     if let Some(root) = yaml::parse(text, Dialect::Ostler, &inner) {
-        apply_extras(&Cursor::root(&inner, Some(&root)), &mut changed, pools);
+        apply_extras(&Cursor::root(&inner, Some(&root)), &mut changed, offerings);
     }
     let (problems, verdict) = match inner.verdict() {
         Ok(warnings) => {
@@ -162,30 +168,30 @@ pub(crate) fn apply_annotation(text: &str, file: &File<'_>, policy: &mut Policy,
 }
 
 /// Warns of headroom that cannot be had even while no work runs. `offerings` are the kinds of machines of its pool.
-pub(crate) fn check(at: &Cursor<'_>, headroom: &PoolHeadroom, offerings: &[&Pool], policy: &Policy) {
+pub(crate) fn check(at: &Cursor<'_>, headroom: &PoolHeadroom, offerings: &[&Offering], policy: &Policy) {
     // The size of a pool without `resources` is learned from its nodes.
-    let has_no_size = |pool: &&Pool| pool.resources.0.is_empty();
+    let has_no_size = |offering: &&Offering| offering.resources.0.is_empty();
     if headroom.count == 0 || at.is_beside("requirements") || offerings.iter().any(has_no_size) {
         return;
     }
     let asked = || headroom.shape.iter().filter(|(_, amount)| *amount > Quantity::ZERO);
-    let on_one = |pool: &Pool| {
+    let on_one = |offering: &Offering| {
         let times = |(name, amount): (&std::sync::Arc<str>, Quantity)| {
-            (pool.resources.get(name).as_ten_thousandths() / amount.as_ten_thousandths(), name.clone())
+            (offering.resources.get(name).as_ten_thousandths() / amount.as_ten_thousandths(), name.clone())
         };
         asked().map(times).min()
     };
-    let Some((each, scarce)) = offerings.iter().filter_map(|pool| on_one(pool)).max() else { return };
+    let Some((each, scarce)) = offerings.iter().filter_map(|offering| on_one(offering)).max() else { return };
     if each == 0 {
         let message = format!("{at} fits on no node of the pool, which has too little `{scarce}`");
         return at.file.warning(Code::HeadroomTooLarge, at.key_at, message, "use a smaller `shape`");
     }
     // Offerings can be mixed, so only their sum is certain to be too much.
-    let most = |pool: &&Pool| {
-        let (nodes, limit) = most_nodes(pool, policy);
-        (nodes.saturating_mul(on_one(pool).map_or(0, |(each, _)| each)), limit)
+    let most = |offering: &&Offering| {
+        let (nodes, limit) = most_nodes(offering, policy);
+        (nodes.saturating_mul(on_one(offering).map_or(0, |(each, _)| each)), limit)
     };
-    let places = offerings.iter().map(|pool| most(pool).0).fold(0, i128::saturating_add);
+    let places = offerings.iter().map(|offering| most(offering).0).fold(0, i128::saturating_add);
     if let Some((_, limit)) = offerings.iter().map(most).max().filter(|_| places < headroom.count.into()) {
         let message =
             format!("{at} has a `count` of {}, but {limit} leaves room for {places}", headroom.count);
@@ -194,19 +200,20 @@ pub(crate) fn check(at: &Cursor<'_>, headroom: &PoolHeadroom, offerings: &[&Pool
 }
 
 /// How many nodes the pool could have on its own, and the setting that allows no more.
-fn most_nodes(pool: &Pool, policy: &Policy) -> (i128, String) {
-    let head = i128::from(policy.head_pool() == Some(&pool.id));
+fn most_nodes(offering: &Offering, policy: &Policy) -> (i128, String) {
+    let head = i128::from(policy.head_pool() == Some(&offering.id));
     let total = if policy.kubernetes().is_some() { "`max_nodes`" } else { "`max_workers`" };
-    let mut bounds = vec![(i128::from(pool.max), "the pool's maximum".to_owned())];
+    let mut bounds = vec![(i128::from(offering.max), "the pool's maximum".to_owned())];
     bounds.extend(policy.max_workers.map(|most| (most.into(), total.to_owned())));
     if let Some(limits) = &policy.limits {
         for (name, most) in limits.resources.iter() {
-            let nodes = most.as_ten_thousandths().checked_div(pool.resources.get(name).as_ten_thousandths());
+            let nodes =
+                most.as_ten_thousandths().checked_div(offering.resources.get(name).as_ten_thousandths());
             bounds.extend(nodes.map(|nodes| (nodes, format!("`limits.resources.{name}`"))));
         }
         let rates = [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))];
         for (key, most) in rates {
-            let nodes = most.and_then(|most| most.0.checked_div(pool.price.0));
+            let nodes = most.and_then(|most| most.0.checked_div(offering.price.0));
             bounds.extend(nodes.map(|nodes| (nodes.into(), format!("`limits.{key}`"))));
         }
     }

@@ -1,7 +1,7 @@
 //! RayClusters of KubeRay: the provider, and reading the worker groups as Ray's own autoscaler does (Ray 2.60.0).
 
 use crate::configuration::{
-    CallLimits, Configuration, KubeConnection, Overrides, PoolConfig, ProviderConfig, RayConfig,
+    CallLimits, Configuration, KubeConnection, OfferingConfig, Overrides, ProviderConfig, RayConfig,
     WorkloadConfig, WorkloadKind,
 };
 use crate::cursor::Cursor;
@@ -11,7 +11,7 @@ use crate::quantity::kubernetes_quantity;
 use crate::settings::{Settings, settings};
 use crate::value::OrNever;
 use crate::{Loaded, finish, headroom, ray, ray_cluster, service};
-use ostler_model::{Labels, Millis, Policy, Pool, Price, Quantity, Resources, WorkloadId};
+use ostler_model::{Millis, Offering, Policy, Pool, Quantity, Resources, WorkloadId};
 use serde::Deserialize;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
@@ -199,8 +199,8 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
         cluster.spec.worker_group_specs.iter().filter_map(|json| group(json, file)).collect();
     let head: Option<Group> = Group::deserialize(&cluster.spec.head_group_spec).ok();
     let head_resources = head.as_ref().and_then(|head| resources(head).ok()).unwrap_or_default();
-    let mut pools = vec![pool(&id, HEAD_GROUP, head_resources)];
-    pools.extend(groups.iter().filter_map(|group| worker_pool(&id, group, file)));
+    let mut offerings = vec![pool(&id, HEAD_GROUP, head_resources)];
+    offerings.extend(groups.iter().filter_map(|group| worker_pool(&id, group, file)));
 
     let nothing = Cursor::root(file, None);
     let mut reached: RayConfig = ray::connection(&Settings::read(&nothing), file);
@@ -221,20 +221,20 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
     };
     // A launch takes until its pod has a node, and costs nothing meanwhile.
     let limits = CallLimits { max_concurrent_calls: Some(LAUNCHES_AT_ONCE), ..CallLimits::default() };
-    let mut policy = policy(&cluster.spec.autoscaler_options, &pools, file);
-    let pools: Vec<PoolConfig> = pools
+    let mut policy = policy(&cluster.spec.autoscaler_options, &offerings, file);
+    let offerings: Vec<OfferingConfig> = offerings
         .into_iter()
-        .map(|pool| PoolConfig { pool, template: Json::Null, tags: BTreeMap::new() })
+        .map(|offering| OfferingConfig { offering, template: Json::Null, tags: BTreeMap::new() })
         .collect();
     if let Some(text) = cluster.metadata.annotations.as_ref().and_then(|all| all.get(headroom::ANNOTATION)) {
-        headroom::apply_annotation(text, file, &mut policy, &pools);
+        headroom::apply_annotation(text, file, &mut policy, &offerings);
     }
     Configuration {
         workloads: vec![WorkloadConfig {
             id,
             kind: WorkloadKind::Ray(reached),
             policy,
-            pools,
+            offerings,
             expansion: Default::default(),
         }],
         providers: BTreeMap::from([(PROVIDER.into(), ProviderConfig::KubeRay(provider))]),
@@ -247,12 +247,12 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
     }
 }
 
-fn policy(options: &AutoscalerOptions, pools: &[Pool], file: &File<'_>) -> Policy {
+fn policy(options: &AutoscalerOptions, offerings: &[Offering], file: &File<'_>) -> Policy {
     let idle_timeout = options.idle_timeout_seconds.map_or(IDLE_TIMEOUT, Millis::secs);
     let standard = ray_cluster::policy_from_variables(Some(HEAD_GROUP.into()), idle_timeout, file);
     let is_limited = file.variable("AUTOSCALER_MAX_CONCURRENT_LAUNCHES").is_some();
     Policy {
-        max_workers: Some(pools.iter().fold(0, |sum, pool| pool.max.saturating_add(sum))),
+        max_workers: Some(offerings.iter().fold(0, |sum, offering| offering.max.saturating_add(sum))),
         upscaling_speed_percent: if options.upscaling_mode == "Conservative" { 100 } else { UNLIMITED_SPEED },
         max_concurrent_launches: if is_limited { standard.max_concurrent_launches } else { LAUNCHES_AT_ONCE },
         replace_outdated: false,
@@ -272,38 +272,27 @@ fn left_out(group: &str, why: &str, file: &File<'_>) {
     file.general_warning(Code::BadForm, message, "correct it in the RayCluster");
 }
 
-fn worker_pool(id: &WorkloadId, group: &Group, file: &File<'_>) -> Option<Pool> {
+fn worker_pool(id: &WorkloadId, group: &Group, file: &File<'_>) -> Option<Offering> {
     let resources = resources(group).inspect_err(|why| left_out(&group.group_name, why, file)).ok()?;
     let hosts = group.num_of_hosts.unwrap_or(1).max(1);
     let max = group.max_replicas.unwrap_or(i32::MAX.unsigned_abs()).saturating_mul(hosts);
     let (min, max) = if group.suspend { (0, 0) } else { (group.min_replicas.saturating_mul(hosts), max) };
     let labels = group.labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into()));
-    Some(Pool {
+    Some(Offering {
         labels: labels.collect(),
         min: min.min(max),
         max,
-        idle_timeout: group.idle_timeout_seconds.map(Millis::secs),
-        priority: group.priority,
-        ..pool(id, &group.group_name, resources)
+        resources,
+        ..Offering::only_one_of(Pool {
+            idle_timeout: group.idle_timeout_seconds.map(Millis::secs),
+            priority: group.priority,
+            ..Pool::new(group.group_name.as_str().into(), id.clone(), PROVIDER.into())
+        })
     })
 }
 
-fn pool(id: &WorkloadId, name: &str, resources: Resources) -> Pool {
-    Pool {
-        id: name.into(),
-        workload: id.clone(),
-        provider: PROVIDER.into(),
-        resources,
-        labels: Labels::default(),
-        min: 0,
-        max: 0,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::default(),
-        launch_hash: String::new(),
-        instance_type: String::new(),
-        node: None,
-    }
+fn pool(id: &WorkloadId, name: &str, resources: Resources) -> Offering {
+    Offering { resources, ..Offering::only_one_of(Pool::new(name.into(), id.clone(), PROVIDER.into())) }
 }
 
 /// What Ray will have on each pod: by `resources` of the group, `rayStartParams`, and the limits and requests of the first container, in this

@@ -1,11 +1,11 @@
 //! Limits on what all machines of a workload have and cost together.
 
-use crate::configuration::PoolConfig;
+use crate::configuration::OfferingConfig;
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
-use ostler_model::{Millis, Policy, Pool, Price, Resources, Timestamp, Totals};
+use ostler_model::{Millis, Offering, Policy, PoolKind, Pools, Price, Resources, Timestamp, Totals};
 
 settings! {
     /// Limits on all pools together. A machine counts from its launch until it is gone. Limits stop launches; they never remove
@@ -24,18 +24,18 @@ settings! {
 }
 
 /// Limits must know what each machine takes of them, and leave room for the minimums.
-pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, pools: &[PoolConfig]) {
+pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, offerings: &[OfferingConfig]) {
     let Some(limits) = &policy.limits else { return };
     let named = workload.key("pools");
     // Such a workload is checked once its pools have their offerings.
-    if pools.iter().any(|pool| named.key(pool.pool.id.as_str()).key("requirements").is_set()) {
+    if offerings.iter().any(|one| named.key(one.offering.id.as_str()).key("requirements").is_set()) {
         return;
     }
-    let pools: Vec<&Pool> = pools.iter().map(|pool| &pool.pool).collect();
+    let offerings: Vec<&Offering> = offerings.iter().map(|config| &config.offering).collect();
     let at = workload.key("limits");
     let resources = at.key("resources");
-    if !limits.resources.0.is_empty() && all_declare("resources", &resources, workload, &pools) {
-        let names = || pools.iter().flat_map(|pool| pool.resources.0.keys().map(|name| &**name));
+    if !limits.resources.0.is_empty() && all_declare("resources", &resources, workload, &offerings) {
+        let names = || offerings.iter().flat_map(|offering| offering.resources.0.keys().map(|name| &**name));
         for (name, most) in &limits.resources.0 {
             let at = resources.key(name);
             if names().all(|known| known != &**name) {
@@ -45,21 +45,21 @@ pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, pools: &[PoolConfig]
                     suggest(name, names()),
                 );
             }
-            let each = |pool: &Pool| pool.resources.get(name).as_ten_thousandths();
-            check_minimums(&at, most.as_ten_thousandths(), each, policy, &pools);
+            let each = |offering: &Offering| offering.resources.get(name).as_ten_thousandths();
+            check_minimums(&at, most.as_ten_thousandths(), each, policy, &offerings);
         }
     }
     for (key, most) in [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))]
     {
         let (at, Some(most)) = (at.key(key), most) else { continue };
-        if !all_declare("price", &at, workload, &pools) {
+        if !all_declare("price", &at, workload, &offerings) {
             return;
         }
-        check_minimums(&at, most.0.into(), |pool| pool.price.0.into(), policy, &pools);
+        check_minimums(&at, most.0.into(), |offering| offering.price.0.into(), policy, &offerings);
     }
 }
 
-fn all_declare(key: &str, limit: &Cursor<'_>, workload: &Cursor<'_>, pools: &[&Pool]) -> bool {
+fn all_declare(key: &str, limit: &Cursor<'_>, workload: &Cursor<'_>, offerings: &[&Offering]) -> bool {
     let named = workload.key("pools");
     let declares = |id: &str| {
         let (pool, offering) = id.split_once('/').unwrap_or((id, ""));
@@ -67,7 +67,7 @@ fn all_declare(key: &str, limit: &Cursor<'_>, workload: &Cursor<'_>, pools: &[&P
         [key, "requirements"].iter().any(|key| pool.key(key).is_set())
             || pool.key("offerings").key(offering).key(key).is_set()
     };
-    let Some(pool) = pools.iter().find(|pool| pool.max > 0 && !declares(pool.id.as_str())) else {
+    let Some(pool) = offerings.iter().find(|pool| pool.max > 0 && !declares(pool.id.as_str())) else {
         return true;
     };
     limit.error(
@@ -81,22 +81,27 @@ fn all_declare(key: &str, limit: &Cursor<'_>, workload: &Cursor<'_>, pools: &[&P
 fn check_minimums(
     at: &Cursor<'_>,
     most: i128,
-    each: impl Fn(&Pool) -> i128,
+    each: impl Fn(&Offering) -> i128,
     policy: &Policy,
-    pools: &[&Pool],
+    offerings: &[&Offering],
 ) {
-    let takes = |pool: &Pool, count: u32| each(pool) * i128::from(count);
-    let min = |pool: &Pool| pool.min.max(pool.group_min());
+    let takes = |offering: &Offering, count: u32| each(offering) * i128::from(count);
+    let min = |offering: &Offering| offering.min.max(offering.pool.min);
     // The minimum of a pool with `requirements` can be had of the offering that takes the least.
-    let by_pool = pools.chunk_by(|a, b| a.is_from_catalogue() && a.group() == b.group());
-    let pools: Vec<&Pool> =
-        by_pool.filter_map(|all| all.iter().copied().min_by_key(|pool| each(pool))).collect();
+    let mut counted: Vec<&Offering> = Vec::new();
+    for (pool, members) in Pools::of(offerings.iter().map(|offering| &offering.pool)).iter() {
+        let members = members.iter().map(|&n| offerings[n]);
+        match pool.kind {
+            PoolKind::Catalogue => counted.extend(members.min_by_key(|offering| each(offering))),
+            PoolKind::Plain | PoolKind::Listed => counted.extend(members),
+        }
+    }
 
-    let usual: i128 = pools.iter().map(|pool| takes(pool, min(pool))).sum();
+    let usual: i128 = counted.iter().map(|offering| takes(offering, min(offering))).sum();
     let scheduled = || {
         policy.schedule.iter().find_map(|one| {
-            let pool = pools.iter().find(|pool| pool.is_called(&one.pool))?;
-            (usual + takes(pool, one.min.saturating_sub(min(pool))) > most)
+            let offering = counted.iter().find(|offering| one.pool.selects(offering))?;
+            (usual + takes(offering, one.min.saturating_sub(min(offering))) > most)
                 .then(|| format!("`schedule.{}.min` of pool `{}`", one.name, one.pool))
         })
     };

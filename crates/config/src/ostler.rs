@@ -138,7 +138,7 @@ fn from_cluster_file(
     at.file.include(inner);
     let (mut workload, provider) = read?;
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut workload.policy);
-    crate::headroom::apply(settings.headroom, [].into_iter(), at, &mut workload.policy, &workload.pools);
+    crate::headroom::apply(settings.headroom, [].into_iter(), at, &mut workload.policy, &workload.offerings);
     if settings.shadow {
         workload.policy.make_shadow();
     }

@@ -1,6 +1,6 @@
 //! The scaling service of a Polars cluster.
 
-use crate::configuration::{PoolConfig, WorkloadConfig, WorkloadKind};
+use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
 use crate::limits;
@@ -13,7 +13,7 @@ use crate::settings::settings;
 use crate::value::{Command, Named, Text, choices, texts};
 use ipnet::IpNet;
 use ostler_model::{
-    Labels, Millis, PolarsPolicy, Policy, Pool, Price, Resources, Timeouts, Totals, WorkloadId,
+    Labels, Millis, Offering, PolarsPolicy, Policy, Pool, Price, Resources, Timeouts, Totals, WorkloadId,
     WorkloadPolicy,
 };
 use serde_json::Value as Json;
@@ -248,37 +248,32 @@ pub(crate) fn cluster(
     let own = settings.pools.0.iter().map(|(name, pool)| (name.as_str(), pool.start_timeout));
     let policy = Policy { start_timeouts: start_timeouts(own), ..policy(&settings) };
     let named = at.key("pools");
-    let pool = |(name, pool): (String, WorkerPool)| {
+    let offering = |(name, pool): (String, WorkerPool)| {
         let (provider, launch_hash) =
             check_pool(&named.key(&name), &pool.provider, (pool.min, pool.max), providers);
         let (template, tags) = (pool.template, settings.tags.with(&pool.tags));
-        let pool = Pool {
-            id: name.into(),
-            workload: id.clone(),
-            provider,
+        let offering = Offering {
             resources: pool.resources,
             labels: pool.labels,
             min: pool.min,
             max: pool.max,
-            idle_timeout: None,
-            priority: 0,
             price: pool.price,
             launch_hash,
             instance_type: pool.instance_type.unwrap_or_default(),
-            node: None,
+            ..Offering::only_one_of(Pool::new(name.into(), id.clone(), provider))
         };
-        PoolConfig { pool, template, tags }
+        OfferingConfig { offering, template, tags }
     };
-    let pools: Vec<PoolConfig> = settings.pools.0.iter().cloned().map(pool).collect();
-    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &pools);
+    let offerings: Vec<OfferingConfig> = settings.pools.0.iter().cloned().map(offering).collect();
+    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &offerings);
     let policy = Policy { schedule, limits: settings.limits, ..policy };
-    limits::check(&policy, at, &pools);
-    check_total(&at.key("max_workers"), settings.max_workers, &pools);
+    limits::check(&policy, at, &offerings);
+    check_total(&at.key("max_workers"), settings.max_workers, &offerings);
     WorkloadConfig {
         id,
         kind: WorkloadKind::Polars(Box::new(settings.service), Box::new(settings.ready.probe)),
         policy,
-        pools,
+        offerings,
         expansion: Default::default(),
     }
 }

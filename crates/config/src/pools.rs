@@ -1,12 +1,12 @@
 //! Checks that the pools of every kind of workload have in common.
 
-use crate::configuration::PoolConfig;
+use crate::configuration::OfferingConfig;
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::providers::{Providers, check_template};
 use crate::settings::Range;
 use crate::value::Value;
-use ostler_model::{Millis, PoolId, ProviderId, TAG_PREFIX};
+use ostler_model::{Millis, PoolRef, ProviderId, TAG_PREFIX};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,8 +71,8 @@ pub(crate) fn check_pool(
 
 /// Pools that have their own `start_timeout`.
 pub(crate) fn start_timeouts(
-    pools: impl Iterator<Item = (impl Into<PoolId>, Option<Millis>)>,
-) -> BTreeMap<PoolId, Millis> {
+    pools: impl Iterator<Item = (impl Into<PoolRef>, Option<Millis>)>,
+) -> BTreeMap<PoolRef, Millis> {
     pools.filter_map(|(name, timeout)| Some((name.into(), timeout?))).collect()
 }
 
@@ -89,8 +89,8 @@ pub(crate) fn check_bounds(at: &Cursor<'_>, (min_key, min): (&str, u32), (limit,
 }
 
 /// If the minimums exceed the overall maximum, the maximum takes precedence.
-pub(crate) fn check_total(at: &Cursor<'_>, max: Option<u32>, pools: &[PoolConfig]) {
-    let sum: u64 = pools.iter().map(|pool| u64::from(pool.pool.min)).sum();
+pub(crate) fn check_total(at: &Cursor<'_>, max: Option<u32>, offerings: &[OfferingConfig]) {
+    let sum: u64 = offerings.iter().map(|one| u64::from(one.offering.min)).sum();
     if let Some(max) = max.filter(|max| sum > u64::from(*max)) {
         let message = format!("{at} is {max}, but the minimums of all pools add up to {sum}");
         at.warning(Code::MinAboveTotal, message, "the maximum takes precedence");

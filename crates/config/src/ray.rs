@@ -1,7 +1,7 @@
 //! Ray clusters in `ostler.yaml`.
 
 use crate::aws;
-use crate::configuration::{PoolConfig, RayAuth, RayConfig, WorkloadConfig, WorkloadKind};
+use crate::configuration::{OfferingConfig, RayAuth, RayConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::file::File;
@@ -18,8 +18,8 @@ use crate::settings::settings;
 use crate::value::{Address, Hundredths, Named, OrNever, Text, choices};
 use ostler_model::demand::is_special;
 use ostler_model::{
-    Labels, Millis, Policy, Pool, PoolId, Price, RayPolicy, Resources, Scoring, Timeouts, Totals, WorkloadId,
-    WorkloadPolicy,
+    Labels, Millis, Offering, OfferingId, Policy, Pool, Price, RayPolicy, Resources, Scoring, Timeouts,
+    Totals, WorkloadId, WorkloadPolicy,
 };
 use serde_json::Value as Json;
 use std::path::{Path, PathBuf};
@@ -206,45 +206,44 @@ pub(crate) fn workload(
     let named = at.key("pools");
     let own = settings.pools.0.iter().map(|(name, pool)| (name.as_str(), pool.start_timeout));
     let start_timeouts = start_timeouts(own);
-    let pool = |(name, pool): (String, NodeType)| {
+    let offering = |(name, pool): (String, NodeType)| {
         let at = named.key(&name);
         let (provider, launch_hash) = check_pool(&at, &pool.provider, (pool.min, pool.max), providers);
         check_resources(&at, &pool, providers.get(&provider));
         let (template, tags) = (pool.template, settings.tags.with(&pool.tags));
-        let pool = Pool {
-            id: name.into(),
-            workload: id.clone(),
-            provider,
+        let offering = Offering {
             resources: pool.resources,
             labels: pool.labels,
             min: pool.min,
             max: pool.max,
-            idle_timeout: pool.idle_timeout.map(|limit| limit.0.unwrap_or(Millis::NEVER)),
-            priority: pool.priority,
             price: pool.price,
             launch_hash,
             instance_type: pool.instance_type.unwrap_or_default(),
-            node: None,
+            ..Offering::only_one_of(Pool {
+                priority: pool.priority,
+                idle_timeout: pool.idle_timeout.map(|limit| limit.0.unwrap_or(Millis::NEVER)),
+                ..Pool::new(name.into(), id.clone(), provider)
+            })
         };
-        PoolConfig { pool, template, tags }
+        OfferingConfig { offering, template, tags }
     };
-    let pools: Vec<PoolConfig> = settings.pools.0.iter().cloned().map(pool).collect();
-    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &pools);
+    let offerings: Vec<OfferingConfig> = settings.pools.0.iter().cloned().map(offering).collect();
+    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &offerings);
     let mut policy = Policy {
         start_timeouts,
         schedule,
         limits: settings.limits,
-        ..policy(settings.policy, &at.key("policy"), &pools)
+        ..policy(settings.policy, &at.key("policy"), &offerings)
     };
     reserve(&settings.pools, &named, &mut policy);
-    limits::check(&policy, at, &pools);
+    limits::check(&policy, at, &offerings);
     let of_pools = settings.pools.0.iter().map(|(name, pool)| (name, &pool.headroom));
-    headroom::apply(settings.headroom, of_pools, at, &mut policy, &pools);
+    headroom::apply(settings.headroom, of_pools, at, &mut policy, &offerings);
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
     if settings.shadow {
         policy.make_shadow();
     }
-    WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools, expansion: Default::default() }
+    WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, offerings, expansion: Default::default() }
 }
 
 fn reserve(pools: &Named<NodeType>, named: &Cursor<'_>, policy: &mut Policy) {
@@ -280,17 +279,17 @@ fn check_resources(pool: &Cursor<'_>, settings: &NodeType, provider: Option<&Pro
     }
 }
 
-fn policy(settings: PolicySettings, at: &Cursor<'_>, pools: &[PoolConfig]) -> Policy {
-    let names = || pools.iter().map(|pool| pool.pool.id.as_str());
+fn policy(settings: PolicySettings, at: &Cursor<'_>, offerings: &[OfferingConfig]) -> Policy {
+    let names = || offerings.iter().map(|one| one.offering.id.as_str());
     if let Some(head) = settings.head_pool.as_deref().filter(|head| names().all(|name| name != *head)) {
         let at = at.key("head_pool");
         at.error(Code::UnknownPool, format!("{at}: there is no pool `{head}`"), suggest(head, names()));
     }
-    check_total(&at.key("max_workers"), settings.max_workers, pools);
+    check_total(&at.key("max_workers"), settings.max_workers, offerings);
     Policy {
         workload: WorkloadPolicy::Ray(RayPolicy {
             scoring: at.file.overrides.scoring.unwrap_or(settings.scoring),
-            head_pool: settings.head_pool.map(PoolId::from),
+            head_pool: settings.head_pool.map(OfferingId::from),
             idle_timeout: settings.idle_timeout.0,
             pending_idle_timeout: settings.pending_idle_timeout.and_then(|timeout| timeout.0),
             gives_up_unneeded: settings.pending_idle_timeout.is_none(),

@@ -1,7 +1,7 @@
 //! Ray's own cluster files (Ray 2.61.0), with Ray's defaults and environment variables.
 
 use crate::configuration::{
-    Configuration, PoolConfig, ProviderConfig, RayConfig, StoreConfig, WorkloadConfig, WorkloadKind,
+    Configuration, OfferingConfig, ProviderConfig, RayConfig, StoreConfig, WorkloadConfig, WorkloadKind,
 };
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
@@ -19,8 +19,8 @@ use crate::service;
 use crate::settings::{Settings, settings};
 use crate::value::{Address, Hundredths, Minutes, Named, Seconds, check_name, valid_name};
 use ostler_model::{
-    Labels, Millis, Policy, Pool, PoolId, ProviderId, RayPolicy, Resources, Timeouts, WorkloadId,
-    WorkloadPolicy,
+    Labels, Millis, Offering, OfferingId, Policy, Pool, PoolName, ProviderId, RayPolicy, Resources, Timeouts,
+    WorkloadId, WorkloadPolicy,
 };
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
@@ -182,7 +182,7 @@ pub(crate) fn cluster(
     let maker = format!("{prefix}{}", provider.name());
     let config = provider.config(&maker, &settings, &root.key("provider"), store);
     let types = root.key("available_node_types");
-    let pool = |(name, node_type): &(String, ClusterNodeType)| {
+    let offering = |(name, node_type): &(String, ClusterNodeType)| {
         let (at, is_head) = (types.key(name), head.as_ref() == Some(name));
         let most = node_type.max_workers.unwrap_or(if is_head { 0 } else { settings.max_workers });
         check_bounds(&at, ("min_workers", node_type.min_workers), ("`max_workers`", most));
@@ -199,30 +199,35 @@ pub(crate) fn cluster(
         if let Some(ProviderConfig::Process(process)) = &config {
             check_command(process.command.as_ref(), &at.key("node_config"), &at, most);
         }
-        let pool = Pool {
-            id: PoolId::from(name.as_str()),
-            workload: id.clone(),
-            provider: maker.as_str().into(),
+        let offering = Offering {
             resources: node_type.resources.clone(),
             labels: node_type.labels.clone(),
             min: node_type.min_workers.min(most),
             max: most,
-            idle_timeout: node_type.idle_timeout_s.map(|limit| limit.0),
-            priority: node_type.priority,
             price: prices.and_then(|prices| prices.get(name.as_str())).copied().unwrap_or_default(),
             launch_hash: hash(&settings, node_type, is_head),
             instance_type: provider.instance_type(node_type),
-            node: None,
+            ..Offering::only_one_of(Pool {
+                priority: node_type.priority,
+                idle_timeout: node_type.idle_timeout_s.map(|limit| limit.0),
+                ..Pool::new(PoolName::from(name.as_str()), id.clone(), maker.as_str().into())
+            })
         };
         let (template, tags) = (provider.template(&settings, node_type), tags(&at.key("node_config")));
-        PoolConfig { pool, template, tags }
+        OfferingConfig { offering, template, tags }
     };
-    let pools: Vec<PoolConfig> = settings.available_node_types.0.iter().map(pool).collect();
-    check_total(&root.key("max_workers"), Some(settings.max_workers), &pools);
+    let offerings: Vec<OfferingConfig> = settings.available_node_types.0.iter().map(offering).collect();
+    check_total(&root.key("max_workers"), Some(settings.max_workers), &offerings);
     let mut policy = policy(&settings, head, root.file);
-    headroom::apply_extras(&root.key("provider").key("ostler"), &mut policy, &pools);
+    headroom::apply_extras(&root.key("provider").key("ostler"), &mut policy, &offerings);
     (
-        WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, pools, expansion: Default::default() },
+        WorkloadConfig {
+            id,
+            kind: WorkloadKind::Ray(reached),
+            policy,
+            offerings,
+            expansion: Default::default(),
+        },
         config.map(|config| (maker.as_str().into(), config)),
     )
 }
@@ -325,13 +330,13 @@ fn policy(settings: &RayCluster, head: Option<String>, file: &File<'_>) -> Polic
         max_workers: Some(settings.max_workers),
         upscaling_speed_percent: settings.upscaling_speed.0,
         replace_outdated: settings.provider.replaces_outdated(),
-        ..policy_from_variables(head.map(PoolId::from), settings.idle_timeout_minutes.0, file)
+        ..policy_from_variables(head.map(OfferingId::from), settings.idle_timeout_minutes.0, file)
     }
 }
 
 /// What Ray's environment variables say, and the defaults for the rest.
 pub(crate) fn policy_from_variables(
-    head_pool: Option<PoolId>,
+    head_pool: Option<OfferingId>,
     idle_timeout: Millis,
     file: &File<'_>,
 ) -> Policy {

@@ -1,6 +1,6 @@
 //! Days, hours, and minimums that depend on them.
 
-use crate::configuration::PoolConfig;
+use crate::configuration::OfferingConfig;
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
 use crate::pools::check_bounds;
@@ -9,7 +9,7 @@ use crate::settings::settings;
 use crate::value::{Named, Text, choices, texts};
 use ostler_model::calendar::{DAYS, Window, time_of_day};
 use ostler_model::time_zone::{ClockChange, TimeZone};
-use ostler_model::{Millis, Pool, ScheduledMin};
+use ostler_model::{Millis, Offering, ScheduledMin};
 use std::collections::BTreeSet;
 
 settings! {
@@ -96,12 +96,12 @@ pub(crate) fn minimums<T>(
     settings: &Named<T>,
     schedule: fn(&T) -> &Named<Scheduled>,
     at: &Cursor<'_>,
-    pools: &[PoolConfig],
+    pools: &[OfferingConfig],
 ) -> Vec<ScheduledMin> {
     let mut all = Vec::new();
     for (pool, settings) in &settings.0 {
         for (name, entry) in &schedule(settings).0 {
-            let offerings: Vec<&Pool> = offerings(pool, pools).collect();
+            let offerings: Vec<&Offering> = offerings(pool, pools).collect();
             let window = window(&entry.days, entry.from, entry.lasts, entry.time_zone.as_ref());
             check(entry.min, &window, &at.key(pool).key("schedule").key(name), &offerings);
             let mut left = entry.min;
@@ -109,7 +109,7 @@ pub(crate) fn minimums<T>(
                 let min = left.min(offering.max);
                 left -= min;
                 all.extend((min > 0).then(|| ScheduledMin {
-                    pool: offering.id.clone(),
+                    pool: (&offering.id).into(),
                     name: name.clone(),
                     min,
                     window: window.clone(),
@@ -121,16 +121,18 @@ pub(crate) fn minimums<T>(
 }
 
 /// The pool of this name, or its offerings.
-pub(crate) fn offerings<'p>(name: &str, pools: &'p [PoolConfig]) -> impl Iterator<Item = &'p Pool> {
-    pools.iter().map(|pool| &pool.pool).filter(move |pool| pool.id.group() == name)
+pub(crate) fn offerings<'p>(name: &str, pools: &'p [OfferingConfig]) -> impl Iterator<Item = &'p Offering> {
+    pools.iter().map(|config| &config.offering).filter(move |offering| offering.pool.name.as_str() == name)
 }
 
-fn check(min: u32, window: &Window, at: &Cursor<'_>, offerings: &[&Pool]) {
+fn check(min: u32, window: &Window, at: &Cursor<'_>, offerings: &[&Offering]) {
     check_clock_change(window, at);
-    let sum = |bound: fn(&Pool) -> u32| offerings.iter().map(|pool| bound(pool)).fold(0, u32::saturating_add);
-    let shared = offerings.first().and_then(|pool| pool.node.as_ref()?.group_max).unwrap_or(u32::MAX);
-    check_bounds(at, ("min", min), ("the pool's `max`", sum(|pool| pool.max).min(shared)));
-    let (at, usual) = (at.key("min"), sum(|pool| pool.min));
+    let sum = |bound: fn(&Offering) -> u32| {
+        offerings.iter().map(|offering| bound(offering)).fold(0, u32::saturating_add)
+    };
+    let shared = offerings.first().and_then(|offering| offering.pool.max).unwrap_or(u32::MAX);
+    check_bounds(at, ("min", min), ("the pool's `max`", sum(|offering| offering.max).min(shared)));
+    let (at, usual) = (at.key("min"), sum(|offering| offering.min));
     if at.is_set() && min < usual {
         at.error(
             Code::Conflict,

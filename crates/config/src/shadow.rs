@@ -19,8 +19,9 @@ impl Configuration {
 
     /// A provider is read-only if it serves only shadows. One without pools may still have machines to terminate.
     pub fn access_to(&self, provider: &ProviderId) -> Access {
-        let uses =
-            |workload: &&WorkloadConfig| workload.pools.iter().any(|one| one.pool.provider == *provider);
+        let uses = |workload: &&WorkloadConfig| {
+            workload.offerings.iter().any(|one| one.offering.pool.provider == *provider)
+        };
         let mut users = self.workloads.iter().filter(uses).peekable();
         let serves_only_shadows = users.peek().is_some() && users.all(|workload| workload.policy.is_shadow());
         if serves_only_shadows || self.is_shadow() { Access::ReadOnly } else { Access::ReadWrite }

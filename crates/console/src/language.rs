@@ -4,7 +4,7 @@
 use crate::japanese;
 use crate::words::{Why, ago, span};
 use ostler_lifecycle::StateName;
-use ostler_model::{Failure, LaunchCause, Millis, PoolId, Timestamp};
+use ostler_model::{Failure, LaunchCause, Millis, OfferingId, Timestamp};
 use ostler_packing::decision::Unfit;
 use ostler_planner::{Reason, Vocabulary};
 use serde::{Deserialize, Serialize};
@@ -89,14 +89,14 @@ impl Language {
         self.either(|| japanese::variant("unfit", unfit, words), || words.unfit(unfit))
     }
 
-    pub(crate) fn unfits(self, why: &[(PoolId, Unfit)], words: Vocabulary) -> Vec<String> {
+    pub(crate) fn unfits(self, why: &[(OfferingId, Unfit)], words: Vocabulary) -> Vec<String> {
         (self == Self::Japanese)
             .then(|| japanese::unfits(why, words))
             .flatten()
             .unwrap_or_else(|| words.unfits(why))
     }
 
-    pub(crate) fn verdict(self, why: &[(PoolId, Unfit)], words: Vocabulary) -> String {
+    pub(crate) fn verdict(self, why: &[(OfferingId, Unfit)], words: Vocabulary) -> String {
         self.either(|| japanese::verdict(why, words), || words.verdict(why))
     }
 

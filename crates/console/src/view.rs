@@ -193,7 +193,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
         min: pool.min,
         max: pool.max,
         capped: report
-            .and_then(|report| report.overrides.caps.get(&pool.pool))
+            .and_then(|report| report.overrides.caps.get(pool.pool.as_str()))
             .is_some_and(|cap| *cap <= pool.max),
         states: report.iter().flat_map(|report| report.states_of(pool)).collect(),
         trouble: pool_trouble(pool, words, now, language),

@@ -48,10 +48,10 @@ impl Admin for StatusStore {
 
     /// The status shows only the maximum that an earlier cap has left, so the configured one is compared here.
     fn warning(&self, workload: &WorkloadId, action: &Action) -> Option<String> {
-        let Action::Cap { pool, max: cap } = action else { return None };
+        let Action::Cap { pool: offering, max: cap } = action else { return None };
         let setups = self.connections.setups();
         let setup = setups.iter().find(|setup| setup.workload == *workload)?;
-        let max = setup.pools.iter().filter(|one| one.is_called(pool)).map(|one| one.max).max();
+        let max = setup.offerings.iter().filter(|one| offering.selects(one)).map(|one| one.max).max();
         let Some(max) = max else {
             return Some("the cap has no effect, because the pool has no such offering".to_owned());
         };

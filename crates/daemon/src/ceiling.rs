@@ -2,81 +2,85 @@
 //! but never too low.
 
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{Node, NodeId, Pool, PoolId, Quantity, Resources};
+use ostler_model::{Node, NodeId, Offering, OfferingId, Quantity, Resources};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The pool of a machine, and its node unless it is still starting.
-pub(crate) type Machine<'a> = (&'a PoolId, Option<&'a NodeId>);
+pub(crate) type Machine<'a> = (&'a OfferingId, Option<&'a NodeId>);
 
 pub(crate) fn machine(record: &Instance) -> Option<Machine<'_>> {
     use StateName::{Allocated, Installing, Queued, Requested, Running};
     let stays = matches!(record.state().name(), Queued | Requested | Allocated | Installing | Running);
-    stays.then(|| (record.pool(), record.state().node()))
+    stays.then(|| (record.offering(), record.state().node()))
 }
 
 /// What the pools declare at their maximums, and all that nodes have beyond that. `None` if a new node could bring more.
 pub(crate) fn of(
-    pools: &[Pool],
+    offerings: &[Offering],
     max_workers: Option<u32>,
     machines: &[Machine<'_>],
     nodes: &[Node],
 ) -> Option<Resources> {
-    let open: BTreeMap<&PoolId, &Pool> =
-        pools.iter().filter(|pool| pool.max > 0).map(|pool| (&pool.id, pool)).collect();
-    if open.is_empty() || open.values().any(|pool| is_uncertain(pool, machines)) {
+    let open: BTreeMap<&OfferingId, &Offering> = offerings
+        .iter()
+        .filter(|offering| offering.max > 0)
+        .map(|offering| (&offering.id, offering))
+        .collect();
+    if open.is_empty() || open.values().any(|offering| is_uncertain(offering, machines)) {
         return None;
     }
 
-    let names: BTreeSet<_> = open.values().flat_map(|pool| pool.resources.0.keys()).collect();
+    let names: BTreeSet<_> = open.values().flat_map(|offering| offering.resources.0.keys()).collect();
     let mut ceiling: Resources =
-        names.into_iter().map(|name| (name.clone(), declared(name, pools, max_workers))).collect();
+        names.into_iter().map(|name| (name.clone(), declared(name, offerings, max_workers))).collect();
 
-    let pool_of: BTreeMap<&NodeId, &Pool> =
-        machines.iter().filter_map(|&(pool, node)| Some((node?, *open.get(pool)?))).collect();
+    let pool_of: BTreeMap<&NodeId, &Offering> =
+        machines.iter().filter_map(|&(offering, node)| Some((node?, *open.get(offering)?))).collect();
     let mut surpluses = BTreeMap::new();
     for node in nodes.iter().filter(|node| node.status.is_up()) {
-        let pool = pool_of.get(&node.id).copied();
-        let surplus = undeclared(node, pool);
+        let offering = pool_of.get(&node.id).copied();
+        let surplus = undeclared(node, offering);
         ceiling.add(&surplus);
-        surpluses.extend(pool.map(|pool| (&pool.id, surplus)));
+        surpluses.extend(offering.map(|offering| (&offering.id, surplus)));
     }
 
-    for (pool, _) in machines.iter().filter(|(_, node)| node.is_none()) {
-        ceiling.add(surpluses.get(pool)?);
+    for (offering, _) in machines.iter().filter(|(_, node)| node.is_none()) {
+        ceiling.add(surpluses.get(offering)?);
     }
     Some(ceiling)
 }
 
-fn is_uncertain(pool: &Pool, machines: &[Machine<'_>]) -> bool {
-    let is_sized_by_ray = pool.resources.get("CPU").is_zero();
+fn is_uncertain(offering: &Offering, machines: &[Machine<'_>]) -> bool {
+    let is_sized_by_ray = offering.resources.get("CPU").is_zero();
     // One machine can be a slice of many hosts.
-    let may_be_a_slice = !pool.resources.get("TPU").is_zero();
-    let count = machines.iter().filter(|(own, _)| **own == pool.id).count();
+    let may_be_a_slice = !offering.resources.get("TPU").is_zero();
+    let count = machines.iter().filter(|(own, _)| **own == offering.id).count();
 
-    is_sized_by_ray || may_be_a_slice || !(pool.min as usize..=pool.max as usize).contains(&count)
+    is_sized_by_ray || may_be_a_slice || !(offering.min as usize..=offering.max as usize).contains(&count)
 }
 
 /// The machines with the most of it get the places under shared maximums.
-fn declared(name: &str, pools: &[Pool], max_workers: Option<u32>) -> Quantity {
-    let mut pools: Vec<&Pool> = pools.iter().collect();
-    pools.sort_by_key(|pool| Reverse(pool.resources.get(name)));
+fn declared(name: &str, offerings: &[Offering], max_workers: Option<u32>) -> Quantity {
+    let mut offerings: Vec<&Offering> = offerings.iter().collect();
+    offerings.sort_by_key(|offering| Reverse(offering.resources.get(name)));
 
     let mut in_cluster = max_workers.unwrap_or(u32::MAX);
     let mut in_groups = BTreeMap::new();
     let mut sum = Quantity::ZERO;
-    for pool in pools {
-        let in_group = in_groups.entry(pool.group()).or_insert(pool.group_max().unwrap_or(u32::MAX));
-        let count = pool.max.min(*in_group).min(in_cluster);
+    for offering in offerings {
+        let in_group =
+            in_groups.entry(offering.pool.name.as_str()).or_insert(offering.pool.max.unwrap_or(u32::MAX));
+        let count = offering.max.min(*in_group).min(in_cluster);
         *in_group -= count;
         in_cluster -= count;
-        sum += pool.resources.get(name).times(count.into());
+        sum += offering.resources.get(name).times(count.into());
     }
     sum
 }
 
-fn undeclared(node: &Node, pool: Option<&Pool>) -> Resources {
-    let declared = |name: &str| pool.map_or(Quantity::ZERO, |pool| pool.resources.get(name));
+fn undeclared(node: &Node, offering: Option<&Offering>) -> Resources {
+    let declared = |name: &str| offering.map_or(Quantity::ZERO, |offering| offering.resources.get(name));
     let own =
         node.total.iter().filter(|(name, amount)| *amount > declared(name) && !is_of_a_placement_group(name));
     own.map(|(name, amount)| (name.clone(), amount - declared(name))).collect()
@@ -90,27 +94,17 @@ fn is_of_a_placement_group(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ostler_model::NodeStatus;
+    use ostler_model::{NodeStatus, Pool};
 
     fn amounts(list: &[(&str, i64)]) -> Resources {
         list.iter().map(|&(name, amount)| (name, Quantity::units(amount))).collect()
     }
 
-    fn pool(name: &str, max: u32, resources: &[(&str, i64)]) -> Pool {
-        Pool {
-            id: name.into(),
-            workload: "ray".into(),
-            provider: "cloud".into(),
+    fn pool(name: &str, max: u32, resources: &[(&str, i64)]) -> Offering {
+        Offering {
             resources: amounts(resources),
-            labels: Default::default(),
-            min: 0,
             max,
-            idle_timeout: None,
-            priority: 0,
-            price: Default::default(),
-            launch_hash: String::new(),
-            instance_type: String::new(),
-            node: None,
+            ..Offering::only_one_of(Pool::new(name.into(), "ray".into(), "cloud".into()))
         }
     }
 

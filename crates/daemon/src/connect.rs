@@ -217,7 +217,7 @@ impl RealOutside {
         let id = &workload.id;
         let unusable = |error| DaemonError::Unusable(format!("workload {id}: {error}"));
         let start = |config| {
-            let providers = workload.pools.iter().map(|pool| pool.pool.provider.clone()).collect();
+            let providers = workload.offerings.iter().map(|one| one.offering.pool.provider.clone()).collect();
             PolarsWorkload::start(config, providers, &self.polars)
         };
         let config = polars_config(config, probe).map_err(unusable)?;

@@ -7,12 +7,13 @@ use crate::kubernetes::wants_other_leases;
 use crate::offers::{Answers, Known, complete};
 use crate::prices::{self, Market};
 use crate::sites;
-use ostler_config::{Configuration, PoolConfig};
+use ostler_config::{Configuration, OfferingConfig};
 use ostler_console::Wording;
 use ostler_engine::{Setup, Source};
 use ostler_lifecycle::State;
 use ostler_model::{
-    InstanceId, Millis, Node, NodeKind, Pool, PoolId, ProviderId, Timestamp, WorkloadId, WorkloadPolicy,
+    InstanceId, Millis, Node, NodeKind, Offering, OfferingId, ProviderId, Timestamp, WorkloadId,
+    WorkloadPolicy,
 };
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
 use ostler_provider::{LaunchSpec, Listing, Minimums, Provider, ServedPool};
@@ -101,7 +102,7 @@ struct Shutdown {
 #[derive(Debug, Clone)]
 pub(crate) struct LaunchContext {
     pub(crate) provider: Arc<dyn Provider>,
-    pub(crate) pool: PoolConfig,
+    pub(crate) pool: OfferingConfig,
     pub(crate) environment: BTreeMap<String, String>,
     pub(crate) name_variable: Option<&'static str>,
 }
@@ -109,11 +110,11 @@ pub(crate) struct LaunchContext {
 impl LaunchContext {
     /// What the provider is asked for.
     pub(crate) fn spec(&self, instance: InstanceId, attempt: u32) -> LaunchSpec {
-        let pool = &self.pool.pool;
+        let pool = &self.pool.offering;
         let mut environment = self.environment.clone();
         environment.extend(self.name_variable.map(|name| (name.to_owned(), instance.to_string())));
         LaunchSpec {
-            workload: pool.workload.clone(),
+            workload: pool.pool.workload.clone(),
             pool: pool.id.clone(),
             instance,
             attempt,
@@ -221,7 +222,7 @@ impl Connections {
     }
 
     /// These pools of a workload have machines or launches. True: that changes the configuration.
-    pub(crate) fn in_use(&self, workload: &WorkloadId, pools: BTreeSet<PoolId>) -> bool {
+    pub(crate) fn in_use(&self, workload: &WorkloadId, pools: BTreeSet<OfferingId>) -> bool {
         let mut parts = self.parts.lock();
         let config = parts.config.clone();
         config.is_some_and(|config| parts.market.set_in_use(&config, workload, pools)) && parts.complete()
@@ -330,9 +331,9 @@ impl Connections {
 
     /// The provider of a pool. A pool that the configuration no longer has belongs to the only provider, if
     /// there is only one; else its machines are found by asking each.
-    pub(crate) fn providers_of(&self, workload: &WorkloadId, pool: &PoolId) -> Vec<Arc<Calls>> {
+    pub(crate) fn providers_of(&self, workload: &WorkloadId, offering: &OfferingId) -> Vec<Arc<Calls>> {
         let parts = self.parts.lock();
-        match parts.pool(workload, pool).and_then(|pool| parts.calls.get(&pool.pool.provider)) {
+        match parts.pool(workload, offering).and_then(|one| parts.calls.get(&one.offering.pool.provider)) {
             Some(provider) => vec![provider.clone()],
             None => {
                 let may_write = |id| parts.config.as_ref().is_some_and(|all| all.access_to(id).may_write());
@@ -341,14 +342,18 @@ impl Connections {
         }
     }
 
-    pub(crate) fn launch_context(&self, workload: &WorkloadId, pool: &PoolId) -> Option<LaunchContext> {
+    pub(crate) fn launch_context(
+        &self,
+        workload: &WorkloadId,
+        configured: &OfferingId,
+    ) -> Option<LaunchContext> {
         let parts = self.parts.lock();
-        let pool = parts.pool(workload, pool)?.clone();
-        let provider = parts.providers.get(&pool.pool.provider)?.clone();
+        let configured = parts.pool(workload, configured)?.clone();
+        let provider = parts.providers.get(&configured.offering.pool.provider)?.clone();
         let connected = parts.workloads.get(workload)?;
         let (mut environment, name_variable) = (connected.environment.clone(), connected.name_variable);
         environment.extend(connected.workload.variables());
-        Some(LaunchContext { provider, pool, environment, name_variable })
+        Some(LaunchContext { provider, pool: configured, environment, name_variable })
     }
 
     /// See [`Provider::nodes`].
@@ -380,33 +385,37 @@ impl Connections {
         let minimums = self.minimums();
         let parts = self.parts.lock();
         let Some(config) = &parts.config else { return Vec::new() };
-        let bounded = |PoolConfig { pool, .. }: &PoolConfig| {
-            let minimum = minimums.get(&(pool.workload.clone(), pool.id.clone())).copied().unwrap_or(0);
-            Pool { min: pool.min.max(minimum), ..pool.clone() }
+        let bounded = |OfferingConfig { offering, .. }: &OfferingConfig| {
+            let minimum =
+                minimums.get(&(offering.pool.workload.clone(), offering.id.clone())).copied().unwrap_or(0);
+            Offering { min: offering.min.max(minimum), ..offering.clone() }
         };
         let setup = |workload: &ostler_config::WorkloadConfig| {
-            let provider_of = |pool: &PoolConfig| parts.providers.get(&pool.pool.provider);
-            let joins =
-                |pool: &PoolConfig| provider_of(pool).is_none_or(|p| p.capabilities().joins_by_itself);
+            let provider_of =
+                |configured: &OfferingConfig| parts.providers.get(&configured.offering.pool.provider);
+            let joins = |configured: &OfferingConfig| {
+                provider_of(configured).is_none_or(|p| p.capabilities().joins_by_itself)
+            };
             let mut policy = workload.policy.clone();
             policy.ownership = sites::ownership(config, workload);
-            policy.install = policy.install || !workload.pools.iter().all(joins);
+            policy.install = policy.install || !workload.offerings.iter().all(joins);
             if policy.install {
-                let joining = workload.pools.iter().filter(|pool| joins(pool));
-                policy.joining_pools = joining.map(|pool| pool.pool.id.clone()).collect();
+                let joining = workload.offerings.iter().filter(|configured| joins(configured));
+                policy.joining_pools = joining.map(|one| one.offering.id.clone()).collect();
             }
-            let blind =
-                |pool: &&PoolConfig| provider_of(pool).is_some_and(|p| p.capabilities().chooses_victims);
+            let blind = |configured: &&OfferingConfig| {
+                provider_of(configured).is_some_and(|p| p.capabilities().chooses_victims)
+            };
             if let WorkloadPolicy::Polars(polars) = &mut policy.workload {
                 polars.blind_pools =
-                    workload.pools.iter().filter(blind).map(|pool| pool.pool.id.clone()).collect();
+                    workload.offerings.iter().filter(blind).map(|one| one.offering.id.clone()).collect();
             }
             let grace = |shutdown: Shutdown| if shutdown.drain { policy.drain_grace } else { Millis(0) };
             policy.shutdown = parts.shutdown.map(|shutdown| shutdown.begun + grace(shutdown));
             Setup {
                 workload: workload.id.clone(),
                 policy,
-                pools: workload.pools.iter().map(bounded).collect(),
+                offerings: workload.offerings.iter().map(bounded).collect(),
             }
         };
         config.workloads.iter().map(setup).collect()
@@ -439,11 +448,11 @@ fn configure(config: &Configuration, providers: &Providers) -> Result<(), Daemon
 
 /// The pools that a provider serves.
 pub(crate) fn served(config: &Configuration, provider: &ProviderId) -> Vec<ServedPool> {
-    let pools = config.workloads.iter().flat_map(|workload| &workload.pools);
-    let served = pools.filter(|pool| pool.pool.provider == *provider).map(|pool| ServedPool {
-        workload: pool.pool.workload.clone(),
-        pool: pool.pool.id.clone(),
-        template: pool.template.clone(),
+    let offerings = config.workloads.iter().flat_map(|workload| &workload.offerings);
+    let served = offerings.filter(|one| one.offering.pool.provider == *provider).map(|one| ServedPool {
+        workload: one.offering.pool.workload.clone(),
+        pool: one.offering.id.clone(),
+        template: one.template.clone(),
     });
     served.collect()
 }
@@ -453,15 +462,15 @@ impl Parts {
     fn complete(&mut self) -> bool {
         let Some(written) = &self.written else { return false };
         let config = complete(self.market.expand(written, self.config.as_deref()), &self.offers.offers);
-        let before = self.config.iter().flat_map(|config| &config.workloads).map(|one| &one.pools);
-        let has_changed = before.ne(config.workloads.iter().map(|one| &one.pools));
+        let before = self.config.iter().flat_map(|config| &config.workloads).map(|one| &one.offerings);
+        let has_changed = before.ne(config.workloads.iter().map(|one| &one.offerings));
         self.config = Some(Arc::new(config));
         has_changed
     }
 
-    fn pool(&self, workload: &WorkloadId, pool: &PoolId) -> Option<&PoolConfig> {
+    fn pool(&self, workload: &WorkloadId, offering: &OfferingId) -> Option<&OfferingConfig> {
         let workload = self.config.as_ref()?.workloads.iter().find(|w| w.id == *workload)?;
-        workload.pools.iter().find(|p| p.pool.id == *pool)
+        workload.offerings.iter().find(|p| p.offering.id == *offering)
     }
 }
 

@@ -10,7 +10,7 @@ use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect};
 use ostler_model::{
     CloudId, ClusterMark, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, LaunchToken, Millis,
-    NodeId, Pool, Timestamp, WorkloadId,
+    NodeId, Offering, Timestamp, WorkloadId,
 };
 use ostler_provider::variables::SESSION;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
@@ -46,7 +46,13 @@ impl Executor {
     }
 
     /// Begins an effect. `idle` is how long the node of a drain has been idle, and `alternatives` would do for a launch too.
-    pub(crate) fn run(&self, workload: WorkloadId, effect: Effect, idle: Millis, alternatives: Vec<Pool>) {
+    pub(crate) fn run(
+        &self,
+        workload: WorkloadId,
+        effect: Effect,
+        idle: Millis,
+        alternatives: Vec<Offering>,
+    ) {
         let this = self.clone();
         tokio::spawn(async move {
             let of_workload = matches!(effect.act, Act::Drain { .. } | Act::Undrain { .. });
@@ -64,7 +70,7 @@ impl Executor {
         workload: &WorkloadId,
         effect: &Effect,
         idle: Millis,
-        alternatives: &[Pool],
+        alternatives: &[Offering],
     ) -> EffectOutcome {
         if !self.claims.hold() {
             return failed("another Ostler may lead now [OSTLER-D014]");
@@ -102,10 +108,11 @@ impl Executor {
         effect: &Effect,
         token: &LaunchToken,
         attempt: u32,
-        alternatives: &[Pool],
+        alternatives: &[Offering],
     ) -> Result<EffectOutcome, Failure> {
         let context = self.connections.launch_context(workload, &effect.pool);
-        let found = context.and_then(|one| Some((self.connections.provider(&one.pool.pool.provider)?, one)));
+        let found =
+            context.and_then(|one| Some((self.connections.provider(&one.pool.offering.pool.provider)?, one)));
         let Some((provider, context)) = found else {
             return Err(not_configured(effect));
         };
@@ -113,7 +120,7 @@ impl Executor {
         let mut spec = context.spec(effect.instance.clone(), attempt);
         if let Some(config) = self.connections.config()
             && let Some(ostler_config::ProviderConfig::NodeClaims(_)) =
-                config.providers.get(&context.pool.pool.provider)
+                config.providers.get(&context.pool.offering.pool.provider)
         {
             ostler_provider_nodeclaims::allow_alternatives(&mut spec, alternatives);
         }

@@ -42,7 +42,7 @@ fn verdict(snapshot: &Snapshot, question: &HandoverQuestion) -> HandoverVerdict 
         return HandoverVerdict::Held("it is removing all of its machines".to_owned());
     }
     let is_listed = |provider| snapshot.listings.get(provider).is_some_and(|listing| listing.result.is_ok());
-    if !snapshot.pools.iter().any(|pool| is_listed(&pool.provider)) {
+    if !snapshot.offerings.iter().any(|offering| is_listed(&offering.pool.provider)) {
         return HandoverVerdict::Held("none of its providers answers".to_owned());
     }
     let mut copy = snapshot.clone();

@@ -7,7 +7,7 @@ use crate::store_writer::{decode, encode};
 use crate::strays;
 use ostler_engine::Setup;
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, CloudInstance, Observed, PoolId, WorkloadId, WorkloadState};
+use ostler_model::{CloudId, CloudInstance, Observed, OfferingId, WorkloadId, WorkloadState};
 use ostler_planner::{Action, Listings, Memory, Snapshot, TargetStatus, UnownedMachine};
 use ostler_store::{Store, Term};
 
@@ -77,7 +77,7 @@ impl Inventory {
     }
 
     /// The machines that waited for an operator when Ostler stopped, with their pools.
-    pub fn held(&self) -> Vec<(WorkloadId, CloudId, PoolId)> {
+    pub fn held(&self) -> Vec<(WorkloadId, CloudId, OfferingId)> {
         let mut held = Vec::new();
         for stored in &self.workloads {
             let status = stored.status(&self.listings);
@@ -125,7 +125,7 @@ impl Inventory {
             now: at,
             workload: workload.clone(),
             policy: stored.setup.policy.clone(),
-            pools: stored.setup.pools.clone(),
+            offerings: stored.setup.offerings.clone(),
             state: Some(Observed { at, result: Ok(state) }),
             listings,
             reports: Vec::new(),
@@ -145,7 +145,7 @@ impl Stored {
             now: now(),
             workload: &self.setup.workload,
             policy: &self.setup.policy,
-            pools: &self.setup.pools,
+            offerings: &self.setup.offerings,
             memory: &self.memory,
             instances: self.records.iter().collect(),
             listings,

@@ -6,8 +6,8 @@ use crate::error::DaemonError;
 use crate::promises;
 use crate::sources::{first_look, within};
 use crate::wrong_cluster::{self, Sign};
-use ostler_config::{Configuration, PoolConfig, WorkloadConfig};
-use ostler_model::{CloudInstance, Failure, FailureClass, Millis, PoolId, ProviderId, WorkloadState};
+use ostler_config::{Configuration, OfferingConfig, WorkloadConfig};
+use ostler_model::{CloudInstance, Failure, FailureClass, Millis, OfferingId, ProviderId, WorkloadState};
 use ostler_provider::{DryRun, Problem, Provider};
 use ostler_store::Store;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ pub struct LiveProblem {
     pub kind: &'static str,
     pub name: String,
     /// The pool, if it concerns only one.
-    pub pool: Option<PoolId>,
+    pub pool: Option<OfferingId>,
     /// What is wrong, and what to do. Ends with its code.
     pub message: String,
 }
@@ -117,17 +117,20 @@ pub async fn try_launches(config: &Configuration, scratch: &Path) -> Vec<LivePro
     let mut problems = Vec::new();
     for workload in &config.workloads {
         let connected = connect.workload(config, &workload.id).ok();
-        for pool in workload.pools.iter().filter(|pool| first.providers.contains_key(&pool.pool.provider)) {
-            let id = &pool.pool.provider;
+        for configured in
+            workload.offerings.iter().filter(|one| first.providers.contains_key(&one.offering.pool.provider))
+        {
+            let id = &configured.offering.pool.provider;
             let open = |config| {
                 let provider = opened(connect, config, id)?;
-                Ok(context(provider, pool, connected.as_ref()))
+                Ok(context(provider, configured, connected.as_ref()))
             };
             let kept = match (open(&first), open(&restarted)) {
                 (Ok(context), Ok(restarted)) => promises::check(&context, &restarted).await,
                 (Err(message), _) | (_, Err(message)) => Err(message),
             };
-            problems.extend(kept.err().map(|text| of_provider(id, Some(pool.pool.id.clone()), text)));
+            problems
+                .extend(kept.err().map(|text| of_provider(id, Some(configured.offering.id.clone()), text)));
         }
     }
     problems
@@ -136,9 +139,9 @@ pub async fn try_launches(config: &Configuration, scratch: &Path) -> Vec<LivePro
 /// One offering stands for all of a pool with `requirements`, because each trial takes several calls.
 fn sample(config: &Configuration) -> Configuration {
     let mut config = config.clone();
-    for WorkloadConfig { pools, .. } in &mut config.workloads {
+    for WorkloadConfig { offerings: pools, .. } in &mut config.workloads {
         pools.dedup_by(|next, first| {
-            first.pool.is_from_catalogue() && first.pool.group() == next.pool.group()
+            first.offering.is_from_catalogue() && first.offering.pool.name == next.offering.pool.name
         });
     }
     config
@@ -158,32 +161,34 @@ async fn provider(
     config: &Configuration,
     id: &ProviderId,
     warnings: &mut Vec<LiveProblem>,
-) -> Vec<(Option<PoolId>, String)> {
+) -> Vec<(Option<OfferingId>, String)> {
     let limit = Millis(provider.capabilities().answers_within.0.max(config.deadlines.list.0));
-    let pools = served(config, id);
-    let checked =
-        within(limit, async { Ok::<_, Failure>(unthrottled(async || provider.check(&pools).await).await) });
+    let offerings = served(config, id);
+    let checked = within(limit, async {
+        Ok::<_, Failure>(unthrottled(async || provider.check(&offerings).await).await)
+    });
     let mut problems: Vec<_> = match checked.await {
         Ok(found) => found.into_iter().map(|Problem { pool, error }| (pool, error.to_string())).collect(),
         Err(failure) => vec![(None, failure.message)],
     };
-    for pool in pools.iter().filter(|pool| is_usable(&problems, &pool.pool)) {
-        let said = within(limit, async { Ok::<_, Failure>(provider.check_warnings(pool).await) }).await;
+    for configured in offerings.iter().filter(|configured| is_usable(&problems, &configured.pool)) {
+        let said = within(limit, async { Ok::<_, Failure>(provider.check_warnings(configured).await) }).await;
         let said = said.unwrap_or_else(|failure| vec![failure.message]);
-        warnings.extend(said.into_iter().map(|message| of_provider(id, Some(pool.pool.clone()), message)));
+        warnings
+            .extend(said.into_iter().map(|message| of_provider(id, Some(configured.pool.clone()), message)));
     }
-    let pools = config.workloads.iter().flat_map(|workload| &workload.pools);
-    for pool in pools.filter(|pool| pool.pool.provider == *id && pool.pool.max > 0) {
-        if is_usable(&problems, &pool.pool.id) {
-            let spec = context(provider.clone(), pool, None).spec("ostler-check".into(), 1);
-            let pool = Some(spec.pool.clone());
+    let offerings = config.workloads.iter().flat_map(|workload| &workload.offerings);
+    for configured in offerings.filter(|one| one.offering.pool.provider == *id && one.offering.max > 0) {
+        if is_usable(&problems, &configured.offering.id) {
+            let spec = context(provider.clone(), configured, None).spec("ostler-check".into(), 1);
+            let configured = Some(spec.pool.clone());
             match within(limit, provider.dry_run(&spec)).await {
                 Ok(DryRun::Passed) => {}
                 Ok(DryRun::Skipped(why)) => {
                     let message = format!("the dry run of a launch was skipped: {why} [OSTLER-P005]");
-                    warnings.push(of_provider(id, pool, message));
+                    warnings.push(of_provider(id, configured, message));
                 }
-                Err(failure) => problems.push((pool, failure.message)),
+                Err(failure) => problems.push((configured, failure.message)),
             }
         }
     }
@@ -191,7 +196,7 @@ async fn provider(
 }
 
 /// A problem without a pool concerns all of them.
-fn is_usable(problems: &[(Option<PoolId>, String)], pool: &PoolId) -> bool {
+fn is_usable(problems: &[(Option<OfferingId>, String)], pool: &OfferingId) -> bool {
     problems.iter().all(|(other, _)| other.as_ref().is_some_and(|other| other != pool))
 }
 
@@ -229,8 +234,8 @@ async fn reach(
         .await
         .map_err(|failure| failure.message)??;
     // A scaling service answers once it knows the machines of its providers.
-    for pool in &workload.pools {
-        connected.workload.machines(&pool.pool.provider, Some(&[]));
+    for configured in &workload.offerings {
+        connected.workload.machines(&configured.offering.pool.provider, Some(&[]));
     }
     first_look(&*connected.workload).await.map_err(|failure| failure.message)
 }
@@ -241,16 +246,20 @@ fn text(error: &DaemonError, prefix: &str) -> String {
     text.strip_prefix(prefix).map_or(text.clone(), str::to_owned)
 }
 
-fn context(provider: Arc<dyn Provider>, pool: &PoolConfig, connected: Option<&Connected>) -> LaunchContext {
+fn context(
+    provider: Arc<dyn Provider>,
+    offering: &OfferingConfig,
+    connected: Option<&Connected>,
+) -> LaunchContext {
     LaunchContext {
         provider,
-        pool: pool.clone(),
+        pool: offering.clone(),
         environment: connected.map(|connected| connected.environment.clone()).unwrap_or_default(),
         name_variable: connected.and_then(|connected| connected.name_variable),
     }
 }
 
-fn of_provider(id: &ProviderId, pool: Option<PoolId>, message: String) -> LiveProblem {
+fn of_provider(id: &ProviderId, pool: Option<OfferingId>, message: String) -> LiveProblem {
     LiveProblem { kind: "provider", name: id.to_string(), pool, message }
 }
 

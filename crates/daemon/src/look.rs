@@ -5,7 +5,7 @@ use crate::clock::now;
 use crate::error::DaemonError;
 use crate::sources::within;
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
-use ostler_model::{Access, Observed, Pool, WorkloadState};
+use ostler_model::{Access, Observed, Offering, WorkloadState};
 use ostler_planner::{Memory, Snapshot};
 use ostler_workload::Workload;
 use ostler_workload_ray::RayWorkload;
@@ -20,16 +20,17 @@ pub async fn look(configuration: &Configuration) -> Result<Snapshot, DaemonError
     let at = now();
     let state = observe_ray(configuration, workload).await?;
 
-    let pools: Vec<Pool> = workload.pools.iter().map(|pool| pool.pool.clone()).collect();
-    let empty_listing = |pool: &Pool| (pool.provider.clone(), Observed { at, result: Ok(Vec::new()) });
+    let offerings: Vec<Offering> = workload.offerings.iter().map(|one| one.offering.clone()).collect();
+    let empty_listing =
+        |offering: &Offering| (offering.pool.provider.clone(), Observed { at, result: Ok(Vec::new()) });
     let snapshot = Snapshot {
         now: at,
         workload: workload.id.clone(),
         policy: workload.policy.clone(),
-        pools: workload.policy.pools_at(&pools, at),
+        offerings: workload.policy.offerings_at(&offerings, at),
         memory: Memory { session: state.session.clone(), ..Memory::default() },
         state: Some(Observed { at, result: Ok(state) }),
-        listings: pools.iter().map(empty_listing).collect(),
+        listings: offerings.iter().map(empty_listing).collect(),
         reports: Vec::new(),
         instances: Vec::new(),
     };

@@ -5,7 +5,7 @@ use crate::connections::Connections;
 use crate::sources::within;
 use ostler_catalogue::ray_resources;
 use ostler_config::{Configuration, WorkloadKind};
-use ostler_model::{Backoff, Failure, Millis, PoolId, Price, WorkloadId};
+use ostler_model::{Backoff, Failure, Millis, OfferingId, Price, WorkloadId};
 use ostler_provider::Offer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,20 +24,20 @@ const AGAIN: Duration = Duration::from_secs(30);
 const LIMIT: Millis = Millis::secs(10);
 
 /// By pool.
-pub(crate) type Offers = BTreeMap<(WorkloadId, PoolId), Offer>;
+pub(crate) type Offers = BTreeMap<(WorkloadId, OfferingId), Offer>;
 
 /// The configuration with what the providers know.
 pub(crate) fn complete(mut config: Configuration, offers: &Offers) -> Configuration {
     for workload in &mut config.workloads {
         // Nodes of Kubernetes say what they have, and for Polars it does not matter.
         let is_ray = matches!(workload.kind, WorkloadKind::Ray(_));
-        for pool in workload.pools.iter_mut().map(|pool| &mut pool.pool) {
-            let Some(offer) = offers.get(&(workload.id.clone(), pool.id.clone())) else { continue };
-            if pool.price.is_zero() {
-                pool.price = offer.price;
+        for offering in workload.offerings.iter_mut().map(|one| &mut one.offering) {
+            let Some(offer) = offers.get(&(workload.id.clone(), offering.id.clone())) else { continue };
+            if offering.price.is_zero() {
+                offering.price = offer.price;
             }
-            if is_ray && pool.resources.0.is_empty() {
-                pool.resources =
+            if is_ray && offering.resources.0.is_empty() {
+                offering.resources =
                     ray_resources(offer.cpus, offer.gpus, offer.accelerator.as_deref(), offer.memory);
             }
         }
@@ -49,7 +49,7 @@ pub(crate) fn complete(mut config: Configuration, offers: &Offers) -> Configurat
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Known {
     pub(crate) offers: Offers,
-    failures: BTreeMap<(WorkloadId, PoolId), Failure>,
+    failures: BTreeMap<(WorkloadId, OfferingId), Failure>,
 }
 
 impl Known {
@@ -71,11 +71,11 @@ impl Known {
 
     /// Forgets the pools whose machines are of another kind in the new configuration.
     pub(crate) fn reconfigure(&mut self, old: &Configuration, new: &Configuration) {
-        let kind = |config: &Configuration, (workload, id): &(WorkloadId, PoolId)| {
+        let kind = |config: &Configuration, (workload, id): &(WorkloadId, OfferingId)| {
             let mut pools =
-                config.workloads.iter().filter(|one| one.id == *workload).flat_map(|one| &one.pools);
-            let pool = &pools.find(|one| one.pool.id == *id)?.pool;
-            Some((pool.provider.clone(), pool.instance_type.clone(), pool.launch_hash.clone()))
+                config.workloads.iter().filter(|one| one.id == *workload).flat_map(|one| &one.offerings);
+            let pool = &pools.find(|one| one.offering.id == *id)?.offering;
+            Some((pool.pool.provider.clone(), pool.instance_type.clone(), pool.launch_hash.clone()))
         };
         self.offers.retain(|pool, _| kind(old, pool) == kind(new, pool));
         self.failures.retain(|pool, _| kind(old, pool) == kind(new, pool));
@@ -91,25 +91,27 @@ impl Known {
 }
 
 /// The result of asking for each pool.
-pub(crate) type Answers = BTreeMap<(WorkloadId, PoolId), Result<Offer, Failure>>;
+pub(crate) type Answers = BTreeMap<(WorkloadId, OfferingId), Result<Offer, Failure>>;
 
 /// Asks for what the configuration leaves out.
 pub(crate) async fn learn(connections: &Connections) -> Answers {
     let written = connections.written();
     let mut calls = JoinSet::new();
     let workloads = written.iter().flat_map(|config| &config.workloads);
-    let pools =
-        workloads.flat_map(|one| one.pools.iter().filter(|pool| !one.expansion.may_offer(&pool.pool.id)));
-    for pool in pools.map(|pool| &pool.pool) {
-        let is_complete = pool.price != Price::ZERO && !pool.resources.0.is_empty();
-        let context = connections.launch_context(&pool.workload, &pool.id).filter(|_| !is_complete);
+    let offerings = workloads.flat_map(|one| {
+        one.offerings.iter().filter(|configured| !one.expansion.may_offer(&configured.offering.id))
+    });
+    for configured in offerings.map(|config| &config.offering) {
+        let is_complete = configured.price != Price::ZERO && !configured.resources.0.is_empty();
+        let context =
+            connections.launch_context(&configured.pool.workload, &configured.id).filter(|_| !is_complete);
         let Some(context) = context else { continue };
-        let key = (pool.workload.clone(), pool.id.clone());
+        let key = (configured.pool.workload.clone(), configured.id.clone());
         calls.spawn(async move {
             let spec = context.spec("ostler-check".into(), 1);
             let answer = within(LIMIT, context.provider.offer(&spec)).await;
             if let Err(failure) = &answer {
-                tracing::warn!(pool = %key.1, %failure, "cannot find out the resources and price of its machines");
+                tracing::warn!(configured = %key.1, %failure, "cannot find out the resources and price of its machines");
             }
             (key, answer)
         });
@@ -174,9 +176,11 @@ mod tests {
         let offer =
             Offer { cpus: 2, gpus: 1, accelerator: Some("L4".into()), memory: 8 << 30, price: Price(96_000) };
         let offers = ["a", "b"].map(|pool| (("w".into(), pool.into()), offer.clone())).into();
-        let pools = complete(config, &offers).workloads.remove(0).pools;
-        let told: Vec<_> =
-            pools.iter().map(|one| format!("{} for {}", one.pool.resources, one.pool.price)).collect();
+        let pools = complete(config, &offers).workloads.remove(0).offerings;
+        let told: Vec<_> = pools
+            .iter()
+            .map(|one| format!("{} for {}", one.offering.resources, one.offering.price))
+            .collect();
         assert_eq!(told, ["CPU 2, GPU 1, accelerator_type:L4 1, memory 6012954213 for 0.096", "CPU 1 for 2"]);
     }
 }

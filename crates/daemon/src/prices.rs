@@ -5,7 +5,7 @@ use crate::connections::Connections;
 use ostler_catalogue::{Live, NodeClass, Prices};
 use ostler_config::{Configuration, ProviderConfig};
 use ostler_http::Client;
-use ostler_model::{Access, Backoff, Millis, PoolId, ProviderId, Timestamp, WorkloadId};
+use ostler_model::{Access, Backoff, Millis, OfferingId, ProviderId, Timestamp, WorkloadId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -36,7 +36,7 @@ pub(crate) struct Answer {
 pub(crate) struct Market {
     live: BTreeMap<ProviderId, Live>,
     /// The offerings that have machines or launches.
-    in_use: BTreeMap<WorkloadId, BTreeSet<PoolId>>,
+    in_use: BTreeMap<WorkloadId, BTreeSet<OfferingId>>,
 }
 
 impl Market {
@@ -69,16 +69,16 @@ impl Market {
         &mut self,
         config: &Configuration,
         id: &WorkloadId,
-        pools: BTreeSet<PoolId>,
+        offerings: BTreeSet<OfferingId>,
     ) -> bool {
         let known = self.in_use.entry(id.clone()).or_default();
         let mut expansions = config.workloads.iter().filter(|one| one.id == *id).map(|one| &one.expansion);
         let is_lacking = expansions.next().is_some_and(|expansion| {
-            pools
+            offerings
                 .difference(known)
-                .any(|pool| expansion.may_offer(pool) && !expansion.offerings.contains_key(pool))
+                .any(|offering| expansion.may_offer(offering) && !expansion.offerings.contains_key(offering))
         });
-        *known = pools;
+        *known = offerings;
         is_lacking
     }
 
@@ -110,7 +110,7 @@ impl Market {
 /// The providers that have pools with `requirements`, and can be asked for prices or node classes.
 fn sources(config: &Configuration) -> BTreeMap<&ProviderId, &ProviderConfig> {
     let pools = config.workloads.iter().flat_map(|workload| workload.expansion.pools());
-    let used = pools.filter_map(|pool| config.providers.get_key_value(&pool.provider));
+    let used = pools.filter_map(|pool| config.providers.get_key_value(&pool.pool.provider));
     used.filter(|(_, provider)| has_prices(provider) || matches!(provider, ProviderConfig::NodeClaims(_)))
         .collect()
 }

@@ -3,7 +3,7 @@
 use ostler_catalogue::{Catalogue, Priced, Prices, Source};
 use ostler_config::WorkloadConfig;
 use ostler_model::kube::{INSTANCE_TYPE, KubeNode, ZONE};
-use ostler_model::{Labels, Pool, Price};
+use ostler_model::{Labels, Offering, Price};
 use ostler_savings::{Question, Savings, capacity_of};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -22,8 +22,11 @@ impl Pricing {
     /// `given` is what `--prices` names.
     pub fn of(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
         let offerings = &workload.expansion.offerings;
-        let written =
-            workload.pools.iter().map(|one| &one.pool).filter(|pool| !offerings.contains_key(&pool.id));
+        let written = workload
+            .offerings
+            .iter()
+            .map(|one| &one.offering)
+            .filter(|pool| !offerings.contains_key(&pool.id));
         let mut pricing = Self::of_pools(given, written);
         pricing.configured.extend(offerings.values().map(|offering| offering.priced.source.meaning()));
         if let Some(catalogue) = workload.expansion.catalogue() {
@@ -33,8 +36,8 @@ impl Pricing {
     }
 
     /// The same for pools whose prices, if they have any, are their own.
-    pub fn of_pools<'p>(given: Option<Prices>, pools: impl IntoIterator<Item = &'p Pool>) -> Self {
-        let has_own = pools.into_iter().any(|pool| !pool.price.is_zero());
+    pub fn of_pools<'p>(given: Option<Prices>, offerings: impl IntoIterator<Item = &'p Offering>) -> Self {
+        let has_own = offerings.into_iter().any(|offering| !offering.price.is_zero());
         let catalogue = match given {
             Some(prices) => Catalogue { own: prices.into(), ..Catalogue::default() },
             None => Catalogue { is_ec2: !has_own, ..Catalogue::default() },

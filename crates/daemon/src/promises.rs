@@ -137,7 +137,7 @@ mod tests {
     fn context(provider: &FakeProvider) -> LaunchContext {
         let text = "workloads: {w: {kind: ray, address: '127.0.0.1:1', pools: {cpu: {provider: p, max: 3, resources: {CPU: 1}}}}}\n\
                     providers: {p: {type: process, command: 'true'}}";
-        let pool = configuration(text).workloads.remove(0).pools.remove(0);
+        let pool = configuration(text).workloads.remove(0).offerings.remove(0);
         let provider = Arc::new(provider.clone());
         LaunchContext { provider, pool, environment: Default::default(), name_variable: None }
     }

@@ -5,7 +5,9 @@ use crate::connections::Connections;
 use crate::notices;
 use crate::sources::within;
 use ostler_lifecycle::{Instance, State, StateName};
-use ostler_model::{Demand, EndCause, LaunchCause, Pool, PoolId, Timestamp, WorkloadId, WorkloadState};
+use ostler_model::{
+    Demand, EndCause, LaunchCause, Offering, OfferingId, Timestamp, WorkloadId, WorkloadState,
+};
 use ostler_planner::{HoldReason, Report};
 use ostler_workload::{Event, FailedLaunch, PendingInstance, PendingLaunch, Published};
 use parking_lot::Mutex;
@@ -108,7 +110,7 @@ fn differs(old: &Published, new: &Published) -> bool {
 pub(crate) fn published<'i>(
     state: &WorkloadState,
     report: &Report,
-    pools: &[Pool],
+    offerings: &[Offering],
     records: impl Iterator<Item = &'i Instance>,
     events: Vec<Event>,
 ) -> Published {
@@ -128,8 +130,8 @@ pub(crate) fn published<'i>(
         },
         ..Published::default()
     };
-    let mut pending: BTreeMap<&PoolId, (u32, Timestamp)> = BTreeMap::new();
-    let mut failed: BTreeMap<(&PoolId, &str), (u32, Timestamp, Timestamp)> = BTreeMap::new();
+    let mut pending: BTreeMap<&OfferingId, (u32, Timestamp)> = BTreeMap::new();
+    let mut failed: BTreeMap<(&OfferingId, &str), (u32, Timestamp, Timestamp)> = BTreeMap::new();
     for record in records {
         match record.state() {
             State::Requested => count(&mut pending, record),
@@ -138,8 +140,8 @@ pub(crate) fn published<'i>(
             State::Allocated { .. } | State::Installing { .. } => {
                 published.pending_instances.push(PendingInstance {
                     instance: record.id().clone(),
-                    pool: record.pool().clone(),
-                    instance_type: instance_type(pools, record.pool()),
+                    pool: record.offering().clone(),
+                    instance_type: instance_type(offerings, record.offering()),
                     address: String::new(),
                     details: waiting_for(record.state().name()).to_owned(),
                 });
@@ -148,25 +150,25 @@ pub(crate) fn published<'i>(
                 let Some(why) = failure(record) else { continue };
                 let asked = record.history().iter().find(|e| e.state == StateName::Requested);
                 let started = asked.map_or(record.since(), |entered| entered.at);
-                let entry = failed.entry((record.pool(), why)).or_insert((0, started, record.since()));
+                let entry = failed.entry((record.offering(), why)).or_insert((0, started, record.since()));
                 *entry = (entry.0 + 1, entry.1.min(started), entry.2.max(record.since()));
             }
         }
     }
     published.pending_launches = pending
         .into_iter()
-        .map(|(pool, (count, since))| PendingLaunch {
-            pool: pool.clone(),
-            instance_type: instance_type(pools, pool),
+        .map(|(offering, (count, since))| PendingLaunch {
+            pool: offering.clone(),
+            instance_type: instance_type(offerings, offering),
             count,
             since,
         })
         .collect();
     published.failed_launches = failed
         .into_iter()
-        .map(|((pool, reason), (count, started, failed))| FailedLaunch {
-            pool: pool.clone(),
-            instance_type: instance_type(pools, pool),
+        .map(|((offering, reason), (count, started, failed))| FailedLaunch {
+            pool: offering.clone(),
+            instance_type: instance_type(offerings, offering),
             count,
             reason: reason.to_owned(),
             started,
@@ -190,13 +192,17 @@ fn failure(record: &Instance) -> Option<&str> {
     }
 }
 
-fn count<'i>(pending: &mut BTreeMap<&'i PoolId, (u32, Timestamp)>, record: &'i Instance) {
-    let entry = pending.entry(record.pool()).or_insert((0, record.since()));
+fn count<'i>(pending: &mut BTreeMap<&'i OfferingId, (u32, Timestamp)>, record: &'i Instance) {
+    let entry = pending.entry(record.offering()).or_insert((0, record.since()));
     *entry = (entry.0 + 1, entry.1.min(record.since()));
 }
 
-fn instance_type(pools: &[Pool], id: &PoolId) -> String {
-    pools.iter().find(|pool| pool.id == *id).map(|pool| pool.instance_type.clone()).unwrap_or_default()
+fn instance_type(offerings: &[Offering], id: &OfferingId) -> String {
+    offerings
+        .iter()
+        .find(|offering| offering.id == *id)
+        .map(|offering| offering.instance_type.clone())
+        .unwrap_or_default()
 }
 
 const fn waiting_for(state: StateName) -> &'static str {

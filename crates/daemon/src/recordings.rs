@@ -83,7 +83,7 @@ pub(crate) mod tests {
             now: now(),
             workload: "w".into(),
             policy: ostler_model::Policy::default(),
-            pools: Vec::new(),
+            offerings: Vec::new(),
             memory: ostler_planner::Memory::default(),
             state: None,
             listings: Default::default(),

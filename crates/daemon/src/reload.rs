@@ -3,7 +3,7 @@
 
 use crate::error::DaemonError;
 use ostler_config::{Configuration, ProviderConfig};
-use ostler_model::{Pool, PoolId, ProviderId, WorkloadId, counted};
+use ostler_model::{Offering, OfferingId, ProviderId, WorkloadId, counted};
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -61,7 +61,7 @@ pub fn watch(loader: std::sync::Arc<dyn Loader>) -> Reloads {
 pub(crate) fn check(
     old: &Configuration,
     new: &Configuration,
-    machines: impl Fn(&WorkloadId, &PoolId) -> usize,
+    machines: impl Fn(&WorkloadId, &OfferingId) -> usize,
 ) -> Result<(), DaemonError> {
     for (section, same) in [("api", old.api == new.api), ("store", old.store == new.store)] {
         if !same {
@@ -70,9 +70,9 @@ pub(crate) fn check(
         }
     }
     for workload in old.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
-        for pool in workload.pools.iter().map(|pool| &pool.pool) {
-            let count = machines(&workload.id, &pool.id);
-            if count == 0 || keeps(new, &workload.id, pool, old) {
+        for offering in workload.offerings.iter().map(|config| &config.offering) {
+            let count = machines(&workload.id, &offering.id);
+            if count == 0 || keeps(new, &workload.id, offering, old) {
                 continue;
             }
             let lost = counted(count, "machine");
@@ -80,7 +80,7 @@ pub(crate) fn check(
                 "this change would lose the {lost} that pool {} of workload {} has at provider {}. Keep the \
                  workload and its provider's connection settings, or first set `max: 0` for the pool and wait until \
                  it is empty",
-                pool.id, workload.id, pool.provider
+                offering.id, workload.id, offering.pool.provider
             );
             return Err(DaemonError::Unusable(format!("{text} [OSTLER-D015]")));
         }
@@ -89,15 +89,15 @@ pub(crate) fn check(
 }
 
 /// Are the machines of this pool in reach under the new configuration?
-fn keeps(new: &Configuration, workload: &WorkloadId, pool: &Pool, old: &Configuration) -> bool {
+fn keeps(new: &Configuration, workload: &WorkloadId, offering: &Offering, old: &Configuration) -> bool {
     let Some(workload) = new.workloads.iter().find(|one| one.id == *workload) else { return false };
-    let same = workload.pools.iter().find(|one| one.pool.id == pool.id);
-    if same.is_none() && lists_only_its_pools(new.providers.get(&pool.provider)) {
+    let same = workload.offerings.iter().find(|one| one.offering.id == offering.id);
+    if same.is_none() && lists_only_its_pools(new.providers.get(&offering.pool.provider)) {
         return false;
     }
     // The machines of a pool that was taken out are terminated, through the provider that it had.
-    let provider = same.map_or(&pool.provider, |same| &same.pool.provider);
-    place(new, provider).is_some_and(|now| Some(now) == place(old, &pool.provider))
+    let provider = same.map_or(&offering.pool.provider, |same| &same.offering.pool.provider);
+    place(new, provider).is_some_and(|now| Some(now) == place(old, &offering.pool.provider))
 }
 
 /// Its machines have no tags: without their pool, nobody finds them.

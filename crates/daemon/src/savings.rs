@@ -36,8 +36,14 @@ pub async fn observe_cluster(config: &WorkloadConfig) -> Result<Question, Daemon
 }
 
 pub(crate) fn question(config: &WorkloadConfig, cluster: Arc<ostler_model::kube::Cluster>) -> Question {
-    let pools = config.pools.iter().map(|pool| pool.pool.clone()).collect();
-    Question { now: now(), cluster, policy: config.policy.clone(), pools, members: BTreeMap::new() }
+    let pools = config.offerings.iter().map(|one| one.offering.clone()).collect();
+    Question {
+        now: now(),
+        cluster,
+        policy: config.policy.clone(),
+        offerings: pools,
+        members: BTreeMap::new(),
+    }
 }
 
 /// Estimates the savings of every workload in shadow mode, until the result is dropped.

@@ -1,14 +1,14 @@
 //! Counts what a shadow would have done. It repeats itself in every plan, so only what is new counts.
 
 use ostler_console::Counters;
-use ostler_model::{NodeId, PoolId, WorkloadId};
+use ostler_model::{NodeId, OfferingId, WorkloadId};
 use ostler_planner::{HoldReason, Report, WouldChange};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What was already counted for one workload.
 #[derive(Debug, Default)]
 pub(crate) struct Counted {
-    launches: BTreeMap<PoolId, u64>,
+    launches: BTreeMap<OfferingId, u64>,
     removals: BTreeSet<NodeId>,
 }
 
@@ -27,7 +27,7 @@ impl Counted {
     }
 
     fn add(&mut self, counters: &mut Counters, workload: &WorkloadId, change: &WouldChange) {
-        let key = |pool: &PoolId| (workload.to_string(), pool.to_string());
+        let key = |pool: &OfferingId| (workload.to_string(), pool.to_string());
         for (pool, count) in &change.launch {
             let before = self.launches.get(pool).copied().unwrap_or(0);
             counters.shadow.entry(key(pool)).or_default().launches += count.saturating_sub(before);

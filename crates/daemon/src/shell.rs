@@ -22,7 +22,7 @@ use crate::{sites, strays, words};
 use ostler_config::Configuration;
 use ostler_engine::{Alarm, Engine, Input, Output};
 use ostler_lifecycle::{Effect, Instance, StateName};
-use ostler_model::{CloudInstance, Millis, Observed, PoolId, ProviderId, Timestamp, WorkloadId};
+use ostler_model::{CloudInstance, Millis, Observed, OfferingId, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot};
 use ostler_provider::Minimums;
 use ostler_store::{Store, Term};
@@ -222,10 +222,10 @@ impl Shell {
     }
 
     /// Machines of a pool that are on record.
-    fn machines(&self, workload: &WorkloadId, pool: &PoolId) -> usize {
+    fn machines(&self, workload: &WorkloadId, pool: &OfferingId) -> usize {
         let exists = |record: &&Instance| {
             let state = record.state().name();
-            record.pool() == pool && state != StateName::Queued && !state.is_final()
+            record.offering() == pool && state != StateName::Queued && !state.is_final()
         };
         self.engine.records(workload).filter(exists).count()
     }
@@ -258,11 +258,14 @@ impl Shell {
             && config.providers.get(&provider).is_some_and(sites::may_omit_machines)
         {
             let records = config.workloads.iter().flat_map(|workload| {
-                let pools =
-                    workload.pools.iter().map(|pool| &pool.pool).filter(|pool| pool.provider == provider);
+                let offerings = workload
+                    .offerings
+                    .iter()
+                    .map(|config| &config.offering)
+                    .filter(|offering| offering.pool.provider == provider);
                 self.engine
                     .records(&workload.id)
-                    .filter(move |record| pools.clone().any(|pool| pool.id == *record.pool()))
+                    .filter(move |record| offerings.clone().any(|offering| offering.id == *record.offering()))
             });
             self.vanishing.entry(provider.clone()).or_default().vet(
                 &mut look,
@@ -304,8 +307,8 @@ impl Shell {
             let records =
                 self.engine.records(workload).chain(loaded).filter(|one| !one.state().name().is_final());
             let machines = listed.iter().filter(|machine| machine.workload == *workload);
-            let pools: BTreeSet<&PoolId> =
-                records.map(Instance::pool).chain(machines.map(|one| &one.pool)).collect();
+            let pools: BTreeSet<&OfferingId> =
+                records.map(Instance::offering).chain(machines.map(|one| &one.pool)).collect();
             has_changed |= self.connections.in_use(workload, pools.into_iter().cloned().collect());
         }
         if has_changed {
@@ -376,14 +379,19 @@ impl Shell {
         }
         self.handovers.follow(&self.connections, snapshot);
 
-        let mut letter = published(state, &plan.report, &snapshot.pools, records.values().copied(), events);
+        let mut letter =
+            published(state, &plan.report, &snapshot.offerings, records.values().copied(), events);
         if let Some(policy) = config.map(|config| &config.policy).filter(|policy| policy.ray().is_some())
             && plan.report.hold.is_none()
         {
-            let pools = snapshot.pools_with_measured_memory();
+            let offerings = snapshot.offerings_with_measured_memory();
             let machines = records.values().filter_map(|record| crate::ceiling::machine(record));
-            letter.ceiling =
-                crate::ceiling::of(&pools, policy.max_workers, &machines.collect::<Vec<_>>(), &state.nodes);
+            letter.ceiling = crate::ceiling::of(
+                &offerings,
+                policy.max_workers,
+                &machines.collect::<Vec<_>>(),
+                &state.nodes,
+            );
         }
         self.publisher.publish(workload, letter);
     }

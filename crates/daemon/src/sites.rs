@@ -2,10 +2,12 @@
 
 use crate::error::DaemonError;
 use crate::store_writer::{decode, host_name};
-use ostler_config::{Configuration, PolarsConfig, PoolConfig, ProviderConfig, WorkloadConfig, WorkloadKind};
+use ostler_config::{
+    Configuration, OfferingConfig, PolarsConfig, ProviderConfig, WorkloadConfig, WorkloadKind,
+};
 use ostler_lifecycle::StateName;
 use ostler_model::whereabouts::Vantage;
-use ostler_model::{ClusterMark, Ownership, ProviderId, counted};
+use ostler_model::{ClusterMark, OfferingId, Ownership, ProviderId, counted};
 use ostler_store::Store;
 use std::os::unix::fs::MetadataExt;
 use std::time::UNIX_EPOCH;
@@ -22,12 +24,16 @@ pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ow
         store: store_file(config),
     };
     // The thousands of offerings of a pool with `requirements` share its provider, and each commit writes this list.
-    let site = |PoolConfig { pool, .. }: &PoolConfig| {
-        let name = if pool.is_from_catalogue() { pool.group().into() } else { pool.id.clone() };
-        Some((name, site(config, &pool.provider)?))
+    let site = |OfferingConfig { offering, .. }: &OfferingConfig| {
+        let name = if offering.is_from_catalogue() {
+            offering.pool.name.as_str().into()
+        } else {
+            (&offering.id).into()
+        };
+        Some((name, site(config, &offering.pool.provider)?))
     };
     Ownership {
-        sites: workload.pools.iter().filter_map(site).collect(),
+        sites: workload.offerings.iter().filter_map(site).collect(),
         shared: shared.cloned().collect(),
         reachable: reachable.map(|(id, _)| id.clone()).collect(),
         vantage: match &workload.kind {
@@ -49,18 +55,24 @@ pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ow
 pub fn check_sites(store: &dyn Store, config: &Configuration) -> Result<(), DaemonError> {
     for workload in config.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
         let (records, memory) = decode(&workload.id, &store.load(&workload.id)?);
-        for (pool, before) in &memory.sites {
-            let states =
-                records.iter().filter(|one| one.pool().is_part_of(pool)).map(|one| one.state().name());
+        for (offering, before) in &memory.sites {
+            let is_named = |id: &OfferingId| match memory.known_offerings.get(id) {
+                Some(known) => offering.selects(known),
+                None => offering.is_either(id, &id.presumed_pool().into()),
+            };
+            let states = records.iter().filter(|one| is_named(one.offering())).map(|one| one.state().name());
             let count = states.filter(|state| !state.is_final() && *state != StateName::Queued).count();
             // Any provider can terminate the machines of a pool that was taken out.
-            let provider =
-                workload.pools.iter().find(|one| one.pool.id.is_part_of(pool)).map(|one| &one.pool.provider);
+            let provider = workload
+                .offerings
+                .iter()
+                .find(|one| offering.selects(&one.offering))
+                .map(|one| &one.offering.pool.provider);
             let mut providers = config.providers.keys().filter(|id| provider.is_none_or(|own| own == *id));
             if count > 0 && !providers.any(|id| site(config, id).as_ref() == Some(before)) {
                 let lost = counted(count, "machine");
                 return Err(DaemonError::Unusable(format!(
-                    "this configuration would lose the {lost} that pool {pool} of workload {} has at the provider \
+                    "this configuration would lose the {lost} that pool {offering} of workload {} has at the provider \
                      with {before}. Restore that (`site` defaults to the provider's name), or first run `ostler down` with \
                      the earlier configuration [OSTLER-D015]",
                     workload.id

@@ -119,7 +119,7 @@ impl Takeover {
     fn workloads<'c>(&self, config: &'c Configuration) -> Vec<&'c WorkloadConfig> {
         let has_hosts = |workload: &WorkloadConfig| {
             let mut providers =
-                workload.pools.iter().filter_map(|pool| config.providers.get(&pool.pool.provider));
+                workload.offerings.iter().filter_map(|one| config.providers.get(&one.offering.pool.provider));
             providers.any(|provider| matches!(provider, ProviderConfig::Ssh(_)))
         };
         let scaled = ray_workloads(config).filter(|workload| workload.access().may_write());
@@ -162,8 +162,8 @@ impl Takeover {
 
     /// The running provider of this name, if the workload uses it.
     fn provider(&self, workload: &WorkloadConfig, id: &ProviderId) -> Option<Arc<dyn Any + Send + Sync>> {
-        let pool = workload.pools.iter().find(|pool| pool.pool.provider == *id)?;
-        Some(self.connections.launch_context(&workload.id, &pool.pool.id)?.provider)
+        let configured = workload.offerings.iter().find(|one| one.offering.pool.provider == *id)?;
+        Some(self.connections.launch_context(&workload.id, &configured.offering.id)?.provider)
     }
 }
 
@@ -195,8 +195,8 @@ fn on_hosts(
     nodes: &[Node],
 ) -> RayCluster {
     RayCluster {
-        pools: served(config, id).into_iter().filter(|pool| pool.workload == workload.id).collect(),
-        maximums: workload.pools.iter().map(|pool| (pool.pool.id.clone(), pool.pool.max)).collect(),
+        pools: served(config, id).into_iter().filter(|served| served.workload == workload.id).collect(),
+        maximums: workload.offerings.iter().map(|one| (one.offering.id.clone(), one.offering.max)).collect(),
         nodes: nodes.to_vec(),
     }
 }

@@ -3,7 +3,7 @@
 use crate::clock::now;
 use ostler_console::{Line, Wording};
 use ostler_lifecycle::{Event as Change, Instance, StateName};
-use ostler_model::{PoolId, WorkloadId, counted};
+use ostler_model::{OfferingId, WorkloadId, counted};
 use ostler_planner::{Note, Plan, Reason, Severity, Step, Subject, Vocabulary};
 use ostler_store::JournalEntry;
 use ostler_workload::{Event, Severity as Loudness};
@@ -50,7 +50,7 @@ pub(crate) fn events(plan: &Plan, words: Vocabulary) -> Vec<Event> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct News {
     what: What,
-    pool: PoolId,
+    pool: OfferingId,
     why: String,
 }
 
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn a_removal_is_told_once() {
         let now = Timestamp(0);
-        let (id, pool): (InstanceId, PoolId) = ("i-1".into(), "cpu".into());
+        let (id, pool): (InstanceId, OfferingId) = ("i-1".into(), "cpu".into());
         let mut record = Instance::queued(id.clone(), 1, pool.clone(), LaunchCause::Demand, now);
         let mut news = Vec::new();
         for event in [

@@ -49,7 +49,7 @@ pub(crate) async fn find(
         now: at,
         workload: workload.id.clone(),
         policy: Policy { ownership: sites::ownership(config, workload), ..workload.policy.clone() },
-        pools: workload.pools.iter().map(|pool| pool.pool.clone()).collect(),
+        offerings: workload.offerings.iter().map(|one| one.offering.clone()).collect(),
         state: Some(Observed { at, result: Ok(state) }),
         listings: listed.iter().map(listing).collect(),
         reports: Vec::new(),

@@ -5,7 +5,7 @@ use crate::trials::{APP, Trials};
 use crate::worlds::{Kind, Script, WORLDS, World};
 use ostler_console::{Counters, Dial, JournalLine, LaunchCount, PodKind, Scene, Wording};
 use ostler_lifecycle::StateName;
-use ostler_model::{Millis, Node, PoolId, Quantity, Timestamp, WorkloadId};
+use ostler_model::{Millis, Node, OfferingId, Quantity, Timestamp, WorkloadId};
 use ostler_planner::{Report, Vocabulary};
 use ostler_sim::cluster::{AnyCluster, Cluster};
 use ostler_sim::kube::{App, VirtualKube};
@@ -148,7 +148,7 @@ impl Play {
                 self.scale(PLACEHOLDER, dial as usize, PLACEHOLDER_PRIORITY);
             }
             Script::Stock => {
-                if let Some(habits) = self.site_mut().habits.get_mut(&PoolId::from("spot")) {
+                if let Some(habits) = self.site_mut().habits.get_mut(&OfferingId::from("spot")) {
                     habits.stock = Some(dial as usize);
                 }
             }

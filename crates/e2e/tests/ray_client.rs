@@ -4,7 +4,9 @@
 
 use async_trait::async_trait;
 use ostler_e2e::Gate;
-use ostler_model::{FailureClass, InstanceId, Node, NodeId, NodeStatus, PoolId, Timestamp, WorkloadState};
+use ostler_model::{
+    FailureClass, InstanceId, Node, NodeId, NodeStatus, OfferingId, Timestamp, WorkloadState,
+};
 use ostler_testkit::ports::free_port;
 use ostler_testkit::ray::{Cluster, Driver, NEWEST, OLDEST, Options, PATIENCE, wait_for};
 use ostler_workload::conformance::{self, Subject};
@@ -175,11 +177,11 @@ async fn story(version: &str) {
 
 async fn nodes_are_seen(ray: &RayWorkload) {
     let head = node(ray, "head", NodeStatus::Idle).await;
-    assert_eq!((head.head, head.pool), (true, Some(PoolId::from("head"))));
+    assert_eq!((head.head, head.pool), (true, Some(OfferingId::from("head"))));
     let worker = node(ray, "c-1", NodeStatus::Idle).await;
     assert_eq!(
         (worker.head, worker.pool, &*worker.instance_type),
-        (false, Some(PoolId::from("cpu2")), "local")
+        (false, Some(OfferingId::from("cpu2")), "local")
     );
     assert_eq!(worker.total.get("ssd").to_string(), "2");
     assert_eq!(worker.available.get("CPU").to_string(), "2");
@@ -286,7 +288,7 @@ async fn plans_are_shown(cluster: &Cluster, ray: &RayWorkload, mut driver: Drive
 }
 
 fn plan(state: &WorkloadState, generation: u64) -> Published {
-    let (pool, instance_type) = (PoolId::from("cpu2"), "local".to_owned());
+    let (pool, instance_type) = (OfferingId::from("cpu2"), "local".to_owned());
     let event = |severity, text: &str| Event { at: now(), severity, text: text.into() };
     Published {
         workload_version: state.version,
@@ -305,7 +307,7 @@ fn plan(state: &WorkloadState, generation: u64) -> Published {
             details: "waiting for its node".into(),
         }],
         failed_launches: vec![FailedLaunch {
-            pool: PoolId::from("a100"),
+            pool: OfferingId::from("a100"),
             instance_type: "p4d".into(),
             count: 1,
             reason: "no quota".into(),

@@ -266,12 +266,14 @@ impl Engine {
         let Some(session) = self.sessions.get_mut(workload) else { return };
         let effect = session.records.get(&report.instance).and_then(ostler_lifecycle::due_effect);
         let Some(effect) = effect.filter(|effect| effect.epoch == report.epoch) else { return };
-        let pool = session.setup.pools.iter().find(|pool| pool.id == effect.pool);
-        match (&effect.act, pool) {
+        let offering = session.setup.offerings.iter().find(|offering| offering.id == effect.pool);
+        match (&effect.act, offering) {
             (Act::Drain { .. } | Act::Undrain { .. }, _) => {
                 outputs.push(Output::Look(Source::Workload(workload.clone())))
             }
-            (_, Some(pool)) => outputs.push(Output::Look(Source::Provider(pool.provider.clone()))),
+            (_, Some(offering)) => {
+                outputs.push(Output::Look(Source::Provider(offering.pool.provider.clone())))
+            }
             (_, None) => {}
         }
         match report.outcome {
@@ -349,9 +351,12 @@ fn list_early(now: Timestamp, session: &mut WorkloadSession, outputs: &mut Vec<O
     if !records.clone().any(|i| i.state().name() == StateName::Queued) {
         return;
     }
-    let pools =
-        session.setup.pools.iter().filter(|pool| is_due && awaited.clone().any(|i| *i.pool() == pool.id));
-    let providers: BTreeSet<&ProviderId> = pools.map(|pool| &pool.provider).collect();
+    let offerings = session
+        .setup
+        .offerings
+        .iter()
+        .filter(|offering| is_due && awaited.clone().any(|i| *i.offering() == offering.id));
+    let providers: BTreeSet<&ProviderId> = offerings.map(|offering| &offering.pool.provider).collect();
     outputs.extend(providers.into_iter().map(|provider| Output::Look(Source::Provider(provider.clone()))));
     let next = now + SOON.max(Millis(now.since(newest).0 / 2));
     session.list_at = Some(next);

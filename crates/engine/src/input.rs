@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::{
-    CloudInstance, EffectReport, Observed, Policy, Pool, ProviderId, ScaleRequest, Timestamp, WorkloadId,
+    CloudInstance, EffectReport, Observed, Offering, Policy, ProviderId, ScaleRequest, Timestamp, WorkloadId,
     WorkloadState,
 };
 use ostler_planner::{Action, Memory, Plan};
@@ -109,5 +109,5 @@ pub struct Setup {
     /// How it wants to be scaled.
     pub policy: Policy,
     /// Its pools, in order.
-    pub pools: Vec<Pool>,
+    pub offerings: Vec<Offering>,
 }

@@ -10,8 +10,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
-    CloudInstance, EffectOutcome, EffectReport, InstanceId, Millis, Observed, Pool, ProviderId, Timestamp,
-    WorkloadState,
+    CloudInstance, EffectOutcome, EffectReport, InstanceId, Millis, Observed, Offering, ProviderId,
+    Timestamp, WorkloadState,
 };
 use ostler_planner::{Listings, Memory, Plan, Shortlist, Snapshot, TargetStatus};
 
@@ -21,7 +21,7 @@ pub(crate) struct WorkloadSession {
     /// With the caps of operators.
     pub(crate) setup: Setup,
     /// The pools without those caps.
-    configured: Vec<Pool>,
+    configured: Vec<Offering>,
     /// What the pools of `setup` have been narrowed for.
     shortlist: Shortlist,
     pub(crate) version: u64,
@@ -88,7 +88,7 @@ const IDS_IN_DOUBT: u64 = 100_000;
 impl WorkloadSession {
     pub(crate) fn new(setup: Setup) -> Self {
         Self {
-            configured: setup.pools.clone(),
+            configured: setup.offerings.clone(),
             shortlist: Shortlist::default(),
             setup,
             version: 0,
@@ -115,7 +115,7 @@ impl WorkloadSession {
     }
 
     pub(crate) fn configure(&mut self, setup: Setup) {
-        self.configured.clone_from(&setup.pools);
+        self.configured.clone_from(&setup.offerings);
         self.setup = setup;
         self.cap_pools();
     }
@@ -133,7 +133,8 @@ impl WorkloadSession {
 
     fn cap_pools(&mut self) {
         self.shortlist = Shortlist::default();
-        self.setup.pools = self.configured.iter().map(|pool| self.memory.overrides.capped(pool)).collect();
+        self.setup.offerings =
+            self.configured.iter().map(|offering| self.memory.overrides.capped(offering)).collect();
     }
 
     /// Nothing lies in the future after the clock was set back, and time that nobody observed counts toward no timeout.
@@ -151,8 +152,7 @@ impl WorkloadSession {
         for record in self.records.values_mut().filter(|record| record.state().name() == StateName::Allocated)
         {
             let waited = now.since(record.since());
-            if waited > *record.pool().setting_in(&policy.start_timeouts).unwrap_or(&policy.timeouts.allocate)
-            {
+            if waited > policy.start_timeout(record.offering()) {
                 record.skip(waited, now);
             }
         }
@@ -196,7 +196,7 @@ impl WorkloadSession {
 
     /// Providers that must have been looked at once before anything is decided.
     pub(crate) fn providers(&self) -> impl Iterator<Item = &ProviderId> {
-        self.setup.pools.iter().map(|pool| &pool.provider)
+        self.setup.offerings.iter().map(|offering| &offering.pool.provider)
     }
 
     /// A store that has just been read may be an old copy, and only listings show which ids were used since. If one
@@ -290,7 +290,7 @@ impl WorkloadSession {
             now,
             workload: &self.setup.workload,
             policy: &self.setup.policy,
-            pools: &self.setup.pools,
+            offerings: &self.setup.offerings,
             memory,
             instances,
             listings,
@@ -346,17 +346,18 @@ impl WorkloadSession {
             now,
             workload: workload.clone(),
             policy: self.setup.policy.clone(),
-            pools: Vec::new(),
+            offerings: Vec::new(),
             state: self.state.clone(),
             listings: listings.iter().map(|(provider, look)| (provider.clone(), ours(look))).collect(),
             reports: self.reports.clone(),
             instances,
             memory: self.memory.clone(),
         };
-        if let Some(pools) = self.shortlist.update(&self.configured, &snapshot) {
-            self.setup.pools = pools.iter().map(|pool| self.memory.overrides.capped(pool)).collect();
+        if let Some(offerings) = self.shortlist.update(&self.configured, &snapshot) {
+            self.setup.offerings =
+                offerings.iter().map(|offering| self.memory.overrides.capped(offering)).collect();
         }
-        snapshot.pools = self.setup.policy.pools_at(&self.setup.pools, now);
+        snapshot.offerings = self.setup.policy.offerings_at(&self.setup.offerings, now);
 
         // A request from before that time may have been stored and yet answered with an error. Then the scheduler puts the
         // workers back to use without another request.

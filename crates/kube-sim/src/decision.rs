@@ -1,38 +1,38 @@
 //! Carries out a decision of `packing` at once, without a scheduler. That shows what the decision itself is worth.
 
 use crate::nodes;
-use ostler_model::NodeId;
 use ostler_model::kube::Cluster;
+use ostler_model::{NodeId, OfferingIx};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Decision, Machine, Place, Problem};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The cluster and its machines once all that was coming is up, all that was leaving is gone, and each pod is where the
-/// decision expects it. `name` names the next new machine, given its pool.
+/// decision expects it. `name` names the next new machine, given its offering.
 pub fn apply(
     problem: &Problem<'_>,
     decision: &Decision,
-    mut name: impl FnMut(usize) -> Arc<str>,
+    mut name: impl FnMut(OfferingIx) -> Arc<str>,
 ) -> (Cluster, Vec<Machine>) {
     let mut next = Next { problem, cluster: problem.cluster.clone(), machines: problem.machines.clone() };
     next.remember(decision);
-    let mut launched: BTreeMap<usize, Vec<MachineIx>> = BTreeMap::new();
+    let mut launched: BTreeMap<OfferingIx, Vec<MachineIx>> = BTreeMap::new();
     for launch in &decision.launches {
-        let new = (0..launch.count).map(|_| next.launch(launch.pool, name(launch.pool)));
-        launched.entry(launch.pool).or_default().extend(new);
+        let new = (0..launch.count).map(|_| next.launch(launch.offering, name(launch.offering)));
+        launched.entry(launch.offering).or_default().extend(new);
     }
     for change in &decision.replacements {
         change.remove.iter().for_each(|&old| next.machines[old].replaced = true);
-        for pool in change.add.iter().flat_map(|&(pool, count)| (0..count).map(move |_| pool)) {
-            let new = next.launch(pool, name(pool));
+        for offering in change.add.iter().flat_map(|&(offering, count)| (0..count).map(move |_| offering)) {
+            let new = next.launch(offering, name(offering));
             next.machines[new].replaces = true;
         }
     }
     next.boot();
     let machine = |place: Place| match place {
         Place::Machine(machine) => machine,
-        Place::New(pool, nth) => launched[&pool][nth],
+        Place::New(offering, nth) => launched[&offering][nth],
     };
     for (place, seats) in &decision.seats {
         next.machines[machine(*place)].seats.clone_from(seats);
@@ -73,27 +73,27 @@ impl Next<'_> {
         }
     }
 
-    fn launch(&mut self, pool: usize, name: Arc<str>) -> MachineIx {
+    fn launch(&mut self, offering: OfferingIx, name: Arc<str>) -> MachineIx {
         self.machines.push(Machine::new(
             name,
-            Some(pool),
+            Some(offering),
             Stage::Allocated,
             None,
-            self.problem.pools[pool].price,
+            self.problem.offerings[offering].price,
         ));
         MachineIx(self.machines.len() - 1)
     }
 
-    /// Every machine that is coming gets a node like its pool's template, unless it has one.
+    /// Every machine that is coming gets a node like its offering's template, unless it has one.
     fn boot(&mut self) {
         let mut started = Vec::new();
         for machine in self.machines.iter_mut().filter(|machine| machine.stage.is_coming()) {
             machine.stage = Stage::Up;
-            if let (None, Some(pool)) = (machine.node, machine.pool) {
+            if let (None, Some(offering)) = (machine.node, machine.offering) {
                 machine.node = Some(self.cluster.nodes.len());
                 self.cluster
                     .nodes
-                    .push(nodes::named(self.problem.pools[pool].template.clone(), &machine.name));
+                    .push(nodes::named(self.problem.offerings[offering].template.clone(), &machine.name));
             }
             started.extend(machine.node);
         }

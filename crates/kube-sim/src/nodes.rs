@@ -4,21 +4,21 @@ use crate::scheduler::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{
     Cluster, Daemon, Eviction, HOSTNAME, KubeNode, KubePolicy, Owner, Pod, node_labels,
 };
-use ostler_model::{NodeId, Pool, Timestamp};
+use ostler_model::{NodeId, Offering, Timestamp};
 use ostler_packing::pods::ledger::NodeIx;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A ready node as its pool declares it, with the pool's name.
-pub fn template(pool: &Pool) -> KubeNode {
-    let template = pool.node.as_deref().cloned().unwrap_or_default();
+pub fn template(offering: &Offering) -> KubeNode {
+    let template = offering.node.as_deref().cloned().unwrap_or_default();
     KubeNode {
-        id: NodeId::new(pool.id.as_str()),
-        labels: node_labels(pool),
+        id: NodeId::new(offering.id.as_str()),
+        labels: node_labels(offering),
         taints: template.taints,
         unschedulable: false,
-        allocatable: pool.resources.clone(),
+        allocatable: offering.resources.clone(),
         attach_limits: template.attach_limits,
         features: BTreeSet::new(),
         ready: true,

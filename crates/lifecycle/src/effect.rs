@@ -2,7 +2,9 @@
 
 use crate::instance::Instance;
 use crate::state::State;
-use ostler_model::{Backoff, CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeId, PoolId, Timestamp};
+use ostler_model::{
+    Backoff, CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeId, OfferingId, Timestamp,
+};
 use serde::{Deserialize, Serialize};
 
 /// Something to do for a record. Repeating it is harmless: `instance` and `epoch` identify it, and a launch also
@@ -11,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct Effect {
     /// The record.
     pub instance: InstanceId,
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// The transition of the record that requires it.
     pub epoch: u32,
     /// Not before this time.
@@ -85,7 +87,7 @@ pub fn due_effect(instance: &Instance) -> Option<Effect> {
     };
     Some(Effect {
         instance: instance.id().clone(),
-        pool: instance.pool().clone(),
+        pool: instance.offering().clone(),
         epoch: instance.epoch(),
         not_before: instance.since() + backoff(instance),
         act,

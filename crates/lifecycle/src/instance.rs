@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::{
-    CloudId, Failure, InstanceId, LaunchCause, LaunchToken, Millis, NodeKind, PoolId, Timestamp,
+    CloudId, Failure, InstanceId, LaunchCause, LaunchToken, Millis, NodeKind, OfferingId, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +24,7 @@ pub(crate) struct Fields {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<InstanceId>,
     pub(crate) serial: u64,
-    pub(crate) pool: PoolId,
+    pub(crate) pool: OfferingId,
     pub(crate) kind: NodeKind,
     pub(crate) launch_hash: String,
     pub(crate) launched_for: Option<LaunchCause>,
@@ -55,7 +55,7 @@ pub struct Entered {
 
 impl Instance {
     /// A new record in [`State::Queued`].
-    pub fn queued(id: InstanceId, serial: u64, pool: PoolId, cause: LaunchCause, now: Timestamp) -> Self {
+    pub fn queued(id: InstanceId, serial: u64, pool: OfferingId, cause: LaunchCause, now: Timestamp) -> Self {
         Self::born(id, serial, pool, NodeKind::Worker, Some(cause), State::Queued, now)
     }
 
@@ -64,7 +64,7 @@ impl Instance {
     pub fn adopted(
         id: InstanceId,
         serial: u64,
-        pool: PoolId,
+        pool: OfferingId,
         kind: NodeKind,
         cloud: CloudId,
         now: Timestamp,
@@ -80,7 +80,7 @@ impl Instance {
     }
 
     /// The provider has launched another offering of the pool than the one that was asked for.
-    pub fn correct_offering(&mut self, offering: PoolId) {
+    pub fn correct_offering(&mut self, offering: OfferingId) {
         Arc::make_mut(&mut self.0).pool = offering;
     }
 
@@ -116,7 +116,7 @@ impl Instance {
     fn born(
         id: InstanceId,
         serial: u64,
-        pool: PoolId,
+        pool: OfferingId,
         kind: NodeKind,
         launched_for: Option<LaunchCause>,
         state: State,
@@ -156,7 +156,7 @@ impl Instance {
     }
     /// Its pool.
     #[inline]
-    pub fn pool(&self) -> &PoolId {
+    pub fn offering(&self) -> &OfferingId {
         &self.0.pool
     }
     /// Head or worker.

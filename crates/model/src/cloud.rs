@@ -1,7 +1,7 @@
 //! A machine as its provider lists it.
 
-use crate::id::{CloudId, InstanceId, PoolId, WorkloadId};
-use crate::pool::NodeKind;
+use crate::id::{CloudId, InstanceId, OfferingId, WorkloadId};
+use crate::node::NodeKind;
 use crate::time::Timestamp;
 use alloc::string::String;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ pub struct CloudInstance {
     /// The workload whose machine it is (a tag).
     pub workload: WorkloadId,
     /// The pool that it was launched for (a tag).
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// The record and the attempt that it was launched for (tags). `None` if Ostler did not launch it, such as a head
     /// node that a person started.
     pub launched_for: Option<(InstanceId, u32)>,

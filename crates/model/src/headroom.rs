@@ -1,6 +1,6 @@
 //! Room that is kept free, so that new work need not wait for a boot.
 
-use crate::id::PoolId;
+use crate::id::PoolRef;
 use crate::quantity::Resources;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolHeadroom {
     /// The pool, or one of its offerings: room on any of them will do.
-    pub pool: PoolId,
+    pub pool: PoolRef,
     /// One place.
     pub shape: Resources,
     pub count: u32,

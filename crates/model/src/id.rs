@@ -57,8 +57,13 @@ macro_rules! ids {
 ids! {
     /// One thing that asks for capacity: a Ray cluster, a Kubernetes cluster, a Polars scheduler.
     WorkloadId;
-    /// Machines of one kind (Ray: node type, worker group).
-    PoolId;
+    /// A pool, as the configuration names it.
+    PoolName;
+    /// An offering: `POOL/OFFERING`, or the pool's name if the pool is plain. Records, tags and reports have it in
+    /// a field that is called `pool`.
+    OfferingId;
+    /// What a setting, a command or a message is about: a whole pool, or one of its offerings.
+    PoolRef;
     /// Where machines come from, as named in the configuration.
     ProviderId;
     /// A record of one machine. It is chosen before the machine exists, and never reused.
@@ -73,20 +78,23 @@ ids! {
     LaunchToken;
 }
 
-impl PoolId {
-    /// The name in the configuration. The id of an offering is `POOL/OFFERING`, and any other id is its own name.
-    pub fn group(&self) -> &str {
+impl OfferingId {
+    /// The pool that this id seems to name. Use it only where no configuration is at hand, as for the tag of a machine
+    /// whose offering has been removed: a node type of `ray up` may have a `/` in its name.
+    pub fn presumed_pool(&self) -> &str {
         self.as_str().split_once('/').map_or(self.as_str(), |(pool, _)| pool)
     }
+}
 
-    /// Does what is set for this name apply to it? An offering has the settings of its pool.
-    pub fn is_part_of(&self, name: &Self) -> bool {
-        self == name || self.group() == name.as_str()
+impl From<&OfferingId> for PoolRef {
+    fn from(offering: &OfferingId) -> Self {
+        Self(offering.0.clone())
     }
+}
 
-    /// Its own entry, or else that of the pool that it is an offering of.
-    pub fn setting_in<'s, V>(&self, settings: &'s alloc::collections::BTreeMap<Self, V>) -> Option<&'s V> {
-        settings.get(self).or_else(|| settings.get(self.group()))
+impl From<&PoolName> for PoolRef {
+    fn from(pool: &PoolName) -> Self {
+        Self(pool.0.clone())
     }
 }
 

@@ -1,8 +1,7 @@
 //! The vocabulary of Ostler: identifiers, quantities, times, pools, demand, nodes and what providers list.
 //!
 //! Nothing here decides anything. Every other crate uses these types, so nothing has to be translated between crates.
-//! All of them derive `serde`: a recording is these types as JSON with the number of its format (crate `ostler-wire`;
-//! see `docs/internals/adr/0002-model-derives-serde.md`).
+//! Recordings and stores have them as JSON, in formats that never change (ADR 2).
 #![no_std]
 
 extern crate alloc;
@@ -17,10 +16,12 @@ pub mod fingerprint;
 pub mod gate;
 pub mod headroom;
 mod id;
+pub mod index;
 pub mod kube;
 pub mod label;
 pub mod node;
 pub mod observation;
+mod offering;
 pub mod ownership;
 mod plural;
 pub mod policy;
@@ -42,18 +43,22 @@ pub use demand::{Bundle, Demand, Floor, Gang, Shape, Strategy, Task, Want};
 pub use fingerprint::fingerprint;
 pub use gate::Motive;
 pub use headroom::{AutoHeadroom, PoolHeadroom};
-pub use id::{CloudId, GangId, InstanceId, LaunchToken, NodeId, PoolId, ProviderId, WorkloadId};
+pub use id::{
+    CloudId, GangId, InstanceId, LaunchToken, NodeId, OfferingId, PoolName, PoolRef, ProviderId, WorkloadId,
+};
+pub use index::{OfferingIx, PoolIx};
 pub use label::{Labels, Operator, Selector, Term};
-pub use node::{Node, NodeStatus};
+pub use node::{Node, NodeKind, NodeStatus};
 pub use observation::{
     EffectOutcome, EffectReport, Failure, FailureClass, Observed, OtherAutoscaler, Scope, WorkloadState,
 };
+pub use offering::Offering;
 pub use ownership::{ClusterMark, Ownership};
 pub use plural::counted;
 pub use policy::{
     IdleStop, PolarsPolicy, Policy, RayPolicy, ScheduledMin, Scoring, Timeouts, WorkloadPolicy,
 };
-pub use pool::{NodeKind, Pool};
+pub use pool::{Pool, PoolKind, Pools};
 pub use price::Price;
 pub use quantity::{Quantity, Resources};
 pub use shared_map::SharedMap;

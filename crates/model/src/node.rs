@@ -1,6 +1,6 @@
 //! A node as its workload reports it.
 
-use crate::id::{CloudId, NodeId, PoolId};
+use crate::id::{CloudId, NodeId, OfferingId};
 use crate::label::Labels;
 use crate::quantity::Resources;
 use crate::time::Millis;
@@ -16,7 +16,7 @@ pub struct Node {
     /// The provider's id of its machine, if the node knows it.
     pub cloud: Option<CloudId>,
     /// The pool that it claims to belong to.
-    pub pool: Option<PoolId>,
+    pub pool: Option<OfferingId>,
     /// It runs the workload's control plane, and is never removed.
     pub head: bool,
     /// What it is doing.
@@ -73,4 +73,15 @@ impl NodeStatus {
     pub const fn is_up(self) -> bool {
         matches!(self, Self::Running | Self::Idle)
     }
+}
+
+/// Is a machine the workload's head or one of its workers?
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeKind {
+    /// Runs the workload's control plane; never removed by us.
+    Head,
+    /// Everything else.
+    #[default]
+    Worker,
 }

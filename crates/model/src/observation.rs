@@ -5,7 +5,7 @@ use crate::id::InstanceId;
 use crate::kube::{CAPACITY_TYPE, Cluster, INSTANCE_TYPE};
 use crate::label::Labels;
 use crate::node::Node;
-use crate::pool::Pool;
+use crate::offering::Offering;
 use crate::quantity::Quantity;
 use crate::time::Timestamp;
 use crate::whereabouts::{FormerHead, Head};
@@ -94,20 +94,22 @@ pub struct Scope {
 
 impl Scope {
     /// Is this pool, which must be of the same provider, one of those?
-    pub fn covers(&self, pool: &Pool) -> bool {
+    pub fn covers(&self, offering: &Offering) -> bool {
         let has = |(key, value): (&Arc<str>, &Arc<str>)| {
-            pool.labels.get(key) == Some(value)
-                || &**key == INSTANCE_TYPE && pool.instance_type == **value
-                || &**key == CAPACITY_TYPE && pool.capacity_type() == Some(value)
+            offering.labels.get(key) == Some(value)
+                || &**key == INSTANCE_TYPE && offering.instance_type == **value
+                || &**key == CAPACITY_TYPE && offering.capacity_type.as_deref() == Some(value)
         };
         let is_its_category = |name: &String| {
-            name == Self::category(pool.labels.get(INSTANCE_TYPE).map_or(&pool.instance_type, |label| label))
+            name == Self::category(
+                offering.labels.get(INSTANCE_TYPE).map_or(&offering.instance_type, |label| label),
+            )
         };
 
         !(self.labels.is_empty() && self.quota.is_none())
             && self.labels.iter().all(has)
             && (self.categories.is_empty() || self.categories.iter().any(is_its_category))
-            && self.from_cpus.is_none_or(|cpus| pool.resources.cpus() >= cpus)
+            && self.from_cpus.is_none_or(|cpus| offering.resources.cpus() >= cpus)
     }
 
     /// The letters with which the name of an instance type begins: `inf` for `inf2.xlarge`.

@@ -1,7 +1,7 @@
 //! What can prove that a machine belongs to a workload. Tags cannot: two clusters made from the same example have the same tags.
 
 use crate::cloud::CloudInstance;
-use crate::id::{PoolId, ProviderId};
+use crate::id::{PoolRef, ProviderId};
 use crate::whereabouts::Vantage;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -23,7 +23,7 @@ pub struct Ownership {
     /// The mark of a cluster that reports no session from which it could be derived.
     pub mark: Option<ClusterMark>,
     /// Where the provider of each pool finds its machines, in words.
-    pub sites: BTreeMap<PoolId, String>,
+    pub sites: BTreeMap<PoolRef, String>,
 }
 
 impl Ownership {

@@ -3,10 +3,11 @@
 use crate::backoff::Backoff;
 use crate::calendar::Window;
 use crate::headroom::{AutoHeadroom, PoolHeadroom};
-use crate::id::PoolId;
+use crate::id::OfferingId;
+use crate::id::{PoolName, PoolRef};
 use crate::kube::KubePolicy;
+use crate::offering::Offering;
 use crate::ownership::Ownership;
-use crate::pool::Pool;
 use crate::time::{Millis, Timestamp};
 use crate::totals::Totals;
 use alloc::boxed::Box;
@@ -50,7 +51,7 @@ pub struct Policy {
     pub install: bool,
     /// Pools whose machines join by themselves even so.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub joining_pools: BTreeSet<PoolId>,
+    pub joining_pools: BTreeSet<OfferingId>,
     /// Which of its machines need proof that they belong to it.
     #[serde(default, skip_serializing_if = "Ownership::is_empty")]
     pub ownership: Ownership,
@@ -58,7 +59,7 @@ pub struct Policy {
     pub timeouts: Timeouts,
     /// Pools with another limit than [`Timeouts::allocate`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub start_timeouts: BTreeMap<PoolId, Millis>,
+    pub start_timeouts: BTreeMap<PoolRef, Millis>,
     /// Set by `ostler down`: launch nothing, and end every machine that Ostler launched. Work on them has until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown: Option<Timestamp>,
@@ -68,7 +69,7 @@ pub struct Policy {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduledMin {
     /// The pool, or one of its offerings.
-    pub pool: PoolId,
+    pub pool: PoolRef,
     /// What the configuration calls it.
     pub name: String,
     /// Workers at least.
@@ -104,7 +105,7 @@ pub struct RayPolicy {
     /// How options are compared.
     pub scoring: Scoring,
     /// The pool of the head, if it has one: nothing is launched or removed before a head runs.
-    pub head_pool: Option<PoolId>,
+    pub head_pool: Option<OfferingId>,
     /// A node that has been idle for longer is removed; `None` is never.
     pub idle_timeout: Option<Millis>,
     /// An instance on its way that nothing has needed for longer is withdrawn. With `None`, only queued launches are.
@@ -119,7 +120,7 @@ pub struct RayPolicy {
     pub not_taken_after: Millis,
     /// Pools that launch machines only for work that asks for their accelerators or custom resources.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub reserved: BTreeSet<PoolId>,
+    pub reserved: BTreeSet<PoolName>,
     /// `None`: the cluster is never stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_stop: Option<IdleStop>,
@@ -140,7 +141,7 @@ const fn default_not_taken_after() -> Millis {
 pub struct PolarsPolicy {
     /// Pools whose provider decides itself which machine ends: they do not shrink while any worker is protected.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub blind_pools: BTreeSet<PoolId>,
+    pub blind_pools: BTreeSet<OfferingId>,
     /// Only report what would be done.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub shadow: bool,
@@ -211,7 +212,7 @@ impl Policy {
     }
 
     /// The pool of the head, if the workload has one.
-    pub fn head_pool(&self) -> Option<&PoolId> {
+    pub fn head_pool(&self) -> Option<&OfferingId> {
         self.ray()?.head_pool.as_ref()
     }
 
@@ -224,32 +225,39 @@ impl Policy {
         }
     }
 
-    /// The highest minimum that is scheduled for the pool now.
-    pub fn scheduled(&self, pool: &PoolId, now: Timestamp) -> Option<&ScheduledMin> {
+    /// How long a machine of this offering may take to start. The offering need not be configured any more.
+    pub fn start_timeout(&self, offering: &OfferingId) -> Millis {
+        let own = self.start_timeouts.get(offering.as_str());
+        *own.or_else(|| self.start_timeouts.get(offering.presumed_pool())).unwrap_or(&self.timeouts.allocate)
+    }
+
+    /// The highest minimum that is scheduled now for the offering or its pool.
+    pub fn scheduled(&self, offering: &Offering, now: Timestamp) -> Option<&ScheduledMin> {
         self.schedule
             .iter()
-            .filter(|one| pool.is_part_of(&one.pool) && one.window.contains(now))
+            .filter(|one| one.pool.selects(offering) && one.window.contains(now))
             .max_by_key(|one| one.min)
     }
 
-    /// The minimum of the pool at this time. For an offering from the catalogue, it is that of its whole pool.
-    pub fn min_at(&self, pool: &Pool, now: Timestamp) -> u32 {
-        let max = pool.group_max().filter(|_| pool.is_from_catalogue()).unwrap_or(pool.max);
-        let scheduled = self.scheduled(&pool.id, now).map_or(0, |one| one.min.min(max));
-        scheduled.max(pool.min).max(pool.group_min())
+    /// The minimum of the offering at this time. For one from the catalogue, it is that of its whole pool.
+    pub fn min_at(&self, offering: &Offering, now: Timestamp) -> u32 {
+        let max = offering.pool.max.filter(|_| offering.is_from_catalogue()).unwrap_or(offering.max);
+        let scheduled = self.scheduled(offering, now).map_or(0, |one| one.min.min(max));
+        scheduled.max(offering.min).max(offering.pool.min)
     }
 
-    /// The pools with their minimums at this time, as a snapshot has them.
-    pub fn pools_at(&self, pools: &[Pool], now: Timestamp) -> Vec<Pool> {
-        let mut pools = pools.to_vec();
-        for pool in &mut pools {
-            let min = self.min_at(pool, now);
-            match &mut pool.node {
-                Some(node) if node.capacity_type.is_some() => node.group_min = min,
-                _ => pool.min = min,
+    /// The offerings and their pools with the minimums of this time, as a snapshot has them.
+    pub fn offerings_at(&self, offerings: &[Offering], now: Timestamp) -> Vec<Offering> {
+        let mut offerings = offerings.to_vec();
+        for offering in &mut offerings {
+            let min = self.min_at(offering, now);
+            if !offering.is_from_catalogue() {
+                offering.min = min;
+            } else if offering.pool.min != min {
+                offering.pool_mut().min = min;
             }
         }
-        pools
+        offerings
     }
 
     /// How long a pool rests after failed launches.
@@ -258,7 +266,7 @@ impl Policy {
     }
 
     /// Does Ostler set up the machines of this pool, which do not join by themselves?
-    pub fn sets_up(&self, pool: &PoolId) -> bool {
+    pub fn sets_up(&self, pool: &OfferingId) -> bool {
         self.install && !self.joining_pools.contains(pool)
     }
 
@@ -288,13 +296,6 @@ impl Policy {
     /// Is everything to end, and has work had its time?
     pub fn shutdown_is_due(&self, now: Timestamp) -> bool {
         self.shutdown.is_some_and(|deadline| now >= deadline)
-    }
-}
-
-impl RayPolicy {
-    /// Does the pool launch only for work that asks for its accelerators or custom resources?
-    pub fn is_reserved(&self, pool: &PoolId) -> bool {
-        self.reserved.iter().any(|name| pool.is_part_of(name))
     }
 }
 

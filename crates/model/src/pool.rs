@@ -1,115 +1,118 @@
-//! Machines of one kind, with bounds.
+//! A pool is what the configuration names: a source of machines, with the bounds and settings that they share.
 
-use crate::id::{PoolId, ProviderId, WorkloadId};
-use crate::kube::NodeTemplate;
-use crate::label::Labels;
-use crate::price::Price;
-use crate::quantity::{Quantity, Resources};
+use crate::id::{PoolName, ProviderId, WorkloadId};
+use crate::index::{OfferingIx, PoolIx};
+use crate::quantity::Resources;
 use crate::time::Millis;
-use crate::totals::MACHINES;
-use alloc::boxed::Box;
-use alloc::string::String;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
-use serde::{Deserialize, Serialize};
+use alloc::vec::Vec;
 
-/// One kind of machine that a workload may have (Ray: node type, worker group).
-///
-/// How the provider makes such a machine is not part of it: planning does not need that, and the daemon finds it in the
-/// configuration by the pool's id.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A node pool, a node type of Ray, or a worker group. Each kind of machine that it may launch is an
+/// [`Offering`](crate::Offering).
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pool {
-    /// Its name, unique within the workload.
-    pub id: PoolId,
-    /// The workload that uses it.
+    pub name: PoolName,
     pub workload: WorkloadId,
-    /// Where its machines come from.
     pub provider: ProviderId,
-    /// Capacity of each machine.
-    pub resources: Resources,
-    /// Labels of each machine.
-    pub labels: Labels,
-    /// The minimum number of workers.
+    pub kind: PoolKind,
+    /// The fewest machines, of whichever offerings. The other kinds of pool than [`PoolKind::Catalogue`] assign
+    /// their minimum to particular offerings instead.
     pub min: u32,
-    /// The maximum number of workers. The head does not count.
-    pub max: u32,
+    /// The most machines of all offerings together. `None` if only the offerings have maximums.
+    pub max: Option<u32>,
+    /// The most resources that the machines of all offerings may have together.
+    pub limits: Resources,
     /// Overrides the workload's idle timeout.
     pub idle_timeout: Option<Millis>,
     /// Decides between pools that fit equally well and are equally available: the highest wins.
     pub priority: i32,
-    /// What one machine costs for an hour; zero if no price is configured.
-    #[serde(default, skip_serializing_if = "Price::is_zero")]
-    pub price: Price,
-    /// Identifies the launch configuration. Machines with another hash are outdated.
-    pub launch_hash: String,
-    /// The provider's machine type, for reports to the workload.
-    pub instance_type: String,
-    /// What the scheduler of Kubernetes sees of its nodes, and what the offerings of any workload's pool share.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<Box<NodeTemplate>>,
+}
+
+/// Where the offerings of a pool come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PoolKind {
+    /// The pool describes one kind of machine, so it has one offering of the same name.
+    Plain,
+    /// The configuration lists them under `offerings`.
+    Listed,
+    /// They are the instance types that meet the pool's `requirements`.
+    Catalogue,
 }
 
 impl Pool {
-    /// Its name in the configuration, which all offerings of a pool share.
-    pub fn group(&self) -> &str {
-        self.node.as_ref().and_then(|node| node.group.as_deref()).unwrap_or(self.id.as_str())
+    /// A plain pool with default settings.
+    pub fn new(name: PoolName, workload: WorkloadId, provider: ProviderId) -> Self {
+        Self {
+            name,
+            workload,
+            provider,
+            kind: PoolKind::Plain,
+            min: 0,
+            max: None,
+            limits: Resources::default(),
+            idle_timeout: None,
+            priority: 0,
+        }
     }
 
-    /// Is this its id, or the name of the pool that it is an offering of?
-    pub fn is_called(&self, name: &PoolId) -> bool {
-        self.id == *name || self.group() == name.as_str()
+    /// A plain pool of which nothing but the name is known.
+    pub fn named(name: &str) -> Self {
+        Self::new(name.into(), "".into(), "".into())
     }
 
-    /// Is it an offering of a pool with `requirements`?
-    pub fn is_from_catalogue(&self) -> bool {
-        self.capacity_type().is_some()
+    pub fn is_plain(&self) -> bool {
+        self.kind == PoolKind::Plain
     }
 
-    /// Known only for such an offering.
-    pub fn capacity_type(&self) -> Option<&str> {
-        self.node.as_ref()?.capacity_type.as_deref()
+    /// Whether the minimum fills the pool, so that another offering can be launched only if a machine makes way.
+    pub fn has_fixed_size(&self) -> bool {
+        self.max == Some(self.min)
     }
 
-    pub fn is_spot(&self) -> bool {
-        self.capacity_type() == Some("spot")
-    }
-
-    /// The maximum that it shares with the other offerings of its pool.
-    pub fn group_max(&self) -> Option<u32> {
-        let node = self.node.as_ref()?;
-        let as_a_limit =
-            || node.limits.0.get(MACHINES)?.as_ten_thousandths().div_euclid(10_000).try_into().ok();
-        node.group_max.or_else(as_a_limit)
-    }
-
-    /// The minimum that it shares with them.
-    pub fn group_min(&self) -> u32 {
-        self.node.as_ref().map_or(0, |node| node.group_min)
-    }
-
-    /// Does its provider say that it has no such machines?
-    pub fn is_sold_out(&self) -> bool {
-        self.node.as_ref().is_some_and(|node| node.is_sold_out)
-    }
-
-    /// The pool's own limits on resources.
-    pub fn limits(&self) -> impl Iterator<Item = (&Arc<str>, Quantity)> {
-        self.node.iter().flat_map(|node| node.limits.iter())
-    }
-
-    /// What one machine counts toward the pool's own limit on a resource.
-    pub fn capacity(&self, resource: &str) -> Quantity {
-        let declared = self.node.as_ref().map(|node| node.capacity.get(resource));
-        declared.unwrap_or_default().max(self.resources.get(resource))
+    /// The pool as a former offering has it. Only the present configuration sets bounds.
+    #[must_use]
+    pub fn without_bounds(&self) -> Self {
+        Self { min: 0, max: None, ..self.clone() }
     }
 }
 
-/// Is a machine the workload's head or one of its workers?
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum NodeKind {
-    /// Runs the workload's control plane; never removed by us.
-    Head,
-    /// Everything else.
-    #[default]
-    Worker,
+/// Which offerings of a list belong to which pool. The offerings may be in any order.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Pools {
+    pools: Vec<(Arc<Pool>, Vec<OfferingIx>)>,
+    by_offering: Vec<PoolIx>,
+}
+
+impl Pools {
+    /// Takes the pool of each offering. If offerings disagree about their pool, the first one counts.
+    pub fn of<'p>(of_each_offering: impl IntoIterator<Item = &'p Arc<Pool>>) -> Self {
+        let mut all = Self::default();
+        let mut known = BTreeMap::new();
+        for (offering, pool) in OfferingIx::enumerate(of_each_offering) {
+            // The machines of a plain pool do not fill the pool with offerings that has taken over its name.
+            let index = *known.entry((&pool.name, pool.is_plain())).or_insert(PoolIx(all.pools.len()));
+            if index.0 == all.pools.len() {
+                all.pools.push((pool.clone(), Vec::new()));
+            }
+
+            all.pools[index].1.push(offering);
+            all.by_offering.push(index);
+        }
+        all
+    }
+
+    /// Each pool with its offerings, in the order of [`PoolIx`].
+    pub fn iter(&self) -> impl Iterator<Item = (&Pool, &[OfferingIx])> {
+        self.pools.iter().map(|(pool, offerings)| (&**pool, &offerings[..]))
+    }
+
+    pub fn pool_of(&self, offering: OfferingIx) -> PoolIx {
+        self.by_offering[offering]
+    }
+
+    /// The offerings of a pool, of which there is at least one.
+    pub fn offerings(&self, pool: PoolIx) -> &[OfferingIx] {
+        &self.pools[pool].1
+    }
 }

@@ -23,7 +23,7 @@ pub struct Totals {
     pub reserve: Millis,
 }
 
-/// The resource of which each machine has one. The offerings of a Ray or Polars pool share its maximum as a limit on this.
+/// Reports and stores name the maximum of a Ray or Polars pool with `requirements` as a limit on this resource.
 pub const MACHINES: &str = "machines";
 
 /// One of the [`Totals`], or a limit of one pool.
@@ -36,7 +36,7 @@ pub enum Total {
     PerHour,
     /// [`Totals::per_month`].
     PerMonth,
-    /// An entry of [`NodeTemplate::limits`](crate::kube::NodeTemplate::limits).
+    /// An entry of [`Pool::limits`](crate::Pool::limits).
     OfPool {
         /// The pool's name in the configuration.
         pool: Arc<str>,

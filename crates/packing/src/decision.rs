@@ -2,14 +2,14 @@
 
 use crate::fleet::MachineIx;
 use alloc::string::String;
-use ostler_model::{EndCause, LaunchCause, Quantity, Total};
+use ostler_model::{EndCause, LaunchCause, OfferingIx, Quantity, Total};
 use serde::{Deserialize, Serialize};
 
-/// `count` new machines of one pool.
+/// `count` new machines of one offering.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Launch {
-    /// Its place in the question's list of pools.
-    pub pool: usize,
+    /// Its place in the question's list of offerings.
+    pub offering: OfferingIx,
     pub count: u64,
     /// What they are for.
     pub cause: LaunchCause,

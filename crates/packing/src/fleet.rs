@@ -42,7 +42,7 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// On its way: it will be a node like any other of its pool.
+    /// On its way: it will be a node like any other of its offering.
     pub const fn is_coming(self) -> bool {
         matches!(self, Self::Queued | Self::Requested | Self::Allocated | Self::Installing)
     }

@@ -7,6 +7,7 @@
 use crate::supply::Supply;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// With more kinds of requests, one machine can be filled in too many ways.
 pub(crate) const MOST_GROUPS: usize = 16;
@@ -34,7 +35,7 @@ pub(crate) enum Source {
     /// So many machines exist.
     Existing(u64),
     /// Machines are taken from the supply.
-    Pool { pool: usize, price: u64 },
+    Offering { offering: OfferingIx, price: u64 },
 }
 
 /// One machine: its bin, and how many requests of each group it takes.
@@ -91,7 +92,7 @@ struct Measure {
 struct Search<'a> {
     groups: &'a [Group],
     bins: &'a [Bin],
-    /// The bins that take anything: existing machines first, then the pools by their price for a request.
+    /// The bins that take anything: existing machines first, then the offerings by their price for a request.
     order: Vec<usize>,
     measures: Vec<Measure>,
     /// Branches, each with the next way to fill a machine.
@@ -126,7 +127,7 @@ impl<'a> Search<'a> {
         let mut order: Vec<usize> = (0..bins.len()).filter(|&bin| holds(bin) > 0).collect();
         order.sort_by_cached_key(|&bin| match bins[bin].source {
             Source::Existing(_) => None,
-            Source::Pool { price, .. } => Some((u128::from(price) << 32) / holds(bin)),
+            Source::Offering { price, .. } => Some((u128::from(price) << 32) / holds(bin)),
         });
         let (open, seen, trail) = Default::default();
         Self { groups, bins, order, measures, open, seen, trail, best: None }
@@ -163,8 +164,8 @@ impl<'a> Search<'a> {
             next[n] -= 1;
             self.fill(bin, &branch.state.left, &mut next, n + 1);
             self.open.push((branch.clone(), next));
-        } else if let Source::Pool { .. } = self.bins[bin].source {
-            // Existing machines cost nothing, so only a pool is worth leaving out.
+        } else if let Source::Offering { .. } = self.bins[bin].source {
+            // Existing machines cost nothing, so only an offering is worth leaving out.
             let mut without = branch.clone();
             without.state.at += 1;
             self.visit(without);
@@ -174,8 +175,8 @@ impl<'a> Search<'a> {
         }
         branch.state.taken[bin] += 1;
         branch.state.left.iter_mut().zip(&takes).for_each(|(left, count)| *left -= count);
-        if let Source::Pool { pool, price } = self.bins[bin].source {
-            branch.supply.take(pool, 1);
+        if let Source::Offering { offering, price } = self.bins[bin].source {
+            branch.supply.take(offering, 1);
             branch.price += u128::from(price);
         }
         self.trail.push((branch.last, (bin, takes)));
@@ -198,7 +199,7 @@ impl<'a> Search<'a> {
     fn machines_left(&self, branch: &Branch, bin: usize) -> u64 {
         match self.bins[bin].source {
             Source::Existing(count) => count - branch.state.taken[bin],
-            Source::Pool { pool, .. } => branch.supply.left(pool),
+            Source::Offering { offering, .. } => branch.supply.left(offering),
         }
     }
 
@@ -210,12 +211,12 @@ impl<'a> Search<'a> {
             let existing = bins.clone().filter(|(_, source)| matches!(source, Source::Existing(_)));
             let existing =
                 existing.map(|(bin, _)| gives[bin].saturating_mul(self.machines_left(branch, bin).into()));
-            let pools = bins.clone().filter_map(|(bin, source)| match source {
+            let offerings = bins.clone().filter_map(|(bin, source)| match source {
                 Source::Existing(_) => None,
-                Source::Pool { pool, .. } => Some((pool, gives[bin])),
+                Source::Offering { offering, .. } => Some((offering, gives[bin])),
             });
             needed.fold(0, i128::saturating_add)
-                <= existing.fold(branch.supply.most(&pools), i128::saturating_add)
+                <= existing.fold(branch.supply.most(&offerings), i128::saturating_add)
         })
     }
 }

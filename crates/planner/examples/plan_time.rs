@@ -10,7 +10,7 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::kube::{Cluster, Eviction, KubeNode, Owner, PODS, Pod, PodSpec};
 use ostler_model::{
     CloudInstance, CloudPhase, EffectOutcome, EffectReport, Failure, FailureClass, LaunchCause, Millis, Node,
-    NodeKind, NodeStatus, Observed, Policy, Pool, Price, Quantity, RayPolicy, Resources, Shape, Task,
+    NodeKind, NodeStatus, Observed, Offering, Policy, Pool, Quantity, RayPolicy, Resources, Shape, Task,
     Timestamp, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Snapshot, plan};
@@ -99,7 +99,7 @@ fn with_pods(count: usize) -> Snapshot {
     let mut snapshot = snapshot(count, 0, 0);
     let has =
         [("cpu", 16), ("memory", 1 << 36), (PODS, 110)].map(|(name, amount)| (name, Quantity::units(amount)));
-    snapshot.pools.iter_mut().for_each(|pool| pool.resources = Resources::from_iter(has));
+    snapshot.offerings.iter_mut().for_each(|offering| offering.resources = Resources::from_iter(has));
     snapshot.policy.workload = WorkloadPolicy::Kubernetes(Box::default());
     let spec = |n| {
         let mut requests = request("cpu", n);
@@ -175,7 +175,7 @@ fn snapshot(count: usize, dead: usize, gone: usize) -> Snapshot {
         now: NOW,
         workload: "w".into(),
         policy: Policy::from(RayPolicy { head_pool: Some("head".into()), ..RayPolicy::default() }),
-        pools,
+        offerings: pools,
         state: Some(Observed { at: NOW, result: Ok(state) }),
         listings: [("p".into(), Observed { at: NOW, result: Ok((0..count).map(machine).collect()) })].into(),
         reports,
@@ -188,21 +188,13 @@ fn pool_of(n: usize) -> String {
     format!("pool-{}", n % POOLS)
 }
 
-fn pool(n: usize, resources: &Resources) -> Pool {
-    Pool {
-        id: pool_of(n).into(),
-        workload: "w".into(),
-        provider: "p".into(),
+fn pool(n: usize, resources: &Resources) -> Offering {
+    Offering {
         resources: resources.clone(),
-        labels: Default::default(),
         min: 10,
         max: 100_000,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::ZERO,
         launch_hash: "h".into(),
-        instance_type: String::new(),
-        node: None,
+        ..Offering::only_one_of(Pool::new(pool_of(n).into(), "w".into(), "p".into()))
     }
 }
 

@@ -9,8 +9,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::totals::MACHINES;
-use ostler_model::{CloudId, CloudInstance, InstanceId, NodeKind, Pool, PoolId, Quantity};
+use ostler_model::{CloudId, CloudInstance, InstanceId, NodeKind, Offering, OfferingId, PoolRef};
 use serde::{Deserialize, Serialize};
 
 /// What an operator asks of one workload.
@@ -29,12 +28,12 @@ pub enum Action {
     Unprotect(InstanceId),
     /// Lower the maximum of a pool.
     Cap {
-        pool: PoolId,
+        pool: PoolRef,
         /// Its new maximum.
         max: u32,
     },
     /// Go back to the configured maximum.
-    Uncap(PoolId),
+    Uncap(PoolRef),
     /// Manage this machine like any other, although nothing else proves that it belongs to the observed cluster.
     Adopt(CloudId),
 }
@@ -50,7 +49,7 @@ pub struct Overrides {
     /// Nodes that are not scaled down.
     pub protected: BTreeSet<InstanceId>,
     /// Lowered maximums.
-    pub caps: BTreeMap<PoolId, u32>,
+    pub caps: BTreeMap<PoolRef, u32>,
     /// Adopted machines that have no record yet, or whose workload is still held.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub adopted: BTreeSet<CloudId>,
@@ -61,18 +60,16 @@ impl Overrides {
         *self == Self::default()
     }
 
-    /// A pool with its cap as the maximum. A minimum that was raised since then wins.
-    pub fn capped(&self, pool: &Pool) -> Pool {
-        let mut capped = pool.clone();
-        for (name, &cap) in self.caps.iter().filter(|(name, _)| pool.is_called(name)) {
-            let cap = cap.max(if *name == pool.id { pool.min } else { pool.min.max(pool.group_min()) });
+    /// An offering with its cap as the maximum. A minimum that was raised since then wins.
+    pub fn capped(&self, offering: &Offering) -> Offering {
+        let mut capped = offering.clone();
+        if let Some(&cap) = self.caps.get(offering.id.as_str()) {
+            capped.max = capped.max.min(cap.max(offering.min));
+        }
+        if let Some(&cap) = self.caps.get(offering.pool.name.as_str()) {
+            let cap = cap.max(offering.min).max(offering.pool.min);
             capped.max = capped.max.min(cap);
-            if let Some(shared) = capped.node.as_mut().filter(|_| *name != pool.id) {
-                shared.group_max = shared.group_max.map(|max| max.min(cap));
-                if let Some(max) = shared.limits.0.get_mut(MACHINES) {
-                    *max = Quantity::units(cap.into()).min(*max);
-                }
-            }
+            capped.pool_mut().max = offering.pool.max.map(|max| max.min(cap));
         }
         capped
     }
@@ -143,15 +140,16 @@ impl TargetStatus<'_> {
     }
 
     /// Of a pool, over all of its offerings.
-    fn minimum(&self, name: &PoolId) -> Result<u32, &'static str> {
+    fn minimum(&self, name: &PoolRef) -> Result<u32, &'static str> {
         // An offering from the catalogue has no minimum of its own, and need not be on the shortlist.
-        if let Some(pool) =
-            self.pools.iter().find(|pool| pool.is_from_catalogue() && pool.group() == name.group())
-        {
-            return Ok(if pool.group() == name.as_str() { pool.group_min() } else { 0 });
+        let as_offering = OfferingId::from(name.as_str());
+        let mut pools = self.offerings.iter().filter(|one| one.is_from_catalogue()).map(|one| &one.pool);
+        if let Some(pool) = pools.find(|pool| pool.name.as_str() == as_offering.presumed_pool()) {
+            return Ok(if pool.name.as_str() == name.as_str() { pool.min } else { 0 });
         }
 
-        let minimums = self.pools.iter().filter(|pool| pool.is_called(name)).map(|pool| pool.min);
+        let minimums =
+            self.offerings.iter().filter(|offering| name.selects(offering)).map(|offering| offering.min);
         minimums.reduce(u32::saturating_add).ok_or("there is no such pool")
     }
 
@@ -187,13 +185,16 @@ impl TargetStatus<'_> {
     /// The record, and those whose machines can only end together with it.
     fn slice(&self, record: &Instance) -> Vec<InstanceId> {
         let listed = self.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-        let of_pool = |one: &&CloudInstance| one.workload == *self.workload && one.pool == *record.pool();
+        let of_offering =
+            |one: &&CloudInstance| one.workload == *self.workload && one.pool == *record.offering();
         let slices: BTreeMap<_, _> =
-            listed.filter(of_pool).filter_map(|one| Some((&one.id, one.slice.as_ref()?))).collect();
+            listed.filter(of_offering).filter_map(|one| Some((&one.id, one.slice.as_ref()?))).collect();
         let slice_of = |one: &Instance| slices.get(one.state().cloud()?).copied();
         let Some(slice) = slice_of(record) else { return [record.id().clone()].into() };
-        let together =
-            self.instances.iter().filter(|one| one.pool() == record.pool() && slice_of(one) == Some(slice));
+        let together = self
+            .instances
+            .iter()
+            .filter(|one| one.offering() == record.offering() && slice_of(one) == Some(slice));
         together.map(|one| one.id().clone()).collect()
     }
 }

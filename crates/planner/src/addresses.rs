@@ -6,7 +6,7 @@ use alloc::borrow::Cow;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::{CloudId, CloudInstance, CloudPhase, Node, NodeStatus, PoolId};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, Node, NodeStatus, OfferingId};
 
 /// Gives each Ray node without `RAY_CLOUD_INSTANCE_ID` the id of the one machine that has its address.
 pub(crate) fn match_nodes(mut snapshot: Cow<'_, Snapshot>) -> Cow<'_, Snapshot> {
@@ -15,16 +15,16 @@ pub(crate) fn match_nodes(mut snapshot: Cow<'_, Snapshot>) -> Cow<'_, Snapshot> 
         && let Some(Ok(state)) = snapshot.to_mut().state.as_mut().map(|observed| &mut observed.result)
     {
         let nodes = Arc::make_mut(&mut state.nodes);
-        for (n, cloud, pool) in matches {
+        for (n, cloud, offering) in matches {
             nodes[n].cloud = Some(cloud);
-            nodes[n].pool.get_or_insert(pool);
+            nodes[n].pool.get_or_insert(offering);
         }
     }
     snapshot
 }
 
 /// The index of each node that can be matched, with its machine.
-fn matches(snapshot: &Snapshot) -> Vec<(usize, CloudId, PoolId)> {
+fn matches(snapshot: &Snapshot) -> Vec<(usize, CloudId, OfferingId)> {
     let is_unnamed = |node: &Node| node.cloud.is_none() && !node.head;
     let nodes = nodes(snapshot);
     if snapshot.policy.ray().is_none() || !nodes.iter().any(is_unnamed) {
@@ -33,7 +33,7 @@ fn matches(snapshot: &Snapshot) -> Vec<(usize, CloudId, PoolId)> {
     let records = snapshot
         .instances
         .iter()
-        .filter_map(|one| Some((one.state().node()?, (one.state().cloud()?, one.pool()))));
+        .filter_map(|one| Some((one.state().node()?, (one.state().cloud()?, one.offering()))));
     let records: BTreeMap<_, _> = records.collect();
     let named: BTreeSet<&CloudId> = nodes.iter().filter_map(|node| node.cloud.as_ref()).collect();
     let mut at: BTreeMap<&str, Vec<&CloudInstance>> = BTreeMap::new();
@@ -54,12 +54,12 @@ fn matches(snapshot: &Snapshot) -> Vec<(usize, CloudId, PoolId)> {
     let unnamed = nodes.iter().enumerate().filter(|(_, node)| is_unnamed(node));
     let matched = unnamed
         .filter_map(|(n, node)| Some((n, records.get(&node.id).copied().or_else(|| by_address(node))?)));
-    matched.map(|(n, (cloud, pool))| (n, cloud.clone(), pool.clone())).collect()
+    matched.map(|(n, (cloud, offering))| (n, cloud.clone(), offering.clone())).collect()
 }
 
 /// Machines that have the address of a live node which is not known to run elsewhere, each with such a node. A worker
 /// comes before the head.
-pub(crate) fn occupied(snapshot: &Snapshot) -> BTreeMap<(&CloudId, &PoolId), &Node> {
+pub(crate) fn occupied(snapshot: &Snapshot) -> BTreeMap<(&CloudId, &OfferingId), &Node> {
     let listed: BTreeSet<&CloudId> = machines(snapshot).map(|machine| &machine.id).collect();
     let may_be_anywhere = |node: &&Node| match &node.cloud {
         // Every machine of a cluster on one host has this address.

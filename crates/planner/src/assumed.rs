@@ -6,10 +6,10 @@ use crate::target_status::TargetStatus;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeKind, Pool};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeKind, Offering};
 
 impl Snapshot {
-    /// Adds a running record for each worker of the pools that has none. Not for Kubernetes, whose plans can name any
+    /// Adds a running record for each worker of the offerings that has none. Not for Kubernetes, whose plans can name any
     /// node that a provider lists.
     #[must_use]
     pub fn with_all_workers_as_ours(mut self) -> Self {
@@ -31,14 +31,16 @@ impl Snapshot {
         let mut workers: Vec<&Node> = state.nodes.iter().filter(|node| is_worker(node)).collect();
         workers.sort_by_key(|node| &node.id);
         for node in workers {
-            let Some(pool) = self.pools.iter().find(|pool| node.pool.as_ref() == Some(&pool.id)) else {
+            let Some(offering) =
+                self.offerings.iter().find(|offering| node.pool.as_ref() == Some(&offering.id))
+            else {
                 continue;
             };
             if let Some(Ok(machines)) =
-                self.listings.get_mut(&pool.provider).map(|listing| &mut listing.result)
+                self.listings.get_mut(&offering.pool.provider).map(|listing| &mut listing.result)
                 && listed.insert(machine_id(node))
             {
-                machines.push(machine_under(node, pool));
+                machines.push(machine_under(node, offering));
             }
         }
     }
@@ -111,11 +113,11 @@ fn machine_id(node: &Node) -> CloudId {
     node.cloud.clone().unwrap_or_else(|| CloudId::new(node.id.as_str()))
 }
 
-fn machine_under(node: &Node, pool: &Pool) -> CloudInstance {
+fn machine_under(node: &Node, offering: &Offering) -> CloudInstance {
     CloudInstance {
         id: machine_id(node),
-        workload: pool.workload.clone(),
-        pool: pool.id.clone(),
+        workload: offering.pool.workload.clone(),
+        pool: offering.id.clone(),
         launched_for: None,
         kind: NodeKind::Worker,
         phase: CloudPhase::Running,

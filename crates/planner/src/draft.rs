@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use core::cell::OnceCell;
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{
-    CloudId, Failure, InstanceId, Node, NodeId, Observed, Pool, PoolId, ProviderId, Timestamp,
+    CloudId, Failure, InstanceId, Node, NodeId, Observed, Offering, OfferingId, Pools, ProviderId, Timestamp,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Closed, Waste};
@@ -34,6 +34,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) memory: Memory,
     pub(crate) report: Report,
     pub(crate) looks: Looks<'a>,
+    /// The pools of the snapshot's offerings.
+    pub(crate) pools: Pools,
     nodes: BTreeMap<&'a NodeId, &'a Node>,
     /// Few plans need it.
     members: OnceCell<Members<'a>>,
@@ -44,7 +46,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) notices: Notices<'a>,
     /// Something on machines that are on their way out has no place elsewhere.
     pub(crate) displaced: bool,
-    /// Launches that are of no use until a pool that was refused has given a machine.
+    /// Launches that are of no use until an offering that was refused has given a machine.
     pub(crate) behind_a_probe: BTreeSet<Serial>,
     /// Nodes with a status that we do not know.
     pub(crate) odd: BTreeSet<NodeId>,
@@ -75,6 +77,7 @@ impl<'a> Draft<'a> {
             memory: snapshot.memory.clone(),
             report: Report::new(snapshot),
             looks: Looks::of(snapshot),
+            pools: Pools::of(snapshot.offerings.iter().map(|offering| &offering.pool)),
             members: OnceCell::new(),
             held: BTreeMap::new(),
             written_off: BTreeSet::new(),
@@ -99,11 +102,11 @@ impl<'a> Draft<'a> {
             return;
         }
         let Some(instance) = self.instances.get_mut(&serial) else { return };
-        let (id, pool) = (instance.id().clone(), instance.pool().clone());
+        let (id, offering) = (instance.id().clone(), instance.offering().clone());
         match instance.transition(&event, now) {
             Ok(()) => {
                 self.changed.insert(serial);
-                self.steps.push(Step { instance: id, pool, event: Some(event), reason });
+                self.steps.push(Step { instance: id, pool: offering, event: Some(event), reason });
             }
             Err(error) => self.note(
                 Subject::Instance(id),
@@ -144,7 +147,7 @@ impl<'a> Draft<'a> {
         let serial = instance.serial();
         self.steps.push(Step {
             instance: instance.id().clone(),
-            pool: instance.pool().clone(),
+            pool: instance.offering().clone(),
             event: None,
             reason,
         });
@@ -224,7 +227,7 @@ impl<'a> Draft<'a> {
 
     /// Who owns which machine.
     pub(crate) fn owners(&self) -> Owners {
-        let owner = |i: &Instance| Some((i.state().cloud()?.clone(), i.pool().clone(), i.serial()));
+        let owner = |i: &Instance| Some((i.state().cloud()?.clone(), i.offering().clone(), i.serial()));
         let mut owners: Vec<_> = self.instances.values().filter_map(owner).collect();
         owners.sort();
         Owners(owners)
@@ -257,14 +260,20 @@ impl<'a> Draft<'a> {
         self.odd.contains(node)
     }
 
-    /// A pool of the configuration.
-    pub(crate) fn pool(&self, id: &PoolId) -> Option<&'a Pool> {
-        self.looks.pools.get(id).copied()
+    /// An offering of the configuration.
+    pub(crate) fn offering(&self, id: &OfferingId) -> Option<&'a Offering> {
+        self.looks.offerings.get(id).copied()
     }
 
-    /// When the pool's provider was looked at, if that look succeeded.
-    pub(crate) fn looked_at(&self, pool: &PoolId) -> Option<Timestamp> {
-        self.looks.at(pool)
+    /// The name of an offering's pool, also if the offering has left the configuration.
+    pub(crate) fn pool_name<'d>(&'d self, id: &'d OfferingId) -> &'d str {
+        let known = self.offering(id).or_else(|| self.memory.known_offerings.get(id));
+        known.map_or_else(|| id.presumed_pool(), |offering| offering.pool.name.as_str())
+    }
+
+    /// When the offering's provider was looked at, if that look succeeded.
+    pub(crate) fn looked_at(&self, offering: &OfferingId) -> Option<Timestamp> {
+        self.looks.at(offering)
     }
 
     /// The plan for a workload that cannot be observed: nothing is decided, and that is reported.
@@ -282,7 +291,7 @@ impl<'a> Draft<'a> {
     }
 
     pub(crate) fn finish(mut self) -> Plan {
-        self.say_resting_pools();
+        self.say_resting_offerings();
         self.memory.reported = core::mem::take(&mut self.reported);
         let goes_at = GoesAt::new(self.snapshot, &self.memory);
         self.report.fill(&self.instances, self.explained, &goes_at);
@@ -298,55 +307,55 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Which pools rest, and why.
-    fn say_resting_pools(&mut self) {
+    /// Which offerings rest, and why.
+    fn say_resting_offerings(&mut self) {
         for n in 0..self.report.pools.len() {
             let id = self.report.pools[n].pool.clone();
-            let own = self.memory.pools.get(&id).and_then(|pool| pool.refusal.as_ref());
+            let own = self.memory.offerings.get(&id).and_then(|offering| offering.refusal.as_ref());
             let own = own.map(|refusal| refusal.failure.clone());
             let (until, refusal) = match self.unavailable(&id) {
                 Some(Unavailable { until, refusal }) => (Some(until), refusal.cloned()),
                 None => (None, own),
             };
             if let Some(until) = until.filter(|_| refusal.is_none()) {
-                self.note(Subject::Pool(id), Severity::Warning, Reason::PoolRests { until });
+                self.note(Subject::Pool((&id).into()), Severity::Warning, Reason::PoolRests { until });
             }
             let report = &mut self.report.pools[n];
             (report.backing_off_until, report.last_refusal) = (until, refusal);
         }
     }
 
-    /// Is the pool not to be asked for machines, because its provider refused or because they fail during startup?
-    pub(crate) fn unavailable(&self, pool: &PoolId) -> Option<Unavailable<'_>> {
-        self.health(self.pool(pool)?).closed(self.instances.values())
+    /// Is the offering not to be asked for machines, because its provider refused or because they fail during startup?
+    pub(crate) fn unavailable(&self, offering: &OfferingId) -> Option<Unavailable<'_>> {
+        self.health(self.offering(offering)?).closed(self.instances.values())
     }
 
-    /// Is the provider of this pool listed well enough to act on the pool?
-    pub(crate) fn is_seen(&self, pool: &PoolId) -> bool {
-        self.looked_at(pool).is_some()
+    /// Is the provider of this offering listed well enough to act on the offering?
+    pub(crate) fn is_seen(&self, offering: &OfferingId) -> bool {
+        self.looked_at(offering).is_some()
     }
 
-    /// Is the pool configured, or listed by a provider that is? If neither, its provider has left with it.
-    pub(crate) fn has_provider(&self, pool: &PoolId) -> bool {
-        self.looks.pools.contains_key(pool) || self.looks.removed.contains_key(pool)
+    /// Is the offering configured, or listed by a provider that is? If neither, its provider has left with it.
+    pub(crate) fn has_provider(&self, offering: &OfferingId) -> bool {
+        self.looks.offerings.contains_key(offering) || self.looks.removed.contains_key(offering)
     }
 
-    /// Providers of the workload's pools, each once, in order of name.
+    /// Providers of the workload's offerings, each once, in order of name.
     pub(crate) fn providers(&self) -> BTreeSet<&'a ProviderId> {
-        self.snapshot.pools.iter().map(|pool| &pool.provider).collect()
+        self.snapshot.offerings.iter().map(|offering| &offering.pool.provider).collect()
     }
 }
 
-/// Which record owns which machine. Ids are unique only within a provider, and each pool has one provider.
-pub(crate) struct Owners(Vec<(CloudId, PoolId, Serial)>);
+/// Which record owns which machine. Ids are unique only within a provider, and each offering has one provider.
+pub(crate) struct Owners(Vec<(CloudId, OfferingId, Serial)>);
 
 impl Owners {
-    /// The owner of a machine of this pool.
-    pub(crate) fn of(&self, cloud: &CloudId, pool: &PoolId) -> Option<Serial> {
-        self.with(cloud).iter().rfind(|(_, of, _)| of == pool).map(|(.., serial)| *serial)
+    /// The owner of a machine of this offering.
+    pub(crate) fn of(&self, cloud: &CloudId, offering: &OfferingId) -> Option<Serial> {
+        self.with(cloud).iter().rfind(|(_, of, _)| of == offering).map(|(.., serial)| *serial)
     }
 
-    /// The owner of the machine under a node, which may not know its pool, or call it something else.
+    /// The owner of the machine under a node, which may not know its offering, or call it something else.
     pub(crate) fn under(&self, node: &Node) -> Option<Serial> {
         let cloud = node.cloud.as_ref()?;
         match self.with(cloud) {
@@ -355,7 +364,7 @@ impl Owners {
         }
     }
 
-    fn with(&self, cloud: &CloudId) -> &[(CloudId, PoolId, Serial)] {
+    fn with(&self, cloud: &CloudId) -> &[(CloudId, OfferingId, Serial)] {
         let rest = &self.0[self.0.partition_point(|(id, ..)| id < cloud)..];
         &rest[..rest.iter().take_while(|(id, ..)| id == cloud).count()]
     }

@@ -1,7 +1,7 @@
 //! Records as the policies see them.
 
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::Pool;
+use ostler_model::Offering;
 use ostler_packing::fleet::Stage;
 
 /// Does its machine count toward the limits? It does from the request until the machine is gone.
@@ -14,9 +14,9 @@ pub(crate) const fn stays(state: StateName) -> bool {
     matches!(state, StateName::Running) || stage(state).is_coming()
 }
 
-/// Was its machine launched with an older configuration of the pool? That is not known of adopted machines.
-pub(crate) fn is_outdated(instance: &Instance, pool: &Pool) -> bool {
-    let (now, then) = (pool.launch_hash.as_str(), instance.launch_hash());
+/// Was its machine launched with an older configuration of the offering? That is not known of adopted machines.
+pub(crate) fn is_outdated(instance: &Instance, offering: &Offering) -> bool {
+    let (now, then) = (offering.launch_hash.as_str(), instance.launch_hash());
     !now.is_empty() && !then.is_empty() && now != then
 }
 

@@ -1,7 +1,7 @@
 //! When a node that nothing needs will go, if nothing needs it until then.
 
 use crate::draft::Explained;
-use crate::former_pools::idle_timeout_of;
+use crate::former_offerings::idle_timeout_of;
 use crate::memory::Memory;
 use crate::reason::Reason;
 use crate::snapshot::Snapshot;
@@ -32,8 +32,9 @@ impl<'a> GoesAt<'a> {
             (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => Some(why.waste?.until),
             (Some(Keep::NotIdleLongEnough), _) => {
                 let (_, seen_at) = self.snapshot.seen()?;
-                let pool = self.snapshot.pools.iter().find(|pool| pool.id == *instance.pool());
-                let timeout = idle_timeout_of(pool, self.snapshot.policy.ray()?)?;
+                let offering =
+                    self.snapshot.offerings.iter().find(|offering| offering.id == *instance.offering());
+                let timeout = idle_timeout_of(offering, self.snapshot.policy.ray()?)?;
                 Some(seen_at - *self.idle().get(node)? + timeout)
             }
             _ => None,

@@ -14,7 +14,7 @@ mod assumed;
 mod draft;
 mod evidence;
 mod fleet;
-mod former_pools;
+mod former_offerings;
 mod goes_at;
 mod headroom;
 mod looks;
@@ -37,7 +37,7 @@ mod worker_stays;
 pub use action::{Action, Overrides};
 pub use headroom::{Growth, HeadroomReport, Places};
 pub use memory::{
-    Identity, Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, PassedOver, PoolMemory,
+    Identity, Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, OfferingMemory, PassedOver,
     RefusedRequest, Replacing, Smaller, TakenTurn, Timers,
 };
 pub use ostler_packing::pods::problem::{Keep as NodeStays, Waste};

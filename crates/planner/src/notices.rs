@@ -4,14 +4,14 @@ use crate::fleet;
 use crate::target_status::Listings;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, EndNotice, Motive, Node, Policy, PoolId};
+use ostler_model::{CloudId, EndNotice, Motive, Node, OfferingId, Policy};
 use ostler_packing::fleet::Stage;
 
-/// By machine and pool, since ids are unique within a provider only.
+/// By machine and offering, since ids are unique within a provider only.
 #[derive(Clone)]
 pub(crate) struct Notices<'a> {
-    ends: BTreeMap<(&'a CloudId, &'a PoolId), &'a EndNotice>,
-    refusals: BTreeMap<(&'a CloudId, &'a PoolId), &'a str>,
+    ends: BTreeMap<(&'a CloudId, &'a OfferingId), &'a EndNotice>,
+    refusals: BTreeMap<(&'a CloudId, &'a OfferingId), &'a str>,
 }
 
 impl<'a> Notices<'a> {
@@ -41,17 +41,20 @@ impl<'a> Notices<'a> {
 
     /// Would the provider refuse to terminate the machine of this record?
     pub(crate) fn cannot_end(&self, instance: &Instance) -> bool {
-        instance.state().cloud().is_some_and(|cloud| self.refusals.contains_key(&(cloud, instance.pool())))
+        instance
+            .state()
+            .cloud()
+            .is_some_and(|cloud| self.refusals.contains_key(&(cloud, instance.offering())))
     }
 
-    /// The pools with such machines, each with one of the provider's reasons.
-    pub(crate) fn pools_that_cannot_shrink(&self) -> BTreeMap<&'a PoolId, &'a str> {
-        self.refusals.iter().map(|(&(_, pool), &why)| (pool, why)).collect()
+    /// The offerings with such machines, each with one of the provider's reasons.
+    pub(crate) fn pools_that_cannot_shrink(&self) -> BTreeMap<&'a OfferingId, &'a str> {
+        self.refusals.iter().map(|(&(_, offering), &why)| (offering, why)).collect()
     }
 
     /// What was announced for the machine of this record.
     pub(crate) fn get(&self, instance: &Instance) -> Option<&'a EndNotice> {
-        self.ends.get(&(instance.state().cloud()?, instance.pool())).copied()
+        self.ends.get(&(instance.state().cloud()?, instance.offering())).copied()
     }
 
     /// How far the machine is, as policies should see it. One that will be taken away is no capacity any longer, so what

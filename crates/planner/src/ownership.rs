@@ -13,8 +13,8 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, ClusterMark, InstanceId, Node, NodeKind, NodeStatus, Policy, PoolId,
-    ProviderId, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, ClusterMark, InstanceId, Node, NodeKind, NodeStatus, OfferingId,
+    Policy, ProviderId, WorkloadState,
 };
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ pub struct UnownedMachine {
     /// The provider's id.
     pub cloud: CloudId,
     /// The pool in its tags.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// Its address, if the provider knows it.
     pub address: String,
 }
@@ -62,10 +62,10 @@ impl<'a> TargetStatus<'a> {
         reported(&self.unproven())
     }
 
-    /// The machines on record that waited for an operator in the last plan, with their pools.
-    pub fn held(&self) -> impl Iterator<Item = (&'a CloudId, &'a PoolId)> {
+    /// The machines on record that waited for an operator in the last plan, with their offerings.
+    pub fn held(&self) -> impl Iterator<Item = (&'a CloudId, &'a OfferingId)> {
         let held = self.instances.iter().filter(|record| self.memory.identity.held.contains(record.id()));
-        held.filter_map(|record| Some((record.state().cloud()?, record.pool())))
+        held.filter_map(|record| Some((record.state().cloud()?, record.offering())))
     }
 
     /// Every listed machine of the workload, with its provider.
@@ -96,7 +96,7 @@ impl<'a> TargetStatus<'a> {
             return machines;
         }
         let recorded: BTreeSet<_> =
-            self.instances.iter().filter_map(|one| Some((one.state().cloud()?, one.pool()))).collect();
+            self.instances.iter().filter_map(|one| Some((one.state().cloud()?, one.offering()))).collect();
         let (names, joined) = (self.proven_names(), self.joined(state));
         machines.retain(|(_, machine)| {
             !(recorded.contains(&(&machine.id, &machine.pool))
@@ -116,16 +116,16 @@ impl<'a> TargetStatus<'a> {
     }
 
     /// The machines whose nodes are in the cluster. Polars has no such list: its nodes are made from the listings.
-    fn joined(&self, state: Option<&'a WorkloadState>) -> BTreeSet<(&'a CloudId, &'a PoolId)> {
+    fn joined(&self, state: Option<&'a WorkloadState>) -> BTreeSet<(&'a CloudId, &'a OfferingId)> {
         let Some(state) = state.filter(|_| self.policy.polars().is_none()) else { return BTreeSet::new() };
-        let mut pools: BTreeMap<&CloudId, Vec<&PoolId>> = BTreeMap::new();
+        let mut offerings: BTreeMap<&CloudId, Vec<&OfferingId>> = BTreeMap::new();
         for (_, machine) in self.machines() {
-            pools.entry(&machine.id).or_default().push(&machine.pool);
+            offerings.entry(&machine.id).or_default().push(&machine.pool);
         }
         // Ids are unique only within a provider, and a dead node may be from an earlier machine with the same id.
         let machine = |node: &'a Node| {
             let cloud = node.cloud.as_ref().filter(|_| node.status != NodeStatus::Dead && !node.head)?;
-            match pools.get(cloud)?.as_slice() {
+            match offerings.get(cloud)?.as_slice() {
                 [only] => Some((cloud, *only)),
                 _ => Some((cloud, node.pool.as_ref()?)),
             }

@@ -3,7 +3,7 @@
 use crate::addresses;
 use crate::draft::Draft;
 use crate::evidence::cluster::{self, View};
-use crate::former_pools;
+use crate::former_offerings;
 use crate::memory::{KubeMemory, Memory};
 use crate::ownership;
 use crate::pool_rows;
@@ -17,7 +17,7 @@ use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};
-use ostler_model::{InstanceId, NodeId, PoolId, ProviderId, Timestamp, WorkloadState};
+use ostler_model::{InstanceId, NodeId, OfferingId, PoolRef, ProviderId, Timestamp, WorkloadState};
 use serde::{Deserialize, Serialize};
 
 /// What should happen. It is committed as a whole or not at all.
@@ -59,7 +59,7 @@ impl Plan {
 pub struct Step {
     /// The record.
     pub instance: InstanceId,
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// What happened to it; `None` for a new record.
     pub event: Option<Event>,
     pub reason: Reason,
@@ -85,7 +85,7 @@ pub enum Subject {
     /// One provider.
     Provider(ProviderId),
     /// One pool.
-    Pool(PoolId),
+    Pool(PoolRef),
     /// One record.
     Instance(InstanceId),
     /// One node.
@@ -112,14 +112,18 @@ pub enum Severity {
 /// a plan was applied changes nothing, except at a limit: there the next plan may add to this one.
 ///
 /// A workload that cannot be observed gets an empty plan, and one that may be another cluster only has its records
-/// follow the providers. If a provider cannot be listed, its pools stay as they are.
+/// follow the providers. If a provider cannot be listed, its offerings stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
     let shortlisted = shortlist::of(snapshot);
     let mut plan = plan_with(&shortlisted);
-    if shortlisted.pools.len() < snapshot.pools.len() {
-        shortlist::complete(&mut plan.report, &snapshot.pools);
+    if shortlisted.offerings.len() < snapshot.offerings.len() {
+        shortlist::complete(&mut plan.report, &snapshot.offerings);
     }
-    pool_rows::gather(&mut plan.report, &snapshot.pools, plan.memory.as_ref().unwrap_or(&snapshot.memory));
+    pool_rows::gather(
+        &mut plan.report,
+        &snapshot.offerings,
+        plan.memory.as_ref().unwrap_or(&snapshot.memory),
+    );
     plan
 }
 
@@ -158,7 +162,7 @@ fn draft_plan(snapshot: &Snapshot) -> Plan {
     steps::report_holds(&mut draft);
     steps::spend(&mut draft);
     steps::forget(&mut draft);
-    former_pools::remember(&mut draft);
+    former_offerings::remember(&mut draft);
     draft.finish()
 }
 
@@ -211,6 +215,6 @@ fn shut_down(mut draft: Draft<'_>, view: &View) -> Plan {
     steps::report_holds(&mut draft);
     steps::spend(&mut draft);
     steps::forget(&mut draft);
-    former_pools::remember(&mut draft);
+    former_offerings::remember(&mut draft);
     draft.finish()
 }

@@ -6,34 +6,34 @@ use crate::report::{PoolReport, Report};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
-use ostler_model::{Pool, Price, Resources};
+use ostler_model::{Offering, OfferingId, PoolKind, Pools, Price, Resources};
 
-/// The report begins with a row for each of `pools`. Machines count only in the row of their offering, so sums stay right.
-pub(crate) fn gather(report: &mut Report, pools: &[Pool], memory: &Memory) {
-    if !pools.iter().any(Pool::is_from_catalogue) {
+/// The report begins with a row for each offering. Machines count only in the row of their offering, so sums stay right.
+pub(crate) fn gather(report: &mut Report, offerings: &[Offering], memory: &Memory) {
+    if !offerings.iter().any(Offering::is_from_catalogue) {
         return;
     }
 
-    let mut rows = core::mem::take(&mut report.pools).into_iter();
-    for offerings in pools.chunk_by(|a, b| a.group() == b.group()) {
-        let mut own: Vec<PoolReport> = rows.by_ref().take(offerings.len()).collect();
-        if offerings[0].is_from_catalogue() {
-            report.pools.push(of_pool(&offerings[0], &own));
+    let mut rows: Vec<Option<PoolReport>> = report.pools.drain(..).map(Some).collect();
+    for (pool, members) in Pools::of(offerings.iter().map(|offering| &offering.pool)).iter() {
+        let mut own: Vec<PoolReport> = members.iter().filter_map(|&n| rows[n].take()).collect();
+        if pool.kind == PoolKind::Catalogue {
+            report.pools.push(of_pool(&offerings[members[0]], &own));
             own.retain(|row| is_in_use(row, memory));
         }
         report.pools.extend(own);
     }
-    report.pools.extend(rows);
+    report.pools.extend(rows.into_iter().flatten());
 }
 
-fn of_pool(offering: &Pool, rows: &[PoolReport]) -> PoolReport {
+fn of_pool(offering: &Offering, rows: &[PoolReport]) -> PoolReport {
     let of_first = rows.iter().take(1).flat_map(|row| &row.reasons);
     let holds_for_all = |reason: &&Reason| rows.iter().all(|row| row.reasons.contains(reason));
     PoolReport {
-        pool: offering.group().into(),
+        pool: offering.pool.name.as_str().into(),
         resources: Resources::default(),
-        min: offering.group_min(),
-        max: offering.group_max().unwrap_or(offering.max),
+        min: offering.pool.min,
+        max: offering.pool.max.unwrap_or(offering.max),
         price: Price::ZERO,
         reasons: of_first.filter(holds_for_all).cloned().collect(),
         ..PoolReport::new(offering)
@@ -42,23 +42,37 @@ fn of_pool(offering: &Pool, rows: &[PoolReport]) -> PoolReport {
 
 /// A refusal that covers many offerings shows in the row of the one that was asked for.
 fn is_in_use(row: &PoolReport, memory: &Memory) -> bool {
-    let was_asked_for = memory.pools.contains_key(&row.pool) || row.last_refusal.is_none();
+    let was_asked_for = memory.offerings.contains_key(&row.pool) || row.last_refusal.is_none();
     !row.states.is_empty()
         || row.backing_off_until.is_some() && was_asked_for
         || row.reasons.iter().any(|reason| matches!(reason, Reason::PoolLosesMachines { .. }))
-        || memory.overrides.caps.contains_key(&row.pool)
+        || memory.overrides.caps.contains_key(row.pool.as_str())
+}
+
+impl PoolReport {
+    /// The pool that this row describes, as a whole or in one of its offerings.
+    pub fn pool_name(&self) -> &str {
+        self.pool.presumed_pool()
+    }
 }
 
 impl Report {
+    /// Whether an offering counts in this row: the row is its own, or that of its pool.
+    pub fn counts_in(&self, offering: &OfferingId, row: &PoolReport) -> bool {
+        let own = self.pools.iter().find(|own| own.pool == *offering);
+        *offering == row.pool
+            || own.map_or(offering.presumed_pool(), PoolReport::pool_name) == row.pool.as_str()
+    }
+
     /// The machines of a row by state, with those of its offerings.
     pub fn states_of(&self, pool: &PoolReport) -> BTreeMap<StateName, u32> {
-        if pool.pool.group() != pool.pool.as_str() {
+        if pool.pool_name() != pool.pool.as_str() {
             return pool.states.clone();
         }
 
         let mut states = BTreeMap::new();
         for (&state, count) in
-            self.pools.iter().filter(|row| row.pool.is_part_of(&pool.pool)).flat_map(|row| &row.states)
+            self.pools.iter().filter(|row| row.pool_name() == pool.pool.as_str()).flat_map(|row| &row.states)
         {
             *states.entry(state).or_default() += count;
         }
@@ -68,7 +82,8 @@ impl Report {
     /// The most machines that a row can have. In a full pool, an offering can have only those that it has.
     pub fn max_of(&self, row: &PoolReport) -> u32 {
         let is_full = |pool: &PoolReport| self.states_of(pool).values().sum::<u32>() >= pool.max;
-        let pool = self.pools.iter().find(|pool| pool.pool != row.pool && row.pool.is_part_of(&pool.pool));
+        let pool =
+            self.pools.iter().find(|pool| pool.pool != row.pool && row.pool_name() == pool.pool.as_str());
         if pool.is_some_and(is_full) { row.max.min(row.states.values().sum()) } else { row.max }
     }
 }

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::Provisioning;
 use ostler_model::{
-    CloudId, Failure, InstanceId, LaunchCause, NodeId, Pool, PoolId, Price, Resources, Scale, Target,
+    CloudId, Failure, InstanceId, LaunchCause, NodeId, Offering, OfferingId, Price, Resources, Scale, Target,
     Timestamp,
 };
 use ostler_packing::decision::Unfit;
@@ -76,9 +76,9 @@ pub struct Report {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WouldChange {
     /// How many nodes of each pool.
-    pub launch: BTreeMap<PoolId, u64>,
+    pub launch: BTreeMap<OfferingId, u64>,
     /// Which nodes, each with its pool.
-    pub remove: BTreeMap<NodeId, PoolId>,
+    pub remove: BTreeMap<NodeId, OfferingId>,
 }
 
 impl WouldChange {
@@ -93,7 +93,7 @@ pub struct HeldMachine {
     pub instance: InstanceId,
     /// The provider's id.
     pub cloud: CloudId,
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// What it costs for an hour; zero if its pool has no price.
     pub price: Price,
     pub reason: Reason,
@@ -115,7 +115,7 @@ pub struct PodsReport {
     pub placed: u64,
     /// Pods for which a node is launched now or on its way: unique id, and the pool of that node. The first few
     /// hundred.
-    pub bring_nodes: Vec<(String, PoolId)>,
+    pub bring_nodes: Vec<(String, OfferingId)>,
     /// Pods for which Ostler launches no node: name, and why. The first few hundred.
     pub ignored: Vec<(String, String)>,
     /// Nodes that nothing needs, whether or not they may go yet.
@@ -126,10 +126,10 @@ pub struct PodsReport {
     pub requests: Vec<(String, Provisioning)>,
     /// How many nodes would be launched now. Shadow mode only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub would_launch: BTreeMap<PoolId, u64>,
+    pub would_launch: BTreeMap<OfferingId, u64>,
     /// The nodes that would be removed or replaced now. Shadow mode only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub would_remove: BTreeMap<NodeId, PoolId>,
+    pub would_remove: BTreeMap<NodeId, OfferingId>,
 }
 
 /// The last request of a Polars scheduler, and its result.
@@ -163,7 +163,7 @@ impl TargetReport {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolReport {
     /// Its name.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// Capacity of each machine.
     pub resources: Resources,
     /// Workers at least.
@@ -189,7 +189,7 @@ pub struct PoolReport {
 pub struct InstanceReport {
     /// Its id.
     pub instance: InstanceId,
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// Where it is.
     pub state: StateName,
     pub since: Timestamp,
@@ -228,7 +228,7 @@ pub struct DemandReport {
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub impossible: bool,
     /// Why no pool can take it.
-    pub why: Vec<(PoolId, Unfit)>,
+    pub why: Vec<(OfferingId, Unfit)>,
 }
 
 impl Report {
@@ -238,7 +238,7 @@ impl Report {
             hold: None,
             overrides: snapshot.memory.overrides.clone(),
             warnings: Vec::new(),
-            pools: snapshot.pools.iter().map(PoolReport::new).collect(),
+            pools: snapshot.offerings.iter().map(PoolReport::new).collect(),
             instances: Vec::new(),
             unowned: Vec::new(),
             held: Vec::new(),
@@ -275,12 +275,12 @@ impl Report {
         }
     }
 
-    /// What a machine of this pool costs for an hour; zero if that is not known.
-    pub fn price_of(&self, pool: &PoolId) -> Price {
-        self.pools.iter().find(|one| one.pool == *pool).map_or(Price::ZERO, |one| one.price)
+    /// What a machine of this offering costs for an hour; zero if that is not known.
+    pub fn price_of(&self, offering: &OfferingId) -> Price {
+        self.pools.iter().find(|one| one.pool == *offering).map_or(Price::ZERO, |one| one.price)
     }
 
-    /// Fills in the records as they are after the plan, and the counts of the pools.
+    /// Fills in the records as they are after the plan, and the counts of the offerings.
     pub(crate) fn fill(
         &mut self,
         instances: &BTreeMap<Serial, Instance>,
@@ -289,8 +289,8 @@ impl Report {
     ) {
         self.instances.reserve(explained.len());
         for (serial, instance) in instances.iter().filter(|(_, i)| !i.state().name().is_final()) {
-            if let Some(pool) = self.pools.iter_mut().find(|p| p.pool == *instance.pool()) {
-                *pool.states.entry(instance.state().name()).or_insert(0) += 1;
+            if let Some(offering) = self.pools.iter_mut().find(|p| p.pool == *instance.offering()) {
+                *offering.states.entry(instance.state().name()).or_insert(0) += 1;
             }
             let why = explained.get_mut(serial).map(core::mem::take).unwrap_or_default();
             let goes_at = goes_at.of(instance, &why);
@@ -322,13 +322,13 @@ impl InstanceReport {
 }
 
 impl PoolReport {
-    pub(crate) fn new(pool: &Pool) -> Self {
+    pub(crate) fn new(offering: &Offering) -> Self {
         Self {
-            pool: pool.id.clone(),
-            resources: pool.resources.clone(),
-            min: pool.min,
-            max: pool.max,
-            price: pool.price,
+            pool: offering.id.clone(),
+            resources: offering.resources.clone(),
+            min: offering.min,
+            max: offering.max,
+            price: offering.price,
             states: BTreeMap::new(),
             backing_off_until: None,
             last_refusal: None,
@@ -340,7 +340,7 @@ impl PoolReport {
 fn describe(instance: &Instance) -> InstanceReport {
     InstanceReport {
         instance: instance.id().clone(),
-        pool: instance.pool().clone(),
+        pool: instance.offering().clone(),
         state: instance.state().name(),
         since: instance.failed_termination().map_or(instance.since(), |failed| failed.since),
         cloud: instance.state().cloud().cloned(),

@@ -10,7 +10,7 @@ use crate::target_status::TargetStatus;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{InstanceId, Millis, PoolId, ScaleRequest, Target, Timestamp};
+use ostler_model::{InstanceId, Millis, OfferingId, ScaleRequest, Target, Timestamp};
 use ostler_packing::polars::{Bounds, Question};
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +24,7 @@ const RETRIED_FOR: Millis = Millis::secs(40);
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
     /// Workers would have to go while some are protected, and the provider cannot choose which it terminates.
-    CannotChoose { pool: PoolId },
+    CannotChoose { pool: OfferingId },
     /// Workers would have to go, and Ostler does not know one of those to keep: it could be any of them.
     UnknownWorker { name: InstanceId },
     /// It lists more names than can be remembered.
@@ -48,7 +48,7 @@ impl TargetStatus<'_> {
         }
         let request = &self.by_our_names(request);
         self.with_assumed_records(|status| match status.blocked(request) {
-            Some((pool, unknown)) => status.refuse(request, pool, unknown),
+            Some((offering, unknown)) => status.refuse(request, offering, unknown),
             None => status.take(request),
         })
     }
@@ -124,25 +124,33 @@ impl TargetStatus<'_> {
         self.instances.iter().filter(silent).any(|instance| !request.keep.contains(names.of(instance)))
     }
 
-    fn refuse(&self, request: &ScaleRequest, pool: PoolId, unknown: Option<InstanceId>) -> Verdict {
+    fn refuse(&self, request: &ScaleRequest, offering: OfferingId, unknown: Option<InstanceId>) -> Verdict {
         let (amount, kept) = (request.amount, request.keep.len());
-        let refused =
-            RefusedRequest { at: self.now, amount, kept, pool: pool.clone(), unknown: unknown.clone() };
+        let refused = RefusedRequest {
+            at: self.now,
+            amount,
+            kept,
+            offering: offering.clone(),
+            unknown: unknown.clone(),
+        };
         let again = self.memory.refused.as_ref().is_some_and(|last| last.is_like(&refused));
         let (why, reason) = match unknown {
             Some(name) => {
                 (Refusal::UnknownWorker { name: name.clone() }, Reason::TargetNameUnknown { amount, name })
             }
-            None => (Refusal::CannotChoose { pool: pool.clone() }, Reason::TargetRefused { amount, pool }),
+            None => (
+                Refusal::CannotChoose { pool: offering.clone() },
+                Reason::TargetRefused { amount, pool: offering },
+            ),
         };
         let memory = crate::Memory { refused: Some(refused), ..self.memory.clone() };
         let plan = (!again).then(|| self.plan(memory, alloc::vec![note(Severity::Warning, reason)]));
         Verdict { answer: Err(why), plan }
     }
 
-    /// The pool that would have to shrink but must not, because a protected worker might go: its provider cannot
+    /// The offering that would have to shrink but must not, because a protected worker might go: its provider cannot
     /// choose, or Ostler does not know the worker.
-    fn blocked(&self, request: &ScaleRequest) -> Option<(PoolId, Option<InstanceId>)> {
+    fn blocked(&self, request: &ScaleRequest) -> Option<(OfferingId, Option<InstanceId>)> {
         if request.keep.is_empty() {
             return None;
         }
@@ -151,7 +159,9 @@ impl TargetStatus<'_> {
         let Bounds { min, max } = Bounds::of(&question);
         let kept = |n: &usize| request.keep.contains(names.of(records[*n]));
         let blind = |n: &usize| {
-            question.workers[*n].pool.is_some_and(|pool| question.pools[pool].provider_picks_victims)
+            question.workers[*n]
+                .offering
+                .is_some_and(|offering| question.offerings[offering].provider_picks_victims)
         };
         let of = |wanted: &dyn Fn(&usize) -> bool| (0..question.workers.len()).filter(wanted).count();
         let surplus = question.workers.len().saturating_sub(request.amount.clamp(min, max) as usize);
@@ -160,11 +170,11 @@ impl TargetStatus<'_> {
             request.keep.iter().find(|name| !known.contains(*name) && !crate::Memory::may_have_issued(name));
         let listed = of(&|n| request.delete.contains(names.of(records[*n])));
         if let Some((unknown, last)) = unknown.zip(records.last()).filter(|_| surplus > listed) {
-            return Some((last.pool().clone(), Some(unknown.clone())));
+            return Some((last.offering().clone(), Some(unknown.clone())));
         }
         let free = of(&|n| !kept(n) && !blind(n));
         let in_danger = (0..question.workers.len()).rev().find(blind)?;
-        (surplus > free).then(|| (records[in_danger].pool().clone(), None))
+        (surplus > free).then(|| (records[in_danger].offering().clone(), None))
     }
 
     /// The request without unknown names, and those names.

@@ -11,7 +11,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{LaunchCause, Pool, PoolId, Resources, Want};
+use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Resources, Want};
 use serde::{Deserialize, Serialize};
 
 const MEMORY: &str = "memory";
@@ -26,18 +26,18 @@ pub struct Measured {
 }
 
 impl Measured {
-    fn of(pool: &Pool, resources: Resources) -> Option<Self> {
-        (!resources.0.is_empty()).then(|| Self { resources, launch_hash: pool.launch_hash.clone() })
+    fn of(offering: &Offering, resources: Resources) -> Option<Self> {
+        (!resources.0.is_empty()).then(|| Self { resources, launch_hash: offering.launch_hash.clone() })
     }
 }
 
-/// What has been measured of the pools that may have workers.
+/// What has been measured of the offerings that may have workers.
 #[derive(Default)]
 pub(crate) struct Sizes {
     /// Those that declare no resources, each with its size if that is known.
-    whole: BTreeMap<PoolId, Option<Measured>>,
+    whole: BTreeMap<OfferingId, Option<Measured>>,
     /// Those that declare no memory, and have had a node.
-    memory: BTreeMap<PoolId, Measured>,
+    memory: BTreeMap<OfferingId, Measured>,
     /// The requests that ask for memory, by kind and place. Without prices, memory makes a type look larger than those that
     /// were never launched. So it counts only while there are any.
     wants_of_memory: BTreeSet<(LaunchCause, usize)>,
@@ -50,19 +50,19 @@ impl Sizes {
             return sizes;
         }
 
-        let workers = workers_by_pool(snapshot);
-        for pool in snapshot.pools.iter().filter(|pool| pool.max > 0) {
-            let remembered = snapshot.memory.measured.get(&pool.id);
-            let totals = workers.get(&pool.id).into_iter().flatten().copied();
-            if pool.resources.0.is_empty() {
-                let remembered = remembered.filter(|size| size.launch_hash == pool.launch_hash);
-                let size = Measured::of(pool, largest(totals)).or_else(|| remembered.cloned());
-                sizes.whole.insert(pool.id.clone(), size);
-            } else if pool.resources.get(MEMORY).is_zero() {
+        let workers = workers_by_offering(snapshot);
+        for offering in snapshot.offerings.iter().filter(|offering| offering.max > 0) {
+            let remembered = snapshot.memory.measured.get(&offering.id);
+            let totals = workers.get(&offering.id).into_iter().flatten().copied();
+            if offering.resources.0.is_empty() {
+                let remembered = remembered.filter(|size| size.launch_hash == offering.launch_hash);
+                let size = Measured::of(offering, largest(totals)).or_else(|| remembered.cloned());
+                sizes.whole.insert(offering.id.clone(), size);
+            } else if offering.resources.get(MEMORY).is_zero() {
                 // An older configuration is a better guess than none, and its first new node corrects it.
-                let size = most_memory(pool, totals)
-                    .or_else(|| most_memory(pool, remembered.map(|size| &size.resources).into_iter()));
-                sizes.memory.extend(size.map(|size| (pool.id.clone(), size)));
+                let size = most_memory(offering, totals)
+                    .or_else(|| most_memory(offering, remembered.map(|size| &size.resources).into_iter()));
+                sizes.memory.extend(size.map(|size| (offering.id.clone(), size)));
             }
         }
 
@@ -78,46 +78,46 @@ impl Sizes {
             return snapshot;
         }
 
-        for n in 0..snapshot.pools.len() {
-            let id = &snapshot.pools[n].id;
+        for n in OfferingIx::all(snapshot.offerings.len()) {
+            let id = &snapshot.offerings[n].id;
             let memory = self.memory.get(id).filter(|_| !self.wants_of_memory.is_empty());
             if let Some(size) = self.whole.get(id).and_then(Option::as_ref).or(memory) {
-                snapshot.to_mut().pools[n].resources.overwrite(&size.resources);
+                snapshot.to_mut().offerings[n].resources.overwrite(&size.resources);
             }
         }
         snapshot
     }
 
     /// Remembers the sizes, and says which are unknown. Ray cancels tasks that are reported as impossible, and the next
-    /// machine of a measured pool may be large enough for any task.
+    /// machine of a measured offering may be large enough for any task.
     pub(crate) fn review(self, draft: &mut Draft<'_>) {
         for demand in &mut draft.report.unplaced {
             let asks_for_memory = self.wants_of_memory.contains(&(demand.kind, demand.index));
             demand.impossible &= self.whole.is_empty() && !asks_for_memory;
         }
-        for (pool, _) in self.whole.iter().filter(|(_, size)| size.is_none()) {
+        for (offering, _) in self.whole.iter().filter(|(_, size)| size.is_none()) {
             if !draft.report.unplaced.is_empty() {
-                draft.warn(Subject::Pool(pool.clone()), Reason::SizeUnknown);
-                probe(draft, pool);
+                draft.warn(Subject::Pool(offering.as_str().into()), Reason::SizeUnknown);
+                probe(draft, offering);
             }
         }
 
-        let known = self.whole.into_iter().filter_map(|(pool, size)| Some((pool, size?)));
+        let known = self.whole.into_iter().filter_map(|(offering, size)| Some((offering, size?)));
         draft.memory.measured = known.chain(self.memory).collect();
     }
 }
 
 impl Snapshot {
-    /// The pools with the memory that their nodes have had, where they declare none.
-    pub fn pools_with_measured_memory(&self) -> Vec<Pool> {
-        let mut pools = self.pools.clone();
-        for pool in pools.iter_mut().filter(|pool| pool.resources.get(MEMORY).is_zero()) {
-            let measured = self.memory.measured.get(&pool.id).map(|size| &size.resources);
-            if let Some(size) = most_memory(pool, measured.into_iter()) {
-                pool.resources.overwrite(&size.resources);
+    /// The offerings with the memory that their nodes have had, where they declare none.
+    pub fn offerings_with_measured_memory(&self) -> Vec<Offering> {
+        let mut offerings = self.offerings.clone();
+        for offering in offerings.iter_mut().filter(|offering| offering.resources.get(MEMORY).is_zero()) {
+            let measured = self.memory.measured.get(&offering.id).map(|size| &size.resources);
+            if let Some(size) = most_memory(offering, measured.into_iter()) {
+                offering.resources.overwrite(&size.resources);
             }
         }
-        pools
+        offerings
     }
 }
 
@@ -132,20 +132,20 @@ fn wants_of_memory(snapshot: &Snapshot) -> BTreeSet<(LaunchCause, usize)> {
 }
 
 /// The resources of each worker that is up.
-fn workers_by_pool(snapshot: &Snapshot) -> BTreeMap<&PoolId, Vec<&Resources>> {
+fn workers_by_offering(snapshot: &Snapshot) -> BTreeMap<&OfferingId, Vec<&Resources>> {
     let nodes = snapshot.seen().into_iter().flat_map(|(state, _)| state.nodes.iter());
     let mut workers: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for node in nodes.filter(|node| !node.head && node.status.is_up()) {
-        if let Some(pool) = &node.pool {
-            workers.entry(pool).or_default().push(&node.total);
+        if let Some(offering) = &node.pool {
+            workers.entry(offering).or_default().push(&node.total);
         }
     }
     workers
 }
 
-fn most_memory<'r>(pool: &Pool, machines: impl Iterator<Item = &'r Resources>) -> Option<Measured> {
+fn most_memory<'r>(offering: &Offering, machines: impl Iterator<Item = &'r Resources>) -> Option<Measured> {
     let memory = machines.map(|total| total.get(MEMORY)).max().filter(|memory| !memory.is_zero())?;
-    Measured::of(pool, [(MEMORY, memory)].into_iter().collect())
+    Measured::of(offering, [(MEMORY, memory)].into_iter().collect())
 }
 
 /// The largest amount of each resource that any of these machines has.
@@ -163,18 +163,19 @@ pub(crate) fn largest<'r>(machines: impl Iterator<Item = &'r Resources>) -> Reso
 
 /// Starts one host of `type: local` to measure it. That type is known by its workers having the head's node type. No
 /// other machine is launched blindly: it may be expensive, and its provider will tell its size.
-fn probe(draft: &mut Draft<'_>, pool: &PoolId) {
+fn probe(draft: &mut Draft<'_>, offering: &OfferingId) {
     let policy = &draft.snapshot.policy;
     let existing: Vec<&Instance> =
         draft.instances.values().filter(|one| !one.state().name().is_final()).collect();
     let has_room = policy.max_workers.is_none_or(|max| existing.len() < max as usize);
-    let is_free = draft.report.hold.is_none() && draft.is_seen(pool) && draft.unavailable(pool).is_none();
-    if policy.head_pool() != Some(pool) || policy.is_ray_exact() || !has_room || !is_free {
+    let is_free =
+        draft.report.hold.is_none() && draft.is_seen(offering) && draft.unavailable(offering).is_none();
+    if policy.head_pool() != Some(offering) || policy.is_ray_exact() || !has_room || !is_free {
         return;
     }
-    if existing.iter().all(|one| one.pool() != pool) {
+    if existing.iter().all(|one| one.offering() != offering) {
         let (cause, (serial, id)) = (draft.report.unplaced[0].kind, draft.memory.next_id());
-        let instance = Instance::queued(id, serial, pool.clone(), cause, draft.snapshot.now);
+        let instance = Instance::queued(id, serial, offering.clone(), cause, draft.snapshot.now);
         draft.create(instance, Reason::Wanted { cause });
     }
 }

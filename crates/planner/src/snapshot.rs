@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{
-    CloudInstance, EffectReport, Observed, Policy, Pool, ProviderId, Timestamp, WorkloadId, WorkloadState,
+    CloudInstance, EffectReport, Observed, Offering, Policy, ProviderId, Timestamp, WorkloadId, WorkloadState,
 };
 use serde::{Deserialize, Serialize};
 
@@ -19,8 +19,9 @@ pub struct Snapshot {
     pub workload: WorkloadId,
     /// How to scale it.
     pub policy: Policy,
-    /// Its pools, in the order of the configuration, which decides ties.
-    pub pools: Vec<Pool>,
+    /// Its offerings, in the order of the configuration, which decides ties.
+    #[serde(rename = "pools")]
+    pub offerings: Vec<Offering>,
     /// The newest observation of it; `None` before the first.
     pub state: Option<Observed<WorkloadState>>,
     /// The newest listing of its machines by each provider; absent before the first.
@@ -45,7 +46,7 @@ impl Snapshot {
             now: self.now,
             workload: &self.workload,
             policy: &self.policy,
-            pools: &self.pools,
+            offerings: &self.offerings,
             memory: &self.memory,
             instances: self.instances.iter().collect(),
             listings: &self.listings,

@@ -2,18 +2,18 @@
 //! scheduler sees all use the same question.
 
 use crate::fleet::exists;
-use crate::former_pools::former_pools;
+use crate::former_offerings::former_offerings;
 use crate::memory::Memory;
 use crate::notices::Notices;
-use crate::supply::health::PoolHealth;
+use crate::supply::health::OfferingHealth;
 use crate::supply::{allowances, max_within};
 use crate::worker_stays::WorkerStays;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, State};
 use ostler_model::{
-    CloudInstance, FailureClass, InstanceId, NodeId, Observed, Policy, Pool, ProviderId, Scale, Timestamp,
-    WorkloadId, WorkloadState,
+    CloudInstance, FailureClass, InstanceId, NodeId, Observed, Offering, OfferingIx, Policy, ProviderId,
+    Scale, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::polars::{self, Bounds, Question, Worker};
@@ -31,8 +31,8 @@ pub struct TargetStatus<'a> {
     pub workload: &'a WorkloadId,
     /// How it is scaled.
     pub policy: &'a Policy,
-    /// Its pools, in order of preference.
-    pub pools: &'a [Pool],
+    /// Its offerings, in order of preference.
+    pub offerings: &'a [Offering],
     /// What the planner remembers, the target among it.
     pub memory: &'a Memory,
     /// Its records, oldest first.
@@ -84,7 +84,7 @@ impl TargetStatus<'_> {
             let keep =
                 stays == Some(WorkerStays::Kept) || self.memory.overrides.protected.contains(instance.id());
             workers.push(Worker {
-                pool: self.pools.iter().position(|pool| pool.id == *instance.pool()),
+                offering: OfferingIx::find(&self.offerings, |offering| offering.id == *instance.offering()),
                 stage,
                 keep,
                 may_be_busy: stays.is_some(),
@@ -95,11 +95,12 @@ impl TargetStatus<'_> {
         }
         let instances = || self.instances.iter().copied();
         let state = self.state.and_then(|observed| observed.result.as_ref().ok());
-        let former = former_pools(self.pools, self.memory, state, instances());
-        let allowances = allowances(self.policy, self.pools, &former, self.memory, self.now, instances());
-        let pools = (0..self.pools.len()).map(|n| self.pool(n, &allowances)).collect();
+        let former = former_offerings(self.offerings, self.memory, state, instances());
+        let allowances = allowances(self.policy, self.offerings, &former, self.memory, self.now, instances());
+        let offerings =
+            OfferingIx::all(self.offerings.len()).map(|n| self.offering(n, &allowances)).collect();
         let amount = request.map(|request| request.amount).or(self.memory.found);
-        (Question { amount, max_total: self.policy.max_workers, allowances, pools, workers }, records)
+        (Question { amount, max_total: self.policy.max_workers, allowances, offerings, workers }, records)
     }
 
     /// Had the worker stopped answering before the last request? Then another takes its place, even if it cannot go yet.
@@ -128,10 +129,12 @@ impl TargetStatus<'_> {
         known
     }
 
-    /// Has every provider of its pools been listed? Before that, an unknown name may still belong to a worker.
+    /// Has every provider of its offerings been listed? Before that, an unknown name may still belong to a worker.
     pub(crate) fn all_seen(&self) -> bool {
-        let seen = |pool: &Pool| self.listings.get(&pool.provider).is_some_and(|look| look.result.is_ok());
-        self.pools.iter().all(seen)
+        let seen = |offering: &Offering| {
+            self.listings.get(&offering.pool.provider).is_some_and(|look| look.result.is_ok())
+        };
+        self.offerings.iter().all(seen)
     }
 
     /// Ready workers: those that run, answered at the newest look that saw anything, and will not be taken away.
@@ -149,63 +152,67 @@ impl TargetStatus<'_> {
     }
 
     pub(crate) fn is_seen(&self, instance: &Instance) -> bool {
-        let of = self.pools.iter().find(|pool| pool.id == *instance.pool());
+        let of = self.offerings.iter().find(|offering| offering.id == *instance.offering());
         let ok = |look: &Observed<_>| look.result.is_ok();
         match of {
-            Some(pool) => self.listings.get(&pool.provider).is_some_and(ok),
-            // Whoever has the machines of a pool that is gone: all must be seen.
+            Some(offering) => self.listings.get(&offering.pool.provider).is_some_and(ok),
+            // Whoever has the machines of an offering that is gone: all must be seen.
             None => !self.listings.is_empty() && self.listings.values().all(ok),
         }
     }
 
-    fn pool(&self, n: usize, allowances: &[Allowance]) -> polars::Pool {
-        let pool = &self.pools[n];
-        let health = PoolHealth { memory: self.memory, pool, policy: self.policy, now: self.now };
+    fn offering(&self, n: OfferingIx, allowances: &[Allowance]) -> polars::Offering {
+        let offering = &self.offerings[n];
+        let health = OfferingHealth { memory: self.memory, offering, policy: self.policy, now: self.now };
         let unavailable = health.closed(self.instances.iter().copied());
-        let seen = self.listings.get(&pool.provider).is_some_and(|look| look.result.is_ok());
+        let seen = self.listings.get(&offering.pool.provider).is_some_and(|look| look.result.is_ok());
         let refusal = unavailable.as_ref().and_then(|one| one.refusal);
         let quota = refusal.is_some_and(|refusal| refusal.class == FailureClass::Quota);
-        let there = self.instances.iter().filter(|i| *i.pool() == pool.id && !i.state().name().is_final());
+        let there =
+            self.instances.iter().filter(|i| *i.offering() == offering.id && !i.state().name().is_final());
         // The minimums of Polars hold for all pools together, so it is enough that one offering carries its pool's.
-        let is_further_offering = pool.is_from_catalogue()
-            && self.pools[..n].last().is_some_and(|before| before.group() == pool.group());
-        let min = if is_further_offering { 0 } else { self.policy.min_at(pool, self.now) };
-        // Other pools may stand in for this minimum, so the limits that they use up must not lower it.
-        let max = max_within(allowances, n, pool, || there.clone().count() + self.above_maximums())
-            .max(min.min(pool.max));
-        polars::Pool {
+        let is_further_offering = offering.is_from_catalogue()
+            && self.offerings[..n.0].iter().rev().any(|before| before.pool.name == offering.pool.name);
+        let min = if is_further_offering { 0 } else { self.policy.min_at(offering, self.now) };
+        // Other offerings may stand in for this minimum, so the limits that they use up must not lower it.
+        let max = max_within(allowances, n, offering, || there.clone().count() + self.above_maximums())
+            .max(min.min(offering.max));
+        polars::Offering {
             min,
-            max: if quota { max.min(self.existing(pool)) } else { max },
+            max: if quota { max.min(self.existing(offering)) } else { max },
             unavailable: unavailable.is_some() || !seen,
             recently_failed: health.is_last_resort(),
-            leaving: self.leaving(pool),
+            leaving: self.leaving(offering),
             provider_picks_victims: self
                 .policy
                 .polars()
-                .is_some_and(|polars| polars.blind_pools.contains(&pool.id)),
+                .is_some_and(|polars| polars.blind_pools.contains(&offering.id)),
         }
     }
 
-    /// Workers above the maximum of their pool, or of a former pool, stay while they may be busy. The maximums of the other
-    /// pools must leave room for them in the total, or launches that the limits allow would be withdrawn as surplus.
+    /// Workers above the maximum of their offering, or of a former offering, stay while they may be busy. The maximums of the other
+    /// offerings must leave room for them in the total, or launches that the limits allow would be withdrawn as surplus.
     fn above_maximums(&self) -> usize {
-        let above = |pool: &Pool| self.existing(pool).saturating_sub(pool.max) as usize;
-        let is_of_former_pool =
-            |i: &&&Instance| exists(i) && self.pools.iter().all(|pool| pool.id != *i.pool());
-        self.pools.iter().map(above).sum::<usize>() + self.instances.iter().filter(is_of_former_pool).count()
+        let above = |offering: &Offering| self.existing(offering).saturating_sub(offering.max) as usize;
+        let is_of_former_offering =
+            |i: &&&Instance| exists(i) && self.offerings.iter().all(|offering| offering.id != *i.offering());
+        self.offerings.iter().map(above).sum::<usize>()
+            + self.instances.iter().filter(is_of_former_offering).count()
     }
 
-    fn leaving(&self, pool: &Pool) -> u32 {
+    fn leaving(&self, offering: &Offering) -> u32 {
         let notices = self.notices();
         let leaves = |i: &&&Instance| {
-            *i.pool() == pool.id && exists(i) && (notices.stage(i) > Stage::Up || self.is_written_off(i))
+            *i.offering() == offering.id
+                && exists(i)
+                && (notices.stage(i) > Stage::Up || self.is_written_off(i))
         };
         u32::try_from(self.instances.iter().filter(leaves).count()).unwrap_or(u32::MAX)
     }
 
-    /// Machines that a pool has or is about to get. With a quota, this is what it allows.
-    fn existing(&self, pool: &Pool) -> u32 {
-        let here = self.instances.iter().filter(|i| *i.pool() == pool.id && exists(i));
+    /// Machines that an offering has or is about to get. With a quota, this is what it allows.
+    fn existing(&self, offering: &Offering) -> u32 {
+        let here = self.instances.iter().filter(|i| *i.offering() == offering.id && exists(i));
         u32::try_from(here.count()).unwrap_or(u32::MAX)
     }
 }
@@ -233,14 +240,14 @@ impl<'a> Names<'a> {
         instance
             .state()
             .cloud()
-            .is_some_and(|cloud| self.0.contains_key(&(cloud.as_str(), instance.pool().as_str())))
+            .is_some_and(|cloud| self.0.contains_key(&(cloud.as_str(), instance.offering().as_str())))
     }
 
     pub(crate) fn of<'b>(&self, instance: &'b Instance) -> &'b InstanceId
     where
         'a: 'b,
     {
-        let machine = instance.state().cloud().map(|cloud| (cloud.as_str(), instance.pool().as_str()));
+        let machine = instance.state().cloud().map(|cloud| (cloud.as_str(), instance.offering().as_str()));
         machine.and_then(|machine| self.0.get(&machine).copied()).unwrap_or_else(|| instance.name())
     }
 }

@@ -8,7 +8,7 @@ use crate::check;
 use crate::launch::Launch;
 use crate::map::{GROUP, Instance, Reservation};
 use api::{AutoScaling, Description, Role, missing};
-use ostler_model::{CloudId, CloudPhase, FailureClass, PoolId, WorkloadId};
+use ostler_model::{CloudId, CloudPhase, FailureClass, OfferingId, WorkloadId};
 use ostler_provider::{Listing, ProviderError, now};
 use ostler_replicas::{Ledger, Scaler};
 use parking_lot::Mutex;
@@ -128,7 +128,7 @@ impl Groups {
     /// Corrects a listing of `instances` by what only their groups know, and takes back replicas that no launch waits for any more.
     pub(crate) async fn correct(
         &self,
-        pools: &BTreeMap<String, (WorkloadId, PoolId)>,
+        pools: &BTreeMap<String, (WorkloadId, OfferingId)>,
         instances: &[Instance],
         listing: &mut Listing,
     ) -> Result<(), ProviderError> {

@@ -3,7 +3,7 @@
 use crate::launch::OWN_TAGS;
 use ostler_catalogue::{Capacity, Identity};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, Millis, NodeKind, PoolId, Timestamp,
+    CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, Millis, NodeKind, OfferingId, Timestamp,
     WorkloadId,
 };
 use ostler_provider::{Listing, tags};
@@ -172,7 +172,7 @@ impl Instance {
     fn machine(&self, ours: &Ours<'_>, notice: Option<&EndNotice>) -> Option<Result<CloudInstance, String>> {
         let phase = self.phase()?;
         let named_for = self.group().and_then(|group| ours.groups.get(group));
-        let machine = |workload: WorkloadId, pool: PoolId, launched_for, kind| CloudInstance {
+        let machine = |workload: WorkloadId, pool: OfferingId, launched_for, kind| CloudInstance {
             id: self.id(),
             in_named_group: named_for.is_some_and(|named| named.0 == workload && named.1 == pool),
             workload,
@@ -208,7 +208,7 @@ impl Instance {
 pub(crate) struct Ours<'a> {
     pub(crate) site: &'a str,
     /// Auto Scaling groups, and for which pool each of them is.
-    pub(crate) groups: &'a BTreeMap<String, (WorkloadId, PoolId)>,
+    pub(crate) groups: &'a BTreeMap<String, (WorkloadId, OfferingId)>,
     /// Members of these groups that no launch will take.
     pub(crate) adopted: &'a BTreeSet<CloudId>,
     pub(crate) now: Timestamp,

@@ -13,7 +13,7 @@ use crate::strays;
 use async_trait::async_trait;
 use ostler_catalogue::{Catalogue, Identity};
 use ostler_model::{
-    Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, PoolId, WorkloadId,
+    Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId,
 };
 use ostler_provider::{
     Capabilities, DryRun, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, now, tags,
@@ -61,16 +61,16 @@ pub struct AwsProvider {
     ec2: Arc<Api>,
     groups: Groups,
     /// Auto Scaling groups, and for which pool each of them is.
-    pools: Mutex<BTreeMap<String, (WorkloadId, PoolId)>>,
+    pools: Mutex<BTreeMap<String, (WorkloadId, OfferingId)>>,
     /// By kind.
     launches: Mutex<BTreeMap<String, Arc<Launches>>>,
     ends: Batch<String, Result<(), ProviderError>>,
     runs: Runs,
     events: Events,
     /// Why the price of a pool is not known.
-    unpriced: Mutex<BTreeMap<(WorkloadId, PoolId), ProviderError>>,
+    unpriced: Mutex<BTreeMap<(WorkloadId, OfferingId), ProviderError>>,
     /// What the machines of each pool were at the last listing.
-    running: Mutex<BTreeMap<(WorkloadId, PoolId), Vec<Identity>>>,
+    running: Mutex<BTreeMap<(WorkloadId, OfferingId), Vec<Identity>>>,
     known: Mutex<Known>,
 }
 
@@ -255,7 +255,7 @@ impl Provider for AwsProvider {
         let mut listing = map::listing(&ours, &instances, &notices);
         strays::separate(&ours, &instances, &mut listing);
         listing.warnings.extend(warnings);
-        let unpriced = |((_, pool), error): (&(_, PoolId), &ProviderError)| {
+        let unpriced = |((_, pool), error): (&(_, OfferingId), &ProviderError)| {
             format!("pool {pool}: cannot find out its price: {error}")
         };
         listing.warnings.extend(self.unpriced.lock().iter().map(unpriced));

@@ -172,7 +172,7 @@ impl Refusal {
         let mut capacity_type = of_pool(&CAPACITY_TYPES);
         let is_spot = offer.capacity_type == CapacityType::Spot;
         // The offerings of a pool with `requirements` know their capacity type, although their nodes have no label for it.
-        let is_offering = spec.pool.group() != spec.pool.as_str();
+        let is_offering = spec.pool.presumed_pool() != spec.pool.as_str();
         if capacity_type.is_empty() && (is_spot || is_offering || self.class() == FailureClass::Quota) {
             capacity_type.insert(CAPACITY_TYPE.into(), if is_spot { "spot" } else { "on-demand" }.into());
         }

@@ -6,7 +6,7 @@ use crate::provider::ClusterApiConfig;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt, discovery};
 use ostler_kube_client::{KubeError, Permission, require};
-use ostler_model::{FailureClass, PoolId};
+use ostler_model::{FailureClass, OfferingId};
 use ostler_provider::ProviderError;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -55,7 +55,7 @@ pub(crate) fn failed(what: &str, error: &kube::Error) -> ProviderError {
     ProviderError::new(error.cause.class(), "OSTLER-P642", error.message)
 }
 
-pub(crate) fn invalid(pool: &PoolId, why: &str) -> ProviderError {
+pub(crate) fn invalid(pool: &OfferingId, why: &str) -> ProviderError {
     ProviderError::new(FailureClass::Permanent, "OSTLER-P640", format!("pool {pool}: {why}"))
 }
 
@@ -106,7 +106,7 @@ impl Place {
     }
 
     /// Reads the group of a pool.
-    pub(crate) async fn group(&self, pool: &PoolId, template: &Value) -> Result<Group, ProviderError> {
+    pub(crate) async fn group(&self, pool: &OfferingId, template: &Value) -> Result<Group, ProviderError> {
         let template = Option::<Template>::deserialize(template);
         let template =
             template.map_err(|error| invalid(pool, &format!("template: {error}")))?.unwrap_or_default();
@@ -154,7 +154,7 @@ impl Place {
 
     async fn select(
         &self,
-        pool: &PoolId,
+        pool: &OfferingId,
         selector: &str,
     ) -> Result<(&'static str, DynamicObject), ProviderError> {
         let mut found = self.groups(selector).await?.into_iter();
@@ -217,7 +217,7 @@ impl Place {
         })
     }
 
-    fn missing(&self, pool: &PoolId, what: &str) -> ProviderError {
+    fn missing(&self, pool: &OfferingId, what: &str) -> ProviderError {
         let cluster =
             self.cluster.as_ref().map(|cluster| format!(" for cluster {cluster}")).unwrap_or_default();
         let message = format!(

@@ -1,7 +1,7 @@
 //! Settings of the provider and of its pools.
 
 use crate::error::{CONFIG, refuse};
-use ostler_model::{Access, FailureClass, PoolId, WorkloadId};
+use ostler_model::{Access, FailureClass, OfferingId, WorkloadId};
 use ostler_provider::{ProviderError, ServedPool};
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ pub(crate) struct Group {
     /// Whose machines they are.
     pub(crate) workload: WorkloadId,
     /// Of which pool.
-    pub(crate) pool: PoolId,
+    pub(crate) pool: OfferingId,
 }
 
 /// What TLS needs, each in PEM.
@@ -94,7 +94,7 @@ struct Template {
 ///
 /// # Errors
 /// `OSTLER-P301`: the template has something else in it.
-pub(crate) fn group_of(pool: &PoolId, template: &serde_json::Value) -> Result<String, ProviderError> {
+pub(crate) fn group_of(pool: &OfferingId, template: &serde_json::Value) -> Result<String, ProviderError> {
     if template.is_null() {
         return Ok(pool.to_string());
     }

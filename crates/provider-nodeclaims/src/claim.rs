@@ -5,7 +5,9 @@ use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value, taint};
 use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, ZONE};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Pool, PoolId};
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Offering, OfferingId,
+};
 use ostler_provider::{LaunchSpec, ProviderError, tags};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -79,7 +81,7 @@ fn invalid(pool: &str, why: &str) -> ProviderError {
 }
 
 /// Lets the cloud take one of these offerings instead, if it has more capacity there.
-pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Pool]) {
+pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Offering]) {
     if alternatives.is_empty() {
         return;
     }
@@ -113,7 +115,10 @@ pub(crate) fn claim(
     annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
     annotations.insert(DO_NOT_DISRUPT.to_owned(), "true".to_owned());
 
-    if spec.pool.group() != pool && !spec.instance_type.is_empty() && !chosen.contains_key(INSTANCE_TYPE) {
+    if spec.pool.presumed_pool() != pool
+        && !spec.instance_type.is_empty()
+        && !chosen.contains_key(INSTANCE_TYPE)
+    {
         annotations.insert(ASKED_FOR.to_owned(), spec.instance_type.clone());
     }
 
@@ -225,13 +230,13 @@ pub(crate) fn machine(
 }
 
 /// The offering that the machine really is, if the claim was for another type.
-fn chosen_offering(claim: &DynamicObject, asked: &PoolId) -> Option<PoolId> {
+fn chosen_offering(claim: &DynamicObject, asked: &OfferingId) -> Option<OfferingId> {
     let launched = claim.labels().get(INSTANCE_TYPE)?;
     let first_choice = claim.annotations().get(ASKED_FOR)?;
 
-    let pool = asked.group();
+    let pool = asked.presumed_pool();
     let place = asked.as_str().strip_prefix(&format!("{pool}/{first_choice}-"))?;
-    Some(PoolId::new(format!("{pool}/{launched}-{place}")))
+    Some(OfferingId::new(format!("{pool}/{launched}-{place}")))
 }
 
 /// Karpenter, or a person, has deleted the claim: after a spot interruption, for example. Its node is being drained.

@@ -8,7 +8,7 @@ use kube::{ResourceExt, discovery};
 use ostler_kube_client::{
     Cause, Connection, KubeError, Machines, Permission, condition, is_label_value, object_name, require,
 };
-use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, PoolId};
+use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
 use std::fmt;
 use std::time::Duration;
@@ -75,7 +75,7 @@ impl NodeClaimsProvider {
         accepted.map_err(|error| failed(&format!("create NodeClaims of pool {}", pool.pool), &error))
     }
 
-    async fn check_node_class(&self, pool: &PoolId, class: &NodeClass) -> Result<(), ProviderError> {
+    async fn check_node_class(&self, pool: &OfferingId, class: &NodeClass) -> Result<(), ProviderError> {
         let missing = |what: &str| {
             let message = format!("pool {pool}: {what}; correct `template.node_class`");
             Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P623", message))

@@ -3,7 +3,7 @@
 use expect_test::expect;
 use ostler_config::{WorkloadConfig, load_manifests};
 use ostler_kube_client::convert::Converted;
-use ostler_model::Pool;
+use ostler_model::Offering;
 use ostler_model::kube::{DrainBudget, DrainReason, Share};
 use ostler_provider_nodeclaims::init::{InstanceTypes, configuration};
 use serde_json::{Value, json};
@@ -105,12 +105,12 @@ fn convert(objects: &[Value], types: &str) -> (Converted, WorkloadConfig) {
     (converted, loaded.configuration.workloads.remove(0))
 }
 
-fn pools(object: Value, types: &str) -> (Vec<Pool>, String) {
+fn pools(object: Value, types: &str) -> (Vec<Offering>, String) {
     let (converted, workload) = convert(&[object], types);
-    (workload.pools.into_iter().map(|pool| pool.pool).collect(), converted.notes.join("\n"))
+    (workload.offerings.into_iter().map(|one| one.offering).collect(), converted.notes.join("\n"))
 }
 
-fn types(pools: &[Pool]) -> Vec<&str> {
+fn types(pools: &[Offering]) -> Vec<&str> {
     pools.iter().map(|pool| pool.instance_type.as_str()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
@@ -235,15 +235,15 @@ fn no_protection_is_weakened_or_given_to_another_pool() {
         other["metadata"]["name"] = "other".into();
         let (_, workload) = convert(&[node_pool(spec.clone()), other], TABLE);
         let policy = workload.policy.kubernetes().expect("Kubernetes");
-        for pool in workload.pools.iter().map(|pool| &pool.pool) {
-            let rules = pool.id.setting_in(&policy.pools).expect("its rules");
+        for pool in workload.offerings.iter().map(|one| &one.offering) {
+            let rules = policy.rules(&pool.id).expect("its rules");
             let found = (
                 rules.keep,
                 rules.consolidate == Some(false) && rules.utilization_threshold_percent == Some(0),
             );
             assert_eq!(
                 found,
-                if pool.group() == "one" { expected } else { (false, false) },
+                if pool.pool.name.as_str() == "one" { expected } else { (false, false) },
                 "{spec}: {}",
                 pool.id
             );
@@ -332,7 +332,7 @@ fn karpenter_judges_a_requirement_that_no_type_is_known_to_meet() {
     let (converted, workload) = convert(&[premium.clone()], table);
     assert!(converted.text.contains("Karpenter refuses those that do not"), "{}", converted.text);
     assert_eq!(
-        workload.pools[0].template["requirements"],
+        workload.offerings[0].template["requirements"],
         premium["spec"]["template"]["spec"]["requirements"]
     );
     let told = table.replacen("0.2", "0.2 karpenter.azure.com/sku-storage-premium-capable=true", 1);
@@ -353,7 +353,7 @@ fn disks_and_pod_limits_come_from_the_node_class() {
     ] {
         let class = json!({"kind": "EC2NodeClass", "metadata": {"name": "default"}, "spec": spec});
         let pool = requiring(&[("node.kubernetes.io/instance-type", "In", &["m6id.large"])]);
-        let resources = convert(&[pool, class], "").1.pools.remove(0).pool.resources;
+        let resources = convert(&[pool, class], "").1.offerings.remove(0).offering.resources;
         let amount = |name: &str| resources.get(name).to_f64() as u64;
         assert_eq!((amount("ephemeral-storage") >> 30, amount("pods")), expected, "{spec}");
     }
@@ -367,7 +367,7 @@ fn limits_count_whole_machines_and_leave_out_those_that_are_too_large() {
         ["g4ad.xlarge", "g99.xlarge", "m4.xlarge", "m6a.xlarge", "t3.large", "t4g.large"]
     );
     let small = found.iter().find(|pool| pool.instance_type == "t3.large").expect("it is there");
-    assert_eq!((small.max, small.capacity("cpu").to_f64(), small.limits().count()), (10, 2.0, 2));
+    assert_eq!((small.max, small.capacity("cpu").to_f64(), small.pool.limits.iter().count()), (10, 2.0, 2));
 }
 
 #[test]
@@ -380,7 +380,7 @@ fn requirements_that_pods_select_become_labels() {
         ("team", "Exists", &[]),
     ];
     let (found, notes) = pools(requiring(&requirements), "m7i.large 2 8Gi 0.1\nm7g.large 2 8Gi 0.08\n");
-    let labels = |pool: &Pool| {
+    let labels = |pool: &Offering| {
         requirements[..4].iter().map(|(key, ..)| &*pool.labels[*key]).collect::<Vec<_>>().join(" ")
     };
     let expected = ["windows a 2 spot", "windows a 3 spot", "windows b 2 spot", "windows b 3 spot"];

@@ -8,7 +8,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject};
 use ostler_kube_client::{Connection, KubeError, Machines, Permission, is_label_value, object_name, require};
-use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, PoolId, WorkloadId, counted};
+use ostler_model::{
+    CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId, counted,
+};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -47,7 +49,7 @@ pub struct PodsProvider {
 #[derive(Debug, Clone)]
 struct Stuck {
     workload: WorkloadId,
-    pool: PoolId,
+    pool: OfferingId,
     trouble: Trouble,
 }
 
@@ -107,7 +109,7 @@ impl PodsProvider {
     }
 
     /// The `spec` of a Deployment, with all fields of it that the cluster knows.
-    async fn deployment(&self, pool: &PoolId, name: &str) -> Result<Value, ProviderError> {
+    async fn deployment(&self, pool: &OfferingId, name: &str) -> Result<Value, ProviderError> {
         let kind = ApiResource::erase::<Deployment>(&());
         let deployments: Api<DynamicObject> =
             Api::namespaced_with(self.client.clone(), &self.namespace, &kind);

@@ -6,7 +6,7 @@ use crate::occupants::stops_ray;
 use crate::sharing::{Owner, ask_for_one, priority};
 use async_trait::async_trait;
 use ostler_install::{Installer, Job, Login, Recipe, Ssh};
-use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis, NodeId, PoolId, WorkloadId};
+use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis, NodeId, OfferingId, WorkloadId};
 use ostler_provider::launches::{Launches, complete};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags, variables,
@@ -270,7 +270,7 @@ impl Inner {
     }
 
     /// The hosts of a pool: all, or those that its template names.
-    fn allowed(&self, pool: &PoolId, template: &Value) -> Result<Vec<&Arc<Spot>>, ProviderError> {
+    fn allowed(&self, pool: &OfferingId, template: &Value) -> Result<Vec<&Arc<Spot>>, ProviderError> {
         let configured = || self.spots.iter().take(self.config.hosts.len());
         let Some(names) = template.get("hosts").and_then(Value::as_array) else {
             return Ok(configured().collect());

@@ -2,7 +2,7 @@
 //! the pool that asked.
 
 use crate::inventory::{Spot, State};
-use ostler_model::{EndNotice, Millis, PoolId, Timestamp, WorkloadId};
+use ostler_model::{EndNotice, Millis, OfferingId, Timestamp, WorkloadId};
 use ostler_provider::{now, tags};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ const KEPT: Duration = Duration::from_secs(900);
 const TOGETHER: Duration = Duration::from_secs(5);
 
 /// A workload's pool.
-pub(crate) type Owner = (WorkloadId, PoolId);
+pub(crate) type Owner = (WorkloadId, OfferingId);
 
 /// A pool that needs the host, and has priority.
 #[derive(Debug, Clone)]

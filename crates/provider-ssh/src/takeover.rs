@@ -4,7 +4,7 @@ use crate::inventory::{Spot, State};
 use crate::map::{Claim, Record};
 use crate::provider::{Inner, SshProvider};
 use ostler_install::Recipe;
-use ostler_model::{CloudId, InstanceId, LaunchToken, Node, NodeStatus, PoolId};
+use ostler_model::{CloudId, InstanceId, LaunchToken, Node, NodeStatus, OfferingId};
 use ostler_provider::{LaunchSpec, ProviderError, ServedPool, tags};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub struct RayCluster {
     /// Its pools at this provider.
     pub pools: Vec<ServedPool>,
     /// Pools take over no workers above these numbers, because those would have to go.
-    pub maximums: BTreeMap<PoolId, u32>,
+    pub maximums: BTreeMap<OfferingId, u32>,
     /// The nodes that it reports.
     pub nodes: Vec<Node>,
 }

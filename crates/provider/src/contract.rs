@@ -3,7 +3,7 @@
 use crate::error::ProviderError;
 use async_trait::async_trait;
 use ostler_model::{
-    CloudId, CloudInstance, InstanceId, Labels, LaunchToken, Millis, Node, NodeKind, PoolId, Price,
+    CloudId, CloudInstance, InstanceId, Labels, LaunchToken, Millis, Node, NodeKind, OfferingId, Price,
     Resources, WorkloadId,
 };
 use std::any::Any;
@@ -155,7 +155,7 @@ pub struct ServedPool {
     /// Whose pool it is.
     pub workload: WorkloadId,
     /// Its name.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// How machines of it are made, in the provider's own words; `null` if there is nothing to say.
     pub template: serde_json::Value,
 }
@@ -183,7 +183,7 @@ impl ServedPool {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     /// The pool that it concerns; `None` if it concerns all pools of the provider.
-    pub pool: Option<PoolId>,
+    pub pool: Option<OfferingId>,
     /// What is wrong, and what to do.
     pub error: ProviderError,
 }
@@ -232,7 +232,7 @@ pub struct LaunchSpec {
     /// Whose machine it will be.
     pub workload: WorkloadId,
     /// The pool that it counts for.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// The record that asks for it.
     pub instance: InstanceId,
     /// Which attempt of that record this is, from 1.
@@ -287,4 +287,4 @@ pub struct Listing {
 }
 
 /// The fewest machines that pools can have.
-pub type Minimums = BTreeMap<(WorkloadId, PoolId), u32>;
+pub type Minimums = BTreeMap<(WorkloadId, OfferingId), u32>;

@@ -4,7 +4,7 @@
 
 use crate::contract::LaunchSpec;
 use crate::error::ProviderError;
-use ostler_model::{FailureClass, InstanceId, LaunchToken, NodeKind, PoolId, WorkloadId};
+use ostler_model::{FailureClass, InstanceId, LaunchToken, NodeKind, OfferingId, WorkloadId};
 use std::collections::BTreeMap;
 
 pub use ostler_model::TAG_PREFIX as PREFIX;
@@ -29,7 +29,7 @@ pub struct Tagged {
     /// The workload.
     pub workload: WorkloadId,
     /// The pool.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// The record and attempt that asked for it.
     pub launched_for: (InstanceId, u32),
     /// Head or worker.

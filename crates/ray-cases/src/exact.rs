@@ -91,7 +91,7 @@ pub fn to_input<'a>(config: &'a Config, scene: &'a Scene) -> ray::Input<'a> {
     }
 }
 
-fn pools(config: &Config) -> Vec<ray::Pool<'_>> {
+fn pools(config: &Config) -> Vec<ray::NodeType<'_>> {
     let types = &config.node_types.0;
     if config.node_type_order.is_empty() {
         return types.iter().map(|(name, node_type)| pool(name, node_type)).collect();
@@ -100,8 +100,8 @@ fn pools(config: &Config) -> Vec<ray::Pool<'_>> {
     config.node_type_order.iter().filter_map(find).map(|(name, node_type)| pool(name, node_type)).collect()
 }
 
-fn pool<'a>(name: &'a str, of: &'a NodeType) -> ray::Pool<'a> {
-    ray::Pool {
+fn pool<'a>(name: &'a str, of: &'a NodeType) -> ray::NodeType<'a> {
+    ray::NodeType {
         name,
         resources: amounts(&of.resources),
         labels: labels(&of.labels),

@@ -2,11 +2,11 @@
 
 use crate::format::{self as case, Case, Pairs, Scene};
 use ostler_model::{
-    Bundle, Floor, Gang, Labels, Millis, NodeId, NodeKind, Operator, Pool, Price, Quantity, Resources,
+    Bundle, Floor, Gang, Labels, Millis, NodeId, NodeKind, Offering, Operator, Pool, Quantity, Resources,
     Selector, Shape, Strategy, Task, Term,
 };
 use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Machine, PoolOption, Problem, Up};
+use ostler_packing::ray::problem::{Decision, Machine, OfferingOption, Problem, Up};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub fn problem(case: &Case, scene: &Scene) -> Problem {
     let config = &case.config;
     Problem {
-        pools: names(case).iter().filter_map(|name| pool(case, scene, name)).collect(),
+        offerings: names(case).iter().filter_map(|name| pool(case, scene, name)).collect(),
         head_pool: Some(config.head_node_type.as_str().into()),
         max_machines: config.max_workers.map(|max| max + 1),
         machines: scene.instances.iter().map(|instance| machine(case, instance)).collect(),
@@ -43,24 +43,21 @@ fn node_type<'c>(case: &'c Case, name: &str) -> Option<&'c case::NodeType> {
     case.config.node_types.0.iter().find(|(other, _)| other == name).map(|(_, of)| of)
 }
 
-fn pool(case: &Case, scene: &Scene, name: &str) -> Option<PoolOption> {
+fn pool(case: &Case, scene: &Scene, name: &str) -> Option<OfferingOption> {
     let of = node_type(case, name)?;
     let score = |of: &case::Availabilities| of.get(name).map_or(Quantity::ONE, |&value| quantity(value));
-    Some(PoolOption {
-        pool: Pool {
-            id: name.into(),
-            workload: "ray".into(),
-            provider: "cases".into(),
+    Some(OfferingOption {
+        offering: Offering {
             resources: resources(&of.resources),
             labels: labels(&of.labels),
             min: u32::try_from(of.min_workers).unwrap_or(u32::MAX),
             max: u32::try_from(of.max_workers).unwrap_or(u32::MAX),
-            idle_timeout: of.idle_timeout_s.map(millis),
-            priority: i32::try_from(of.priority).unwrap_or(i32::MAX),
-            price: Price::ZERO,
             launch_hash: of.launch_config_hash.clone(),
-            instance_type: String::new(),
-            node: None,
+            ..Offering::only_one_of(Pool {
+                priority: i32::try_from(of.priority).unwrap_or(i32::MAX),
+                idle_timeout: of.idle_timeout_s.map(millis),
+                ..Pool::new(name.into(), "ray".into(), "cases".into())
+            })
         },
         availability: score(&scene.cloud_resource_availabilities),
         recoverable: score(&scene.recoverable_resource_availabilities),
@@ -76,7 +73,7 @@ fn machine(case: &Case, instance: &case::Instance) -> Machine {
         .is_none_or(|hash| !instance.launch_config_hash.is_empty() && instance.launch_config_hash != hash);
     Machine {
         instance: instance.instance_id.as_str().into(),
-        pool: instance.node_type.as_str().into(),
+        offering: instance.node_type.as_str().into(),
         kind: if instance.node_kind == "HEAD" { NodeKind::Head } else { NodeKind::Worker },
         stage: stage(&instance.status),
         outdated,
@@ -179,7 +176,7 @@ fn millis(seconds: f64) -> Millis {
 pub fn launches(problem: &Problem, decision: &Decision) -> BTreeMap<String, u64> {
     let mut out = BTreeMap::new();
     for launch in &decision.launches {
-        *out.entry(problem.pools[launch.pool].pool.id.to_string()).or_default() += launch.count;
+        *out.entry(problem.offerings[launch.offering].offering.id.to_string()).or_default() += launch.count;
     }
     out
 }

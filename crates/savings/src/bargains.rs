@@ -3,7 +3,7 @@
 use crate::other_types::capacity_of;
 use crate::pools::Found;
 use ostler_catalogue::Capacity;
-use ostler_model::Pool;
+use ostler_model::Offering;
 use ostler_model::kube::{ARCH, node_labels};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ impl Bargain {
         }
     }
 
-    fn describes(self, offering: &Pool) -> bool {
+    fn describes(self, offering: &Offering) -> bool {
         match self {
             Self::Spot => capacity_of(&offering.labels) == Capacity::Spot,
             Self::Arm => node_labels(offering).get(ARCH).is_some_and(|arch| &**arch == "arm64"),
@@ -45,21 +45,21 @@ impl Bargain {
 
     /// Its offerings that could grow in pools where most nodes are not like that, each with its number of nodes.
     pub(crate) fn unlike_offerings(self, found: &Found) -> BTreeMap<usize, u32> {
-        let is_such: Vec<bool> = found.pools.iter().map(|offering| self.describes(offering)).collect();
-        let mut nodes = vec![0; found.pools.len()];
+        let is_such: Vec<bool> = found.offerings.iter().map(|offering| self.describes(offering)).collect();
+        let mut nodes = vec![0; found.offerings.len()];
         let mut majority: BTreeMap<&str, i64> = BTreeMap::new();
         for &offering in found.members.values() {
             nodes[offering] += 1;
-            *majority.entry(found.pools[offering].group()).or_default() +=
+            *majority.entry(found.offerings[offering].pool.name.as_str()).or_default() +=
                 if is_such[offering] { 1 } else { -1 };
         }
 
         let is_unlike = |&n: &usize| {
-            let offering = &found.pools[n];
+            let offering = &found.offerings[n];
             is_such[n]
                 && offering.max > nodes[n]
-                && majority.get(offering.group()).is_none_or(|&lead| lead <= 0)
+                && majority.get(offering.pool.name.as_str()).is_none_or(|&lead| lead <= 0)
         };
-        (0..found.pools.len()).filter(is_unlike).map(|n| (n, nodes[n])).collect()
+        (0..found.offerings.len()).filter(is_unlike).map(|n| (n, nodes[n])).collect()
     }
 }

@@ -20,7 +20,7 @@ pub use report::{Addition, PoolSavings, Savings, Size, Staying, difference};
 
 use ostler_catalogue::Catalogue;
 use ostler_model::kube::Cluster;
-use ostler_model::{Labels, NodeId, Policy, Pool, PoolId, Price, Timestamp};
+use ostler_model::{Labels, NodeId, Offering, OfferingId, Policy, Price, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use world::World;
@@ -42,9 +42,9 @@ pub struct Question {
     /// The settings.
     pub policy: Policy,
     /// The configured pools. Without any, pools are found from the nodes' labels.
-    pub pools: Vec<Pool>,
+    pub offerings: Vec<Offering>,
     /// The nodes whose pool is known for certain.
-    pub members: BTreeMap<NodeId, PoolId>,
+    pub members: BTreeMap<NodeId, OfferingId>,
 }
 
 /// `price` knows what a node with some labels costs. Without configured pools, the types of `catalogue` are tried beside those
@@ -86,8 +86,8 @@ fn offerings(
     catalogue: Option<&Catalogue>,
 ) -> pools::Found {
     let mut found = pools::find(question, price);
-    other_types::limit_pods(&mut found.pools[..question.pools.len()], &question.cluster.nodes);
-    if let Some(catalogue) = catalogue.filter(|_| question.pools.is_empty() && found.has_prices) {
+    other_types::limit_pods(&mut found.offerings[..question.offerings.len()], &question.cluster.nodes);
+    if let Some(catalogue) = catalogue.filter(|_| question.offerings.is_empty() && found.has_prices) {
         other_types::add(&mut found, catalogue);
     }
     found

@@ -2,11 +2,11 @@
 
 use crate::pools::{Found, label};
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, DISK, Label, MachineType, Offering, Operator, Requirement,
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, DISK, Label, MachineType, Operator, PricedType, Requirement,
     Shape, Source, Wish, describes_type, ec2_type,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, KubeNode, OS, PODS, ZONE};
-use ostler_model::{Labels, Pool, PoolId, Quantity, Resources};
+use ostler_model::{Labels, Offering, OfferingId, Quantity, Resources};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a pool is taken to hold if it does not say.
@@ -32,7 +32,7 @@ fn addresses(machine: &MachineType) -> Quantity {
 }
 
 /// If the network interfaces of running nodes limit their pods, they will limit those of new nodes too.
-pub(crate) fn limit_pods(pools: &mut [Pool], nodes: &[KubeNode]) {
+pub(crate) fn limit_pods(offerings: &mut [Offering], nodes: &[KubeNode]) {
     let is_limited = |node: &KubeNode| {
         let pods = node.allocatable.get(PODS);
         ec2_type(label(node, INSTANCE_TYPE))
@@ -41,36 +41,47 @@ pub(crate) fn limit_pods(pools: &mut [Pool], nodes: &[KubeNode]) {
     if !nodes.iter().any(is_limited) {
         return;
     }
-    for pool in pools.iter_mut().filter(|pool| pool.resources.get(PODS) == ASSUMED_PODS) {
-        if let Some(machine) = ec2_type(&pool.instance_type) {
-            pool.resources.0.insert(PODS.into(), addresses(&machine).min(ASSUMED_PODS));
+    for offering in offerings.iter_mut().filter(|offering| offering.resources.get(PODS) == ASSUMED_PODS) {
+        if let Some(machine) = ec2_type(&offering.instance_type) {
+            offering.resources.0.insert(PODS.into(), addresses(&machine).min(ASSUMED_PODS));
         }
     }
 }
 
 /// Adds offerings beside the pools that were found from labels. They differ from a running one only in their type.
 pub(crate) fn add(found: &mut Found, catalogue: &Catalogue) {
-    let mut alike: BTreeMap<_, Vec<(&Pool, MachineType)>> = BTreeMap::new();
-    for pool in &found.pools {
-        let is_linux = pool.labels.get(OS).is_none_or(|os| &**os == "linux");
-        let Some(machine) = ec2_type(&pool.instance_type).filter(|_| is_linux) else { continue };
-        let place = (pool.labels.get(ZONE), capacity_of(&pool.labels), machine.label(ARCH), gpu(&machine));
-        let taints = pool.node.as_ref().map(|node| &node.taints);
-        alike.entry((pool.group(), place, taints)).or_default().push((pool, machine));
+    let mut alike: BTreeMap<_, Vec<(&Offering, MachineType)>> = BTreeMap::new();
+    for offering in &found.offerings {
+        let is_linux = offering.labels.get(OS).is_none_or(|os| &**os == "linux");
+        let Some(machine) = ec2_type(&offering.instance_type).filter(|_| is_linux) else { continue };
+        let place =
+            (offering.labels.get(ZONE), capacity_of(&offering.labels), machine.label(ARCH), gpu(&machine));
+        let taints = offering.node.as_ref().map(|node| &node.taints);
+        alike.entry((offering.pool.name.as_str(), place, taints)).or_default().push((offering, machine));
     }
     let mut others = Vec::new();
     for running in alike.values() {
         let (like, machine) = &running[0];
         let offerings = catalogue.offerings(&wish(running), &BTreeSet::new()).unwrap_or_default();
-        let is_new = |one: &&Offering| running.iter().all(|(pool, _)| pool.instance_type != one.machine.name);
+        let is_new = |one: &&PricedType| {
+            running.iter().all(|(offering, _)| offering.instance_type != one.machine.name)
+        };
         // A price that only stands in for an unknown one promises nothing.
-        for offering in offerings.iter().filter(is_new).filter(|one| one.priced.source < Source::OnDemand) {
-            let id =
-                format!("{}/{}~{}", like.group(), offering.machine.name, found.pools.len() + others.len());
-            others.push(Pool { id: PoolId::new(id), ..in_place_of((like, machine), offering, running) });
+        for priced_type in offerings.iter().filter(is_new).filter(|one| one.priced.source < Source::OnDemand)
+        {
+            let id = format!(
+                "{}/{}~{}",
+                like.pool.name.as_str(),
+                priced_type.machine.name,
+                found.offerings.len() + others.len()
+            );
+            others.push(Offering {
+                id: OfferingId::new(id),
+                ..in_place_of((like, machine), priced_type, running)
+            });
         }
     }
-    found.pools.extend(others);
+    found.offerings.extend(others);
 }
 
 fn key(name: &str) -> String {
@@ -86,7 +97,7 @@ fn gpu(machine: &MachineType) -> Option<String> {
 }
 
 /// Ordinary types that are not older than the running ones. Special ones were chosen for a reason, so only their size may change.
-fn wish(running: &[(&Pool, MachineType)]) -> Wish {
+fn wish(running: &[(&Offering, MachineType)]) -> Wish {
     let values = |key: &str| -> BTreeSet<String> {
         running.iter().filter_map(|(_, machine)| text(machine, key)).collect()
     };
@@ -117,13 +128,13 @@ fn wish(running: &[(&Pool, MachineType)]) -> Wish {
 
 /// A node of another type gets no more pods and no more disk than the running ones show to be possible.
 fn in_place_of(
-    (like, own): (&Pool, &MachineType),
-    offering: &Offering,
-    running: &[(&Pool, MachineType)],
-) -> Pool {
-    let machine = &offering.machine;
-    let pods = |(pool, own): &(&Pool, MachineType)| {
-        let (has, could) = (pool.resources.get(PODS), addresses(own));
+    (like, own): (&Offering, &MachineType),
+    priced_type: &PricedType,
+    running: &[(&Offering, MachineType)],
+) -> Offering {
+    let machine = &priced_type.machine;
+    let pods = |(offering, own): &(&Offering, MachineType)| {
+        let (has, could) = (offering.resources.get(PODS), addresses(own));
         let share = (addresses(machine).to_f64() * has.to_f64() / could.to_f64()) as i64;
         if has < could {
             has.min(Quantity::units(share))
@@ -134,27 +145,27 @@ fn in_place_of(
         }
     };
     // The disk of a node that has local ones may be these, and smaller types have less of them.
-    let disk = |(pool, own): &(&Pool, MachineType)| {
+    let disk = |(offering, own): &(&Offering, MachineType)| {
         let local = |machine: &MachineType| {
             text(machine, &key("local-nvme")).and_then(|size| size.parse::<f64>().ok())
         };
         let share = local(own).map_or(1.0, |own| (local(machine).unwrap_or_default() / own).min(1.0));
-        Quantity::units((pool.resources.get(DISK).to_f64() * share) as i64)
+        Quantity::units((offering.resources.get(DISK).to_f64() * share) as i64)
     };
-    let mut resources = offering.resources.clone();
+    let mut resources = priced_type.resources.clone();
     resources.0.extend(running.iter().map(pods).min().map(|pods| (PODS.into(), pods)));
     resources.0.extend(running.iter().map(disk).min().map(|disk| (DISK.into(), disk)));
     let mut labels = like.labels.clone();
     labels.retain(|key, value| {
-        running.iter().all(|(pool, _)| pool.labels.get(key) == Some(&*value)) && **value != *own.name
+        running.iter().all(|(offering, _)| offering.labels.get(key) == Some(&*value)) && **value != *own.name
     });
     labels.retain(|key, _| !describes_type(key));
     let of_type = like.labels.keys().filter(|key| describes_type(key));
     labels.extend(of_type.filter_map(|key| Some((key.clone(), text(machine, key)?.into()))));
-    Pool {
+    Offering {
         resources,
         labels,
-        price: offering.priced.price,
+        price: priced_type.priced.price,
         instance_type: machine.name.clone(),
         ..like.clone()
     }

@@ -5,7 +5,9 @@ use ostler_catalogue::describes_type;
 use ostler_model::kube::{
     ARCH, HOSTNAME, INSTANCE_TYPE, KubeNode, NodeTemplate, OS, PoolRules, Taint, ZONE, node_labels,
 };
-use ostler_model::{Labels, NodeId, Pool, PoolId, Price, Quantity, Resources};
+use ostler_model::{
+    Labels, NodeId, Offering, OfferingId, Pool, PoolKind, PoolRef, Price, Quantity, Resources,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Labels that name the group of a node.
@@ -40,11 +42,11 @@ const GIB: f64 = (1 << 30) as f64;
 /// The pools, and which nodes they have.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
-    pub(crate) pools: Vec<Pool>,
+    pub(crate) offerings: Vec<Offering>,
     /// By place in `pools`.
     pub(crate) members: BTreeMap<NodeId, usize>,
     /// The settings of added offerings, which are those of their configured pool.
-    pub(crate) rules: BTreeMap<PoolId, PoolRules>,
+    pub(crate) rules: BTreeMap<PoolRef, PoolRules>,
     /// The number of nodes without a pool, by reason.
     pub(crate) left_out: BTreeMap<&'static str, usize>,
     /// The configured pools with offerings that have no price, while others have one. Those get no nodes.
@@ -54,28 +56,30 @@ pub(crate) struct Found {
 }
 
 pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>) -> Found {
-    let mut found = Found { pools: question.pools.clone(), ..Found::default() };
-    for pool in found.pools.iter_mut().filter(|pool| pool.price.is_zero()) {
-        pool.price = price(&node_labels(pool)).unwrap_or_default();
+    let mut found = Found { offerings: question.offerings.clone(), ..Found::default() };
+    for offering in found.offerings.iter_mut().filter(|offering| offering.price.is_zero()) {
+        offering.price = price(&node_labels(offering)).unwrap_or_default();
     }
     let nodes = &question.cluster.nodes;
-    found.has_prices = found.pools.iter().any(|pool| !pool.price.is_zero())
+    found.has_prices = found.offerings.iter().any(|offering| !offering.price.is_zero())
         || nodes.iter().any(|node| price(&node.labels).is_some());
-    let configured = &question.pools;
+    let configured = &question.offerings;
     let mut kinds = BTreeMap::new();
     for node in nodes {
         if let Some(why) = exclusion(node) {
             *found.left_out.entry(why).or_default() += 1;
             continue;
         }
-        let certain =
-            question.members.get(&node.id).and_then(|id| configured.iter().position(|pool| pool.id == *id));
+        let certain = question
+            .members
+            .get(&node.id)
+            .and_then(|id| configured.iter().position(|offering| offering.id == *id));
         let own = price(&node.labels);
-        let sibling = configured.iter().position(|pool| pool.group() == group(node));
+        let sibling = configured.iter().position(|offering| offering.pool.name.as_str() == group(node));
         let matched = certain.map(|n| (true, n)).or_else(|| best_match(configured, node, sibling.is_some()));
         // An offering of the same size stands in for a node whose own price is not known.
-        let is_priced = |n: usize| own.is_none() || !found.pools[n].price.is_zero();
-        let pool = match (matched, own) {
+        let is_priced = |n: usize| own.is_none() || !found.offerings[n].price.is_zero();
+        let offering = match (matched, own) {
             (Some((true, n)), _) if is_priced(n) => Ok(n),
             (Some((_, n)), None) => Ok(n),
             (None, _) if !configured.is_empty() && sibling.is_none() => {
@@ -85,22 +89,24 @@ pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>
             (_, own) => {
                 let like = matched.map(|(_, n)| n).or(sibling).map(|n| &configured[n]);
                 let price = own.unwrap_or_else(|| weight(&node.allocatable));
-                let n = *kinds.entry((kind(node), price, like.map(Pool::group))).or_insert(found.pools.len());
+                let n = *kinds
+                    .entry((kind(node), price, like.map(|offering| offering.pool.name.as_str())))
+                    .or_insert(found.offerings.len());
                 found.add(n, node, price, like, question);
                 Ok(n)
             }
         };
-        match pool {
+        match offering {
             Ok(n) if found.lacks_price(n) => *found.left_out.entry("without a price").or_default() += 1,
             Ok(n) => drop(found.members.insert(node.id.clone(), n)),
             Err(why) => *found.left_out.entry(why).or_default() += 1,
         }
     }
 
-    for (n, pool) in configured.iter().enumerate() {
-        if found.lacks_price(n) && pool.max > 0 {
+    for (n, offering) in configured.iter().enumerate() {
+        if found.lacks_price(n) && offering.max > 0 {
             found.stop_at(n, 0);
-            found.unpriced.insert(pool.group().to_owned());
+            found.unpriced.insert(offering.pool.name.as_str().to_owned());
         }
     }
     found
@@ -108,55 +114,53 @@ pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>
 
 impl Found {
     fn lacks_price(&self, offering: usize) -> bool {
-        self.has_prices && self.pools[offering].price.is_zero()
+        self.has_prices && self.offerings[offering].price.is_zero()
     }
 
     /// The offering gets no more nodes than these.
     pub(crate) fn stop_at(&mut self, offering: usize, nodes: u32) {
-        let offering = &mut self.pools[offering];
+        let offering = &mut self.offerings[offering];
         offering.max = nodes;
         offering.min = offering.min.min(nodes);
     }
 
     /// Adds a node to the offering at `n`, which it creates if that is the end of the list. `like` is an offering of its configured pool.
-    fn add(&mut self, n: usize, node: &KubeNode, price: Price, like: Option<&Pool>, question: &Question) {
-        if let Some(pool) = self.pools.get_mut(n) {
-            if pool.labels.iter().any(|(key, value)| node.labels.get(key) != Some(value)) {
-                pool.labels.retain(|key, value| node.labels.get(key) == Some(&*value));
+    fn add(&mut self, n: usize, node: &KubeNode, price: Price, like: Option<&Offering>, question: &Question) {
+        if let Some(offering) = self.offerings.get_mut(n) {
+            if offering.labels.iter().any(|(key, value)| node.labels.get(key) != Some(value)) {
+                offering.labels.retain(|key, value| node.labels.get(key) == Some(&*value));
             }
-            pool.max += u32::from(like.is_some());
+            offering.max += u32::from(like.is_some());
             return;
         }
-        let group = like.map_or(group(node), Pool::group);
+        let group = like.map_or(group(node), |offering| offering.pool.name.as_str());
         let instance_type = label(node, INSTANCE_TYPE);
-        let id = PoolId::new(format!("{group}/{instance_type}~{n}"));
-        let rules = like.and_then(|like| like.id.setting_in(&question.policy.kubernetes()?.pools));
-        self.rules.extend(rules.map(|rules| (id.clone(), rules.clone())));
+        let id = OfferingId::new(format!("{group}/{instance_type}~{n}"));
+        let rules = like.and_then(|like| question.policy.kubernetes()?.rules(&like.id));
+        self.rules.extend(rules.map(|rules| ((&id).into(), rules.clone())));
+        let provider = like.map_or_else(|| "cloud".into(), |like| like.pool.provider.clone());
+        let pool = Pool {
+            kind: PoolKind::Listed,
+            max: like.and_then(|like| like.pool.max),
+            priority: like.map_or(0, |like| like.pool.priority),
+            ..Pool::new(group.into(), crate::world::WORKLOAD.into(), provider)
+        };
         let template = NodeTemplate {
             taints: permanent_taints(node),
             attach_limits: node.attach_limits.clone(),
-            group: Some(group.into()),
-            group_max: like.and_then(|like| like.node.as_ref()?.group_max),
             ..NodeTemplate::default()
         };
         // A label that names the node, as local volumes use, is not one of the next node.
         let labels =
             node.labels.iter().filter(|(key, value)| &***key != HOSTNAME && &***value != node.id.as_str());
-        self.pools.push(Pool {
-            id,
-            workload: crate::world::WORKLOAD.into(),
-            provider: like.map_or_else(|| "cloud".into(), |like| like.provider.clone()),
+        self.offerings.push(Offering {
             resources: node.allocatable.clone(),
-            labels: labels.map(|(key, value)| (key.clone(), value.clone())).collect(),
-            min: 0,
-            // A type that the configuration does not offer must not grow.
+            labels: labels.map(|(key, value)| (key.clone(), value.clone())).collect(), // A type that the configuration does not offer must not grow.
             max: if like.is_some() { 1 } else { NODES_MAX },
-            idle_timeout: None,
-            priority: like.map_or(0, |like| like.priority),
             price,
-            launch_hash: String::new(),
             instance_type: instance_type.to_owned(),
             node: Some(Box::new(template)),
+            ..Offering::new(id, pool.into())
         });
     }
 }
@@ -196,38 +200,40 @@ fn kind(node: &KubeNode) -> impl Ord {
 }
 
 /// The offering that describes the node best, and whether it is of the node's type. `is_named`: a label of the node names its pool.
-fn best_match(pools: &[Pool], node: &KubeNode, is_named: bool) -> Option<(bool, usize)> {
+fn best_match(offerings: &[Offering], node: &KubeNode, is_named: bool) -> Option<(bool, usize)> {
     let taints = permanent_taints(node);
-    let rank = |pool: &Pool| {
-        let is_same_type = !pool.instance_type.is_empty() && pool.instance_type == label(node, INSTANCE_TYPE);
-        let declared = pool.node.as_ref().map_or(&[][..], |template| &template.taints);
-        let agrees = |key: &str| pool.labels.get(key).is_none_or(|value| **value == *label(node, key));
+    let rank = |offering: &Offering| {
+        let is_same_type =
+            !offering.instance_type.is_empty() && offering.instance_type == label(node, INSTANCE_TYPE);
+        let declared = offering.node.as_ref().map_or(&[][..], |template| &template.taints);
+        let agrees = |key: &str| offering.labels.get(key).is_none_or(|value| **value == *label(node, key));
         let belongs = if is_named {
-            pool.group() == group(node) && PLACE.into_iter().all(agrees)
+            offering.pool.name.as_str() == group(node) && PLACE.into_iter().all(agrees)
         } else {
             // The nodes of another autoscaler lack Ostler's labels, and may describe their type with others.
             let may_lack = |key: &str| {
                 key.starts_with("ostler.dev") || describes_type(key) || key.starts_with("karpenter.k8s.aws/")
             };
-            pool.labels
+            offering
+                .labels
                 .keys()
                 .all(|key| agrees(key) || is_same_type && !node.labels.contains_key(key) && may_lack(key))
                 && taints.len() == declared.len()
                 && declared.iter().all(|taint| taints.contains(taint))
         };
-        (belongs && (is_same_type || is_of_size(pool, node)))
-            .then_some((is_same_type || pool.instance_type.is_empty(), pool.labels.len()))
+        (belongs && (is_same_type || is_of_size(offering, node)))
+            .then_some((is_same_type || offering.instance_type.is_empty(), offering.labels.len()))
     };
-    let ranked = pools.iter().enumerate().rev().filter_map(|(n, pool)| Some((rank(pool)?, n)));
+    let ranked = offerings.iter().enumerate().rev().filter_map(|(n, offering)| Some((rank(offering)?, n)));
     ranked.max_by_key(|(rank, _)| *rank).map(|((is_exact, _), n)| (is_exact, n))
 }
 
 /// What a pool declares is often a little less than its nodes have.
-fn is_of_size(pool: &Pool, node: &KubeNode) -> bool {
+fn is_of_size(offering: &Offering, node: &KubeNode) -> bool {
     let is_close = |name: &str| {
-        (0.8..=1.2).contains(&(pool.resources.get(name).to_f64() / node.allocatable.get(name).to_f64()))
+        (0.8..=1.2).contains(&(offering.resources.get(name).to_f64() / node.allocatable.get(name).to_f64()))
     };
-    let devices = pool
+    let devices = offering
         .resources
         .iter()
         .chain(node.allocatable.iter())

@@ -4,7 +4,7 @@ use crate::bargains::Bargain;
 use crate::pools::Found;
 use crate::world::{Member, World};
 use ostler_model::kube::ZONE;
-use ostler_model::{NodeId, Pool, Price};
+use ostler_model::{NodeId, Offering, Price};
 use ostler_planner::{Reason, Vocabulary};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -101,19 +101,19 @@ impl Savings {
         let mut groups: BTreeMap<&str, [Vec<&Member>; 2]> = BTreeMap::new();
         for (side, members) in [before, after].into_iter().enumerate() {
             members.values().for_each(|member| {
-                groups.entry(found.pools[member.pool].group()).or_default()[side].push(member)
+                groups.entry(found.offerings[member.pool].pool.name.as_str()).or_default()[side].push(member)
             });
         }
-        let pool = |(pool, [now, ostler]): (&str, [Vec<&Member>; 2])| PoolSavings {
-            pool: pool.to_owned(),
+        let offering = |(offering, [now, ostler]): (&str, [Vec<&Member>; 2])| PoolSavings {
+            pool: offering.to_owned(),
             now: Size::of(found, now),
             ostler: Size::of(found, ostler),
         };
         let mut launched = BTreeMap::new();
         for (_, member) in after.iter().filter(|(node, _)| !before.contains_key(*node)) {
-            *launched.entry(kind(&found.pools[member.pool])).or_default() += 1;
+            *launched.entry(kind(&found.offerings[member.pool])).or_default() += 1;
         }
-        let mut nodes_by_offering = vec![0; found.pools.len()];
+        let mut nodes_by_offering = vec![0; found.offerings.len()];
         for member in after.values() {
             nodes_by_offering[member.pool] += 1;
         }
@@ -129,7 +129,7 @@ impl Savings {
             nodes_by_offering,
             now: Size::of(found, before.values().collect()),
             ostler: Size::of(found, after.values().collect()),
-            pools: groups.into_iter().map(pool).collect(),
+            pools: groups.into_iter().map(offering).collect(),
             removed: before.keys().filter(|node| !after.contains_key(*node)).cloned().collect(),
             launched,
             moved_pods: world.moved.len(),
@@ -208,14 +208,18 @@ pub fn difference(before: f64, after: f64) -> String {
 }
 
 /// `general: m7i.large in us-east-1a`
-fn kind(pool: &Pool) -> String {
-    if !pool.id.as_str().contains('~') {
-        return pool.id.to_string();
+fn kind(offering: &Offering) -> String {
+    if !offering.id.as_str().contains('~') {
+        return offering.id.to_string();
     }
-    let size = format!("{:.0} cores", pool.resources.get("cpu").to_f64());
-    let zone = pool.labels.get(ZONE).map(|zone| format!(" in {zone}")).unwrap_or_default();
-    let name = if pool.instance_type.is_empty() { &size } else { &pool.instance_type };
-    if name == pool.group() { format!("{name}{zone}") } else { format!("{}: {name}{zone}", pool.group()) }
+    let size = format!("{:.0} cores", offering.resources.get("cpu").to_f64());
+    let zone = offering.labels.get(ZONE).map(|zone| format!(" in {zone}")).unwrap_or_default();
+    let name = if offering.instance_type.is_empty() { &size } else { &offering.instance_type };
+    if name == offering.pool.name.as_str() {
+        format!("{name}{zone}")
+    } else {
+        format!("{}: {name}{zone}", offering.pool.name.as_str())
+    }
 }
 
 fn staying(world: &World) -> Vec<Staying> {
@@ -246,7 +250,7 @@ impl Size {
         let total = |name: &str| {
             members.iter().map(|member| member.allocatable.get(name).as_ten_thousandths()).sum::<i128>()
         };
-        let price: Price = members.iter().map(|member| found.pools[member.pool].price).sum();
+        let price: Price = members.iter().map(|member| found.offerings[member.pool].price).sum();
         Self {
             nodes: members.len(),
             cpu: total("cpu") as f64 / 1e4,

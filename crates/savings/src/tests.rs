@@ -5,7 +5,7 @@ use ostler_model::kube::{
     AffinityTerm, Cluster, Daemon, Eviction, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, Owner, Pod,
     PodSpec, PoolRules, Spread, Taint, TaintEffect, ZONE,
 };
-use ostler_model::{Labels, Policy, Pool, Price, Quantity, Resources, Timestamp, WorkloadPolicy};
+use ostler_model::{Labels, Offering, Policy, Price, Quantity, Resources, Timestamp, WorkloadPolicy};
 use std::sync::Arc;
 
 const NOW: Timestamp = Timestamp(1_800_000_000_000);
@@ -67,7 +67,13 @@ fn question(nodes: &[(i64, usize)]) -> Question {
         upscaling_speed_percent: u32::MAX,
         ..Policy::default()
     };
-    Question { now: NOW, cluster: Arc::new(cluster), policy, pools: Vec::new(), members: Default::default() }
+    Question {
+        now: NOW,
+        cluster: Arc::new(cluster),
+        policy,
+        offerings: Vec::new(),
+        members: Default::default(),
+    }
 }
 
 /// A core costs 0.1.
@@ -116,9 +122,12 @@ fn what_keeps_a_node_in_the_cluster_keeps_it_here() {
     let mut protected = question(&[(4, 1); 3]);
     Arc::make_mut(&mut protected.cluster).pods.iter_mut().for_each(|pod| pod.eviction.safe = Some(false));
     let mut disabled = question(&[(4, 1); 3]);
-    disabled.pools = crate::pools::find(&disabled, &price).pools;
+    disabled.offerings = crate::pools::find(&disabled, &price).offerings;
     if let WorkloadPolicy::Kubernetes(kube) = &mut disabled.policy.workload {
-        kube.pools.insert(disabled.pools[0].id.clone(), PoolRules { keep: true, ..PoolRules::default() });
+        kube.pools.insert(
+            disabled.offerings[0].id.as_str().into(),
+            PoolRules { keep: true, ..PoolRules::default() },
+        );
     }
     for question in [apart, protected, disabled] {
         let savings = run(question);
@@ -268,11 +277,16 @@ fn no_node_gets_more_pods_or_disk_than_it_could_have() {
 #[test]
 fn a_pool_that_does_not_say_its_pod_limit_has_that_of_its_type() {
     let mut question = on_ec2("m7i.xlarge", 55);
-    let running = crate::pools::find(&question, &|_| Some(Price(200_000))).pools.remove(0);
+    let running = crate::pools::find(&question, &|_| Some(Price(200_000))).offerings.remove(0);
     let (id, instance_type) = ("general/m7i.large".into(), "m7i.large".to_owned());
-    let small =
-        Pool { id, instance_type, resources: resources(2, 110), price: Price(100_000), ..running.clone() };
-    question.pools = vec![running, small];
+    let small = Offering {
+        id,
+        instance_type,
+        resources: resources(2, 110),
+        price: Price(100_000),
+        ..running.clone()
+    };
+    question.offerings = vec![running, small];
     assert_eq!(
         at_built_in_prices(question).summary(),
         "Now 1.20 per hour for 6 nodes; with Ostler 1.20 for 6 nodes (the same)"
@@ -282,13 +296,16 @@ fn a_pool_that_does_not_say_its_pod_limit_has_that_of_its_type() {
 /// Three full nodes, whose configured pool has further offerings of their size: a label, its value and a price.
 fn with_offerings(others: &[(&str, &str, u64)]) -> Question {
     let mut question = question(&[(4, 4); 3]);
-    question.pools = crate::pools::find(&question, &price).pools;
+    question.offerings = crate::pools::find(&question, &price).offerings;
     for &(key, value, price) in others {
-        let mut other =
-            Pool { id: format!("general/{value}").into(), price: Price(price), ..question.pools[0].clone() };
+        let mut other = Offering {
+            id: format!("general/{value}").into(),
+            price: Price(price),
+            ..question.offerings[0].clone()
+        };
         other.instance_type = value.to_owned();
         other.labels.extend([(INSTANCE_TYPE.into(), value.into()), (key.into(), value.into())]);
-        question.pools.push(other);
+        question.offerings.push(other);
     }
     question
 }

@@ -7,7 +7,7 @@ use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, Pod, Share, ZoneLabels};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeId, NodeKind, NodeStatus, Observed,
-    Pool, Price, Resources, WorkloadPolicy, WorkloadState,
+    Offering, Price, Resources, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Report, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,8 +66,11 @@ impl World {
         state.requests.clear();
         let snapshot = Snapshot {
             now,
-            workload: found.pools.first().map_or_else(|| WORKLOAD.into(), |pool| pool.workload.clone()),
-            pools: policy.pools_at(&found.pools, now),
+            workload: found
+                .offerings
+                .first()
+                .map_or_else(|| WORKLOAD.into(), |offering| offering.pool.workload.clone()),
+            offerings: policy.offerings_at(&found.offerings, now),
             policy,
             memory: Memory { serial: found.members.len() as u64, ..Memory::default() },
             state: None,
@@ -78,7 +81,9 @@ impl World {
         let members =
             cluster.nodes.iter().filter_map(|node| Some((node, *found.members.get(&node.id)?))).zip(1..);
         let members = members
-            .map(|((node, pool), serial)| (node.id.clone(), Member::new(&snapshot, node, pool, serial)))
+            .map(|((node, offering), serial)| {
+                (node.id.clone(), Member::new(&snapshot, node, offering, serial))
+            })
             .collect();
         Self {
             snapshot,
@@ -104,7 +109,10 @@ impl World {
     }
 
     pub(crate) fn price(&self) -> (Price, usize) {
-        (self.members.values().map(|member| self.snapshot.pools[member.pool].price).sum(), self.members.len())
+        (
+            self.members.values().map(|member| self.snapshot.offerings[member.pool].price).sum(),
+            self.members.len(),
+        )
     }
 
     pub(crate) fn is_settled(&self) -> bool {
@@ -145,13 +153,13 @@ impl World {
     fn observe(&mut self) {
         let (at, snapshot) = (self.snapshot.now, &mut self.snapshot);
         let mut listings: BTreeMap<_, Vec<_>> =
-            snapshot.pools.iter().map(|pool| (pool.provider.clone(), Vec::new())).collect();
+            snapshot.offerings.iter().map(|offering| (offering.pool.provider.clone(), Vec::new())).collect();
         for (node, member) in &self.members {
-            let pool = &snapshot.pools[member.pool];
-            listings.entry(pool.provider.clone()).or_default().push(CloudInstance {
+            let offering = &snapshot.offerings[member.pool];
+            listings.entry(offering.pool.provider.clone()).or_default().push(CloudInstance {
                 id: CloudId::new(node.as_str()),
                 workload: snapshot.workload.clone(),
-                pool: pool.id.clone(),
+                pool: offering.id.clone(),
                 launched_for: None,
                 kind: NodeKind::Worker,
                 phase: CloudPhase::Running,
@@ -212,11 +220,14 @@ impl World {
         let Some(policy) = self.snapshot.policy.kubernetes().filter(|_| !records.is_empty()) else { return };
         let mut new = Vec::new();
         for record in records {
-            let Some(pool) = self.snapshot.pools.iter().position(|pool| pool.id == *record.pool()) else {
+            let Some(offering) =
+                self.snapshot.offerings.iter().position(|offering| offering.id == *record.offering())
+            else {
                 continue;
             };
-            let node = self.new_node(&self.snapshot.pools[pool], record.id().as_str());
-            self.members.insert(node.id.clone(), Member::new(&self.snapshot, &node, pool, record.serial()));
+            let node = self.new_node(&self.snapshot.offerings[offering], record.id().as_str());
+            self.members
+                .insert(node.id.clone(), Member::new(&self.snapshot, &node, offering, record.serial()));
             new.push(node);
         }
         let cluster = Arc::make_mut(&mut self.cluster);
@@ -226,13 +237,13 @@ impl World {
     }
 
     /// It is like the pool's other nodes, or else as the pool declares it.
-    fn new_node(&self, pool: &Pool, name: &str) -> KubeNode {
+    fn new_node(&self, offering: &Offering, name: &str) -> KubeNode {
         let now = self.snapshot.now;
-        let mut node = KubeNode { ready_since: now, created_at: now, ..nodes::template(pool) };
-        if let Some(learned) = self.snapshot.memory.kube.learned.get(&pool.id) {
+        let mut node = KubeNode { ready_since: now, created_at: now, ..nodes::template(offering) };
+        if let Some(learned) = self.snapshot.memory.kube.learned.get(&offering.id) {
             node.allocatable.overwrite(&learned.allocatable);
             let shared = learned.labels.iter().filter(|(key, value)| {
-                !pool.labels.contains_key(*key)
+                !offering.labels.contains_key(*key)
                     && self.cluster.nodes.iter().all(|node| node.id.as_str() != &***value)
             });
             node.labels.extend(shared.map(|(key, value)| (key.clone(), value.clone())));
@@ -243,12 +254,12 @@ impl World {
 }
 
 impl Member {
-    fn new(snapshot: &Snapshot, node: &KubeNode, pool: usize, serial: u64) -> Self {
+    fn new(snapshot: &Snapshot, node: &KubeNode, offering: usize, serial: u64) -> Self {
         let (id, cloud) = (InstanceId::new(node.id.as_str()), CloudId::new(node.id.as_str()));
         let mut record = Instance::adopted(
             id,
             serial,
-            snapshot.pools[pool].id.clone(),
+            snapshot.offerings[offering].id.clone(),
             NodeKind::Worker,
             cloud,
             snapshot.now,
@@ -256,6 +267,6 @@ impl Member {
         record
             .transition(&Event::NodeUp { node: node.id.clone() }, snapshot.now)
             .expect("an adopted machine may come up");
-        Self { pool, allocatable: node.allocatable.clone(), record }
+        Self { pool: offering, allocatable: node.allocatable.clone(), record }
     }
 }

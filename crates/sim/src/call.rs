@@ -174,7 +174,7 @@ impl World {
         let site = self.sites.get_mut(workload);
         let pool = site.as_ref().and_then(|site| site.pool(&effect.pool)).cloned();
         let found = site.zip(pool).and_then(|(site, pool)| {
-            let cloud = self.clouds.get_mut(&pool.provider)?;
+            let cloud = self.clouds.get_mut(&pool.pool.provider)?;
             Some((site, pool, cloud))
         });
         let Some((site, pool, cloud)) = found else {
@@ -207,7 +207,9 @@ impl World {
         let mut answer = cloud.launch(&spec, token);
         if let (Some(class), Err(error)) = (refused, &mut answer.result) {
             *error = ProviderError::new(class, "OSTLER-P002", "refused, as the scenario says");
-            if let Some(capacity_type) = pool.capacity_type().filter(|_| class == FailureClass::Quota) {
+            if let Some(capacity_type) =
+                pool.capacity_type.as_deref().filter(|_| class == FailureClass::Quota)
+            {
                 let label = [(CAPACITY_TYPE.into(), capacity_type.into())].into();
                 *error = error.clone().covering(quota_scope(&pool.instance_type, &pool.resources, label));
             }
@@ -217,14 +219,14 @@ impl World {
             habits.fleeting -= 1;
             cloud.kill(id);
         }
-        let provider = pool.provider.clone();
+        let provider = pool.pool.provider.clone();
         self.look_around();
         Answer { at: answer.at, result: answer.result.map(|id| named_id(&provider, &id)) }
     }
 
     fn appears_in(&self, workload: &WorkloadId, effect: &Effect) -> Millis {
         let pool = self.sites.get(workload).and_then(|site| site.pool(&effect.pool));
-        let cloud = pool.and_then(|pool| self.clouds.get(&pool.provider));
+        let cloud = pool.and_then(|pool| self.clouds.get(&pool.pool.provider));
         cloud.map_or(Millis(0), |cloud| cloud.habits().appears_in)
     }
 

@@ -6,8 +6,8 @@ use crate::ray::VirtualRay;
 use ostler_config::scenario::{Event, Habits, OddNodes, Scenario};
 use ostler_engine::Setup;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Pool, PoolId, Quantity, Resources,
-    Timestamp, WorkloadPolicy, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Offering, OfferingId, Quantity,
+    Resources, Timestamp, WorkloadPolicy, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// A cluster that places its own work and knows nothing of Ostler. Time is an argument.
 pub trait Cluster: Debug {
     /// Takes over the pools of the configuration. Machines that exist stay as they were made.
-    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<PoolId, Habits>);
+    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<OfferingId, Habits>);
 
     /// Lets happen what is due, given its machines and why Ostler ended those that it did.
     fn advance(&mut self, now: Timestamp, machines: &[CloudInstance], ended: &BTreeMap<CloudId, EndCause>);
@@ -64,7 +64,7 @@ pub trait Cluster: Debug {
 
     /// Requests that wait although a pool could serve them. `has_room` says whether so many machines can be added to
     /// a pool.
-    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Pool, u64) -> bool) -> Vec<String>;
+    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String>;
 
     /// Does anything run that comes to its end?
     fn is_busy(&self) -> bool;
@@ -73,7 +73,7 @@ pub trait Cluster: Debug {
     fn served(&self, now: Timestamp) -> Vec<Request>;
 
     /// Nodes of workers that are up, pool by pool.
-    fn workers(&self, now: Timestamp) -> BTreeMap<PoolId, u64>;
+    fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64>;
 
     /// How much of its machines is in use, in thousandths of a machine, added up.
     fn in_use(&self) -> u64;
@@ -93,7 +93,7 @@ pub(crate) fn used_share(used: &Resources, total: &Resources, count: &str) -> u6
 }
 
 /// The order that makes the next node of this pool an odd one, if there is one.
-pub(crate) fn take_oddity<'o>(orders: &'o mut [OddNodes], pool: &PoolId) -> Option<&'o OddNodes> {
+pub(crate) fn take_oddity<'o>(orders: &'o mut [OddNodes], pool: &OfferingId) -> Option<&'o OddNodes> {
     let order = orders.iter_mut().find(|order| order.pool == pool.as_str() && order.count > 0)?;
     order.count -= 1;
     Some(order)

@@ -4,7 +4,7 @@ use crate::check;
 use crate::cluster::Progress;
 use crate::world::World;
 use ostler_lifecycle::Instance;
-use ostler_model::PoolId;
+use ostler_model::OfferingId;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -12,9 +12,9 @@ use std::fmt;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct End {
     /// Nodes of workers that are up, pool by pool.
-    pub workers: BTreeMap<PoolId, u64>,
+    pub workers: BTreeMap<OfferingId, u64>,
     /// Machines, pool by pool.
-    pub machines: BTreeMap<PoolId, u64>,
+    pub machines: BTreeMap<OfferingId, u64>,
     /// Machines that no record owns.
     pub unowned: u64,
     /// Records that are not final and have no machine.

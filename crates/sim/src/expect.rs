@@ -4,7 +4,7 @@ use crate::end::End;
 use crate::score::Score;
 use crate::simulation::Simulation;
 use ostler_config::scenario::Expect;
-use ostler_model::PoolId;
+use ostler_model::OfferingId;
 use std::fmt::Display;
 
 impl Simulation {
@@ -25,7 +25,7 @@ impl Simulation {
         } = &self.scenario.expect;
         let mut unmet = Vec::new();
         for (pool, expected) in machines {
-            let is_of_it = |id: &PoolId| id == pool || id.group() == pool.as_str();
+            let is_of_it = |id: &OfferingId| id == pool || id.presumed_pool() == pool.as_str();
             let found: u64 = end.machines.iter().filter(|(id, _)| is_of_it(id)).map(|(_, count)| count).sum();
             if found != u64::from(*expected) {
                 unmet.push(format!("machines in pool {pool}: {found}, expected {expected}"));

@@ -7,8 +7,8 @@ use ostler_config::scenario::{
 };
 use ostler_model::kube::node_labels;
 use ostler_model::{
-    CloudInstance, CloudPhase, EndNotice, FailureClass, Labels, Millis, Pool, PoolId, ProviderId, Timestamp,
-    WorkloadId,
+    CloudInstance, CloudPhase, EndNotice, FailureClass, Labels, Millis, Offering, OfferingId, PoolRef,
+    ProviderId, Timestamp, WorkloadId,
 };
 use ostler_provider::fake::{Call, Fault, Trouble};
 use std::collections::BTreeSet;
@@ -98,15 +98,15 @@ impl World {
     }
 
     /// What an event means by a pool and labels. A pool that has left the configuration may still have machines.
-    fn offerings(&self, workload: &WorkloadId, name: &str, labels: &Labels) -> BTreeSet<PoolId> {
-        let name = PoolId::from(name);
-        let pools = self.sites.get(workload).into_iter().flat_map(|site| &site.setup.pools);
-        let has_labels = |pool: &Pool| {
-            let own = node_labels(pool);
+    fn offerings(&self, workload: &WorkloadId, name: &str, labels: &Labels) -> BTreeSet<OfferingId> {
+        let name = OfferingId::from(name);
+        let pools = self.sites.get(workload).into_iter().flat_map(|site| &site.setup.offerings);
+        let has_labels = |offering: &Offering| {
+            let own = node_labels(offering);
             labels.iter().all(|(key, value)| own.get(key) == Some(value))
         };
-        let meant = pools.filter(|pool| pool.is_called(&name) && has_labels(pool));
-        meant.map(|pool| pool.id.clone()).chain(labels.is_empty().then(|| name.clone())).collect()
+        let meant = pools.filter(|offering| PoolRef::from(&name).selects(offering) && has_labels(offering));
+        meant.map(|offering| offering.id.clone()).chain(labels.is_empty().then(|| name.clone())).collect()
     }
 
     /// The oldest running machine of a pool ends, now or at an announced time.
@@ -152,29 +152,32 @@ impl World {
 
 impl Site {
     fn reconfigure(&mut self, event: &Event) {
-        if let Event::RemovePool(RemovePool { pool, .. }) = event {
-            self.removed_pools.extend(self.pool(&pool.as_str().into()).cloned());
+        if let Event::RemovePool(RemovePool { pool: offering, .. }) = event {
+            self.removed_pools.extend(self.pool(&offering.as_str().into()).cloned());
         }
-        for pool in &mut self.setup.pools {
+        for offering in &mut self.setup.offerings {
             match event {
-                Event::Bounds(Bounds { pool: id, min, max, .. }) if pool.id.as_str() == id => {
-                    (pool.min, pool.max) = (*min, *max);
+                Event::Bounds(Bounds { pool: id, min, max, .. }) if offering.id.as_str() == id => {
+                    (offering.min, offering.max) = (*min, *max);
                 }
-                Event::Outdate(outdate) if pool.id.as_str() == outdate.pool => pool.launch_hash.push('+'),
+                Event::Outdate(outdate) if offering.id.as_str() == outdate.pool => {
+                    offering.launch_hash.push('+')
+                }
                 Event::RemovePool(RemovePool { pool: id, rename: Some(name), .. })
-                    if pool.id.as_str() == id =>
+                    if offering.id.as_str() == id =>
                 {
-                    if let Some(habits) = self.habits.get(&pool.id).cloned() {
-                        self.habits.insert(PoolId::from(name.as_str()), habits);
+                    if let Some(habits) = self.habits.get(&offering.id).cloned() {
+                        self.habits.insert(OfferingId::from(name.as_str()), habits);
                     }
-                    pool.id = PoolId::from(name.as_str());
+                    offering.rename(name);
                 }
                 _ => {}
             }
         }
-        let removed = |id: &PoolId| matches!(event, Event::RemovePool(RemovePool { pool, rename: None, .. }) if id.as_str() == pool);
-        self.setup.pools.retain(|pool| !removed(&pool.id));
-        self.removed_pools.retain(|former| self.setup.pools.iter().all(|pool| pool.id != former.id));
+        let removed = |id: &OfferingId| matches!(event, Event::RemovePool(RemovePool { pool: offering, rename: None, .. }) if id.as_str() == offering);
+        self.setup.offerings.retain(|offering| !removed(&offering.id));
+        self.removed_pools
+            .retain(|former| self.setup.offerings.iter().all(|offering| offering.id != former.id));
     }
 }
 

@@ -12,7 +12,8 @@ impl Simulation {
         self.world.operated_until = self.world.operated_until.max(Some(until));
         self.world.troubled_until = self.world.troubled_until.max(until);
         let records = self.world.sites.get(workload).into_iter().flat_map(|site| site.records.values());
-        let runs = |i: &&Instance| i.pool().as_str() == order.pool && i.state().name() == StateName::Running;
+        let runs =
+            |i: &&Instance| i.offering().as_str() == order.pool && i.state().name() == StateName::Running;
         let oldest = records.filter(runs).min_by_key(|i| i.serial()).map(|i| i.id().clone());
         let action = match order.action {
             Operation::Pause => Some(Action::Pause),

@@ -5,7 +5,7 @@ use ostler_catalogue::{Live, Prices};
 use ostler_config::WorkloadConfig;
 use ostler_config::scenario::{Quotes, Scenario};
 use ostler_kube_sim::random::Random;
-use ostler_model::{Pool, PoolId, ProviderId};
+use ostler_model::{Offering, OfferingId, ProviderId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What providers answer, and what has come of it.
@@ -47,9 +47,9 @@ impl World {
         for workload in &mut self.market.workloads {
             let Some(site) = self.sites.get_mut(&workload.id) else { continue };
             let recorded =
-                site.records.values().filter(|one| !one.state().name().is_final()).map(|one| one.pool());
+                site.records.values().filter(|one| !one.state().name().is_final()).map(|one| one.offering());
             let in_use = recorded.chain(site.machines.iter().map(|machine| &machine.pool));
-            let keep: BTreeSet<PoolId> = in_use.chain(workload.expansion.chosen()).cloned().collect();
+            let keep: BTreeSet<OfferingId> = in_use.chain(workload.expansion.chosen()).cloned().collect();
             *workload = workload.expanded(&self.market.live, &keep);
             site.take_offerings(workload);
             self.mistakes.configure(&workload.id, site);
@@ -63,18 +63,22 @@ impl World {
 impl Site {
     /// Other pools stay as earlier events have left them.
     fn take_offerings(&mut self, workload: &WorkloadConfig) {
-        let is_offering = |pool: &Pool| workload.expansion.may_offer(&pool.id);
-        let name = |pool: &Pool| pool.id.group().to_owned();
+        let is_offering = |offering: &Offering| workload.expansion.may_offer(&offering.id);
+        let name = |offering: &Offering| offering.id.presumed_pool().to_owned();
         let mut done = BTreeSet::new();
-        for old in std::mem::take(&mut self.setup.pools) {
+        for old in std::mem::take(&mut self.setup.offerings) {
             if !is_offering(&old) {
-                self.setup.pools.push(old);
+                self.setup.offerings.push(old);
             } else if done.insert(name(&old)) {
                 let habits = self.habits.get(&old.id).cloned().unwrap_or_default();
-                for new in workload.pools.iter().map(|pool| &pool.pool).filter(|new| name(new) == name(&old))
+                for new in workload
+                    .offerings
+                    .iter()
+                    .map(|config| &config.offering)
+                    .filter(|new| name(new) == name(&old))
                 {
                     self.habits.insert(new.id.clone(), habits.clone());
-                    self.setup.pools.push(new.clone());
+                    self.setup.offerings.push(new.clone());
                 }
             }
         }

@@ -4,7 +4,7 @@ use crate::simulation::Simulation;
 use crate::trace::Trace;
 use ostler_config::scenario::Happening;
 use ostler_lifecycle::Event;
-use ostler_model::{PoolId, Timestamp, WorkloadId};
+use ostler_model::{OfferingId, Timestamp, WorkloadId};
 use ostler_planner::{Note, Plan, Reason, Step, Subject, Vocabulary};
 use std::collections::BTreeMap;
 
@@ -54,7 +54,7 @@ impl Trace {
 /// Machines of one pool that are there for the same reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remaining {
-    pub pool: PoolId,
+    pub pool: OfferingId,
     pub count: u32,
     pub why: String,
 }
@@ -62,7 +62,7 @@ pub struct Remaining {
 impl Simulation {
     /// The machines that the newest plans know, and why they stay. The largest groups come first.
     pub fn remaining(&self) -> Vec<Remaining> {
-        let mut counts: BTreeMap<(&PoolId, String), u32> = BTreeMap::new();
+        let mut counts: BTreeMap<(&OfferingId, String), u32> = BTreeMap::new();
         for (workload, site) in &self.world.sites {
             let Some(plan) = self.plans.get(workload) else { continue };
             let words = Vocabulary::of(&site.setup.policy);

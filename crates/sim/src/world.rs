@@ -10,8 +10,8 @@ use ostler_config::scenario::{Habits, Scenario};
 use ostler_engine::Setup;
 use ostler_lifecycle::Instance;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, FailureClass, InstanceId, Labels, Millis, Pool, PoolId,
-    Price, ProviderId, RayPolicy, Resources, Timestamp, WorkloadId, WorkloadPolicy,
+    CloudId, CloudInstance, CloudPhase, EndCause, FailureClass, InstanceId, Millis, Offering, OfferingId,
+    Pool, PoolName, Price, ProviderId, RayPolicy, Timestamp, WorkloadId, WorkloadPolicy,
 };
 use ostler_planner::Memory;
 use ostler_provider::fake::{self, FakeCloud};
@@ -41,12 +41,12 @@ pub struct World {
     pub(crate) mistakes: Mistakes,
     pub(crate) market: Market,
     pub(crate) stores: Stores,
-    pub(crate) refusing: BTreeMap<(WorkloadId, PoolId), (Timestamp, FailureClass)>,
+    pub(crate) refusing: BTreeMap<(WorkloadId, OfferingId), (Timestamp, FailureClass)>,
     pub(crate) unlisted: BTreeMap<ProviderId, Timestamp>,
     /// Why Ostler ended machines.
     pub(crate) ended: BTreeMap<CloudId, EndCause>,
     /// Pools whose provider has left the configuration: nobody lists their machines.
-    pub hidden: BTreeSet<PoolId>,
+    pub hidden: BTreeSet<OfferingId>,
     /// Measure how much of the machines is in use? That takes some time.
     pub measure_use: bool,
     /// Counts changes of machines and records.
@@ -61,11 +61,11 @@ pub struct Site {
     /// The configuration as it is now.
     pub setup: Setup,
     /// Pools that were removed or renamed. Their machines still count toward limits.
-    pub(crate) removed_pools: Vec<Pool>,
+    pub(crate) removed_pools: Vec<Offering>,
     /// A store was lost or replaced by an old copy, so Ostler may not know what the removed pools were like.
     pub(crate) has_lost_a_store: bool,
     /// How machines of its pools behave.
-    pub habits: BTreeMap<PoolId, Habits>,
+    pub habits: BTreeMap<OfferingId, Habits>,
     pub cluster: AnyCluster,
     /// Records as the store has them.
     pub records: BTreeMap<InstanceId, Instance>,
@@ -74,9 +74,9 @@ pub struct Site {
     /// The truth: its machines, listed or not.
     pub machines: Vec<CloudInstance>,
     /// Where each pool was in `setup` when it was last configured. There may be thousands.
-    places: BTreeMap<PoolId, usize>,
+    places: BTreeMap<OfferingId, usize>,
     /// Launches that were asked for, refused ones too.
-    pub asked: BTreeMap<PoolId, u32>,
+    pub asked: BTreeMap<OfferingId, u32>,
     /// When its configuration last changed.
     pub reconfigured_at: Timestamp,
     /// What its machines cost for an hour.
@@ -106,9 +106,9 @@ pub struct Tally {
 
 impl Site {
     /// A pool of the present configuration.
-    pub fn pool(&self, id: &PoolId) -> Option<&Pool> {
-        let expected = self.places.get(id).and_then(|&place| self.setup.pools.get(place));
-        expected.into_iter().chain(&self.setup.pools).find(|pool| pool.id == *id)
+    pub fn pool(&self, id: &OfferingId) -> Option<&Offering> {
+        let expected = self.places.get(id).and_then(|&place| self.setup.offerings.get(place));
+        expected.into_iter().chain(&self.setup.offerings).find(|offering| offering.id == *id)
     }
 
     /// Machines that exist and do not stop.
@@ -118,15 +118,21 @@ impl Site {
 
     /// The cluster gets to know the present configuration.
     pub(crate) fn configured(&mut self) {
-        self.places =
-            self.setup.pools.iter().enumerate().rev().map(|(n, pool)| (pool.id.clone(), n)).collect();
+        self.places = self
+            .setup
+            .offerings
+            .iter()
+            .enumerate()
+            .rev()
+            .map(|(n, offering)| (offering.id.clone(), n))
+            .collect();
         self.cluster.configure(&self.setup, &self.habits);
         self.add_prices();
     }
 
     fn add_prices(&mut self) {
         let pool =
-            |id: &PoolId| self.pool(id).or_else(|| self.removed_pools.iter().find(|pool| pool.id == *id));
+            |id: &OfferingId| self.pool(id).or_else(|| self.removed_pools.iter().find(|pool| pool.id == *id));
         let price = |machine: &CloudInstance| pool(&machine.pool).map_or(Price::ZERO, |pool| pool.price);
         self.price = self.machines.iter().map(price).sum();
     }
@@ -254,23 +260,23 @@ impl World {
 }
 
 fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
-    let mut pools: Vec<Pool> = config.pools.iter().map(|pool| pool.pool.clone()).collect();
+    let mut offerings: Vec<Offering> = config.offerings.iter().map(|one| one.offering.clone()).collect();
     let mut policy = config.policy.clone();
     if let WorkloadPolicy::Ray(RayPolicy { head_pool: head @ None, .. }) = &mut policy.workload {
         // The head is there from the beginning, and nothing is launched of its pool.
-        *head = Some(PoolId::from("head"));
+        *head = Some(OfferingId::from("head"));
         let provider = scenario.providers.keys().next().cloned();
-        pools.insert(0, head_pool(&config.id, provider.unwrap_or_else(|| ProviderId::from(""))));
+        offerings.insert(0, head_pool(&config.id, provider.unwrap_or_else(|| ProviderId::from(""))));
     }
     let habits = scenario.habits.iter().filter(|((workload, _), _)| *workload == config.id);
-    let setup = Setup { workload: config.id.clone(), policy, pools };
+    let setup = Setup { workload: config.id.clone(), policy, offerings };
     Site {
         places: BTreeMap::new(),
         cluster: AnyCluster::new(&setup, scenario),
         setup,
         removed_pools: Vec::new(),
         has_lost_a_store: false,
-        habits: habits.map(|((_, pool), habits)| (pool.clone(), habits.clone())).collect(),
+        habits: habits.map(|((_, offering), habits)| (offering.clone(), habits.clone())).collect(),
         records: BTreeMap::new(),
         memory: Memory::default(),
         machines: Vec::new(),
@@ -282,22 +288,8 @@ fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
     }
 }
 
-fn head_pool(workload: &WorkloadId, provider: ProviderId) -> Pool {
-    Pool {
-        id: PoolId::from("head"),
-        workload: workload.clone(),
-        provider,
-        resources: Resources::default(),
-        labels: Labels::new(),
-        min: 0,
-        max: 0,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::ZERO,
-        launch_hash: String::new(),
-        instance_type: String::new(),
-        node: None,
-    }
+fn head_pool(workload: &WorkloadId, provider: ProviderId) -> Offering {
+    Offering::only_one_of(Pool::new(PoolName::from("head"), workload.clone(), provider))
 }
 
 /// Ids of the fake cloud are unique within one cloud; ours say which.

@@ -2,6 +2,7 @@
 
 use crate::error::WireError;
 use crate::record::{FORMAT, from_text};
+use ostler_model::Offering;
 use ostler_planner::{Memory, Plan, Snapshot};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -51,7 +52,8 @@ impl Recording {
 
     /// The plan alone as text, as `ostler plan --format json` prints it.
     pub fn plan_text(plan: &Plan) -> String {
-        let is_kubernetes = |memory: &&Memory| memory.known_pools.values().any(|pool| pool.node.is_some());
+        let has_node_field = |one: &Offering| one.node.is_some() || !one.pool.is_plain();
+        let is_kubernetes = |memory: &&Memory| memory.known_offerings.values().any(has_node_field);
         let Some(memory) = plan.memory.as_ref().filter(is_kubernetes) else { return pretty(plan) };
         // Earlier releases printed the known pools under `kube`, and the first one each price in the pool's `node`.
         let mut fields = serde_json::to_value(plan).expect("our words have text keys only");

@@ -2,7 +2,7 @@
 
 use ostler_model::kube::{Cluster, Pod, PodSpec};
 use ostler_model::{
-    Demand, Failure, InstanceId, Node, NodeId, PoolId, ProviderId, Resources, Timestamp, WorkloadId,
+    Demand, Failure, InstanceId, Node, NodeId, OfferingId, ProviderId, Resources, Timestamp, WorkloadId,
 };
 use ostler_planner::Report;
 use serde::{Deserialize, Serialize};
@@ -83,7 +83,7 @@ pub struct PodStatusLine {
     /// Where it runs; `None` while it is pending.
     pub node: Option<NodeId>,
     /// The pool that gets a new node with room for it.
-    pub new_node_in: Option<PoolId>,
+    pub new_node_in: Option<OfferingId>,
 }
 
 /// What equal pods have in common.
@@ -122,7 +122,7 @@ impl WorkloadStatus {
     pub fn take_over(&mut self, cluster: &Cluster) {
         let plan = self.report.as_ref().and_then(|report| report.pods.as_ref());
         let coming = plan.into_iter().flat_map(|pods| &pods.bring_nodes);
-        let pools: BTreeMap<&str, &PoolId> = coming.map(|(uid, pool)| (uid.as_str(), pool)).collect();
+        let pools: BTreeMap<&str, &OfferingId> = coming.map(|(uid, pool)| (uid.as_str(), pool)).collect();
         let line = |pod: &Pod| {
             let namespace = cluster.specs.get(pod.spec as usize).map_or("", |spec| &*spec.namespace);
             PodStatusLine {

@@ -2,7 +2,7 @@
 //! `format_1`, and live runs of later releases those in the folders that are named after their commits.
 
 use ostler_lifecycle::Instance;
-use ostler_model::{InstanceId, Millis, PoolId, Price, WorkloadId};
+use ostler_model::{InstanceId, Millis, OfferingId, Price, WorkloadId};
 use ostler_planner::{Memory, Report, plan};
 use ostler_store::{HISTORY_KEPT, History, SqliteStore, Store};
 use ostler_wire::{Recording, memory_from_text, record_from_text};
@@ -36,8 +36,8 @@ fn recordings_open_with_what_is_particular_to_each_kind_of_workload() {
     assert!(snapshot.policy.polars().is_some_and(|polars| polars.blind_pools.len() == 1));
 
     let snapshot = recording("ray").snapshot;
-    assert_eq!(snapshot.policy.head_pool(), Some(&PoolId::from("head")));
-    let refusal = snapshot.memory.pools[&PoolId::from("b")].refusal.as_ref().expect("a refusal");
+    assert_eq!(snapshot.policy.head_pool(), Some(&OfferingId::from("head")));
+    let refusal = snapshot.memory.offerings[&OfferingId::from("b")].refusal.as_ref().expect("a refusal");
     assert_eq!(refusal.in_a_row, 3);
 }
 
@@ -77,8 +77,12 @@ fn the_pools_that_kubernetes_remembered_are_still_known() {
         ("e7f56f0", "general", 200_000),
         ("3c758af8", "general/m6i.large-on-demand-us-east-1a", 96_000),
     ] {
-        let known = recording(&format!("{release}/kubernetes")).snapshot.memory.known_pools;
-        assert_eq!(known.get(&PoolId::from(pool)).map(|pool| pool.price), Some(Price(price)), "{release}");
+        let known = recording(&format!("{release}/kubernetes")).snapshot.memory.known_offerings;
+        assert_eq!(
+            known.get(&OfferingId::from(pool)).map(|pool| pool.price),
+            Some(Price(price)),
+            "{release}"
+        );
     }
 }
 
@@ -90,10 +94,12 @@ fn a_pool_that_is_renamed_with_the_upgrade_still_counts() {
             let mut snapshot = recording(&format!("e7f56f0/{workload}")).snapshot;
             // An idle machine would otherwise make room for the minimum.
             snapshot.memory.overrides.protected.extend(snapshot.instances.iter().map(|one| one.id().clone()));
-            let pool = snapshot.pools.iter_mut().find(|pool| pool.id.as_str() == old).expect("the pool");
-            (pool.id, pool.min, pool.max) = ("renamed".into(), 8, 8);
+            let offering =
+                snapshot.offerings.iter_mut().find(|offering| offering.id.as_str() == old).expect("the pool");
+            offering.rename("renamed");
+            (offering.min, offering.max) = (8, 8);
             snapshot.policy.limits.as_mut().expect("limits").per_hour = Some(Price(per_hour));
-            plan(&snapshot).changed.iter().filter(|record| record.pool().as_str() == "renamed").count()
+            plan(&snapshot).changed.iter().filter(|record| record.offering().as_str() == "renamed").count()
         };
         assert_eq!([machines, machines + 1].map(|room| launches(room * 100_000)), [0, 1], "{workload}");
     }

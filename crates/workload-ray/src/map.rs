@@ -2,8 +2,8 @@
 
 use crate::proto::autoscaler as ray;
 use ostler_model::{
-    Bundle, CloudId, Demand, Floor, Gang, GangId, Labels, Millis, Node, NodeId, NodeStatus, Operator, PoolId,
-    Quantity, Resources, Selector, Shape, Strategy, Task, Term, WorkloadState,
+    Bundle, CloudId, Demand, Floor, Gang, GangId, Labels, Millis, Node, NodeId, NodeStatus, OfferingId,
+    Operator, Quantity, Resources, Selector, Shape, Strategy, Task, Term, WorkloadState,
 };
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -83,7 +83,7 @@ fn node(n: ray::NodeState) -> Result<Node, String> {
         available,
         labels: labels(n.labels.into_iter().chain(n.dynamic_labels)),
         cloud: named(n.instance_id).map(CloudId::from),
-        pool: named(n.ray_node_type_name).map(PoolId::from),
+        pool: named(n.ray_node_type_name).map(OfferingId::from),
         address: n.node_ip_address,
         instance_type: n.instance_type_name,
         activity: n.node_activity,

@@ -1,6 +1,6 @@
 //! Letting a node go, and what the workload says to it.
 
-use ostler_model::{EndCause, Millis, Motive, Policy, PoolId, Timestamp};
+use ostler_model::{EndCause, Millis, Motive, OfferingId, Policy, Timestamp};
 
 /// Why and how a node is to go.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub enum DrainCause {
 
 impl DrainCause {
     /// For a machine of this pool. `unused` is the time for which its node has been idle.
-    pub fn of(cause: EndCause, policy: &Policy, pool: &PoolId, unused: Millis) -> Self {
+    pub fn of(cause: EndCause, policy: &Policy, pool: &OfferingId, unused: Millis) -> Self {
         // A node that gets a pod while it is being given up has started after all.
         if cause.is_idle() || matches!(cause, EndCause::NeverJoined | EndCause::PendingIdle) {
             return Self::Idle { unused };
@@ -46,7 +46,7 @@ impl DrainCause {
         match Motive::of(cause) {
             Motive::Saving => Self::Saving,
             Motive::Renewal => {
-                let rules = policy.kubernetes().and_then(|policy| pool.setting_in(&policy.pools));
+                let rules = policy.kubernetes().and_then(|policy| policy.rules(&pool));
                 Self::Renewal { goes_first: rules.is_some_and(|rules| rules.drain_first) }
             }
             Motive::Order => Self::Preemption,

@@ -1,7 +1,7 @@
 //! What a workload is told of the plan, for its own users to see.
 
 use ostler_model::kube::Provisioning;
-use ostler_model::{CloudId, Demand, InstanceId, NodeId, PoolId, Timestamp};
+use ostler_model::{CloudId, Demand, InstanceId, NodeId, OfferingId, Timestamp};
 use std::sync::Arc;
 
 /// The plan in the words of the workload's users.
@@ -99,7 +99,7 @@ pub enum NodeNews {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingLaunch {
     /// The pool.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
     /// How many.
@@ -114,7 +114,7 @@ pub struct PendingInstance {
     /// Our record of it.
     pub instance: InstanceId,
     /// The pool.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
     /// Its address, empty if there is none yet.
@@ -127,7 +127,7 @@ pub struct PendingInstance {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedLaunch {
     /// The pool.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// The provider's machine type.
     pub instance_type: String,
     /// How many.

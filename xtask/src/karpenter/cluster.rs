@@ -3,10 +3,10 @@
 use super::peer::Answer;
 use ostler_kube_sim::{ClosedNodes, nodes, schedule};
 use ostler_model::kube::{Cluster, Daemon, KubePolicy, Owner, Pod, PodSpec};
-use ostler_model::{Price, Timestamp};
+use ostler_model::{Pool, PoolKind, Price, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::decide;
-use ostler_packing::pods::problem::{Machine, PoolOption, Problem};
+use ostler_packing::pods::problem::{Machine, OfferingOption, Problem};
 use ostler_sim::manifests::{Case, NODES_MAX, Offering};
 use ostler_workload_kubernetes::map;
 use ostler_workload_kubernetes::map::manifests::{Manifests, Workload, pod_of};
@@ -22,15 +22,16 @@ pub(super) struct Seen<'c> {
     cluster: Cluster,
     policy: KubePolicy,
     /// In the order of the case's offerings.
-    pools: Vec<PoolOption>,
+    pools: Vec<OfferingOption>,
     machines: Vec<Machine>,
 }
 
 impl<'c> Seen<'c> {
     pub(super) fn of(case: &'c Case) -> Result<Self, String> {
         let policy = KubePolicy::default();
-        let pools = case.offerings.iter().map(option).collect::<Result<_, _>>()?;
-        let mut seen = Self { case, cluster: Cluster::default(), policy, pools, machines: Vec::new() };
+        let offerings = case.offerings.iter().map(option).collect::<Result<_, _>>()?;
+        let mut seen =
+            Self { case, cluster: Cluster::default(), policy, pools: offerings, machines: Vec::new() };
 
         let mut manifests = Manifests::default();
         for object in case.apps.iter().flatten() {
@@ -45,15 +46,15 @@ impl<'c> Seen<'c> {
             seen.add_pods(workload);
         }
 
-        for (n, &pool) in case.nodes.iter().enumerate() {
+        for (n, &offering) in case.nodes.iter().enumerate() {
             let name = format!("node-{n}");
-            seen.cluster.nodes.push(nodes::named(seen.pools[pool].template.clone(), &name));
+            seen.cluster.nodes.push(nodes::named(seen.pools[offering].template.clone(), &name));
             seen.machines.push(Machine::new(
                 name.into(),
-                Some(pool),
+                Some(offering.into()),
                 Stage::Up,
                 Some(n),
-                seen.pools[pool].price,
+                seen.pools[offering].price,
             ));
             nodes::start(&mut seen.cluster, &seen.policy, &[n], NOW);
         }
@@ -103,7 +104,7 @@ impl<'c> Seen<'c> {
             }
         }
 
-        let offerings = self.case.nodes.iter().map(|&pool| &self.case.offerings[pool].name);
+        let offerings = self.case.nodes.iter().map(|&offering| &self.case.offerings[offering].name);
         let nodes: BTreeMap<&str, _> =
             self.machines.iter().map(|machine| &*machine.name).zip(offerings).collect();
         Ok(json!({ "offerings": self.case.offerings, "nodes": nodes, "objects": objects }))
@@ -131,15 +132,15 @@ impl<'c> Seen<'c> {
         let decision = decide(&problem);
         let seconds = began.elapsed().as_secs_f64();
 
-        let pools = decision
+        let offerings = decision
             .launches
             .iter()
-            .flat_map(|launch| std::iter::repeat_n(launch.pool, launch.count as usize));
+            .flat_map(|launch| std::iter::repeat_n(launch.offering, launch.count as usize));
         let placed: BTreeSet<usize> = decision.placed.iter().map(|&(pod, _)| pod).collect();
         let pending =
             self.cluster.pods.iter().enumerate().filter(|(n, pod)| pod.waits() && !placed.contains(n));
         Answer {
-            bought: pools.map(|pool| self.case.offerings[pool].name.clone()).collect(),
+            bought: offerings.map(|offering| self.case.offerings[offering].name.clone()).collect(),
             pending: pending.map(|(_, pod)| pod.name.to_string()).collect(),
             seconds,
         }
@@ -151,17 +152,14 @@ impl<'c> Seen<'c> {
     }
 }
 
-fn option(offering: &Offering) -> Result<PoolOption, String> {
-    Ok(PoolOption {
+fn option(offering: &Offering) -> Result<OfferingOption, String> {
+    Ok(OfferingOption {
         id: format!("{}/{}", offering.pool, offering.name).into(),
         template: map::node(offering.node())?.node,
         price: Price((offering.price * 1e6).round() as u64),
         min: 0,
         max: NODES_MAX,
-        priority: 0,
-        group: Some(offering.pool.into()),
-        group_max: Some(NODES_MAX),
-        group_min: 0,
+        pool: Pool { kind: PoolKind::Listed, max: Some(NODES_MAX), ..Pool::named(offering.pool) }.into(),
         unavailable: false,
         recently_failed: false,
         gone: false,

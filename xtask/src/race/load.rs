@@ -8,7 +8,7 @@ use ostler_model::kube::{
     Toleration,
 };
 use ostler_model::{Labels, Price, Quantity, Resources, Timestamp};
-use ostler_packing::pods::problem::PoolOption;
+use ostler_packing::pods::problem::OfferingOption;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -93,7 +93,7 @@ struct Node {
 pub(super) struct Scenario {
     pub(super) name: String,
     pub(super) shrinks: bool,
-    pub(super) pools: Vec<PoolOption>,
+    pub(super) offerings: Vec<OfferingOption>,
     pub(super) cluster: Cluster,
     /// The pool of each node.
     pub(super) pool_of: Vec<usize>,
@@ -122,7 +122,7 @@ impl Scenario {
             pool_of.push(one.kind);
         }
         cluster.pods = pods(&file)?;
-        Ok(Self { name: file.name, shrinks, pools, cluster, pool_of })
+        Ok(Self { name: file.name, shrinks, offerings: pools, cluster, pool_of })
     }
 }
 
@@ -174,17 +174,15 @@ fn template(kind: &Type) -> Result<KubeNode, String> {
     })
 }
 
-fn pool(kind: &Type, template: &KubeNode) -> PoolOption {
-    PoolOption {
+fn pool(kind: &Type, template: &KubeNode) -> OfferingOption {
+    OfferingOption {
         id: (*kind.name).into(),
+        pool: ostler_model::Pool::named(&(*kind.name)).into(),
         template: template.clone(),
         price: Price((kind.price * 1e6).round() as u64),
         min: kind.min,
         max: kind.max,
-        priority: 0,
-        group: None,
-        group_max: None,
-        group_min: 0,
+
         unavailable: false,
         gone: false,
         recently_failed: false,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
-use ostler_model::{Millis, Timestamp};
+use ostler_model::{Millis, OfferingIx, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::decide;
 use ostler_packing::pods::problem::{Machine, Problem, Turn};
@@ -51,7 +51,7 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
     let mut plan = Plan { scenario: scenario.name.clone(), ..Plan::default() };
     let (mut took, mut decisions, mut turn) = (Duration::ZERO, 0, Turn::default());
     loop {
-        let pools = scenario.pools.clone();
+        let pools = scenario.offerings.clone();
         let problem = Problem {
             turn,
             ..Problem::new(Timestamp(1_000_000), &cluster, &policy, pools, machines.clone())
@@ -68,10 +68,10 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
             break;
         }
         plan.removed.extend(decision.removals.iter().map(|removal| numbers[&machines[removal.machine].name]));
-        let name = |pool: usize| {
+        let name = |pool: OfferingIx| {
             let name: Arc<str> = format!("new-{:06}", plan.new_nodes.len()).into();
             numbers.insert(name.clone(), scenario.pool_of.len() + plan.new_nodes.len());
-            plan.new_nodes.push(pool);
+            plan.new_nodes.push(pool.0);
             name
         };
         (cluster, machines) = ostler_kube_sim::apply(&problem, &decision, name);
@@ -86,7 +86,7 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
     Outcome {
         seconds: took.as_secs_f64(),
         decisions,
-        price: plan.new_nodes.iter().map(|&pool| scenario.pools[pool].price.0).sum(),
+        price: plan.new_nodes.iter().map(|&pool| scenario.offerings[pool].price.0).sum(),
         before,
         after: price(&machines),
         left: plan.pods.iter().filter(|&&node| node < 0).count(),
@@ -97,7 +97,7 @@ pub(super) fn run(scenario: &Scenario, search: Option<Millis>) -> Outcome {
 fn machines(scenario: &Scenario) -> Vec<Machine> {
     let machine = |(n, &pool): (usize, &usize)| {
         let name = scenario.cluster.nodes[n].id.as_str().into();
-        Machine::new(name, Some(pool), Stage::Up, Some(n), scenario.pools[pool].price)
+        Machine::new(name, Some(pool.into()), Stage::Up, Some(n), scenario.offerings[pool].price)
     };
     scenario.pool_of.iter().enumerate().map(machine).collect()
 }

@@ -69,7 +69,9 @@ fn is_confirmed(world: &World<'_>, record: &Instance, machine: &CloudInstance) -
     });
     let is_launched_here = record.launched_for().is_some();
     let was_on_record = world.before.values().any(|old| {
-        old.state().cloud() == Some(&machine.id) && old.id() != record.id() && old.pool() == record.pool()
+        old.state().cloud() == Some(&machine.id)
+            && old.id() != record.id()
+            && old.offering() == record.offering()
     });
     let is_kin = |other: &CloudInstance| match store_of(machine).filter(|_| !machine.in_named_group) {
         Some(store) => store_of(other) == Some(store),

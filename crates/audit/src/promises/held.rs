@@ -45,8 +45,10 @@ fn needs_provider(step: &Step) -> bool {
 
 fn is_seen(world: &World<'_>, step: &Step) -> bool {
     let listings = &world.snapshot.listings;
-    match world.pool(&step.pool) {
-        Some(pool) => listings.get(&pool.provider).is_some_and(|observed| observed.result.is_ok()),
+    match world.offering(&step.pool) {
+        Some(offering) => {
+            listings.get(&offering.pool.provider).is_some_and(|observed| observed.result.is_ok())
+        }
         None => listings.values().any(|observed| observed.result.is_ok()),
     }
 }

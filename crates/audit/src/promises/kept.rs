@@ -41,7 +41,7 @@ fn name<'w>(world: &'w World<'_>, record: &'w Instance) -> &'w InstanceId {
     let listed = world.snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
     let cloud = record.state().cloud();
     let machine = listed
-        .filter(|machine| Some(&machine.id) == cloud && machine.pool == *record.pool())
+        .filter(|machine| Some(&machine.id) == cloud && machine.pool == *record.offering())
         .find_map(|machine| machine.launched_for.as_ref());
     machine.map_or(record.name(), |(name, _)| name)
 }

@@ -45,9 +45,10 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
                 policy.kubernetes().is_some() || is_set && !policy.is_ray_exact()
             }
             Some(LaunchCause::Replacement) => world.snapshot.policy.kubernetes().is_some(),
-            // The minimum of a pool that cannot be asked is given by another one.
+            // The minimum of an offering that cannot be asked is given by another one.
             Some(LaunchCause::Target) => {
-                let has_min = world.snapshot.pools.iter().any(|pool| pool.min.max(pool.group_min()) > 0);
+                let has_min =
+                    world.snapshot.offerings.iter().any(|offering| offering.min.max(offering.pool.min) > 0);
                 let memory = &world.snapshot.memory;
                 has_min || memory.target.is_some() || memory.found.is_some()
             }
@@ -56,12 +57,13 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
             found.push(format!("{} is for demand that nobody asked", born.id()));
         }
     }
-    for pool in &world.snapshot.pools {
-        let for_min = |i: &&Instance| i.pool() == &pool.id && i.launched_for() == Some(LaunchCause::Min);
+    for offering in &world.snapshot.offerings {
+        let for_min =
+            |i: &&Instance| i.offering() == &offering.id && i.launched_for() == Some(LaunchCause::Min);
         let count = world.births().filter(for_min).count();
-        let min = pool.min.max(pool.group_min());
+        let min = offering.min.max(offering.pool.min);
         if count as u64 > u64::from(min) {
-            found.push(format!("{count} machines of pool {} for a minimum of {min}", pool.id));
+            found.push(format!("{count} machines of pool {} for a minimum of {min}", offering.id));
         }
     }
     found

@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, CloudInstance, ClusterMark, InstanceId, NodeStatus, PoolId};
+use ostler_model::{CloudId, CloudInstance, ClusterMark, InstanceId, NodeStatus, OfferingId};
 
 /// Machines that get a record without proof of ownership. Only a record can have its machine terminated, and a record
 /// that is in the store counts as proof, so this is the moment to refuse.
@@ -35,8 +35,8 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     found
 }
 
-fn machine_of(record: &Instance) -> Option<(&CloudId, &PoolId)> {
-    Some((record.state().cloud()?, record.pool()))
+fn machine_of(record: &Instance) -> Option<(&CloudId, &OfferingId)> {
+    Some((record.state().cloud()?, record.offering()))
 }
 
 fn is_proven(world: &World<'_>, machine: &CloudInstance) -> bool {

@@ -1,6 +1,7 @@
 //! A small cluster, and ways to forge its plan.
 
 use super::*;
+use ostler_model::{Offering, Pool};
 
 pub(super) const NOW: Timestamp = Timestamp(100_000);
 
@@ -11,7 +12,7 @@ pub(super) fn world() -> Snapshot {
         now: NOW,
         workload: "w".into(),
         policy: Policy { max_workers: Some(5), max_concurrent_launches: 2, ..Policy::default() },
-        pools: vec![pool("a", "CPU", 1, 3), pool("b", "GPU", 0, 2)],
+        offerings: vec![pool("a", "CPU", 1, 3), pool("b", "GPU", 0, 2)],
         state: None,
         listings: Default::default(),
         reports: Vec::new(),
@@ -38,21 +39,13 @@ pub(super) fn world() -> Snapshot {
     snapshot
 }
 
-pub(super) fn pool(id: &str, resource: &str, min: u32, max: u32) -> Pool {
-    Pool {
-        id: id.into(),
-        workload: "w".into(),
-        provider: "p".into(),
+pub(super) fn pool(id: &str, resource: &str, min: u32, max: u32) -> Offering {
+    Offering {
         resources: Resources::from_iter([(resource, Quantity::ONE)]),
-        labels: Default::default(),
         min,
         max,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::ZERO,
         launch_hash: "h".into(),
-        instance_type: String::new(),
-        node: None,
+        ..Offering::only_one_of(Pool::new(id.into(), "w".into(), "p".into()))
     }
 }
 
@@ -117,7 +110,7 @@ pub(super) fn add(snapshot: &Snapshot, plan: &mut Plan, id: &str, event: Event, 
     let known = plan.changed.iter().chain(&snapshot.instances).find(|i| i.id().as_str() == id);
     let mut record = known.expect("a record").clone();
     record.transition(&event, snapshot.now).expect("legal, so that only the promise is broken");
-    let pool = record.pool().clone();
+    let pool = record.offering().clone();
     plan.changed.retain(|i| i.id() != record.id());
     plan.changed.push(record);
     plan.steps.push(Step { instance: id.into(), pool, event: Some(event), reason });
@@ -137,7 +130,7 @@ pub(super) fn drain(snapshot: &Snapshot, plan: &mut Plan, id: &str, cause: EndCa
 pub(super) fn launch(snapshot: &Snapshot, plan: &mut Plan, serial: u64, pool: &str, cause: LaunchCause) {
     let id = format!("n{serial}");
     let record = Instance::queued(id.clone().into(), serial, pool.into(), cause, snapshot.now);
-    let (instance, pool) = (record.id().clone(), record.pool().clone());
+    let (instance, pool) = (record.id().clone(), record.offering().clone());
     plan.steps.push(Step { instance, pool, event: None, reason: Reason::Wanted { cause } });
     plan.changed.push(record);
     plan.memory.get_or_insert(snapshot.memory.clone()).serial = serial;

@@ -10,8 +10,8 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
 use ostler_model::{
     CloudInstance, CloudPhase, Demand, EndCause, Failure, FailureClass, Floor, LaunchCause, Node, NodeKind,
-    NodeStatus, Observed, Policy, Pool, Price, Quantity, RayPolicy, Resources, ScaleRequest, Shape, Target,
-    Task, Timestamp, Totals, WorkloadPolicy, WorkloadState,
+    NodeStatus, Observed, Policy, PoolKind, Price, Quantity, RayPolicy, Resources, ScaleRequest, Shape,
+    Target, Task, Timestamp, Totals, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Reason, Snapshot, Step, plan};
 use std::sync::Arc;
@@ -203,7 +203,7 @@ fn an_end_without_a_drain_is_found() {
 
 #[test]
 fn a_pool_below_its_minimum_is_found() {
-    let two = |world: &mut Snapshot| (world.pools[0].min, world.pools[0].max) = (3, 9);
+    let two = |world: &mut Snapshot| (world.offerings[0].min, world.offerings[0].max) = (3, 9);
     check(
         two,
         |world, plan| drain(world, plan, "i2", EndCause::Idle),
@@ -408,7 +408,7 @@ fn a_pod_that_may_not_be_moved_is_found() {
 #[test]
 fn a_launch_above_the_limits() {
     let limited = |snapshot: &mut Snapshot| {
-        snapshot.pools[1].price = Price(2_000_000);
+        snapshot.offerings[1].price = Price(2_000_000);
         let resources = Resources::from_iter([("GPU", Quantity::ZERO), ("CPU", Quantity::ONE)]);
         snapshot.policy.limits =
             Some(Totals { resources, per_hour: Some(Price(1_000_000)), ..Totals::default() });
@@ -426,9 +426,9 @@ fn a_launch_above_the_limits() {
 #[test]
 fn a_launch_above_the_limits_beside_the_machines_of_a_removed_pool() {
     let removed = |snapshot: &mut Snapshot| {
-        snapshot.pools.iter_mut().for_each(|pool| pool.price = Price(1_000_000));
-        let former = snapshot.pools.remove(0);
-        snapshot.memory.known_pools.insert(former.id.clone(), former);
+        snapshot.offerings.iter_mut().for_each(|offering| offering.price = Price(1_000_000));
+        let former = snapshot.offerings.remove(0);
+        snapshot.memory.known_offerings.insert(former.id.clone(), former);
         snapshot.policy.limits = Some(Totals { per_hour: Some(Price(3_000_000)), ..Totals::default() });
     };
     check(
@@ -555,13 +555,11 @@ fn a_launch_above_the_limit_of_a_pool() {
     let limited = |snapshot: &mut Snapshot| {
         let disks =
             |count| [("example.com/disk", ostler_model::Quantity::units(count))].into_iter().collect();
-        let node = ostler_model::kube::NodeTemplate {
-            group: Some("g".into()),
-            limits: disks(7),
-            capacity: disks(2),
-            ..Default::default()
-        };
-        snapshot.pools.iter_mut().for_each(|pool| pool.node = Some(Box::new(node.clone())));
+        for offering in &mut snapshot.offerings {
+            let pool = offering.pool_mut();
+            (pool.name, pool.kind, pool.limits) = ("g".into(), PoolKind::Listed, disks(7));
+            offering.capacity = disks(2);
+        }
     };
     check(
         limited,
@@ -575,12 +573,10 @@ fn a_launch_above_the_limit_of_a_pool() {
 #[test]
 fn a_launch_above_the_maximum_of_a_group() {
     let grouped = |snapshot: &mut Snapshot| {
-        let node = ostler_model::kube::NodeTemplate {
-            group: Some("g".into()),
-            group_max: Some(2),
-            ..Default::default()
-        };
-        snapshot.pools.iter_mut().for_each(|pool| pool.node = Some(Box::new(node.clone())));
+        for offering in &mut snapshot.offerings {
+            let pool = offering.pool_mut();
+            (pool.name, pool.kind, pool.max) = ("g".into(), PoolKind::Listed, Some(2));
+        }
     };
     check(
         grouped,

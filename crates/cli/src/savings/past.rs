@@ -11,7 +11,7 @@ use crate::progress;
 use ostler_catalogue::Prices;
 use ostler_config::{Overrides, WorkloadConfig};
 use ostler_daemon::Pricing;
-use ostler_model::{Policy, Pool};
+use ostler_model::{Offering, Policy};
 use ostler_sim::recorded::{Detail, History, Outcome, PriceList, Trial, default_policy, play};
 use ostler_wire::changes::Kind;
 use std::path::Path;
@@ -20,7 +20,7 @@ use std::path::Path;
 #[derive(Debug)]
 struct Settings {
     policy: Policy,
-    pools: Vec<Pool>,
+    pools: Vec<Offering>,
     pricing: Pricing,
 }
 
@@ -82,11 +82,15 @@ impl Settings {
     /// Without a file they are those of the Ostler that recorded, or else the defaults.
     fn read(source: Option<Source<'_>>, history: &History, given: Option<&Prices>) -> Result<Self, Trouble> {
         let Some(source) = source else {
-            let (policy, pools) = match &history.setup {
-                Some(setup) => (setup.policy.clone(), setup.pools.clone()),
+            let (policy, offerings) = match &history.setup {
+                Some(setup) => (setup.policy.clone(), setup.offerings.clone()),
                 None => (default_policy(history.kind), Vec::new()),
             };
-            return Ok(Self { pricing: Pricing::of_pools(given.cloned(), &pools), policy, pools });
+            return Ok(Self {
+                pricing: Pricing::of_pools(given.cloned(), &offerings),
+                policy,
+                pools: offerings,
+            });
         };
 
         let overrides = Overrides { check_only: true, look_only: true, ..Overrides::default() };
@@ -105,7 +109,7 @@ impl Settings {
         };
         Ok(Self {
             pricing: Pricing::of(given.cloned(), &workload),
-            pools: workload.pools.iter().map(|pool| pool.pool.clone()).collect(),
+            pools: workload.offerings.iter().map(|configured| configured.offering.clone()).collect(),
             policy: workload.policy,
         })
     }

@@ -89,8 +89,8 @@ fn with_settings<'h>(trial: &Trial<'h>, other: &Configuration, is_alone: bool) -
         return trial.clone();
     };
 
-    let pools: Vec<_> = workload.pools.iter().map(|pool| pool.pool.clone()).collect();
-    trial.with(&workload.policy, &pools, PriceList::NONE)
+    let offerings: Vec<_> = workload.offerings.iter().map(|configured| configured.offering.clone()).collect();
+    trial.with(&workload.policy, &offerings, PriceList::NONE)
 }
 
 fn compare(path: &Path, text: &str, variants: &[Variant]) -> Result<Comparison, Trouble> {
@@ -150,20 +150,23 @@ fn configure(scenario: &mut Scenario, other: &Configuration) {
     for workload in &mut scenario.workloads {
         let is_it = |id: &WorkloadId| is_only || *id == workload.id;
         let Some(new) = other.workloads.iter().find(|new| is_it(&new.id)) else { continue };
-        let mut pools = new.pools.clone();
-        for pool in &mut pools {
-            pool.pool.workload = workload.id.clone();
-            let old = workload.pools.iter().find(|old| old.pool.id == pool.pool.id);
-            if let Some(old) = old.filter(|_| pool.pool.resources.0.is_empty()) {
-                pool.pool.resources = old.pool.resources.clone(); // learned from its nodes
+        let mut offerings = new.offerings.clone();
+        for configured in &mut offerings {
+            configured.offering.pool_mut().workload = workload.id.clone();
+            let old = workload.offerings.iter().find(|old| old.offering.id == configured.offering.id);
+            if let Some(old) = old.filter(|_| configured.offering.resources.0.is_empty()) {
+                configured.offering.resources = old.offering.resources.clone(); // learned from its nodes
             }
             if let Some(cloud) = &cloud {
-                scenario.providers.entry(pool.pool.provider.clone()).or_insert_with(|| cloud.clone());
+                scenario
+                    .providers
+                    .entry(configured.offering.pool.provider.clone())
+                    .or_insert_with(|| cloud.clone());
             }
-            let key = (workload.id.clone(), pool.pool.id.clone());
+            let key = (workload.id.clone(), configured.offering.id.clone());
             scenario.habits.entry(key).or_insert_with(|| Habits { boot: slowest, ..Habits::default() });
         }
-        (workload.policy, workload.pools) = (new.policy.clone(), pools);
+        (workload.policy, workload.offerings) = (new.policy.clone(), offerings);
     }
 }
 

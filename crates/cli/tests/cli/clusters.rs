@@ -127,7 +127,7 @@ impl Recorder {
             now: START,
             workload: config.id,
             policy: config.policy,
-            pools: config.pools.into_iter().map(|pool| pool.pool).collect(),
+            offerings: config.offerings.into_iter().map(|pool| pool.offering).collect(),
             state: None,
             listings: Default::default(),
             reports: Vec::new(),

@@ -3,8 +3,8 @@
 use crate::world::World;
 use expect_test::expect;
 use ostler_model::{
-    Demand, Labels, Node, NodeStatus, Observed, Policy, Pool, Price, Quantity, RayPolicy, Resources, Shape,
-    Task, Timestamp, WorkloadState,
+    Demand, Labels, Node, NodeStatus, Observed, Offering, Policy, Pool, Quantity, RayPolicy, Resources,
+    Shape, Task, Timestamp, WorkloadState,
 };
 use ostler_planner::{Memory, Snapshot, plan};
 use ostler_wire::Recording;
@@ -16,21 +16,12 @@ fn resources(amounts: &[(&str, i64)]) -> Resources {
     amounts.iter().map(|&(name, amount)| (name, Quantity::units(amount))).collect()
 }
 
-fn pool(id: &str, max: u32, amounts: &[(&str, i64)]) -> Pool {
-    Pool {
-        id: id.into(),
-        workload: "demo".into(),
-        provider: "local".into(),
+fn pool(id: &str, max: u32, amounts: &[(&str, i64)]) -> Offering {
+    Offering {
         resources: resources(amounts),
-        labels: Labels::new(),
-        min: 0,
         max,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::ZERO,
         launch_hash: "h".to_owned(),
-        instance_type: String::new(),
-        node: None,
+        ..Offering::only_one_of(Pool::new(id.into(), "demo".into(), "local".into()))
     }
 }
 
@@ -69,7 +60,7 @@ fn snapshot(tasks: &[(&[(&str, i64)], u64)]) -> Snapshot {
         now: NOW,
         workload: "demo".into(),
         policy: Policy::from(RayPolicy { head_pool: Some("head".into()), ..RayPolicy::default() }),
-        pools: vec![
+        offerings: vec![
             pool("head", 0, &[("CPU", 1)]),
             pool("small", 4, &[("CPU", 1)]),
             pool("large", 4, &[("CPU", 4)]),

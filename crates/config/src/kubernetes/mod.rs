@@ -5,7 +5,7 @@ mod pools;
 mod repair;
 mod rules;
 
-use crate::configuration::{PoolConfig, WorkloadConfig, WorkloadKind};
+use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
 use crate::headroom::Auto;
 use crate::limits;
@@ -22,7 +22,7 @@ use ostler_model::kube::{
 };
 use ostler_model::time_zone::TimeZone;
 use ostler_model::{
-    FailureClass, Labels, Millis, Policy, Pool, PoolId, Price, Quantity, Resources, Timeouts, Totals,
+    FailureClass, Labels, Millis, Offering, Policy, PoolRef, Price, Quantity, Resources, Timeouts, Totals,
     WorkloadId, WorkloadPolicy,
 };
 use rules::Rules;
@@ -281,7 +281,7 @@ settings! {
         /// Settings for the provider. See the sections about templates.
         template: Json = ("the provider's defaults");
         /// Several kinds of machines with common limits, each under a name of your choice. Ostler chooses between them.
-        offerings: Named<Offering> = ("one kind of machine");
+        offerings: Named<OfferingSettings> = ("one kind of machine");
     }
 
     /// Limits on all offerings of a pool together. They stop launches; they never remove a node.
@@ -299,7 +299,7 @@ settings! {
     }
 
     /// One kind of machine in a pool. Settings that are missing here are those of the pool.
-    struct Offering("workloads.NAME.pools.POOL.offerings.OFFERING") {
+    struct OfferingSettings("workloads.NAME.pools.POOL.offerings.OFFERING") {
         /// Maximum number of nodes of this kind, for example the number that you have reserved.
         max: Option<u32> = ("the pool's");
         /// What a node offers to pods.
@@ -401,7 +401,7 @@ pub(crate) fn workload(
 ) -> WorkloadConfig {
     let named = at.key("pools");
     let pools = settings.pools.0.iter();
-    let pools: Vec<PoolConfig> = pools
+    let pools: Vec<OfferingConfig> = pools
         .flat_map(|(name, pool)| {
             pools::node_pool(name, pool, &named.key(name), (&id, &settings.tags), providers)
         })
@@ -432,14 +432,14 @@ pub(crate) fn workload(
     limits::check(&policy, at, &pools);
     for (name, pool) in &settings.pools.0 {
         let Some(headroom) = headroom(name, pool) else { continue };
-        let offerings: Vec<&Pool> = crate::schedule::offerings(name, &pools).collect();
+        let offerings: Vec<&Offering> = crate::schedule::offerings(name, &pools).collect();
         crate::headroom::check(&named.key(name).key("headroom"), &headroom, &offerings, &policy);
     }
     WorkloadConfig {
         id,
         kind: WorkloadKind::Kubernetes(Box::new(settings.cluster)),
         policy,
-        pools,
+        offerings: pools,
         expansion: Default::default(),
     }
 }
@@ -512,7 +512,7 @@ fn headroom(name: &str, pool: &NodePool) -> Option<PoolHeadroom> {
     let id = pool.offerings.0.first().map_or_else(|| name.to_owned(), |(first, _)| format!("{name}/{first}"));
     let mut shape: Resources = headroom.shape.0.clone();
     shape.0.entry(PODS.into()).or_insert(Quantity::ONE);
-    Some(PoolHeadroom { pool: PoolId::new(id), shape, count: headroom.count })
+    Some(PoolHeadroom { pool: PoolRef::new(id), shape, count: headroom.count })
 }
 
 fn drain_budget(budget: &Budget) -> DrainBudget {

@@ -1,7 +1,7 @@
 //! Node pools and their offerings.
 
-use super::{NodePool, Offering};
-use crate::configuration::{PoolConfig, ProviderConfig};
+use super::{NodePool, OfferingSettings};
+use crate::configuration::{OfferingConfig, ProviderConfig};
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
 use crate::hash::launch_hash;
@@ -10,7 +10,7 @@ use crate::providers::Providers;
 use crate::value::Named;
 use crate::yaml::MAX_VALUES;
 use ostler_model::kube::{NODE_POOL, NodeTemplate, OWN_POOL, PODS, Taint, Terms, label_value};
-use ostler_model::{Labels, Pool, PoolId, ProviderId, Quantity, WorkloadId};
+use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, Quantity, WorkloadId};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,23 +18,31 @@ use std::sync::Arc;
 /// The kubelet's own default.
 const PODS_PER_NODE: i64 = 110;
 
-/// The pool, or each of its offerings as a pool.
+/// The offerings of a pool. One with `requirements` counts as plain until these are expanded.
 pub(super) fn node_pool(
     name: &str,
     settings: &NodePool,
     at: &Cursor<'_>,
     (workload, tags): (&WorkloadId, &Tags),
     providers: &Providers,
-) -> Vec<PoolConfig> {
+) -> Vec<OfferingConfig> {
     let (provider, hash) = check_pool(at, &settings.provider, (settings.min, settings.max), providers);
     let known = providers.get(&provider);
     let from_settings = matches!(known, Some(ProviderConfig::Kwok(_) | ProviderConfig::NodeClaims(_)));
-    let source = Source { workload, provider: &provider, from_settings, tags: tags.with(&settings.tags) };
+    let is_plain = settings.offerings.0.is_empty();
+    let pool = Pool {
+        kind: if is_plain { PoolKind::Plain } else { PoolKind::Listed },
+        max: (!is_plain).then_some(settings.max),
+        limits: settings.limits.resources.0.clone(),
+        priority: settings.priority,
+        ..Pool::new(name.into(), workload.clone(), provider)
+    };
+    let source = Source { pool: Arc::new(pool), from_settings, tags: tags.with(&settings.tags) };
     if settings.wishes.requirements.is_none() {
         check_limits(settings, at);
     }
-    if settings.offerings.0.is_empty() {
-        return vec![source.pool(name.into(), settings.clone(), hash, None)];
+    if is_plain {
+        return vec![source.offering(name.into(), settings.clone(), hash)];
     }
     let weight = |at: &Cursor<'_>| at.node.map_or(0, |node| node.weight);
     let shared = weight(at).saturating_sub(weight(&at.key("offerings")));
@@ -46,7 +54,7 @@ pub(super) fn node_pool(
     }
     let common = NodePool { offerings: Named(Vec::new()), ..settings.clone() };
     let mut min = settings.min;
-    let offering = |(own_name, own): &(String, Offering)| {
+    let offering = |(own_name, own): &(String, OfferingSettings)| {
         let max = own.max.map_or(settings.max, |max| max.min(settings.max));
         let own_min = min.min(max);
         min -= own_min;
@@ -68,14 +76,9 @@ pub(super) fn node_pool(
             ..common.clone()
         };
         let hash = launch_hash(&json!([hash, own.template]));
-        source.pool(
-            PoolId::new(format!("{name}/{own_name}")),
-            merged,
-            hash,
-            Some((name.into(), settings.max)),
-        )
+        source.offering(OfferingId::new(format!("{name}/{own_name}")), merged, hash)
     };
-    let pools: Vec<PoolConfig> = settings.offerings.0.iter().map(offering).collect();
+    let pools: Vec<OfferingConfig> = settings.offerings.0.iter().map(offering).collect();
     if settings.min <= settings.max {
         check_bounds(at, ("min", settings.min), ("the sum of the offerings' `max`", settings.min - min));
     }
@@ -98,28 +101,19 @@ fn check_limits(settings: &NodePool, at: &Cursor<'_>) {
 }
 
 /// What the offerings of a pool have in common.
-struct Source<'a> {
-    workload: &'a WorkloadId,
-    provider: &'a ProviderId,
+struct Source {
+    pool: Arc<Pool>,
     /// The nodes are created from these settings.
     from_settings: bool,
     tags: BTreeMap<String, String>,
 }
 
-impl Source<'_> {
-    /// `group` is the name and the maximum of the pool that an offering belongs to.
-    fn pool(
-        &self,
-        id: PoolId,
-        settings: NodePool,
-        launch_hash: String,
-        group: Option<(Arc<str>, u32)>,
-    ) -> PoolConfig {
+impl Source {
+    fn offering(&self, id: OfferingId, settings: NodePool, launch_hash: String) -> OfferingConfig {
         let mut resources = settings.resources.0;
         if !resources.0.is_empty() {
             resources.0.entry(PODS.into()).or_insert(Quantity::units(PODS_PER_NODE));
         }
-        let (group, group_max) = group.unzip();
         let node = NodeTemplate {
             taints: settings.taints,
             startup_taints: settings.startup_taints,
@@ -129,41 +123,32 @@ impl Source<'_> {
                 interruption_rate: settings.interruption_rate,
                 boot_time: settings.boot_time,
             },
-            group,
-            group_max,
-            limits: settings.limits.resources.0,
-            capacity: settings.capacity.0,
             provider_labels: provider_labels(&id, &settings.template),
-            ..NodeTemplate::default()
         };
         let mut template = settings.template;
-        let mut pool = Pool {
-            id,
-            workload: self.workload.clone(),
-            provider: self.provider.clone(),
+        let mut offering = Offering {
             resources,
             labels: settings.labels,
             min: settings.min,
             max: settings.max,
-            idle_timeout: None,
-            priority: settings.priority,
             price: settings.price,
             launch_hash,
             instance_type: settings.instance_type.unwrap_or_default(),
-            node: None,
+            capacity: settings.capacity.0,
+            ..Offering::new(id, self.pool.clone())
         };
         if self.from_settings {
-            pool.launch_hash = node_hash(&pool, &node, &template);
+            offering.launch_hash = node_hash(&offering, &node, &template);
             add_taints(&mut template, &node);
         }
-        pool.node = Some(Box::new(node));
-        PoolConfig { pool, template, tags: self.tags.clone() }
+        offering.node = Some(Box::new(node));
+        OfferingConfig { offering, template, tags: self.tags.clone() }
     }
 }
 
 /// With the node classes of AWS and Azure, a node gets its pool's label and an empty NodePool label. Pods that must not
 /// depend on an autoscaler, such as Karpenter's own, avoid nodes by them.
-fn provider_labels(pool: &PoolId, template: &Json) -> Labels {
+fn provider_labels(pool: &OfferingId, template: &Json) -> Labels {
     let has_labels =
         matches!(template["node_class"]["group"].as_str(), Some("karpenter.k8s.aws" | "karpenter.azure.com"));
     let labels = [(NODE_POOL.into(), "".into()), (OWN_POOL.into(), label_value(pool.as_str()).into())];
@@ -171,14 +156,14 @@ fn provider_labels(pool: &PoolId, template: &Json) -> Labels {
 }
 
 /// Everything that a node is created from. For other providers, only the provider knows.
-fn node_hash(pool: &Pool, node: &NodeTemplate, template: &Json) -> String {
-    let amounts = pool.resources.iter().map(|(name, amount)| (name.to_string(), amount.to_string()));
+fn node_hash(offering: &Offering, node: &NodeTemplate, template: &Json) -> String {
+    let amounts = offering.resources.iter().map(|(name, amount)| (name.to_string(), amount.to_string()));
     launch_hash(&json!({
         "template": template,
-        "labels": pool.labels,
+        "labels": offering.labels,
         "taints": node.taints.iter().map(ToString::to_string).collect::<BTreeSet<_>>(),
         "resources": amounts.collect::<BTreeMap<_, _>>(),
-        "instance_type": pool.instance_type,
+        "instance_type": offering.instance_type,
     }))
 }
 

@@ -1,14 +1,14 @@
 //! When the nodes of one pool are removed.
 
 use super::{Kubernetes, NodePool};
-use crate::configuration::PoolConfig;
+use crate::configuration::OfferingConfig;
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
 use crate::schedule::offerings;
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
 use ostler_model::kube::PoolRules;
-use ostler_model::{Millis, PoolId};
+use ostler_model::{Millis, PoolRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -44,8 +44,8 @@ settings! {
 pub(super) fn of_pools(
     settings: &Kubernetes,
     at: &Cursor<'_>,
-    pools: &[PoolConfig],
-) -> BTreeMap<PoolId, PoolRules> {
+    pools: &[OfferingConfig],
+) -> BTreeMap<PoolRef, PoolRules> {
     let mut all = BTreeMap::new();
     for (name, pool) in &settings.pools.0 {
         check(settings, pool, &at.key(name));
@@ -60,7 +60,7 @@ pub(super) fn of_pools(
             rollout_taints,
         };
         if rules != PoolRules::default() {
-            all.extend(offerings(name, pools).map(|offering| (offering.id.clone(), rules.clone())));
+            all.extend(offerings(name, pools).map(|offering| ((&offering.id).into(), rules.clone())));
         }
     }
     all

@@ -63,8 +63,9 @@ pub(crate) fn expand(
     let named = at.key("pools");
     let mut all = BTreeMap::new();
     let mut catalogues = BTreeMap::new();
-    for pool in &workload.pools {
-        let (pool_at, provider_id) = (named.key(pool.pool.id.as_str()), &pool.pool.provider);
+    for configured in &workload.offerings {
+        let (pool_at, provider_id) =
+            (named.key(configured.offering.id.as_str()), &configured.offering.pool.provider);
         let Some(requirements) = <Wishes as Settings>::read(&pool_at).requirements else { continue };
         let Some(provider) = providers.get(provider_id) else { continue };
         let Some(prices) = provider.prices() else {
@@ -94,16 +95,16 @@ pub(crate) fn expand(
         }
         prices::check_places(&catalogue.own, &places, &pool_at.key("requirements"));
 
-        let wanted = Wanted::of(requirements, pool, &pool_at, (&workload, provider), catalogue);
+        let wanted = Wanted::of(requirements, configured, &pool_at, (&workload, provider), catalogue);
         check_wish(&wanted, &pool_at.key("requirements"), provider);
-        all.insert(pool.pool.id.clone(), wanted);
+        all.insert(configured.offering.id.clone(), wanted);
     }
     if all.is_empty() {
         return workload;
     }
     let workload = expand::first(workload, all);
     if workload.expansion.problems.is_empty() {
-        limits::check(&workload.policy, at, &workload.pools);
+        limits::check(&workload.policy, at, &workload.offerings);
     }
     workload
 }

@@ -1,22 +1,22 @@
-//! What one pool wants, and one of its offerings as a pool.
+//! What one pool wants, and the offerings that follow from it.
 
 use super::labels::{TypeLabels, ZONE_ID};
 use crate::aws::{AwsTemplate, CapacityType};
-use crate::configuration::{PoolConfig, WorkloadConfig};
+use crate::configuration::{OfferingConfig, WorkloadConfig};
 use crate::cursor::Cursor;
 use crate::hash::launch_hash;
 use crate::providers::ProviderConfig;
 use crate::settings::Settings;
 use crate::value::{NodeResources, Value};
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, Identity, NodeClass, Offering, Operator, Prices, Requirement,
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, Identity, NodeClass, Operator, PricedType, Prices, Requirement,
     Shape, VARIANTS_MAX, Wish, describes_type, listed,
 };
 use ostler_model::kube::{ARCH, EFA, INSTANCE_TYPE, OS, OWN_POOL, ZONE, label_value};
-use ostler_model::totals::MACHINES;
-use ostler_model::{Labels, PoolId, Quantity, Resources};
+use ostler_model::{Labels, OfferingId, Pool, Quantity, Resources};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The node classes of these API groups launch EC2's types, or simulate whatever they are given.
 const EC2_CLASSES: [&str; 3] = [AWS[0], AWS[1], "karpenter.kwok.sh"];
@@ -56,31 +56,31 @@ enum Launcher {
 impl Wanted {
     pub(super) fn of(
         mut requirements: Vec<Requirement>,
-        pool: &PoolConfig,
+        configured: &OfferingConfig,
         at: &Cursor<'_>,
         (workload, provider): (&WorkloadConfig, &ProviderConfig),
         catalogue: Catalogue,
     ) -> Self {
-        let chosen = pool.pool.labels.iter().filter(|(key, _)| is_chosen(key));
+        let chosen = configured.offering.labels.iter().filter(|(key, _)| is_chosen(key));
         requirements.extend(chosen.map(|(key, value)| Requirement::new(key, Operator::In, [&**value])));
         let is_kubernetes = workload.policy.kubernetes().is_some();
         let launcher = Launcher::of(provider, &at.key("template"), &mut requirements);
-        let class = pool.template["node_class"]["group"].as_str();
+        let class = configured.template["node_class"]["group"].as_str();
         let catalogue =
             Catalogue { is_ec2: class.is_none_or(|group| EC2_CLASSES.contains(&group)), ..catalogue };
-        let (variants, passed_on) = variants(&requirements, &pool.pool.labels);
+        let (variants, passed_on) = variants(&requirements, &configured.offering.labels);
         let domain = class.filter(|group| AWS.contains(group)).unwrap_or(AWS[0]);
         let labels = match launcher {
             _ if !is_kubernetes => TypeLabels::default(),
             Launcher::Ec2 { .. } => TypeLabels::of_a_kubelet(),
             _ => TypeLabels::of_karpenter(catalogue.is_ec2.then_some(domain), &requirements)
-                .with_class(&pool.template["node_class"]),
+                .with_class(&configured.template["node_class"]),
         };
         let wish = Wish {
             preferences: preferences(&requirements, &launcher, is_kubernetes),
             requirements,
             shape: if is_kubernetes { node_shape(at) } else { Shape::Worker },
-            limits: pool.pool.node.as_ref().map(|node| node.limits.clone()).unwrap_or_default(),
+            limits: configured.offering.pool.limits.clone(),
             // Without subnets, the launch template decides the zone.
             by_zone: is_kubernetes && launcher != Launcher::Ec2 { subnets: Vec::new() },
             reach: None,
@@ -115,56 +115,62 @@ impl Wanted {
     }
 
     /// What all offerings of one instance type have in common. `written` is the pool as it was read.
-    pub(super) fn of_type(&self, written: &PoolConfig, offering: &Offering) -> PoolConfig {
+    pub(super) fn of_type(
+        &self,
+        pool: &Arc<Pool>,
+        written: &OfferingConfig,
+        priced_type: &PricedType,
+    ) -> OfferingConfig {
         let mut config = written.clone();
-        let pool = &mut config.pool;
-        pool.instance_type.clone_from(&offering.identity.instance_type);
-        pool.resources = offering.resources.clone();
-        pool.labels.extend(self.labels.required(&offering.machine));
+        let offering = &mut config.offering;
+        offering.instance_type.clone_from(&priced_type.identity.instance_type);
+        offering.resources = priced_type.resources.clone();
+        offering.labels.extend(self.labels.required(&priced_type.machine));
 
-        let node = pool.node.get_or_insert_default();
+        offering.min = 0;
+        offering.pool = pool.clone();
+
+        let Some(node) = &mut offering.node else {
+            offering.resources.overwrite(&written.offering.resources);
+            return config;
+        };
         // A simulated node has only the labels that its launch asks for.
-        let expected =
-            if self.launcher == Launcher::Simulated { &mut pool.labels } else { &mut node.provider_labels };
-        expected.extend(self.labels.expected(&offering.machine));
-        node.group = Some(written.pool.id.as_str().into());
-        node.group_min = std::mem::take(&mut pool.min);
-        if self.wish.shape == Shape::Worker {
-            node.limits = [(MACHINES, Quantity::units(pool.max.into()))].into_iter().collect();
-            node.capacity = [(MACHINES, Quantity::ONE)].into_iter().collect();
-            pool.resources.overwrite(&written.pool.resources);
+        let expected = if self.launcher == Launcher::Simulated {
+            &mut offering.labels
         } else {
-            node.group_max = Some(pool.max);
-            node.capacity = offering.machine.capacity();
-        }
+            &mut node.provider_labels
+        };
+        expected.extend(self.labels.expected(&priced_type.machine));
+        offering.capacity = priced_type.machine.capacity();
         config
     }
 
     /// `own` are the labels of a variant.
-    pub(super) fn pool(
+    pub(super) fn offering(
         &self,
-        of_type: &PoolConfig,
-        id: PoolId,
-        offering: &Offering,
+        of_type: &OfferingConfig,
+        id: OfferingId,
+        priced_type: &PricedType,
         own: &Labels,
         live: &Prices,
         class: &NodeClass,
-    ) -> PoolConfig {
+    ) -> OfferingConfig {
         let mut config = of_type.clone();
-        self.instruct(&mut config.template, &offering.identity, live);
-        let pool = &mut config.pool;
+        self.instruct(&mut config.template, &priced_type.identity, live);
+        let offering = &mut config.offering;
         // What the catalogue says may change, and must make no machine outdated.
-        pool.launch_hash = launch_hash(&json!([pool.launch_hash, own]));
-        pool.labels.extend(own.clone().into_iter().chain(self.place(&offering.identity)));
-        pool.price = offering.priced.price;
+        offering.launch_hash = launch_hash(&json!([offering.launch_hash, own]));
+        offering.labels.extend(own.clone().into_iter().chain(self.place(&priced_type.identity)));
+        offering.price = priced_type.priced.price;
 
-        let node = pool.node.get_or_insert_default();
-        node.is_sold_out = !offering.is_sold;
-        node.capacity_type = Some(offering.identity.capacity.name().into());
-        if offering.identity.capacity != Capacity::Spot {
+        offering.is_sold_out = !priced_type.is_sold;
+        offering.capacity_type = Some(priced_type.identity.capacity.name().into());
+
+        let Some(node) = &mut offering.node else { return named(config, id) };
+        if priced_type.identity.capacity != Capacity::Spot {
             node.terms.interruption_rate = 0;
         }
-        if let Some(zone_id) = class.zone_ids.get(&offering.identity.zone) {
+        if let Some(zone_id) = class.zone_ids.get(&priced_type.identity.zone) {
             node.provider_labels.insert(ZONE_ID.into(), zone_id.as_str().into());
         }
         named(config, id)
@@ -172,19 +178,23 @@ impl Wanted {
 
     /// The same offering with Elastic Fabric Adapters, if its type can have some. It counts as a millionth dearer, so only pods
     /// that request them get it.
-    pub(super) fn with_efa(&self, plain: &PoolConfig, offering: &Offering) -> Option<PoolConfig> {
-        let efas = Quantity::units(offering.machine.efas().into());
+    pub(super) fn with_efa(
+        &self,
+        plain: &OfferingConfig,
+        priced_type: &PricedType,
+    ) -> Option<OfferingConfig> {
+        let efas = Quantity::units(priced_type.machine.efas().into());
         let can_be_asked_for =
             self.wish.shape != Shape::Worker && !matches!(self.launcher, Launcher::Ec2 { .. });
-        if efas.is_zero() || !can_be_asked_for || plain.pool.resources.0.contains_key(EFA) {
+        if efas.is_zero() || !can_be_asked_for || plain.offering.resources.0.contains_key(EFA) {
             return None;
         }
 
         let mut config = plain.clone();
-        config.pool.price.0 = plain.pool.price.0.saturating_add(1);
-        config.pool.resources.0.insert(EFA.into(), efas);
-        config.pool.node.get_or_insert_default().capacity.0.insert(EFA.into(), efas);
-        Some(named(config, PoolId::new(format!("{}+efa", plain.pool.id))))
+        config.offering.price.0 = plain.offering.price.0.saturating_add(1);
+        config.offering.resources.0.insert(EFA.into(), efas);
+        config.offering.capacity.0.insert(EFA.into(), efas);
+        Some(named(config, OfferingId::new(format!("{}+efa", plain.offering.id))))
     }
 
     /// The labels for the zone and the capacity type.
@@ -256,12 +266,13 @@ impl Launcher {
     }
 }
 
-fn named(mut config: PoolConfig, id: PoolId) -> PoolConfig {
-    let node = config.pool.node.get_or_insert_default();
-    if node.provider_labels.contains_key(OWN_POOL) {
+fn named(mut config: OfferingConfig, id: OfferingId) -> OfferingConfig {
+    if let Some(node) = &mut config.offering.node
+        && node.provider_labels.contains_key(OWN_POOL)
+    {
         node.provider_labels.insert(OWN_POOL.into(), label_value(id.as_str()).into());
     }
-    config.pool.id = id;
+    config.offering.id = id;
     config
 }
 

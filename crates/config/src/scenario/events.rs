@@ -10,7 +10,7 @@ use crate::service::DAY;
 use crate::settings::{one_of, settings};
 use crate::value::{Named, NodeResources};
 use ostler_model::kube::Taint;
-use ostler_model::{FailureClass, Labels, Millis, PoolId, Price, Resources, Strategy};
+use ostler_model::{FailureClass, Labels, Millis, OfferingId, Price, Resources, Strategy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ settings! {
     /// What must be true at the end. Everything that is set is checked.
     struct Expect("expect") {
         /// Number of machines of each pool or offering at the end.
-        machines: BTreeMap<PoolId, u32> = ("not checked");
+        machines: BTreeMap<OfferingId, u32> = ("not checked");
         /// Maximum number of requests (tasks, pods, queries) that still wait at the end.
         waiting: Option<u32> = ("not checked");
         /// Maximum number of requests that fail because Ostler ended their machine.

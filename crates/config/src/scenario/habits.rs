@@ -1,6 +1,6 @@
 //! How the machines of a simulated pool behave: its `template`, as for the provider type `kwok`.
 
-use crate::configuration::PoolConfig;
+use crate::configuration::OfferingConfig;
 use crate::quantity::with_unit;
 use crate::value::Text;
 use ostler_model::kube::Taint;
@@ -47,8 +47,8 @@ impl Default for Habits {
 
 impl Habits {
     /// From a template that has been checked.
-    pub(super) fn of(pool: &PoolConfig) -> Self {
-        let template = &pool.template;
+    pub(super) fn of(offering: &OfferingConfig) -> Self {
+        let template = &offering.template;
         let text = |key| template.get(key).and_then(Json::as_str);
         let span = |key| {
             let span = crate::parse_duration(text(key)?).ok()?;

@@ -39,7 +39,7 @@ use crate::value::Value;
 use crate::yaml::{self, Dialect};
 use crate::{polars, ray};
 use events::World;
-use ostler_model::{Millis, PoolId, ProviderId, WorkloadId};
+use ostler_model::{Millis, OfferingId, ProviderId, WorkloadId};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -64,7 +64,7 @@ pub struct Scenario {
     /// What is scaled.
     pub workloads: Vec<WorkloadConfig>,
     /// How the machines of each pool behave.
-    pub habits: BTreeMap<(WorkloadId, PoolId), Habits>,
+    pub habits: BTreeMap<(WorkloadId, OfferingId), Habits>,
     /// Where machines come from.
     pub providers: BTreeMap<ProviderId, Cloud>,
     /// How fast things are.
@@ -161,12 +161,13 @@ fn read(root: &Cursor<'_>, check: CheckObjects) -> Option<Scenario> {
     let workloads: Vec<WorkloadConfig> = workloads.0.into_iter().map(workload).collect();
     let mut habits = BTreeMap::new();
     for workload in &workloads {
-        for pool in &workload.pools {
-            habits.insert((workload.id.clone(), pool.pool.id.clone()), Habits::of(pool));
+        for configured in &workload.offerings {
+            habits.insert((workload.id.clone(), configured.offering.id.clone()), Habits::of(configured));
         }
     }
     let targets = Targets { workloads: &workloads, providers: &known, renamed: renamed(&timeline) };
-    let groups = workloads.iter().flat_map(|workload| &workload.pools).map(|pool| pool.pool.group());
+    let groups =
+        workloads.iter().flat_map(|workload| &workload.offerings).map(|one| one.offering.pool.name.as_str());
     timeline::check_names(&root.key("expect"), targets.pools().chain(groups), &timeline);
     let timeline_at = root.key("timeline");
     let items = timeline_at.items().into_iter().flatten();
@@ -245,7 +246,7 @@ struct Targets<'a> {
 impl Targets<'_> {
     /// Every name that a pool ever has.
     fn pools(&self) -> impl Iterator<Item = &str> {
-        let configured = self.workloads.iter().flat_map(|w| &w.pools).map(|pool| pool.pool.id.as_str());
+        let configured = self.workloads.iter().flat_map(|w| &w.offerings).map(|one| one.offering.id.as_str());
         configured.chain(self.renamed.iter().map(String::as_str))
     }
 
@@ -290,9 +291,9 @@ impl Targets<'_> {
             Event::Query(_) => |kind| matches!(kind, WorkloadKind::Polars(..)),
             _ => |_| true,
         };
-        let (name, pool) = (at.key("workload"), at.key("pool"));
+        let (name, offering) = (at.key("workload"), at.key("pool"));
         let text = |at: &Cursor<'_>| at.node.and_then(|_| at.scalar());
-        let (name_is, pool_is) = (text(&name), text(&pool));
+        let (name_is, pool_is) = (text(&name), text(&offering));
         let named = |w: &&WorkloadConfig| name_is.as_ref().is_none_or(|name| w.id.as_str() == name);
         let has_pool = |w: &&WorkloadConfig| {
             let is_it = |name: &String| {
@@ -303,9 +304,10 @@ impl Targets<'_> {
                         | Event::Kill(_)
                         | Event::Reclaim(_)
                 );
-                w.pools
-                    .iter()
-                    .any(|one| one.pool.id.as_str() == name || takes_offerings && one.pool.group() == name)
+                w.offerings.iter().any(|one| {
+                    one.offering.id.as_str() == name
+                        || takes_offerings && one.offering.pool.name.as_str() == name
+                })
             };
             pool_is.as_ref().is_none_or(|name| is_it(name) || self.renamed.contains(name))
         };
@@ -321,10 +323,10 @@ impl Targets<'_> {
             }
             ([], false) => {
                 let wrong = pool_is.unwrap_or_default();
-                let names = found.iter().flat_map(|w| &w.pools).map(|pool| pool.pool.id.as_str());
-                pool.error(
+                let names = found.iter().flat_map(|w| &w.offerings).map(|one| one.offering.id.as_str());
+                offering.error(
                     Code::UnknownPool,
-                    format!("{pool}: there is no pool `{wrong}`"),
+                    format!("{offering}: there is no pool `{wrong}`"),
                     suggest(&wrong, names),
                 );
                 None

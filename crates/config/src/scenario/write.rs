@@ -3,14 +3,14 @@
 use super::{Habits, flow, load_scenario};
 use ostler_model::calendar::DAYS;
 use ostler_model::kube::{CostPolicy, DrainBudget, KubePolicy, PoolRules, Share, Taint, Terms, Window};
-use ostler_model::{Millis, Policy, Pool, Price, Quantity, RayPolicy, Resources, Totals, WorkloadPolicy};
+use ostler_model::{Millis, Offering, Policy, Price, Quantity, RayPolicy, Resources, Totals, WorkloadPolicy};
 use serde_json::{Map, Value as Json, json};
 use std::fmt::Write as _;
 use std::path::Path;
 
 /// The section of a workload, indented to stand under `workloads`. Each pool has the time from a running machine to its node.
 /// What only the daemon needs, such as addresses, is not in it.
-pub fn write_workload(name: &str, policy: &Policy, pools: &[(Pool, Millis)]) -> String {
+pub fn write_workload(name: &str, policy: &Policy, offerings: &[(Offering, Millis)]) -> String {
     let (kind, mut settings) = settings(policy);
     settings["limits"] = json!(policy.limits.as_ref().map(limits));
     settings["headroom"] =
@@ -21,13 +21,13 @@ pub fn write_workload(name: &str, policy: &Policy, pools: &[(Pool, Millis)]) -> 
     for (key, value) in settings.as_object().into_iter().flatten() {
         let _ = writeln!(text, "    {key}: {}", flow(value));
     }
-    let _ = writeln!(text, "    pools:{}", if pools.is_empty() { " {}" } else { "" });
-    for (pool, boot) in pools {
+    let _ = writeln!(text, "    pools:{}", if offerings.is_empty() { " {}" } else { "" });
+    for (offering, boot) in offerings {
         let _ = writeln!(
             text,
             "      {}: {}",
-            flow(&json!(pool.id.as_str())),
-            flow(&self::pool(policy, pool, *boot))
+            flow(&json!(offering.id.as_str())),
+            flow(&self::pool(policy, offering, *boot))
         );
     }
     text
@@ -208,31 +208,32 @@ fn budget(budget: &DrainBudget) -> Json {
     without_empty(text)
 }
 
-fn pool(policy: &Policy, pool: &Pool, boot: Millis) -> Json {
+fn pool(policy: &Policy, offering: &Offering, boot: Millis) -> Json {
     let words = |taints: &[Taint]| taints.iter().map(ToString::to_string).collect::<Vec<_>>();
     let mut text = json!({
-        "provider": pool.provider,
-        "resources": write_resources(&pool.resources),
-        "labels": pool.labels,
-        "max": pool.max,
-        "instance_type": pool.instance_type,
+        "provider": offering.pool.provider,
+        "resources": write_resources(&offering.resources),
+        "labels": offering.labels,
+        "max": offering.max,
+        "instance_type": offering.instance_type,
     });
-    if pool.min > 0 {
-        text["min"] = json!(pool.min);
+    if offering.min > 0 {
+        text["min"] = json!(offering.min);
     }
-    if !pool.price.is_zero() || policy.limits.is_some() {
-        text["price"] = number(&pool.price.to_string());
+    if !offering.price.is_zero() || policy.limits.is_some() {
+        text["price"] = number(&offering.price.to_string());
     }
-    if let Some(rules) = policy.kubernetes().and_then(|kube| pool.id.setting_in(&kube.pools)) {
+    if let Some(rules) = policy.kubernetes().and_then(|kube| kube.rules(&offering.id)) {
         add_rules(&mut text, rules);
     }
     if policy.polars().is_none() {
-        text["priority"] = if pool.priority == 0 { Json::Null } else { json!(pool.priority) };
+        text["priority"] =
+            if offering.pool.priority == 0 { Json::Null } else { json!(offering.pool.priority) };
     }
-    if let Some(limit) = pool.idle_timeout {
+    if let Some(limit) = offering.pool.idle_timeout {
         text["idle_timeout"] = json!(write_span(limit));
     }
-    if let Some(node) = pool.node.as_deref().filter(|_| policy.kubernetes().is_some()) {
+    if let Some(node) = offering.node.as_deref().filter(|_| policy.kubernetes().is_some()) {
         text["taints"] = json!(words(&node.taints));
         text["startup_taints"] = json!(words(&node.startup_taints));
         text["attach_limits"] = json!(node.attach_limits);
@@ -242,7 +243,7 @@ fn pool(policy: &Policy, pool: &Pool, boot: Millis) -> Json {
             text["boot_time"] = json!(write_span(node.terms.boot_time));
         }
     }
-    if let Some(headroom) = policy.pool_headroom().iter().find(|one| one.pool == pool.id) {
+    if let Some(headroom) = policy.pool_headroom().iter().find(|one| one.pool == (&offering.id).into()) {
         text["headroom"] = json!({ "count": headroom.count, "shape": write_resources(&headroom.shape) });
     }
     if boot != Habits::default().boot {

@@ -33,11 +33,15 @@ fn what_is_said_is_taken_and_the_rest_is_default() {
     let policy = &workload.policy;
     assert_eq!(policy.ray().and_then(|ray| ray.pending_idle_timeout), Some(Millis::secs(90)));
     assert_eq!((policy.upscaling_speed_percent, policy.timeouts.request), (25, Millis::secs(90)));
-    let pool = &workload.pools[1].pool;
-    assert_eq!(pool.resources.get("memory"), Quantity::units(8 << 30));
-    assert_eq!(pool.resources.get("slots").to_string(), "0.5");
-    assert!(pool.idle_timeout > Some(Millis::secs(86_400 * 365)), "never: {:?}", pool.idle_timeout);
-    assert_eq!(workload.pools[1].template, serde_json::json!({"environment": {"A": "b"}}));
+    let offering = &workload.offerings[1].offering;
+    assert_eq!(offering.resources.get("memory"), Quantity::units(8 << 30));
+    assert_eq!(offering.resources.get("slots").to_string(), "0.5");
+    assert!(
+        offering.pool.idle_timeout > Some(Millis::secs(86_400 * 365)),
+        "never: {:?}",
+        offering.pool.idle_timeout
+    );
+    assert_eq!(workload.offerings[1].template, serde_json::json!({"environment": {"A": "b"}}));
     let ProviderConfig::Process(process) = &configuration.providers["here"] else {
         panic!("a provider of processes")
     };
@@ -77,7 +81,7 @@ fn a_file_of_ray_is_recognized() {
 fn pools_have_prices() {
     let text = TEXT.replace("min: 1", "min: 1\n        price: 0.192");
     let configuration = general(&text).unwrap_or_else(|errors| panic!("{errors}")).configuration;
-    let prices = configuration.workloads[0].pools.iter().map(|pool| pool.pool.price.to_string());
+    let prices = configuration.workloads[0].offerings.iter().map(|one| one.offering.price.to_string());
     assert_eq!(prices.collect::<Vec<_>>(), ["0", "0.192"]);
 }
 
@@ -112,7 +116,7 @@ fn tags_of_a_pool_are_added_to_those_of_its_workload() {
         .replace("kind: ray", "kind: ray\n    tags: {team: blue, stage: test}")
         .replace("min: 1", "min: 1\n        tags: {stage: prod, owner: ''}");
     let configuration = general(&text).unwrap_or_else(|errors| panic!("{errors}")).configuration;
-    let tags = configuration.workloads[0].pools.iter().map(|pool| format!("{:?}", pool.tags));
+    let tags = configuration.workloads[0].offerings.iter().map(|offering| format!("{:?}", offering.tags));
     let expected =
         [r#"{"stage": "test", "team": "blue"}"#, r#"{"owner": "", "stage": "prod", "team": "blue"}"#];
     assert_eq!(tags.collect::<Vec<_>>(), expected);
@@ -122,7 +126,7 @@ fn tags_of_a_pool_are_added_to_those_of_its_workload() {
 fn tags_do_not_make_machines_outdated() {
     let hash = |text: &str| {
         let configuration = general(text).unwrap_or_else(|errors| panic!("{errors}")).configuration;
-        configuration.workloads[0].pools[1].pool.launch_hash.clone()
+        configuration.workloads[0].offerings[1].offering.launch_hash.clone()
     };
     assert_eq!(hash(TEXT), hash(&TEXT.replace("min: 1", "min: 1\n        tags: {team: blue}")));
 }

@@ -68,7 +68,7 @@ fn the_provider_and_its_machines_do_not_change_with_the_headroom() {
     let (before, after) = (load("").expect("valid"), load(&format!(", ostler: {EXTRAS}")).expect("valid"));
     assert_eq!(summary(&after), "Some(5 min), worker: 2 of CPU 1");
     assert_eq!(before.configuration.providers, after.configuration.providers);
-    assert_eq!(before.configuration.workloads[0].pools, after.configuration.workloads[0].pools);
+    assert_eq!(before.configuration.workloads[0].offerings, after.configuration.workloads[0].offerings);
 }
 
 #[test]

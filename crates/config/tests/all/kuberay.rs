@@ -29,25 +29,29 @@ fn group(name: &str, container: &Value, more: Value) -> Value {
 }
 
 fn pools(loaded: &Loaded) -> String {
-    let pools = loaded.configuration.workloads[0].pools.iter().map(|pool| &pool.pool);
-    let line = |pool: &ostler_model::Pool| {
+    let offerings = loaded.configuration.workloads[0].offerings.iter().map(|config| &config.offering);
+    let line = |offering: &ostler_model::Offering| {
         let resources: Vec<String> =
-            pool.resources.iter().map(|(name, amount)| format!("{name} {amount}")).collect();
-        let labels: Vec<String> = pool.labels.iter().map(|(key, value)| format!(", {key}={value}")).collect();
-        let idle = pool.idle_timeout.map(|idle| format!(", idle {idle}")).unwrap_or_default();
-        let priority =
-            if pool.priority == 0 { String::new() } else { format!(", priority {}", pool.priority) };
+            offering.resources.iter().map(|(name, amount)| format!("{name} {amount}")).collect();
+        let labels: Vec<String> =
+            offering.labels.iter().map(|(key, value)| format!(", {key}={value}")).collect();
+        let idle = offering.pool.idle_timeout.map(|idle| format!(", idle {idle}")).unwrap_or_default();
+        let priority = if offering.pool.priority == 0 {
+            String::new()
+        } else {
+            format!(", priority {}", offering.pool.priority)
+        };
         format!(
             "{} {}–{}: {}{}{idle}{priority}\n",
-            pool.id,
-            pool.min,
-            pool.max,
+            offering.id,
+            offering.min,
+            offering.max,
             resources.join(", "),
             labels.concat()
         )
     };
     let warnings = loaded.warnings.iter().map(|warning| format!("{warning}\n"));
-    pools.map(line).chain(warnings).collect()
+    offerings.map(line).chain(warnings).collect()
 }
 
 #[test]

@@ -62,22 +62,23 @@ fn everything_is_understood() {
     assert_eq!((budget.nodes, budget.windows[0].from), (Share::Percent(10), Millis::secs(22 * 3600 + 1800)));
     assert_eq!(kube.headroom[0].pool.as_str(), "general");
     let mut text = String::new();
-    for pool in &workload.pools {
-        let node = pool.pool.node.as_deref().expect("it is a pool of nodes");
+    for configured in &workload.offerings {
+        let node = configured.offering.node.as_deref().expect("it is a pool of nodes");
         let taints: Vec<String> = node.taints.iter().map(ToString::to_string).collect();
-        let labels: Vec<String> = pool.pool.labels.iter().map(|(k, v)| format!("{k}={v}")).collect();
+        let labels: Vec<String> =
+            configured.offering.labels.iter().map(|(k, v)| format!("{k}={v}")).collect();
         text += &format!(
             "{} {}..{} {} | {} | {} | {} {:?} {:?} {}\n",
-            pool.pool.id,
-            pool.pool.min,
-            pool.pool.max,
-            pool.pool.resources,
+            configured.offering.id,
+            configured.offering.min,
+            configured.offering.max,
+            configured.offering.resources,
             labels.join(" "),
             taints.join(" "),
-            pool.pool.price,
-            node.group.as_deref(),
-            node.group_max,
-            pool.pool.instance_type,
+            configured.offering.price,
+            (!configured.offering.pool.is_plain()).then(|| configured.offering.pool.name.as_str()),
+            configured.offering.pool.max,
+            configured.offering.instance_type,
         );
     }
     expect![[r#"
@@ -86,7 +87,7 @@ fn everything_is_understood() {
         any/large 1..5 cpu 8, memory 17179869184, pods 110 | kind=any |  | 0.4 Some("any") Some(5) x.large
     "#]]
     .assert_eq(&text);
-    assert_eq!(workload.pools[0].pool.price, Price(192_000));
+    assert_eq!(workload.offerings[0].offering.price, Price(192_000));
 }
 
 #[test]
@@ -186,7 +187,7 @@ providers:
   sim: {type: kwok}
 ";
     let loaded = general(text).expect("nothing is wrong");
-    let resources = &loaded.configuration.workloads[0].pools[0].pool.resources;
+    let resources = &loaded.configuration.workloads[0].offerings[0].offering.resources;
     let said: Vec<String> = resources.iter().map(|(name, amount)| format!("{name}={amount}")).collect();
     expect![[r#"
         cpu=3.92
@@ -262,7 +263,7 @@ providers:
 fn the_launch_hash_follows_what_a_node_is_made_of() {
     let hashes = |text: &str| -> Vec<String> {
         let configuration = general(text).unwrap_or_else(|errors| panic!("{errors}")).configuration;
-        configuration.workloads[0].pools.iter().map(|pool| pool.pool.launch_hash.clone()).collect()
+        configuration.workloads[0].offerings.iter().map(|one| one.offering.launch_hash.clone()).collect()
     };
     let text = |pool: &str, offering: &str, provider: &str| {
         format!(
@@ -310,8 +311,8 @@ fn nodes_from_the_node_classes_of_aws_and_azure_have_an_empty_node_pool_label() 
              providers: {{karpenter: {{type: nodeclaims}}}}"
         );
         let configuration = general(&text).expect("nothing is wrong").configuration;
-        let labels = ostler_model::kube::node_labels(&configuration.workloads[0].pools[0].pool);
-        let own = labels.get("ostler.dev/pool").map(|pool| &**pool);
+        let labels = ostler_model::kube::node_labels(&configuration.workloads[0].offerings[0].offering);
+        let own = labels.get("ostler.dev/pool").map(|offering| &**offering);
         assert_eq!(own, labels.contains_key("karpenter.sh/nodepool").then_some("general"));
         labels.get("karpenter.sh/nodepool").cloned()
     };

@@ -42,9 +42,12 @@ workloads:
     assert_eq!(workload.policy.timeouts.allocate, Millis::secs(120));
     // A second attempt would be a second worker of the same name.
     assert_eq!(workload.policy.timeouts.request_retries, 0);
-    let pools: Vec<_> =
-        workload.pools.iter().map(|pool| (pool.pool.id.as_str(), pool.pool.min, pool.pool.max)).collect();
-    assert_eq!(pools, [("spot", 0, 8), ("steady", 1, 2)]);
+    let offerings: Vec<_> = workload
+        .offerings
+        .iter()
+        .map(|one| (one.offering.id.as_str(), one.offering.min, one.offering.max))
+        .collect();
+    assert_eq!(offerings, [("spot", 0, 8), ("steady", 1, 2)]);
 }
 
 #[test]

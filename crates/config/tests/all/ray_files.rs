@@ -30,19 +30,19 @@ fn show(configuration: &Configuration) -> String {
             policy.replace_outdated,
             ray.conserve_gpu,
         );
-        for config in &workload.pools {
-            let pool = &config.pool;
+        for config in &workload.offerings {
+            let offering = &config.offering;
             let _ = writeln!(
                 text,
                 "  {} of {}: {}; {:?} {}..{} idle {:?} priority {}\n    {}",
-                pool.id,
-                pool.provider,
-                pool.resources,
-                pool.labels,
-                pool.min,
-                pool.max,
-                pool.idle_timeout,
-                pool.priority,
+                offering.id,
+                offering.pool.provider,
+                offering.resources,
+                offering.labels,
+                offering.min,
+                offering.max,
+                offering.pool.idle_timeout,
+                offering.pool.priority,
                 config.template,
             );
         }
@@ -284,7 +284,7 @@ fn certificates_are_those_that_ray_uses() {
 fn the_launch_hash_follows_what_makes_a_machine_and_nothing_else() {
     let hash = |text: &str| {
         let loaded = ray_in(text, &[]).unwrap_or_else(|errors| panic!("{errors}"));
-        loaded.configuration.workloads[0].pools[1].pool.launch_hash.clone()
+        loaded.configuration.workloads[0].offerings[1].offering.launch_hash.clone()
     };
     let first = hash(MINIMAL);
     for (same, with) in [("CPU: 2", "CPU: 3"), ("max_workers: 4", "max_workers: 3"), ("small", "other")] {
@@ -348,9 +348,9 @@ fn a_cluster_that_is_only_looked_at_may_have_any_provider() {
     };
     assert!(load(false).expect_err("it is not complete").to_string().contains("needs what `ray up` adds"));
     let looked = load(true).expect("the provider is not looked at").configuration;
-    assert_eq!(looked.workloads[0].pools.len(), 2);
+    assert_eq!(looked.workloads[0].offerings.len(), 2);
     assert!(looked.providers.is_empty());
-    let tags = looked.workloads[0].pools.iter().map(|pool| format!("{:?}", pool.tags));
+    let tags = looked.workloads[0].offerings.iter().map(|offering| format!("{:?}", offering.tags));
     assert_eq!(tags.collect::<Vec<_>>(), ["{}", r#"{"team": "blue"}"#]);
 }
 
@@ -433,7 +433,7 @@ fn yaml_means_what_it_means_to_ray() {
     let loaded = ray_in(&text, &[]).unwrap_or_else(|errors| panic!("{errors}"));
     let workload = &loaded.configuration.workloads[0];
     assert_eq!(workload.policy.max_workers, Some(4));
-    assert_eq!(workload.pools[1].pool.resources.to_string(), "CPU 2, GPU 1");
+    assert_eq!(workload.offerings[1].offering.resources.to_string(), "CPU 2, GPU 1");
     check(
         Ok(loaded),
         expect![[r#"
@@ -454,8 +454,8 @@ fn prices_are_those_of_node_types() {
         ray_in(&text, &[])
     };
     let loaded = with("{worker: 0.19}").unwrap_or_else(|errors| panic!("{errors}"));
-    let pools = &loaded.configuration.workloads[0].pools;
-    assert_eq!(pools.iter().map(|pool| pool.pool.price.to_string()).collect::<Vec<_>>(), ["0", "0.19"]);
+    let offerings = &loaded.configuration.workloads[0].offerings;
+    assert_eq!(offerings.iter().map(|one| one.offering.price.to_string()).collect::<Vec<_>>(), ["0", "0.19"]);
     check(
         with("{wroker: 0.19, worker: cheap}"),
         expect![[r#"
@@ -486,16 +486,16 @@ fn the_file_on_a_head_is_read_as_it_is() {
         .unwrap_or_else(|errors| panic!("{errors}"));
     assert_eq!(loaded.warnings.len(), 0, "{:?}", loaded.warnings);
     let workload = &loaded.configuration.workloads[0];
-    let pools: String = workload
-        .pools
+    let offerings: String = workload
+        .offerings
         .iter()
-        .map(|pool| {
-            let (pool, template) = (&pool.pool, &pool.template);
+        .map(|one| {
+            let (one, template) = (&one.offering, &one.template);
             let (setup, start) = (&template["setup_commands"], &template["start_commands"]);
             let image = &template["node_config"]["ImageId"];
             format!(
                 "{} {}..{} {} {}: {image} {setup} {start}\n",
-                pool.id, pool.min, pool.max, pool.instance_type, pool.resources
+                one.id, one.min, one.max, one.instance_type, one.resources
             )
         })
         .collect();
@@ -503,7 +503,7 @@ fn the_file_on_a_head_is_read_as_it_is() {
         head 0..0 m5.large CPU 2: "ami-03cf127a" ["pip install 'ray[default]==2.60.0'"] ["ray stop","ulimit -n 65536; ray start --address=$RAY_HEAD_IP:6379 --object-manager-port=8076"]
         gpu 0..4 g4dn.xlarge CPU 4, GPU 1, accelerator_type:T4 1, memory 12025908428: "ami-03cf127a" ["pip install torch"] ["ray stop","ulimit -n 65536; ray start --address=$RAY_HEAD_IP:6379 --object-manager-port=8076"]
         cpu 1..8 m5.4xlarge CPU 16, memory 48103633715: "ami-03cf127a" ["pip install 'ray[default]==2.60.0'"] ["ray stop","ulimit -n 65536; ray start --address=$RAY_HEAD_IP:6379 --object-manager-port=8076"]
-    "#]].assert_eq(&pools);
+    "#]].assert_eq(&offerings);
     expect![[r#"
         {
             "aws": Ray(
@@ -542,8 +542,8 @@ fn hosts_are_all_workers_by_default() {
     };
     let bounds = |more: &str| {
         let loaded = ray_in(&text(more), &[]).unwrap_or_else(|errors| panic!("{errors}"));
-        let pool = &loaded.configuration.workloads[0].pools[0].pool;
-        (pool.id.to_string(), pool.min, pool.max)
+        let offering = &loaded.configuration.workloads[0].offerings[0].offering;
+        (offering.id.to_string(), offering.min, offering.max)
     };
     assert_eq!(bounds(""), ("local.cluster.node".into(), 2, 2));
     assert_eq!(bounds("min_workers: 0\nmax_workers: 5"), ("local.cluster.node".into(), 0, 2));

@@ -133,7 +133,7 @@ fn the_head_has_rays_default_node_type() {
 fn the_maximum_wins_over_a_minimum() {
     let loaded = accepted(&AWS.replace("    resources: {}", "    min_workers: 1\n    resources: {}"));
     assert!(loaded.warnings.iter().any(|one| one.code == Code::MinAboveMax));
-    assert_eq!(loaded.configuration.workloads[0].pools[0].pool.min, 0);
+    assert_eq!(loaded.configuration.workloads[0].offerings[0].offering.min, 0);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::common::{check, general};
 use expect_test::expect;
 use ostler_catalogue::{Capacity, Live, Prices};
 use ostler_config::WorkloadConfig;
-use ostler_model::{Pool, Timestamp};
+use ostler_model::{Offering, Timestamp};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,8 +26,8 @@ fn workload(kind: &str, pool: &str, provider: &str) -> WorkloadConfig {
         .remove(0)
 }
 
-fn pools(workload: &WorkloadConfig) -> impl Iterator<Item = &Pool> {
-    workload.pools.iter().map(|pool| &pool.pool)
+fn pools(workload: &WorkloadConfig) -> impl Iterator<Item = &Offering> {
+    workload.offerings.iter().map(|config| &config.offering)
 }
 
 fn at_prices(workload: &WorkloadConfig, prices: Prices, keep: &[&str]) -> WorkloadConfig {
@@ -44,13 +44,16 @@ fn offerings_share_the_settings_of_their_pool() {
     let first = pools(&workload).next().expect("an offering");
     assert_eq!(first.id.as_str(), "p/m7i.large-on-demand+red");
     assert_eq!((&*first.labels["team"], &*first.labels["karpenter.k8s.aws/instance-cpu"]), ("red", "2"));
-    assert!(pools(&workload).all(|pool| pool.group() == "p" && pool.resources.get("pods").to_f64() == 110.0));
+    assert!(
+        pools(&workload)
+            .all(|pool| pool.pool.name.as_str() == "p" && pool.resources.get("pods").to_f64() == 110.0)
+    );
     let kube = workload.policy.kubernetes().expect("Kubernetes");
     for pool in pools(&workload) {
-        assert!(pool.id.setting_in(&kube.pools).is_some_and(|rules| rules.max_age.is_some()));
-        assert!(pool.id.setting_in(&workload.policy.start_timeouts).is_some());
-        assert!(pool.is_called(&kube.headroom[0].pool));
-        assert_eq!((pool.min, pool.group_min()), (0, 2));
+        assert!(kube.rules(&pool.id).is_some_and(|rules| rules.max_age.is_some()));
+        assert!(workload.policy.start_timeout(&pool.id) != workload.policy.timeouts.allocate);
+        assert!(kube.headroom[0].pool.selects(pool));
+        assert_eq!((pool.min, pool.pool.min), (0, 2));
     }
 }
 
@@ -90,9 +93,9 @@ fn a_new_price_changes_neither_the_hash_nor_the_minimum() {
     let both = "{key: karpenter.sh/capacity-type, operator: In, values: [spot, on-demand]}";
     let before = workload("kubernetes", &format!("min: 1, requirements: [{M7I}, {both}]"), "type: kwok");
     let after = at_prices(&before, Prices::read("m7i.xlarge 4 15Gi 0.02 spot").expect("a table"), &[]);
-    assert_eq!(after.pools[0].pool.id.as_str(), "p/m7i.xlarge-spot");
+    assert_eq!(after.offerings[0].offering.id.as_str(), "p/m7i.xlarge-spot");
     let identities = |workload: &WorkloadConfig| -> BTreeMap<_, _> {
-        pools(workload).map(|pool| (pool.id.clone(), (pool.launch_hash.clone(), pool.group_min()))).collect()
+        pools(workload).map(|pool| (pool.id.clone(), (pool.launch_hash.clone(), pool.pool.min))).collect()
     };
     assert_eq!(identities(&before), identities(&after));
 }
@@ -107,7 +110,7 @@ fn on_ec2_each_zone_gets_its_own_subnets() {
     prices.subnets = [("s-a", "a"), ("s-b", "b")].map(|(subnet, zone)| (subnet.into(), zone.into())).into();
     let before = workload("kubernetes", &format!("requirements: [{M7I}]"), AWS);
     let after = at_prices(&before, prices, &["p/m7i.xlarge-on-demand-a"]);
-    let found: Vec<_> = pools(&after).map(|pool| (pool.id.as_str(), pool.is_sold_out())).collect();
+    let found: Vec<_> = pools(&after).map(|pool| (pool.id.as_str(), pool.is_sold_out)).collect();
     assert_eq!(
         found,
         [
@@ -117,7 +120,7 @@ fn on_ec2_each_zone_gets_its_own_subnets() {
         ]
     );
     let template = json!({"capacity_types": ["on-demand"], "subnets": ["s-b"], "parameters": {"Placement.AvailabilityZone": "b"}});
-    assert_eq!(after.pools[1].template, template);
+    assert_eq!(after.offerings[1].template, template);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use expect_test::{Expect, expect};
 use ostler_config::scenario::{Change, Scenario, load_changed_scenario, load_scenario, write_workload};
-use ostler_model::Pool;
+use ostler_model::Offering;
 use std::path::Path;
 
 fn check(text: &str, changes: &[(&str, &str)], expected: Expect) {
@@ -13,8 +13,8 @@ fn check(text: &str, changes: &[(&str, &str)], expected: Expect) {
 }
 
 fn pools(scenario: &Scenario) -> String {
-    let pools = scenario.workloads.iter().flat_map(|workload| &workload.pools);
-    pools.map(|pool| format!("{} at most {}\n", pool.pool.id, pool.pool.max)).collect()
+    let offerings = scenario.workloads.iter().flat_map(|workload| &workload.offerings);
+    offerings.map(|one| format!("{} at most {}\n", one.offering.id, one.offering.max)).collect()
 }
 
 const SMALL: &str = "
@@ -175,19 +175,25 @@ fn a_written_workload_reads_the_same() {
     let load =
         |text: &str| load_scenario(text, Path::new("s.yaml")).unwrap_or_else(|all| panic!("{all}\n{text}"));
     let first = load(SETTINGS);
-    let pools = |workload: &ostler_config::WorkloadConfig| -> Vec<Pool> {
-        workload.pools.iter().map(|pool| Pool { launch_hash: String::new(), ..pool.pool.clone() }).collect()
+    let offerings = |workload: &ostler_config::WorkloadConfig| -> Vec<Offering> {
+        workload
+            .offerings
+            .iter()
+            .map(|one| Offering { launch_hash: String::new(), ..one.offering.clone() })
+            .collect()
     };
     let written = first.workloads.iter().map(|workload| {
-        let pools: Vec<_> =
-            pools(workload).into_iter().map(|pool| (pool, ostler_model::Millis::secs(9))).collect();
-        write_workload(workload.id.as_str(), &workload.policy, &pools)
+        let offerings: Vec<_> = offerings(workload)
+            .into_iter()
+            .map(|offering| (offering, ostler_model::Millis::secs(9)))
+            .collect();
+        write_workload(workload.id.as_str(), &workload.policy, &offerings)
     });
     let text = format!("providers: {{cloud: {{}}}}\nworkloads:\n{}", written.collect::<String>());
     let again = load(&text);
     for (old, new) in first.workloads.iter().zip(&again.workloads) {
         assert_eq!(old.policy, new.policy, "{text}");
-        assert_eq!(pools(old), pools(new), "{text}");
+        assert_eq!(offerings(old), offerings(new), "{text}");
     }
     assert!(again.habits.values().all(|habits| habits.boot == ostler_model::Millis::secs(9)));
 }

@@ -86,11 +86,12 @@ fn about_pool(
     }
     facts.add(["minimum", "最小"], &pool.min.to_string());
     facts.add(["maximum", "最大"], &pool.max.to_string());
-    if let Some(cap) = status.report.as_ref().and_then(|report| report.overrides.caps.get(&pool.pool)) {
+    if let Some(cap) = status.report.as_ref().and_then(|report| report.overrides.caps.get(pool.pool.as_str()))
+    {
         facts.add(["cap", "制限"], &tr!(language, "{cap}, set by an operator", "{cap} 台(管理者が設定)"));
     }
     target_facts(status, &mut facts);
-    let is_ours = |id: &str| ostler_model::PoolId::from(id).is_part_of(&pool.pool);
+    let is_ours = |id: &str| status.report.as_ref().is_some_and(|report| report.counts_in(&id.into(), pool));
     let offerings = workload.pools.iter().filter(|one| one.name != name && is_ours(&one.name));
     facts.list(offerings.map(|one| {
         (one.name.clone(), one.trouble.clone().unwrap_or_else(|| states(Some(one), words, language)))
@@ -99,7 +100,7 @@ fn about_pool(
     facts.list(ours.map(|machine| (machine.instance.clone(), state(machine, language))));
     let unplaced = status.report.iter().flat_map(|report| &report.unplaced);
     facts.list(unplaced.flat_map(|demand| {
-        let ours = demand.why.iter().rfind(|(of, _)| of.is_part_of(&pool.pool));
+        let ours = demand.why.iter().rfind(|(of, _)| is_ours(of.as_str()));
         ours.map(move |(_, why)| {
             let text = format!("{} × {}: {}", demand.count, demand.demand, language.unfit(why, words));
             (tr!(language, "cannot run", "動かせない"), text)
@@ -160,7 +161,7 @@ fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
         }
     }
     if let Some(refused) = &asked.refused {
-        let pool = &refused.pool;
+        let pool = &refused.offering;
         let why = match &refused.unknown {
             Some(name) => tr!(language, "no worker is called {name}", "{name} という名前のワーカーはない"),
             None => tr!(
@@ -331,7 +332,12 @@ fn about_demand(
         reasons.push(
             Because::new(why, language).of_demand(unplaced.find(|one| one.demand == demand.what), language),
         );
-        facts.list(workload.pools.iter().filter_map(|pool| Some((pool.name.clone(), pool.trouble.clone()?))));
+        facts.list(
+            workload
+                .pools
+                .iter()
+                .filter_map(|offering| Some((offering.name.clone(), offering.trouble.clone()?))),
+        );
     } else {
         capacity(status, workload, &mut facts);
     }
@@ -409,7 +415,7 @@ pub(super) fn held(workload: &WorkloadView, language: Language) -> Vec<Because> 
 }
 
 fn pool_view<'w>(workload: &'w WorkloadView, name: &str) -> Option<&'w PoolView> {
-    workload.pools.iter().find(|pool| pool.name == name)
+    workload.pools.iter().find(|offering| offering.name == name)
 }
 
 /// Facts in order, without those that have nothing to say.

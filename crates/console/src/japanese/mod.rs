@@ -5,7 +5,7 @@
 #[cfg(test)]
 mod tests;
 
-use ostler_model::{Failure, Millis, PoolId, Quantity, Timestamp};
+use ostler_model::{Failure, Millis, OfferingId, Quantity, Timestamp};
 use ostler_packing::decision::Unfit;
 use ostler_planner::{Reason, Vocabulary};
 use serde::{Deserialize, Serialize};
@@ -75,7 +75,7 @@ pub(crate) fn failure(failure: &Failure) -> Option<String> {
 }
 
 /// Pools with the same reason share it, and those that would do but for a limit come first.
-pub(crate) fn unfits(why: &[(PoolId, Unfit)], words: Vocabulary) -> Option<Vec<String>> {
+pub(crate) fn unfits(why: &[(OfferingId, Unfit)], words: Vocabulary) -> Option<Vec<String>> {
     let mut groups: Vec<(bool, String, Vec<&str>)> = Vec::new();
     for one in why {
         let text = variant("unfit", &one.1, words)?;
@@ -93,7 +93,7 @@ pub(crate) fn unfits(why: &[(PoolId, Unfit)], words: Vocabulary) -> Option<Vec<S
     Some(groups.iter().take(LISTED_MAX).map(line).chain(more(groups.len())).collect())
 }
 
-pub(crate) fn verdict(why: &[(PoolId, Unfit)], words: Vocabulary) -> Option<String> {
+pub(crate) fn verdict(why: &[(OfferingId, Unfit)], words: Vocabulary) -> Option<String> {
     let key = match why {
         [] => "verdict.no_pool",
         _ if why.iter().any(|one| would_fit(one, words)) => "verdict.waiting",
@@ -103,7 +103,7 @@ pub(crate) fn verdict(why: &[(PoolId, Unfit)], words: Vocabulary) -> Option<Stri
 }
 
 /// Whether the planner judges this like a backoff, which passes.
-fn would_fit(one: &(PoolId, Unfit), words: Vocabulary) -> bool {
+fn would_fit(one: &(OfferingId, Unfit), words: Vocabulary) -> bool {
     words.verdict(std::slice::from_ref(one)) == words.verdict(&[(one.0.clone(), Unfit::BackingOff)])
 }
 
@@ -152,7 +152,7 @@ impl Writer {
             }
             "failure" => failure(&Failure::deserialize(value).ok()?),
             "unfits" => {
-                let why = Vec::<(PoolId, Unfit)>::deserialize(value).ok()?;
+                let why = Vec::<(OfferingId, Unfit)>::deserialize(value).ok()?;
                 Some([vec![verdict(&why, self.words)?], unfits(&why, self.words)?].concat().join("。"))
             }
             group => self.variant(group, value),

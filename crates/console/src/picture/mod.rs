@@ -234,7 +234,11 @@ fn pools(workload: &WorkloadStatus, counters: &Counters, now: Timestamp) -> Vec<
         price: pool.price.0,
         trouble: Some(Text::new(|language| pool_trouble(pool, words, now, language).unwrap_or_default()))
             .filter(|trouble| !trouble.text.is_empty()),
-        cap: workload.report.as_ref().and_then(|report| report.overrides.caps.get(&pool.pool)).copied(),
+        cap: workload
+            .report
+            .as_ref()
+            .and_then(|report| report.overrides.caps.get(pool.pool.as_str()))
+            .copied(),
         refused: launches(pool).map_or(0, |launches| launches.refused),
     };
     workload.report.iter().flat_map(|report| &report.pools).map(pool).collect()

@@ -149,7 +149,7 @@ fn pods(workload: &WorkloadStatus) -> Vec<Waiting> {
         let placeholder = workload.pod_specs.get(pod.spec as usize).is_some_and(|spec| spec.priority < 0);
         let is_larger = share.is_some_and(|share| share > 1000);
         let verdict = if verdict == Verdict::NoRoom && is_larger { Verdict::Impossible } else { verdict };
-        let pool = pod.new_node_in.as_ref().map(ostler_model::PoolId::as_str);
+        let pool = pod.new_node_in.as_ref().map(ostler_model::OfferingId::as_str);
         let group = groups.entry((verdict, what.clone(), pool, placeholder)).or_insert_with(|| Waiting {
             workload: workload.workload.to_string(),
             what: what.clone(),

@@ -3,7 +3,7 @@
 use ostler_model::kube::{HOSTNAME, KubeNode, KubePolicy};
 use ostler_model::{Price, Timestamp};
 use ostler_packing::pods::decide;
-use ostler_packing::pods::problem::{PoolOption, Problem};
+use ostler_packing::pods::problem::{OfferingOption, Problem};
 use ostler_workload_kubernetes::map::{self, Facts};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -221,7 +221,7 @@ pub(crate) fn in_one_plan(size: Size, deployments: &[Deployment]) -> Bill {
     let problem = Problem::new(Timestamp(0), &cluster, &policy, options, Vec::new());
     let decision = decide(&problem);
     assert!(decision.unplaced.is_empty(), "every pod fits: {:?}", decision.unplaced);
-    let counts = decision.launches.iter().map(|launch| (all[launch.pool].name.clone(), launch.count));
+    let counts = decision.launches.iter().map(|launch| (all[launch.offering].name.clone(), launch.count));
     let mut nodes: BTreeMap<String, u64> = BTreeMap::new();
     counts.for_each(|(pool, count)| *nodes.entry(pool).or_default() += count);
     bill(size, &nodes)
@@ -243,18 +243,16 @@ fn facts_of(deployments: &[Deployment]) -> Facts {
     facts
 }
 
-fn option(pool: &Pool, size: Size) -> PoolOption {
+fn option(pool: &Pool, size: Size) -> OfferingOption {
     let template: KubeNode = map::node(pool.node()).expect("a node").node;
-    PoolOption {
+    OfferingOption {
         id: pool.name.as_str().into(),
+        pool: ostler_model::Pool::named(&pool.name).into(),
         template,
         price: Price((pool.price * 1e6) as u64),
         min: 0,
         max: (size.nodes * 2) as u32,
-        priority: 0,
-        group: None,
-        group_max: None,
-        group_min: 0,
+
         unavailable: false,
         recently_failed: false,
         gone: false,

@@ -4,11 +4,11 @@ use crate::cluster::{Look, Name, name_of, node_of};
 use crate::random::{NODES_MAX, POOL, World};
 use kube::ResourceExt;
 use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy};
-use ostler_model::{Price, Timestamp};
+use ostler_model::{Pool, PoolKind, Price, Timestamp};
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::decide;
-use ostler_packing::pods::problem::{Decision, Keep, Machine, Place, PoolOption, Problem};
+use ostler_packing::pods::problem::{Decision, Keep, Machine, OfferingOption, Place, Problem};
 use ostler_workload_kubernetes::map::{self, Facts, Named, Release};
 use serde::Serialize;
 use serde_json::Value;
@@ -76,19 +76,20 @@ where
 }
 
 /// The template is what a node of the pool is to the map, but for its name.
-fn option(pool: &crate::random::Pool) -> PoolOption {
+fn option(pool: &crate::random::Pool) -> OfferingOption {
     let mut node: KubeNode = map::node(pool.node(&pool.name)).expect("a node").node;
     node.labels.remove(HOSTNAME);
-    PoolOption {
+    OfferingOption {
         id: pool.name.as_str().into(),
         template: node,
         price: Price(pool.price),
         min: 0,
         max: pool.max,
-        priority: 0,
-        group: pool.group_max.map(|_| "together".into()),
-        group_max: pool.group_max,
-        group_min: 0,
+        pool: match pool.group_max {
+            Some(max) => Pool { kind: PoolKind::Listed, max: Some(max), ..Pool::named("together") },
+            None => Pool::named(&pool.name),
+        }
+        .into(),
         unavailable: false,
         recently_failed: false,
         gone: false,
@@ -100,7 +101,7 @@ fn machines(world: &World, cluster: &Cluster) -> Vec<Machine> {
         let label = node.labels.get(POOL);
         let pool = world.pools.iter().position(|pool| label.is_some_and(|label| **label == *pool.name));
         let price = Price(pool.map_or(0, |pool| world.pools[pool].price));
-        let machine = Machine::new(node.id.as_str().into(), pool, Stage::Up, Some(n), price);
+        let machine = Machine::new(node.id.as_str().into(), pool.map(Into::into), Stage::Up, Some(n), price);
         Machine { keep: pool.is_none().then_some(Keep::NotOurs), ..machine }
     };
     let mut machines: Vec<Machine> = cluster.nodes.iter().enumerate().map(machine).collect();
@@ -116,12 +117,12 @@ fn named(problem: &Problem<'_>, decision: &Decision) -> Answer {
     };
     let mut answer = Answer::default();
     for launch in &decision.launches {
-        *answer.launches.entry(launch.pool).or_default() += launch.count;
+        *answer.launches.entry(launch.offering.0).or_default() += launch.count;
     }
     for (pod, place) in &decision.placed {
         let at = match place {
             Place::Machine(n) => problem.machines[*n].name.to_string(),
-            Place::New(pool, nth) => format!("new {} {nth}", problem.pools[*pool].id.as_str()),
+            Place::New(pool, nth) => format!("new {} {nth}", problem.offerings[*pool].id.as_str()),
         };
         let before = answer.placed.insert(name(*pod), at);
         assert_eq!(before, None, "a pod has one place");
@@ -141,22 +142,22 @@ fn named(problem: &Problem<'_>, decision: &Decision) -> Answer {
 }
 
 fn laws(problem: &Problem<'_>, decision: &Decision, answer: &Answer, look: &Look) {
-    let mut count: Vec<u64> = vec![0; problem.pools.len()];
-    problem.machines.iter().filter_map(|machine| machine.pool).for_each(|pool| count[pool] += 1);
+    let mut count: Vec<u64> = vec![0; problem.offerings.len()];
+    problem.machines.iter().filter_map(|machine| machine.offering).for_each(|pool| count[pool] += 1);
     let before: u64 = count.iter().sum();
     answer.launches.iter().for_each(|(pool, more)| count[*pool] += more);
-    for (option, count) in problem.pools.iter().zip(&count) {
+    for (option, count) in problem.offerings.iter().zip(&count) {
         assert!(*count <= u64::from(option.max), "{option:?} is over its bound: {count}");
     }
     let after: u64 = count.iter().sum();
     assert!(after == before || after <= NODES_MAX, "{after} machines");
-    let grouped = problem.pools.iter().zip(&count).filter(|(option, _)| option.group.is_some());
+    let grouped = problem.offerings.iter().zip(&count).filter(|(option, _)| !option.pool.is_plain());
     let grouped: u64 = grouped.map(|(_, count)| count).sum();
-    let bound = problem.pools.iter().filter_map(|option| option.group_max).min();
+    let bound = problem.offerings.iter().filter_map(|option| option.pool.max).min();
     assert!(bound.is_none_or(|max| grouped <= u64::from(max) || after == before), "{grouped} in the group");
     for (_, place) in &decision.placed {
         if let Place::New(pool, nth) = place {
-            let made = answer.launches.get(pool).copied().unwrap_or_default();
+            let made = answer.launches.get(&pool.0).copied().unwrap_or_default();
             assert!((*nth as u64) < made, "a place on a machine that is not launched");
         }
     }

@@ -5,7 +5,7 @@ use ostler_engine::{Alarm, Ask, Engine, Input, Output, Request, Setup, Source};
 use ostler_lifecycle::{Act, Instance};
 use ostler_model::{
     CloudInstance, CloudPhase, Demand, EffectOutcome, EffectReport, Failure, FailureClass, Millis, Node,
-    NodeKind, NodeStatus, Observed, PolarsPolicy, Policy, Pool, Price, Quantity, RayPolicy, Resources,
+    NodeKind, NodeStatus, Observed, Offering, PolarsPolicy, Policy, Pool, Quantity, RayPolicy, Resources,
     ScaleRequest, Shape, Task, Timestamp, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Snapshot, Step};
@@ -19,7 +19,7 @@ pub(crate) struct Loop {
     pub(crate) engine: Engine,
     pub(crate) now: u64,
     said: String,
-    pools: Vec<Pool>,
+    offerings: Vec<Offering>,
     pub(crate) planning: BTreeMap<String, Arc<Snapshot>>,
     plans: BTreeMap<String, Arc<Plan>>,
 }
@@ -36,7 +36,7 @@ impl Loop {
     pub(crate) fn happened(&mut self, words: &str, input: Input) {
         writeln!(self.said, "> {words}").expect("a string");
         if let Input::Configured(setups) = &input {
-            self.pools = setups.iter().flat_map(|setup| setup.pools.clone()).collect();
+            self.offerings = setups.iter().flat_map(|setup| setup.offerings.clone()).collect();
         }
         for output in self.engine.handle(Timestamp(self.now), input) {
             let line = self.describe(output);
@@ -75,13 +75,22 @@ impl Loop {
     }
 
     pub(crate) fn loaded(&mut self, workload: &str, version: u64, instances: Vec<Instance>) {
-        let is_used = |pool: &&Pool| {
-            pool.workload.as_str() == workload && instances.iter().any(|one| *one.pool() == pool.id)
+        let is_used = |offering: &&Offering| {
+            offering.pool.workload.as_str() == workload
+                && instances.iter().any(|one| *one.offering() == offering.id)
         };
-        let known_pools =
-            self.pools.iter().filter(is_used).map(|pool| (pool.id.clone(), pool.clone())).collect();
-        let memory =
-            Memory { session: "s".into(), serial: instances.len() as u64, known_pools, ..Memory::default() };
+        let known_offerings = self
+            .offerings
+            .iter()
+            .filter(is_used)
+            .map(|offering| (offering.id.clone(), offering.clone()))
+            .collect();
+        let memory = Memory {
+            session: "s".into(),
+            serial: instances.len() as u64,
+            known_offerings,
+            ..Memory::default()
+        };
         let input = Input::Loaded { workload: workload.into(), version, instances, memory };
         self.happened(&format!("loaded {workload} at version {version}"), input);
     }
@@ -170,20 +179,11 @@ impl Loop {
 pub(crate) fn setup(name: &str) -> Setup {
     let (workload, provider) = name.split_once('/').expect("workload/provider");
     let by_target = workload.starts_with("target");
-    let pool = Pool {
-        id: "a".into(),
-        workload: workload.into(),
-        provider: provider.into(),
+    let offering = Offering {
         resources: Resources::from_iter([("CPU", Quantity::ONE)]),
-        labels: Default::default(),
-        min: 0,
         max: 9,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::ZERO,
         launch_hash: "h".into(),
-        instance_type: String::new(),
-        node: None,
+        ..Offering::only_one_of(Pool::new("a".into(), workload.into(), provider.into()))
     };
     let policy = match by_target {
         true => Policy { workload: WorkloadPolicy::Polars(PolarsPolicy::default()), ..Policy::default() },
@@ -193,7 +193,7 @@ pub(crate) fn setup(name: &str) -> Setup {
             ..RayPolicy::default()
         }),
     };
-    Setup { workload: workload.into(), policy, pools: vec![pool] }
+    Setup { workload: workload.into(), policy, offerings: vec![offering] }
 }
 
 fn shape() -> Shape {

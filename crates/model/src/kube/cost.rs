@@ -1,6 +1,6 @@
 //! What nodes cost beyond their price.
 
-use crate::pool::Pool;
+use crate::offering::Offering;
 use crate::price::Price;
 use crate::time::Millis;
 use alloc::collections::BTreeMap;
@@ -56,9 +56,9 @@ impl Default for CostPolicy {
 
 impl CostPolicy {
     /// What an hour of work on one more node of the pool costs. Zero means unknown, so a prepaid node costs a millionth.
-    pub fn of_node(&self, pool: &Pool) -> Price {
-        let terms = pool.node.as_ref().map(|node| node.terms).unwrap_or_default();
-        let price = if terms.prepaid { Price(1) } else { pool.price };
+    pub fn of_node(&self, offering: &Offering) -> Price {
+        let terms = offering.node.as_ref().map(|node| node.terms).unwrap_or_default();
+        let price = if terms.prepaid { Price(1) } else { offering.price };
         if price.is_zero() {
             return price;
         }

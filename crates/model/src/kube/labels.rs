@@ -2,7 +2,7 @@
 
 use super::INSTANCE_TYPE;
 use crate::label::Labels;
-use crate::pool::Pool;
+use crate::offering::Offering;
 use alloc::string::String;
 use alloc::sync::Arc;
 
@@ -27,10 +27,10 @@ pub fn label_value(text: &str) -> String {
 
 /// The labels of a pool's next node: those that the pool declares, and those that the kubelet and the cloud set on every node.
 /// Unless the pool says otherwise, that is Linux, on the architecture of its instance type or else on amd64.
-pub fn node_labels(pool: &Pool) -> Labels {
-    let mut labels = pool.labels.clone();
+pub fn node_labels(offering: &Offering) -> Labels {
+    let mut labels = offering.labels.clone();
     // The labels are copied only if one is missing.
-    for (key, value) in pool.node.iter().flat_map(|node| &node.provider_labels) {
+    for (key, value) in offering.node.iter().flat_map(|node| &node.provider_labels) {
         if !labels.contains_key(key) {
             labels.insert(key.clone(), value.clone());
         }
@@ -38,8 +38,8 @@ pub fn node_labels(pool: &Pool) -> Labels {
     let mut assume = |key: &str, value: &str| -> Arc<str> {
         labels.get(key).cloned().unwrap_or_else(|| labels.entry(key.into()).or_insert(value.into()).clone())
     };
-    let instance_type = match pool.instance_type.as_str() {
-        "" => pool.labels.get(INSTANCE_TYPE).cloned().unwrap_or_default(),
+    let instance_type = match offering.instance_type.as_str() {
+        "" => offering.labels.get(INSTANCE_TYPE).cloned().unwrap_or_default(),
         name => assume(INSTANCE_TYPE, name),
     };
     let os = assume(OS, "linux");

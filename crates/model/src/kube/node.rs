@@ -63,8 +63,8 @@ pub enum TaintEffect {
     NoExecute,
 }
 
-/// What nodes of a pool have in addition to resources and labels.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+/// What the nodes of an offering have in addition to resources and labels.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeTemplate {
     /// Permanent taints.
     pub taints: Vec<Taint>,
@@ -73,30 +73,9 @@ pub struct NodeTemplate {
     /// Volumes that can be attached, by the driver's name.
     pub attach_limits: BTreeMap<Arc<str>, u32>,
     /// What makes a node cost more or less than its price.
-    #[serde(default, skip_serializing_if = "super::cost::is_default")]
     pub terms: super::Terms,
-    /// The pool of the configuration that this is an offering of. Its offerings share `group_max`.
-    pub group: Option<Arc<str>>,
-    /// The maximum number of nodes over all offerings.
-    pub group_max: Option<u32>,
-    /// The minimum over all offerings of a pool with `requirements`. Any of them serves it.
-    #[serde(default, skip_serializing_if = "super::cost::is_default")]
-    pub group_min: u32,
-    /// `spot`, `on-demand` or `reserved`. Only the offerings of a pool with `requirements` have this.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub capacity_type: Option<Arc<str>>,
-    /// Limits on the resources of the pool's machines, over all offerings.
-    #[serde(default, skip_serializing_if = "super::cost::is_default")]
-    pub limits: Resources,
-    /// What a machine counts toward `limits`, where that is more than it offers to pods.
-    #[serde(default, skip_serializing_if = "super::cost::is_default")]
-    pub capacity: Resources,
-    /// Labels that the provider adds to those of the pool.
-    #[serde(default, skip_serializing_if = "super::cost::is_default")]
+    /// Labels that the provider adds to those of the offering.
     pub provider_labels: Labels,
-    /// The provider says that it has no such machines at the moment, so they are asked for last.
-    #[serde(default, skip_serializing_if = "super::cost::is_default")]
-    pub is_sold_out: bool,
 }
 
 impl KubeNode {

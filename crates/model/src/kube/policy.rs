@@ -3,7 +3,8 @@
 use super::{CostPolicy, DrainBudget, PodSpec, RepairPolicy};
 use crate::gate::Motive;
 use crate::headroom::PoolHeadroom;
-use crate::id::PoolId;
+use crate::id::OfferingId;
+use crate::id::PoolRef;
 use crate::time::Millis;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -83,7 +84,7 @@ pub struct KubePolicy {
     pub headroom: Vec<PoolHeadroom>,
     /// Pools that have settings of their own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub pools: BTreeMap<PoolId, PoolRules>,
+    pub pools: BTreeMap<PoolRef, PoolRules>,
     /// Only report what would be done.
     pub shadow: bool,
 }
@@ -275,9 +276,14 @@ impl Default for KubePolicy {
 }
 
 impl KubePolicy {
+    /// The settings for the nodes of an offering, which need not be configured any more.
+    pub fn rules(&self, offering: &OfferingId) -> Option<&PoolRules> {
+        self.pools.get(offering.as_str()).or_else(|| self.pools.get(offering.presumed_pool()))
+    }
+
     /// For how long a node of the pool must have been unneeded before it goes.
-    pub fn unneeded_for(&self, pool: &PoolId, is_empty: bool) -> Millis {
-        let own = self.pools.get(pool).and_then(|rules| rules.unneeded);
+    pub fn unneeded_for(&self, pool: &OfferingId, is_empty: bool) -> Millis {
+        let own = self.pools.get(pool.as_str()).and_then(|rules| rules.unneeded);
         own.or(self.empty.filter(|_| is_empty)).unwrap_or(self.unneeded)
     }
 

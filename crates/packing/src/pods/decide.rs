@@ -6,9 +6,9 @@ use super::scale_up;
 use super::simulation::{Simulation, What};
 use crate::decision::{Launch, Removal};
 use alloc::collections::BTreeMap;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
-/// Which nodes should exist for these pods. The same for any order of the lists, but for the order of the pools.
+/// Which nodes should exist for these pods. The same for any order of the lists, but for the order of the offerings.
 pub fn decide(problem: &Problem<'_>) -> Decision {
     decide_and_count(problem).0
 }
@@ -28,10 +28,13 @@ fn by_requirements(problem: &Problem<'_>) -> (Decision, u64) {
     let (mut sim, grown) = scale_up::grow_whole(problem, &shapes);
     let mut launches: BTreeMap<_, u64> = BTreeMap::new();
     for opened in &sim.opened {
-        *launches.entry((opened.pool, opened.cause)).or_default() += 1;
+        *launches.entry((opened.offering, opened.cause)).or_default() += 1;
     }
     let mut decision = Decision {
-        launches: launches.into_iter().map(|((pool, cause), count)| Launch { pool, count, cause }).collect(),
+        launches: launches
+            .into_iter()
+            .map(|((offering, cause), count)| Launch { offering, count, cause })
+            .collect(),
         stays: grown.stays.clone(),
         seats: scale_up::seats::of_new_machines(&sim),
         placed: core::mem::take(&mut sim.placed),
@@ -56,25 +59,28 @@ fn by_requirements(problem: &Problem<'_>) -> (Decision, u64) {
     (decision, sim.ledger.checks.get())
 }
 
-/// Machines of an older configuration go also where their pool is at its minimum, and others follow at once.
+/// Machines of an older configuration go also where their offering is at its minimum, and others follow at once.
 fn refill(sim: &mut Simulation<'_>, decision: &mut Decision) {
     let problem = sim.problem;
-    for (pool, option) in problem.pools.iter().enumerate().filter(|(_, option)| !option.unavailable) {
+    for (offering, option) in
+        OfferingIx::enumerate(&problem.offerings).filter(|(_, option)| !option.unavailable)
+    {
         let goes = |removal: &&Removal| {
-            problem.machines[removal.machine].pool == Some(pool) && !sim.lost[removal.machine]
+            problem.machines[removal.machine].offering == Some(offering) && !sim.lost[removal.machine]
         };
         let gone = decision.removals.iter().filter(goes).count() as u64;
-        let lacks = (u64::from(option.min) + gone).saturating_sub(sim.size_of(pool));
-        let count = lacks.min(sim.supply.left(pool));
+        let lacks = (u64::from(option.min) + gone).saturating_sub(sim.size_of(offering));
+        let count = lacks.min(sim.supply.left(offering));
         if gone == 0 || count == 0 {
             continue;
         }
-        sim.supply.take(pool, count);
+        sim.supply.take(offering, count);
         let cause = LaunchCause::Min;
-        match decision.launches.iter_mut().find(|launch| launch.pool == pool && launch.cause == cause) {
+        match decision.launches.iter_mut().find(|launch| launch.offering == offering && launch.cause == cause)
+        {
             Some(launch) => launch.count += count,
-            None => decision.launches.push(Launch { pool, count, cause }),
+            None => decision.launches.push(Launch { offering, count, cause }),
         }
     }
-    decision.launches.sort_by_key(|launch| (launch.pool, launch.cause));
+    decision.launches.sort_by_key(|launch| (launch.offering, launch.cause));
 }

@@ -1,6 +1,6 @@
 //! Which machines suit the cluster as the scheduler will really fill it.
 //!
-//! The scheduler does not sort pods by shape. Small pods that can run on the same pools end up mixed, so a machine that
+//! The scheduler does not sort pods by shape. Small pods that can run on the same offerings end up mixed, so a machine that
 //! fits the pending ones exactly strands its cores or its memory later. And each node loses room to its DaemonSets and to
 //! a gap that no pod fills, while the last node of each zone is partly empty. So a machine is judged by what all of these
 //! pods together would cost on machines like it.
@@ -11,6 +11,7 @@ use super::scale_up::probe::Probes;
 use super::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 use ostler_model::kube::{Expander, HOSTNAME, LabelSelector, PodSpec, ZONE};
 
 /// With fewer pods on a node, it matters more how they fit together than what their mean is.
@@ -19,7 +20,7 @@ const FEWEST_PODS: u128 = 8;
 /// With fewer nodes, it matters more that the last one is no larger than it must be.
 const FEWEST_NODES: u128 = 2;
 
-/// A pool suits the mix if the same pods cost at most so many percent more on its full machines than on the best ones.
+/// An offering suits the mix if the same pods cost at most so many percent more on its full machines than on the best ones.
 const TOLERANCE: u128 = 2;
 
 /// Pending pods that fill so many nodes are a burst. The scheduler then has enough empty nodes to sort them a little.
@@ -34,13 +35,13 @@ const PARTS: u128 = 1 << 10;
 /// The machines to buy for pods that the scheduler mixes.
 #[derive(Clone, Default)]
 pub(super) struct Mix {
-    /// The pools whose shape suits the mix, up to the best size.
-    pub(super) pools: Bits,
+    /// The offerings whose shape suits the mix, up to the best size.
+    pub(super) offerings: Bits,
     /// Those of them that have about the best size.
     pub(super) large: Bits,
 }
 
-/// The mix of each spec that is part of one. `open` are the pools that can launch a machine.
+/// The mix of each spec that is part of one. `open` are the offerings that can launch a machine.
 pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<u32, Mix> {
     let problem = sim.problem;
     if problem.policy.expander != Expander::Cost {
@@ -55,21 +56,21 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
             *pending.entry(pod.spec).or_default() += count;
         }
     }
-    let mut classes: BTreeMap<(Bits, Bits), Vec<(u32, u128)>> = BTreeMap::new();
+    let mut classes: BTreeMap<(Bits, Bits<usize>), Vec<(u32, u128)>> = BTreeMap::new();
     for (spec, count) in counts {
         if sim.is_expendable(spec) || sim.ledger.spec(spec).is_none_or(needs_hosts) {
             continue;
         }
-        let pools = probes.suits(sim, spec).iter().filter(|&pool| open.has(pool)).collect();
+        let offerings = probes.suits(sim, spec).iter().filter(|&offering| open.has(offering)).collect();
         let resources =
             (0..).zip(sim.ledger.request(spec)).filter(|(_, amount)| **amount > 0).map(|(n, _)| n).collect();
-        classes.entry((pools, resources)).or_default().push((spec, count));
+        classes.entry((offerings, resources)).or_default().push((spec, count));
     }
     let mut mixes = BTreeMap::new();
-    for ((pools, _), pods) in classes {
+    for ((offerings, _), pods) in classes {
         let pending: Vec<_> =
             pods.iter().filter_map(|&(spec, _)| Some((spec, *pending.get(&spec)?))).collect();
-        let class = Class { sim, probes, pools: &pools, pods: &pods };
+        let class = Class { sim, probes, offerings: &offerings, pods: &pods };
         let Some((mix, best)) = class.mix(&Class { pods: &pending, ..class }) else { continue };
         let fitting = pods.iter().filter(|(spec, _)| has_room(sim.ledger.request(*spec), &probes.free[best]));
         mixes.extend(fitting.map(|&(spec, _)| (spec, mix.clone())));
@@ -86,12 +87,12 @@ pub(super) fn needs_hosts(spec: &PodSpec) -> bool {
         || rules.any(|(key, selector)| &**key == HOSTNAME && selector.as_ref().is_some_and(is_own))
 }
 
-/// Pods that can run on the same pools, and ask for the same resources.
+/// Pods that can run on the same offerings, and ask for the same resources.
 #[derive(Clone, Copy)]
 struct Class<'c, 'a> {
     sim: &'c Simulation<'a>,
     probes: &'c Probes,
-    pools: &'c Bits,
+    offerings: &'c Bits,
     /// Specs, and how many pods each has.
     pods: &'c [(u32, u128)],
 }
@@ -132,31 +133,35 @@ impl Load {
 }
 
 impl Class<'_, '_> {
-    /// Also returns the best pool. Prices differ between zones, and pods may need each zone, so each has its own best size.
-    fn mix(&self, pending: &Self) -> Option<(Mix, usize)> {
-        let mut zones: BTreeMap<_, Vec<usize>> = BTreeMap::new();
-        for pool in self.pools.iter() {
-            zones.entry(self.sim.problem.pools[pool].template.labels.get(ZONE)).or_default().push(pool);
+    /// Also returns the best offering. Prices differ between zones, and pods may need each zone, so each has its own best size.
+    fn mix(&self, pending: &Self) -> Option<(Mix, OfferingIx)> {
+        let mut zones: BTreeMap<_, Vec<OfferingIx>> = BTreeMap::new();
+        for offering in self.offerings.iter() {
+            zones
+                .entry(self.sim.problem.offerings[offering].template.labels.get(ZONE))
+                .or_default()
+                .push(offering);
         }
         // What the last machines have to spare. The share is from simulated days, in which zones lend each other room.
         let unfilled = (2 + zones.len() as u128) * PARTS / 10;
         let alone: BTreeMap<u32, u128> =
             self.pods.iter().map(|&(spec, _)| (spec, self.alone(spec))).collect();
-        let bill = |class: &Class<'_, '_>, pool: usize| {
-            let nodes = class.load(pool).nodes(&self.probes.free[pool], true) + unfilled;
-            let too_large = class.pods.iter().filter(|(spec, _)| !self.fits(*spec, pool));
-            nodes * self.price(pool)
+        let bill = |class: &Class<'_, '_>, offering: OfferingIx| {
+            let nodes = class.load(offering).nodes(&self.probes.free[offering], true) + unfilled;
+            let too_large = class.pods.iter().filter(|(spec, _)| !self.fits(*spec, offering));
+            nodes * self.price(offering)
                 + too_large.map(|(spec, count)| count * alone[spec] * PARTS).sum::<u128>()
         };
         let (mut mix, mut cheapest) = (Mix::default(), Vec::new());
-        for pools in zones.into_values() {
-            let (lowest, best) = pools.iter().map(|&pool| (bill(self, pool), pool)).min()?;
-            self.add_like(best, &pools, &mut mix);
+        for offerings in zones.into_values() {
+            let (lowest, best) = offerings.iter().map(|&offering| (bill(self, offering), offering)).min()?;
+            self.add_like(best, &offerings, &mut mix);
             if let Some(pods) = pending.lopsided_part_of_a_burst(best) {
                 let part = Class { pods: &pods, ..*self };
-                let (lower, second) = pools.iter().map(|&pool| (bill(&part, pool), pool)).min()?;
+                let (lower, second) =
+                    offerings.iter().map(|&offering| (bill(&part, offering), offering)).min()?;
                 if lower * 100 <= bill(&part, best) * (100 - BURST_SAVING) {
-                    part.add_like(second, &pools, &mut mix);
+                    part.add_like(second, &offerings, &mut mix);
                 }
             }
             cheapest.push((lowest, best));
@@ -168,10 +173,10 @@ impl Class<'_, '_> {
         (is_mixed && self.price(best) > 0).then_some((mix, best))
     }
 
-    /// On this pool, a burst runs out of either cores or memory. The pods that ask for more than their share of that may have
+    /// On this offering, a burst runs out of either cores or memory. The pods that ask for more than their share of that may have
     /// machines of a second shape.
-    fn lopsided_part_of_a_burst(&self, pool: usize) -> Option<Vec<(u32, u128)>> {
-        let (load, room) = (self.load(pool), &self.probes.free[pool]);
+    fn lopsided_part_of_a_burst(&self, offering: OfferingIx) -> Option<Vec<(u32, u128)>> {
+        let (load, room) = (self.load(offering), &self.probes.free[offering]);
         if load.nodes(room, true) < BURST_NODES * PARTS {
             return None;
         }
@@ -186,43 +191,44 @@ impl Class<'_, '_> {
         Some(self.pods.iter().copied().filter(is_lopsided).collect()).filter(|pods: &Vec<_>| !pods.is_empty())
     }
 
-    /// Adds those of the pools that are as good as the best one when they are full, and not much larger.
-    fn add_like(&self, best: usize, pools: &[usize], mix: &mut Mix) {
+    /// Adds those of the offerings that are as good as the best one when they are full, and not much larger.
+    fn add_like(&self, best: OfferingIx, offerings: &[OfferingIx], mix: &mut Mix) {
         let load = self.load(best);
-        let when_full = |pool: usize| load.nodes(&self.probes.free[pool], false) * self.price(pool);
-        let suits = |&&pool: &&usize| {
-            when_full(pool) * 100 <= when_full(best) * (100 + TOLERANCE)
-                && self.price(pool) <= self.price(best) * 3 / 2
+        let when_full =
+            |offering: OfferingIx| load.nodes(&self.probes.free[offering], false) * self.price(offering);
+        let suits = |&&offering: &&OfferingIx| {
+            when_full(offering) * 100 <= when_full(best) * (100 + TOLERANCE)
+                && self.price(offering) <= self.price(best) * 3 / 2
         };
-        for &pool in pools.iter().filter(suits) {
-            mix.pools.set(pool);
-            if self.price(pool) >= self.price(best) * 2 / 3 {
-                mix.large.set(pool);
+        for &offering in offerings.iter().filter(suits) {
+            mix.offerings.set(offering);
+            if self.price(offering) >= self.price(best) * 2 / 3 {
+                mix.large.set(offering);
             }
         }
     }
 
-    /// The pods that fit on a machine of the pool.
-    fn load(&self, pool: usize) -> Load {
-        let fitting = self.pods.iter().filter(|(spec, _)| self.fits(*spec, pool));
+    /// The pods that fit on a machine of the offering.
+    fn load(&self, offering: OfferingIx) -> Load {
+        let fitting = self.pods.iter().filter(|(spec, _)| self.fits(*spec, offering));
         Load::of(fitting.map(|&(spec, count)| (self.sim.ledger.request(spec), count)))
     }
 
     /// The price of the cheapest machine that holds one such pod.
     fn alone(&self, spec: u32) -> u128 {
-        self.pools
+        self.offerings
             .iter()
-            .filter(|&pool| self.fits(spec, pool))
-            .map(|pool| self.price(pool))
+            .filter(|&offering| self.fits(spec, offering))
+            .map(|offering| self.price(offering))
             .min()
             .unwrap_or(0)
     }
 
-    fn fits(&self, spec: u32, pool: usize) -> bool {
-        has_room(self.sim.ledger.request(spec), &self.probes.free[pool])
+    fn fits(&self, spec: u32, offering: OfferingIx) -> bool {
+        has_room(self.sim.ledger.request(spec), &self.probes.free[offering])
     }
 
-    fn price(&self, pool: usize) -> u128 {
-        self.sim.problem.pools[pool].price.0.into()
+    fn price(&self, offering: OfferingIx) -> u128 {
+        self.sim.problem.offerings[offering].price.0.into()
     }
 }

@@ -202,7 +202,8 @@ fn ever_stricter(problem: &Problem<'_>, real: &PodSpec) -> Vec<PodSpec> {
         specs.push(spec);
     };
 
-    let has_label = |key: &str| problem.pools.iter().any(|pool| pool.template.labels.contains_key(key));
+    let has_label =
+        |key: &str| problem.offerings.iter().any(|offering| offering.template.labels.contains_key(key));
     for rule in
         real.soft_spread.iter().filter(|rule| &*rule.topology == HOSTNAME || has_label(&rule.topology))
     {
@@ -220,10 +221,13 @@ fn ever_stricter(problem: &Problem<'_>, real: &PodSpec) -> Vec<PodSpec> {
     specs
 }
 
-/// What it requires of its node, together with the heaviest preference that a pool can meet.
+/// What it requires of its node, together with the heaviest preference that an offering can meet.
 fn preferred_nodes(problem: &Problem<'_>, spec: &PodSpec) -> Option<NodeSelector> {
     let is_offered = |term: &&Preference| {
-        problem.pools.iter().any(|pool| !pool.unavailable && term_holds(&term.nodes, &pool.template))
+        problem
+            .offerings
+            .iter()
+            .any(|offering| !offering.unavailable && term_holds(&term.nodes, &offering.template))
     };
     let heaviest = &spec.preferences.iter().filter(is_offered).max_by_key(|term| term.weight)?.nodes;
 

@@ -12,7 +12,7 @@ use ostler_model::kube::{
     CLOSED_TAINTS, Cluster, Disruption, DrainRules, EvictionBlocker, KubeNode, KubePolicy, Pod, PodSpec,
     PoolRules, Provisioning,
 };
-use ostler_model::{EndCause, Millis, Motive, PoolId, Price, Timestamp};
+use ostler_model::{EndCause, Millis, Motive, OfferingId, OfferingIx, Pool, Price, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Which nodes should exist for these pods, given those that do?
@@ -24,11 +24,11 @@ pub struct Problem<'a> {
     pub cluster: &'a Cluster,
     /// The settings.
     pub policy: &'a KubePolicy,
-    /// Pools in the order of the configuration, which decides ties.
-    pub pools: Vec<PoolOption>,
+    /// Offerings in the order of the configuration, which decides ties.
+    pub offerings: Vec<OfferingOption>,
     /// What exists or is on its way, oldest first, including nodes that Ostler does not manage.
     pub machines: Vec<Machine>,
-    /// Machines at most over all pools; `None` is no limit.
+    /// Machines at most over all offerings; `None` is no limit.
     pub max_machines: Option<u64>,
     /// What the `limits` allow beside `machines`.
     pub allowances: Vec<Allowance>,
@@ -36,11 +36,11 @@ pub struct Problem<'a> {
     pub quiet_until: Option<Timestamp>,
     /// So many nodes are out of touch that the fault is hardly theirs, so none of them goes.
     pub too_many_unready: bool,
-    /// Specs of pods that were moved without lowering the bill, while the load and the pools were as they are now.
+    /// Specs of pods that were moved without lowering the bill, while the load and the offerings were as they are now.
     pub bounced: BTreeSet<u32>,
-    /// By pool: in its part of the cluster, the load and the pools have been the same since a consolidation began at this
+    /// By offering: in its part of the cluster, the load and the offerings have been the same since a consolidation began at this
     /// time, and no machine is leaving.
-    pub steady_since: BTreeMap<usize, Timestamp>,
+    pub steady_since: BTreeMap<OfferingIx, Timestamp>,
     /// Where earlier plans expected the pods of leaving machines to go: the name of a node, by the unique id of a pod.
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
     /// Pending pods have needed a new machine within the `lifetime` of the cost policy.
@@ -74,14 +74,14 @@ impl<'a> Problem<'a> {
         now: Timestamp,
         cluster: &'a Cluster,
         policy: &'a KubePolicy,
-        pools: Vec<PoolOption>,
+        offerings: Vec<OfferingOption>,
         machines: Vec<Machine>,
     ) -> Self {
         Self {
             now,
             cluster,
             policy,
-            pools,
+            offerings,
             machines,
             max_machines: None,
             allowances: Vec::new(),
@@ -124,6 +124,10 @@ impl<'a> Problem<'a> {
         self.blocker(pod) == Some(EvictionBlocker::MustComplete)
     }
 
+    pub fn each_offering(&self) -> impl DoubleEndedIterator<Item = OfferingIx> + Clone + use<> {
+        OfferingIx::all(self.offerings.len())
+    }
+
     /// Every machine.
     pub(super) fn each_machine(&self) -> impl Iterator<Item = MachineIx> + use<> {
         (0..self.machines.len()).map(MachineIx)
@@ -131,7 +135,7 @@ impl<'a> Problem<'a> {
 
     /// The settings of the machine's pool, if it has its own.
     pub fn rules(&self, machine: MachineIx) -> Option<&'a PoolRules> {
-        self.pools.get(self.machines[machine].pool?)?.id.setting_in(&self.policy.pools)
+        self.policy.rules(&self.offerings.get(self.machines[machine].offering?.0)?.id)
     }
 
     /// Has its node reached the maximum age of its pool? It is no older than its launch, whatever the cluster's clock says.
@@ -155,8 +159,8 @@ impl<'a> Problem<'a> {
 
     /// For how long the machine must have been unneeded.
     pub fn unneeded_for(&self, machine: MachineIx, is_empty: bool) -> Millis {
-        let pool = self.machines[machine].pool.and_then(|pool| self.pools.get(pool));
-        pool.map_or(self.policy.unneeded, |pool| self.policy.unneeded_for(&pool.id, is_empty))
+        let offering = self.machines[machine].offering.and_then(|offering| self.offerings.get(offering.0));
+        offering.map_or(self.policy.unneeded, |offering| self.policy.unneeded_for(&offering.id, is_empty))
     }
 
     /// The node of a machine, if it has one.
@@ -165,11 +169,12 @@ impl<'a> Problem<'a> {
     }
 }
 
-/// A pool as an option.
+/// An offering, with what the planner knows of its nodes and its failures.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PoolOption {
-    /// The pool.
-    pub id: PoolId,
+pub struct OfferingOption {
+    pub id: OfferingId,
+    /// No node is removed that the pool needs for its minimum. The caller launches what the minimum lacks.
+    pub pool: Arc<Pool>,
     /// A new node once it accepts pods, with the real allocatable if one was ever observed. Each node gets its own host
     /// name label.
     pub template: KubeNode,
@@ -179,23 +184,15 @@ pub struct PoolOption {
     pub min: u32,
     /// Nodes that exist at most, those on their way included.
     pub max: u32,
-    /// For the expander `priority`: the higher first.
-    pub priority: i32,
-    /// Pools of the same group share `group_max`.
-    pub group: Option<Arc<str>>,
-    /// Nodes of the group at most.
-    pub group_max: Option<u32>,
-    /// No node goes that the group needs for this minimum. The caller launches what it lacks.
-    pub group_min: u32,
     /// Launch nothing of it now: the provider refused it or cannot be reached.
     pub unavailable: bool,
-    /// Its machines failed recently, or are too small for the places that are left, so other pools come first.
+    /// Its machines failed recently, or are too small for the places that are left, so other offerings come first.
     pub recently_failed: bool,
     /// It is no longer configured. Its machines go, and none are launched.
     pub gone: bool,
 }
 
-impl PoolOption {
+impl OfferingOption {
     /// Do the labels and taints of its nodes allow such a pod?
     pub fn suits(&self, spec: &PodSpec) -> bool {
         node_affinity::allows(spec, &self.template)
@@ -208,8 +205,8 @@ impl PoolOption {
 pub struct Machine {
     /// The node's name, or the record's id if there is no node yet.
     pub name: Arc<str>,
-    /// Its pool, by place in [`Problem::pools`]; `None` if it is not ours.
-    pub pool: Option<usize>,
+    /// Its offering, by place in [`Problem::offerings`]; `None` if it is not ours.
+    pub offering: Option<OfferingIx>,
     /// How far it is.
     pub stage: Stage,
     /// Its node, by place in [`Cluster::nodes`]; a machine that is coming may have one that is not ready.
@@ -244,14 +241,14 @@ impl Machine {
     /// A machine of which nothing else is known.
     pub const fn new(
         name: Arc<str>,
-        pool: Option<usize>,
+        offering: Option<OfferingIx>,
         stage: Stage,
         node: Option<usize>,
         price: Price,
     ) -> Self {
         Self {
             name,
-            pool,
+            offering,
             stage,
             node,
             price,
@@ -276,14 +273,14 @@ pub type Seats = Vec<(u64, u32)>;
 /// The answer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Decision {
-    /// New machines; counts above zero, at most one entry for each pool and cause.
+    /// New machines; counts above zero, at most one entry for each offering and cause.
     pub launches: Vec<Launch>,
     /// The cost of the replacements, or of the launches beyond minimums. `None` if there are none, or no prices.
     pub quote: Option<Quote>,
     /// For checking the bound of launches: specs, and a value in millionths of a [`Price`] for each pod of the same size
-    /// that suits the same pools.
+    /// that suits the same offerings.
     pub proof: Vec<(u32, u64)>,
-    /// By pool: no node holds more of that value. This is its price, unless a maximum makes the pool scarce.
+    /// By offering: no node holds more of that value. This is its price, unless a maximum makes the offering scarce.
     pub ceilings: Vec<u64>,
     /// Machines to drain and end, in the order in which to begin.
     pub removals: Vec<Removal>,
@@ -291,7 +288,7 @@ pub struct Decision {
     pub stays: Vec<MachineIx>,
     /// Cheaper machines to launch now. Those that they replace go in a later plan.
     pub replacements: Vec<Change>,
-    /// By pool. Pools with different numbers share no pods, so their changes do not wait for each other.
+    /// By offering. Offerings with different numbers share no pods, so their changes do not wait for each other.
     pub parts: Vec<usize>,
     /// Machines that nothing needs, whether or not they may go yet. The planner remembers since when.
     pub unneeded: Vec<MachineIx>,
@@ -342,8 +339,8 @@ pub struct Overdue {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     pub remove: Vec<MachineIx>,
-    /// Places in [`Problem::pools`], and how many machines of each.
-    pub add: Vec<(usize, u64)>,
+    /// Places in [`Problem::offerings`], and how many machines of each.
+    pub add: Vec<(OfferingIx, u64)>,
 }
 
 /// What an unneeded machine costs for nothing.
@@ -362,8 +359,8 @@ pub struct Waste {
 pub enum Place {
     /// On a machine that exists or is on its way.
     Machine(MachineIx),
-    /// On a new one: its pool, and which of the new ones of that pool.
-    New(usize, usize),
+    /// On a new one: its offering, and which of the new ones of that offering.
+    New(OfferingIx, usize),
 }
 
 /// Pending pods that fit nowhere.
@@ -372,8 +369,8 @@ pub struct Unplaced {
     /// What they ask for, by place in [`Cluster::specs`].
     pub spec: u32,
     pub count: u64,
-    /// Why no new node of each pool would do, in the order of the configuration.
-    pub why: Vec<(PoolId, Unfit)>,
+    /// Why no new node of each offering would do, in the order of the configuration.
+    pub why: Vec<(OfferingId, Unfit)>,
 }
 
 /// Why a node should get no more pods.

@@ -7,7 +7,7 @@ use super::simulation::Simulation;
 use crate::supply::Supply;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis};
+use ostler_model::{LaunchCause, Millis, OfferingIx};
 
 pub(super) struct Purchase {
     /// Each with one of its specs. Constraints between pods are left out, which can only lower the bound.
@@ -21,13 +21,17 @@ pub(super) struct Purchase {
 impl Purchase {
     pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes) -> Option<Self> {
         let opened: Vec<_> = sim.opened.iter().copied().filter(|one| one.cause != LaunchCause::Min).collect();
-        if opened.is_empty() || sim.problem.pools.iter().all(|pool| pool.price.is_zero()) {
+        if opened.is_empty() || sim.problem.offerings.iter().all(|offering| offering.price.is_zero()) {
             return None;
         }
         let (mut kinds, mut supply) = (new_nodes::kinds(sim, probes), sim.supply.clone());
-        opened.iter().for_each(|one| supply.give_back(one.pool, 1));
-        for (pool, kind) in kinds.iter_mut().enumerate() {
-            kind.room = if sim.problem.pools[pool].unavailable { 0 } else { supply.left_in_pool(pool) };
+        opened.iter().for_each(|one| supply.give_back(one.offering, 1));
+        for (offering, kind) in OfferingIx::enumerate(&mut kinds) {
+            kind.room = if sim.problem.offerings[offering].unavailable {
+                0
+            } else {
+                supply.left_in_offering(offering)
+            };
         }
         let mut this = Self { groups: Vec::new(), kinds, supply, machines: Vec::new() };
         // Pods fit although daemons overcommit a resource, if they ask for none of it.
@@ -42,14 +46,14 @@ impl Purchase {
             for equal in specs.chunk_by(|a, b| a == b) {
                 let (ask, mut kinds) =
                     (sim.ledger.request(equal[0]).to_vec(), probes.suits(sim, equal[0]).clone());
-                kinds.set(one.pool);
+                kinds.set(one.offering);
                 let group = known.entry((ask, kinds)).or_insert_with_key(|(ask, kinds)| {
                     this.groups.push((equal[0], Group { ask: ask.clone(), count: 0, kinds: kinds.clone() }));
                     this.groups.len() - 1
                 });
                 *holds.entry(*group).or_default() += equal.len() as u64;
             }
-            this.machines.push(Batch { kind: one.pool, count: 1, holds: holds.into_iter().collect() });
+            this.machines.push(Batch { kind: one.offering, count: 1, holds: holds.into_iter().collect() });
         }
         Some(this)
     }

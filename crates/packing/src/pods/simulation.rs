@@ -5,14 +5,15 @@ use super::bound::BoundPod;
 use super::ledger::{Ledger, Mark, NodeIx};
 use super::problem::{Machine, Place, Problem};
 use crate::fleet::{MachineIx, Stage};
-use crate::supply::{PoolLimit, Supply};
+use crate::supply::Supply;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
 use ostler_model::kube::PodSpec;
+use ostler_model::{LaunchCause, OfferingIx, PoolIx, Pools};
 
 /// One problem, laid out.
 pub(super) struct Simulation<'a> {
     pub(super) problem: &'a Problem<'a>,
+    pub(super) pools: Pools,
     pub(super) ledger: Ledger<'a>,
     /// The node of each machine, by place; none for those whose node is not known, and those that are gone.
     pub(super) nodes: Vec<Option<NodeIx>>,
@@ -32,9 +33,9 @@ pub(super) struct Simulation<'a> {
     pub(super) base: Vec<usize>,
     /// Machines that are to be launched, oldest first.
     pub(super) opened: Vec<Opened>,
-    /// How many of each pool are among them.
+    /// How many of each offering are among them.
     new_of: Vec<usize>,
-    /// Machines of each pool that are up or coming, those that are lost left out.
+    /// Machines of each offering that are up or coming, those that are lost left out.
     there_of: Vec<usize>,
     pub(super) supply: Supply,
     /// Where waiting pods go.
@@ -69,8 +70,8 @@ pub(super) struct Checkpoint {
 /// A machine to be launched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Opened {
-    pub(super) pool: usize,
-    /// Which of the new ones of its pool.
+    pub(super) offering: OfferingIx,
+    /// Which of the new ones of its offering.
     pub(super) nth: usize,
     pub(super) node: NodeIx,
     pub(super) cause: LaunchCause,
@@ -92,6 +93,7 @@ impl<'a> Simulation<'a> {
         order.sort_by(|&a, &b| problem.machines[a].name.cmp(&problem.machines[b].name).then(a.cmp(&b)));
         let too_many_unready = problem.too_many_unready;
         let is_lost = |machine| !too_many_unready && is_lost(problem, machine);
+        let pools = Pools::of(problem.offerings.iter().map(|offering| &offering.pool));
         let mut sim = Self {
             problem,
             ledger,
@@ -104,9 +106,10 @@ impl<'a> Simulation<'a> {
             pods: alloc::vec![Vec::new(); problem.machines.len()],
             base: alloc::vec![0; problem.machines.len()],
             opened: Vec::new(),
-            new_of: alloc::vec![0; problem.pools.len()],
-            there_of: alloc::vec![0; problem.pools.len()],
-            supply: supply(problem),
+            new_of: alloc::vec![0; problem.offerings.len()],
+            there_of: alloc::vec![0; problem.offerings.len()],
+            supply: supply(problem, &pools),
+            pools,
             placed: Vec::new(),
             rank: ranks(cluster.specs.iter().chain(extra)),
         };
@@ -121,7 +124,9 @@ impl<'a> Simulation<'a> {
         for n in self.order.clone() {
             let machine = &problem.machines[n];
             let stays = (machine.stage.is_coming() || machine.stage == Stage::Up) && !self.lost[n];
-            if let Some(there) = machine.pool.filter(|_| stays).and_then(|pool| self.there_of.get_mut(pool)) {
+            if let Some(there) =
+                machine.offering.filter(|_| stays).and_then(|offering| self.there_of.get_mut(offering.0))
+            {
                 *there += 1;
             }
             match machine.stage {
@@ -140,13 +145,16 @@ impl<'a> Simulation<'a> {
         }
     }
 
-    /// A machine on its way is what its pool's template says, with what is on it already.
+    /// A machine on its way is what its offering's template says, with what is on it already.
     fn stand_in(&mut self, n: MachineIx) {
         let machine = &self.problem.machines[n];
         if let Some(node) = self.nodes[n].take() {
             self.ledger.remove_node(node);
         }
-        let Some(option) = machine.pool.and_then(|pool| self.problem.pools.get(pool)) else { return };
+        let Some(option) = machine.offering.and_then(|offering| self.problem.offerings.get(offering.0))
+        else {
+            return;
+        };
         let node = self.ledger.add_node(&option.template);
         for pod in self.foreign(n).collect::<Vec<_>>() {
             self.ledger.place(pod.spec, node);
@@ -166,32 +174,29 @@ impl<'a> Simulation<'a> {
         self.what.get(node.0 as usize).copied().unwrap_or(What::Nobody)
     }
 
-    /// The pool of this node of the ledger.
-    pub(super) fn pool_of(&self, node: NodeIx) -> Option<usize> {
+    /// The offering of this node of the ledger.
+    pub(super) fn offering_of(&self, node: NodeIx) -> Option<OfferingIx> {
         match self.what(node) {
-            What::Machine(machine) => self.machine(machine).pool,
-            What::Opened(n) => Some(self.opened[n].pool),
+            What::Machine(machine) => self.machine(machine).offering,
+            What::Opened(n) => Some(self.opened[n].offering),
             What::Nobody => None,
         }
     }
 
-    /// Will this pool do where `only` is asked for? It will if it is the same, or another offering of it.
-    pub(super) fn is_of(&self, pool: Option<usize>, only: Option<usize>) -> bool {
-        let Some(only) = only else { return true };
-        let is_other =
-            |pool| self.supply.group(only).is_some_and(|group| self.supply.group(pool) == Some(group));
-        pool.is_some_and(|pool| pool == only || is_other(pool))
+    /// Whether a machine of this offering may take room that is `only` for one pool.
+    pub(super) fn is_of(&self, offering: Option<OfferingIx>, only: Option<PoolIx>) -> bool {
+        only.is_none() || offering.map(|offering| self.pools.pool_of(offering)) == only
     }
 
-    /// One more machine of the pool, counted against the bounds.
-    pub(super) fn open(&mut self, pool: usize, cause: LaunchCause) -> NodeIx {
-        let node = self.ledger.add_node(&self.problem.pools[pool].template);
-        let nth = self.new_of[pool];
-        self.new_of[pool] += 1;
+    /// One more machine of the offering, counted against the bounds.
+    pub(super) fn open(&mut self, offering: OfferingIx, cause: LaunchCause) -> NodeIx {
+        let node = self.ledger.add_node(&self.problem.offerings[offering].template);
+        let nth = self.new_of[offering];
+        self.new_of[offering] += 1;
         self.what.truncate(node.0 as usize);
         self.what.push(What::Opened(self.opened.len()));
-        self.opened.push(Opened { pool, nth, node, cause });
-        self.supply.take(pool, 1);
+        self.opened.push(Opened { offering, nth, node, cause });
+        self.supply.take(offering, 1);
         node
     }
 
@@ -216,30 +221,30 @@ impl<'a> Simulation<'a> {
         self.placed.truncate(checkpoint.placed);
     }
 
-    /// Machines of a pool that are there to stay, or come; new ones too.
-    pub(super) fn size_of(&self, pool: usize) -> u64 {
-        (self.there_of[pool] + self.new_of[pool]) as u64
+    /// Machines of an offering that are there to stay, or come; new ones too.
+    pub(super) fn size_of(&self, offering: OfferingIx) -> u64 {
+        (self.there_of[offering] + self.new_of[offering]) as u64
     }
 
-    /// Is a further machine of the pool allowed, and likely to come?
-    pub(super) fn can_launch(&self, pool: usize) -> bool {
-        let option = &self.problem.pools[pool];
-        !option.unavailable && !option.recently_failed && self.supply.left(pool) > 0
+    /// Is a further machine of the offering allowed, and likely to come?
+    pub(super) fn can_launch(&self, offering: OfferingIx) -> bool {
+        let option = &self.problem.offerings[offering];
+        !option.unavailable && !option.recently_failed && self.supply.left(offering) > 0
     }
 
-    /// Would the pool and its group have their minimums at these sizes?
-    pub(super) fn has_minimum(&self, pool: usize, size_of: impl Fn(usize) -> u64) -> bool {
-        let option = &self.problem.pools[pool];
-        let group = (0..self.problem.pools.len()).filter(|&other| self.is_of(Some(other), Some(pool)));
-        size_of(pool) >= option.min.into()
-            && (option.group_min == 0 || group.map(size_of).sum::<u64>() >= option.group_min.into())
+    /// Would the offering and its pool have their minimums at these sizes?
+    pub(super) fn has_minimum(&self, offering: OfferingIx, size_of: impl Fn(OfferingIx) -> u64) -> bool {
+        let option = &self.problem.offerings[offering];
+        let siblings = self.pools.offerings(self.pools.pool_of(offering)).iter().copied();
+        size_of(offering) >= option.min.into()
+            && (option.pool.min == 0 || siblings.map(size_of).sum::<u64>() >= option.pool.min.into())
     }
 
     /// The place that this node is.
     pub(super) fn place(&self, node: NodeIx) -> Option<Place> {
         match self.what(node) {
             What::Machine(machine) => Some(Place::Machine(machine)),
-            What::Opened(n) => Some(Place::New(self.opened[n].pool, self.opened[n].nth)),
+            What::Opened(n) => Some(Place::New(self.opened[n].offering, self.opened[n].nth)),
             What::Nobody => None,
         }
     }
@@ -281,19 +286,17 @@ fn ranks<'s>(specs: impl Iterator<Item = &'s PodSpec>) -> Vec<u32> {
 }
 
 /// The limits, with every machine of ours counted. Those that are not ours count toward none.
-pub(super) fn supply(problem: &Problem<'_>) -> Supply {
-    let mut supply = empty_supply(problem);
-    let pools = problem.machines.iter().filter_map(|machine| machine.pool);
-    pools.filter(|&pool| pool < problem.pools.len()).for_each(|pool| supply.take(pool, 1));
+pub(super) fn supply(problem: &Problem<'_>, pools: &Pools) -> Supply {
+    let mut supply = empty_supply(problem, pools);
+    let offerings = problem.machines.iter().filter_map(|machine| machine.offering);
+    offerings
+        .filter(|&offering| offering.0 < problem.offerings.len())
+        .for_each(|offering| supply.take(offering, 1));
     supply.within(&problem.allowances)
 }
 
 /// The same before anything is counted.
-pub(super) fn empty_supply(problem: &Problem<'_>) -> Supply {
-    let pools = problem.pools.iter().map(|pool| PoolLimit {
-        max: pool.max.into(),
-        group: pool.group.as_deref(),
-        group_max: pool.group_max,
-    });
-    Supply::new(pools, problem.max_machines)
+pub(super) fn empty_supply(problem: &Problem<'_>, pools: &Pools) -> Supply {
+    let maximums = problem.offerings.iter().map(|offering| offering.max.into());
+    Supply::new(maximums, problem.max_machines).in_pools(pools)
 }

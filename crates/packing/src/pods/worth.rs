@@ -16,7 +16,7 @@ pub(super) struct Worth(BTreeMap<u32, u64>);
 
 impl Worth {
     pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes) -> Self {
-        let ours = sim.problem.each_machine().filter(|&machine| sim.machine(machine).pool.is_some());
+        let ours = sim.problem.each_machine().filter(|&machine| sim.machine(machine).offering.is_some());
         let mut specs: Vec<u32> = ours.flat_map(|machine| sim.specs_on(machine)).collect();
         specs.sort_unstable_by_key(|&spec| sim.rank[spec as usize]);
         let (mut groups, mut known, mut group_of) = (Vec::new(), BTreeMap::new(), BTreeMap::new());

@@ -1,8 +1,8 @@
-//! Decides for Polars clusters, whose scheduler requests a number of workers: which pool gives the next worker, and
+//! Decides for Polars clusters, whose scheduler requests a number of workers: which offering gives the next worker, and
 //! which worker goes first.
 //!
-//! If not everything can be had, the order of precedence is: workers to keep stay, no pool grows above its maximum,
-//! pools keep their minimum, workers to delete go, and there are as many workers as requested.
+//! If not everything can be had, the order of precedence is: workers to keep stay, no offering grows above its maximum,
+//! offerings keep their minimum, workers to delete go, and there are as many workers as requested.
 
 mod bounds;
 mod grow;
@@ -12,10 +12,10 @@ mod tests;
 
 use crate::decision::Launch;
 use crate::fleet::Stage;
-use crate::supply::{Allowance, PoolLimit, Supply};
+use crate::supply::{Allowance, Supply};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::EndCause;
+use ostler_model::{EndCause, OfferingIx};
 
 pub use bounds::Bounds;
 
@@ -24,26 +24,26 @@ pub use bounds::Bounds;
 pub struct Question {
     /// The number that was requested; `None` before the first request, and then existing workers stay.
     pub amount: Option<u32>,
-    /// The maximum over all pools.
+    /// The maximum over all offerings.
     pub max_total: Option<u32>,
     /// What the `limits` allow beside the machines that exist.
     pub allowances: Vec<Allowance>,
-    /// Pools in order of preference.
-    pub pools: Vec<Pool>,
+    /// Offerings in order of preference.
+    pub offerings: Vec<Offering>,
     /// Workers that exist or are on their way, oldest first, without those on their way out.
     pub workers: Vec<Worker>,
 }
 
-/// A pool with its bounds.
+/// An offering with its bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Pool {
+pub struct Offering {
     /// Workers at least.
     pub min: u32,
     /// Workers at most.
     pub max: u32,
     /// Launch nothing of it now: the provider refused it or cannot be reached.
     pub unavailable: bool,
-    /// Its machines failed recently, so other pools come first.
+    /// Its machines failed recently, so other offerings come first.
     pub recently_failed: bool,
     /// Workers on their way out, which keep their room until they are gone.
     pub leaving: u32,
@@ -54,8 +54,8 @@ pub struct Pool {
 /// A worker that is not on its way out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Worker {
-    /// Index of its pool; `None`: the configuration no longer has it.
-    pub pool: Option<usize>,
+    /// Index of its offering; `None`: the configuration no longer has it.
+    pub offering: Option<OfferingIx>,
     /// How far it is. Those that are least far go first.
     pub stage: Stage,
     /// Must not be removed.
@@ -77,7 +77,7 @@ pub struct Answer {
     pub launches: Vec<Launch>,
     /// Workers that go, by index, each once.
     pub removals: BTreeMap<usize, EndCause>,
-    /// Workers that no pool can give at the moment.
+    /// Workers that no offering can give at the moment.
     pub short: u32,
     /// Workers that are too many but cannot go: they are protected, or their provider cannot be reached or cannot
     /// choose.
@@ -101,21 +101,21 @@ fn goal(question: &Question, answer: &Answer) -> u32 {
     question.amount.unwrap_or(staying).clamp(min, max).max(kept)
 }
 
-/// The limits of the pools, with the workers counted that stay.
+/// The limits of the offerings, with the workers counted that stay.
 fn supply(question: &Question, answer: &Answer) -> Supply {
-    let maximum = |pool: &Pool| PoolLimit { max: pool.max.into(), ..PoolLimit::default() };
-    let mut supply = Supply::new(question.pools.iter().map(maximum), None);
-    let staying = staying(question, answer).into_iter().enumerate();
-    staying.for_each(|(pool, workers)| supply.take(pool, workers.into()));
+    let maximum = |offering: &Offering| offering.max.into();
+    let mut supply = Supply::new(question.offerings.iter().map(maximum), None);
+    let staying = OfferingIx::enumerate(staying(question, answer));
+    staying.for_each(|(offering, workers)| supply.take(offering, workers.into()));
     supply.within(&question.allowances)
 }
 
-/// Workers of each pool that the answer does not remove.
+/// Workers of each offering that the answer does not remove.
 fn staying(question: &Question, answer: &Answer) -> Vec<u32> {
-    let mut staying = alloc::vec![0; question.pools.len()];
+    let mut staying = alloc::vec![0; question.offerings.len()];
     let stays = |(n, _): &(usize, &Worker)| !answer.removals.contains_key(n);
     let workers = question.workers.iter().enumerate().filter(stays);
-    workers.filter_map(|(_, worker)| worker.pool).for_each(|pool| staying[pool] += 1);
+    workers.filter_map(|(_, worker)| worker.offering).for_each(|offering| staying[offering] += 1);
     staying
 }
 

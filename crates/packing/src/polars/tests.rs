@@ -5,11 +5,11 @@ use alloc::{format, vec};
 
 /// `pools` as `min..max` with marks (`!` closed, `?` doubtful, `~` blind); workers as pool number and stage
 /// (`a`sked, `s`tarting, `r`eady) with marks (`k` kept, `d` listed, `u` unseen).
-fn ask(amount: Option<u32>, pools: &str, workers: &str) -> Question {
-    let pools = pools.split_whitespace().map(|text| {
+fn ask(amount: Option<u32>, offerings: &str, workers: &str) -> Question {
+    let offerings = offerings.split_whitespace().map(|text| {
         let plain = text.trim_end_matches(['!', '?', '~']);
         let (min, max) = plain.split_once("..").expect("min..max");
-        Pool {
+        Offering {
             min: min.parse().expect("a number"),
             max: max.parse().expect("a number"),
             unavailable: text.contains('!'),
@@ -19,7 +19,7 @@ fn ask(amount: Option<u32>, pools: &str, workers: &str) -> Question {
         }
     });
     let workers = workers.split_whitespace().map(|text| Worker {
-        pool: text[..1].parse().ok(),
+        offering: text[..1].parse().ok().map(ostler_model::OfferingIx),
         may_be_busy: false,
         stage: match &text[1..2] {
             "a" => Stage::Queued,
@@ -30,14 +30,14 @@ fn ask(amount: Option<u32>, pools: &str, workers: &str) -> Question {
         listed: text[2..].contains('d'),
         unseen: text[2..].contains('u'),
     });
-    Question { amount, pools: pools.collect(), workers: workers.collect(), ..Question::default() }
+    Question { amount, offerings: offerings.collect(), workers: workers.collect(), ..Question::default() }
 }
 
 fn told(question: &Question) -> String {
     let answer = decide(question);
     let mut words = vec![format!("goal {}", answer.goal)];
     words.extend(
-        answer.launches.iter().map(|one| format!("+{} in {} for {}", one.count, one.pool, one.cause)),
+        answer.launches.iter().map(|one| format!("+{} in {} for {}", one.count, one.offering.0, one.cause)),
     );
     words.extend(answer.removals.iter().map(|(n, cause)| format!("-{n} {cause:?}")));
     words.extend((answer.short > 0).then(|| format!("short {}", answer.short)));
@@ -45,8 +45,12 @@ fn told(question: &Question) -> String {
     words.join(", ")
 }
 
-fn check(amount: u32, pools: &str, workers: &str, expected: &str) {
-    assert_eq!(told(&ask(Some(amount), pools, workers)), expected, "{amount} of {pools} with {workers}");
+fn check(amount: u32, offerings: &str, workers: &str, expected: &str) {
+    assert_eq!(
+        told(&ask(Some(amount), offerings, workers)),
+        expected,
+        "{amount} of {offerings} with {workers}"
+    );
 }
 
 #[test]
@@ -65,9 +69,9 @@ fn grows_in_order_of_preference_within_bounds() {
 #[test]
 fn what_is_free_comes_before_what_will_be() {
     let mut question = ask(Some(5), "0..4 0..4", "0r");
-    question.pools[0].leaving = 2;
+    question.offerings[0].leaving = 2;
     assert_eq!(told(&question), "goal 5, +1 in 0 for target, +3 in 1 for target");
-    question.pools[1].max = 2;
+    question.offerings[1].max = 2;
     assert_eq!(told(&question), "goal 5, +1 in 0 for target, +2 in 1 for target, +1 in 0 for target");
 }
 
@@ -150,10 +154,14 @@ fn judge(question: &Question) {
         "{}",
         words()
     );
-    for (n, pool) in question.pools.iter().enumerate() {
-        let new: u64 = answer.launches.iter().filter(|one| one.pool == n).map(|one| one.count).sum();
-        assert!(new == 0 || u64::from(staying(question, &answer)[n]) + new <= pool.max.into(), "{}", words());
-        assert!(new == 0 || !pool.unavailable, "{}", words());
+    for (n, offering) in OfferingIx::enumerate(&question.offerings) {
+        let new: u64 = answer.launches.iter().filter(|one| one.offering == n).map(|one| one.count).sum();
+        assert!(
+            new == 0 || u64::from(staying(question, &answer)[n]) + new <= offering.max.into(),
+            "{}",
+            words()
+        );
+        assert!(new == 0 || !offering.unavailable, "{}", words());
     }
     let launched: u64 = answer.launches.iter().map(|one| one.count).sum();
     let after = (question.workers.len() - answer.removals.len()) as u64 + launched;
@@ -171,7 +179,7 @@ fn judge(question: &Question) {
     });
     for one in &answer.launches {
         let new = Worker {
-            pool: Some(one.pool),
+            offering: Some(one.offering),
             stage: Stage::Queued,
             keep: false,
             may_be_busy: false,

@@ -7,14 +7,14 @@ use super::plan::{Need, Plan};
 use super::world::World;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
-/// Machines on their way that stay, by pool, those that are nearest to being there first.
+/// Machines on their way that stay, by offering, those that are nearest to being there first.
 pub(super) fn coming(world: &World<'_>, standing: &Standing) -> Vec<Vec<usize>> {
     let mut coming = alloc::vec![Vec::new(); world.fresh.len()];
     for &n in world.canonical.iter().filter(|&&n| standing.stays[n]) {
-        if let Some(pool) = world.pool_of[n].filter(|_| world.problem.machines[n].stage.is_coming()) {
-            coming[pool].push(n);
+        if let Some(offering) = world.offering_of[n].filter(|_| world.problem.machines[n].stage.is_coming()) {
+            coming[offering].push(n);
         }
     }
     coming.iter_mut().for_each(|list| list.sort_by_key(|&n| warmth(world, n)));
@@ -29,13 +29,14 @@ pub(super) fn take_off(
     mut plan: Plan,
 ) -> Option<Plan> {
     let mut free: Vec<_> = coming.iter().map(|machines| machines.iter().copied()).collect();
-    for (pool, comes_from) in sources(world, coming) {
+    for (offering, comes_from) in sources(world, coming) {
         let free = &mut free[comes_from];
-        // The machines of a minimum are filled before others of their pool are launched, so they are needed as much.
-        let of_pool = plan.launches.iter().filter(|((of, _), count)| *of == pool && **count > 0);
-        let need_of_minimum = of_pool.map(|(&(_, cause), _)| Need::of(cause)).max().unwrap_or(Need::Nobody);
+        // The machines of a minimum are filled before others of their offering are launched, so they are needed as much.
+        let of_offering = plan.launches.iter().filter(|((of, _), count)| *of == offering && **count > 0);
+        let need_of_minimum =
+            of_offering.map(|(&(_, cause), _)| Need::of(cause)).max().unwrap_or(Need::Nobody);
         for cause in [LaunchCause::Min, LaunchCause::Floor, LaunchCause::Gang, LaunchCause::Demand] {
-            let Some(count) = plan.launches.get_mut(&(pool, cause)) else { continue };
+            let Some(count) = plan.launches.get_mut(&(offering, cause)) else { continue };
             let need = if cause == LaunchCause::Min { need_of_minimum } else { Need::of(cause) };
             while *count > 0
                 && let Some(machine) = free.next()
@@ -46,8 +47,8 @@ pub(super) fn take_off(
         }
     }
     plan.launches.retain(|_, count| *count > 0);
-    let (new, mut supply) = (plan.by_pool(world.fresh.len()), standing.whole_supply());
-    if !new.into_iter().enumerate().all(|(pool, count)| supply.take_up_to(pool, count) == count) {
+    let (new, mut supply) = (plan.by_offering(world.fresh.len()), standing.whole_supply());
+    if !OfferingIx::enumerate(new).all(|(offering, count)| supply.take_up_to(offering, count) == count) {
         return None;
     }
     plan.ledger.supply = supply;
@@ -56,19 +57,19 @@ pub(super) fn take_off(
     Some(plan)
 }
 
-/// Pairs each pool with those whose machines count for its launches: first itself, then the spot markets that they may
+/// Pairs each offering with those whose machines count for its launches: first itself, then the spot markets that they may
 /// have been spread to.
-fn sources(world: &World<'_>, coming: &[Vec<usize>]) -> Vec<(usize, usize)> {
-    let pool = |n: usize| &world.problem.pools[n].pool;
-    let are_alike = |a: usize, b: usize| {
-        pool(a).is_spot()
-            && pool(b).is_spot()
-            && pool(a).group() == pool(b).group()
-            && pool(a).resources == pool(b).resources
+fn sources(world: &World<'_>, coming: &[Vec<usize>]) -> Vec<(OfferingIx, OfferingIx)> {
+    let offering = |n: OfferingIx| &world.problem.offerings[n].offering;
+    let are_alike = |a: OfferingIx, b: OfferingIx| {
+        offering(a).is_spot()
+            && offering(b).is_spot()
+            && offering(a).pool.name == offering(b).pool.name
+            && offering(a).resources == offering(b).resources
             && world.fresh[a].class == world.fresh[b].class
     };
 
-    let in_use = || (0..coming.len()).filter(|&n| !coming[n].is_empty());
-    let pairs = in_use().flat_map(|market| (0..coming.len()).map(move |other| (other, market)));
+    let in_use = || OfferingIx::all(coming.len()).filter(|&n| !coming[n].is_empty());
+    let pairs = in_use().flat_map(|market| OfferingIx::all(coming.len()).map(move |other| (other, market)));
     in_use().map(|n| (n, n)).chain(pairs.filter(|&(a, b)| a != b && are_alike(a, b))).collect()
 }

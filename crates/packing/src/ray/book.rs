@@ -8,6 +8,7 @@ use super::plan::Need;
 use super::world::World;
 use crate::supply::Supply;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// Books `placed`. Machines with something new on them come first, in the order in which they were chosen, then
 /// the untouched, then the new ones: Ray's order, which decides ties of later passes.
@@ -52,42 +53,59 @@ fn with(world: &World<'_>, mut slot: Slot, ask: &Ask, takes: &Takes) -> Slot {
 
 /// How many preferred label selectors were passed over for what was placed.
 pub(super) fn passed_over(world: &World<'_>, ledger: &Ledger, ask: &Ask, placed: &Placed) -> u64 {
-    let of = |class: usize, pick: &Pick| -> u64 {
-        let each = pick.takes.iter().map(|&(item, n)| {
+    let of = |class: usize, takes: &[(usize, u64)], count: u64| -> u64 {
+        let each = takes.iter().map(|&(item, n)| {
             u64::from(world.rank(ask.items[item].request, class).unwrap_or(0)).saturating_mul(n)
         });
-        each.fold(0, u64::saturating_add).saturating_mul(pick.count)
+        each.fold(0, u64::saturating_add).saturating_mul(count)
     };
-    let old = placed.picks.iter().map(|pick| of(spec(world, ledger.slots[pick.slot].kind).class, pick));
-    let new = placed.fresh.iter().map(|pick| of(spec(world, Kind::Fresh(pick.slot)).class, pick));
+    let old = placed
+        .picks
+        .iter()
+        .map(|pick| of(spec(world, ledger.slots[pick.slot].kind).class, &pick.takes, pick.count));
+    let new = placed
+        .fresh
+        .iter()
+        .map(|pick| of(spec(world, Kind::Fresh(pick.slot)).class, &pick.takes, pick.count));
     old.chain(new).fold(0, u64::saturating_add)
 }
 
 /// Exchanges each new machine for the cheapest that takes the same. The machines have been taken from `supply`.
-pub(super) fn cheapen(world: &World<'_>, supply: &mut Supply, ask: &Ask, fresh: Vec<Pick>) -> Vec<Pick> {
-    let mut out: Vec<Pick> = Vec::new();
+pub(super) fn cheapen(
+    world: &World<'_>,
+    supply: &mut Supply,
+    ask: &Ask,
+    fresh: Vec<Pick<OfferingIx>>,
+) -> Vec<Pick<OfferingIx>> {
+    let mut out: Vec<Pick<OfferingIx>> = Vec::new();
     for mut pick in fresh {
         while pick.count > 0 {
             supply.give_back(pick.slot, pick.count);
-            let pool = cheaper(world, supply, ask, &pick).unwrap_or(pick.slot);
-            let mut count = if pool == pick.slot { pick.count } else { pick.count.min(supply.left(pool)) };
+            let offering = cheaper(world, supply, ask, &pick).unwrap_or(pick.slot);
+            let mut count =
+                if offering == pick.slot { pick.count } else { pick.count.min(supply.left(offering)) };
             // The machines that are not exchanged need their share of the limits too.
-            let fits = |count| supply.allows([(pool, count), (pick.slot, pick.count - count)]);
-            let pool = if count == pick.count || fits(count) { pool } else { pick.slot };
-            if pool == pick.slot {
+            let fits = |count| supply.allows([(offering, count), (pick.slot, pick.count - count)]);
+            let offering = if count == pick.count || fits(count) { offering } else { pick.slot };
+            if offering == pick.slot {
                 count = pick.count;
             }
             pick.count -= count;
-            supply.take(pool, count);
+            supply.take(offering, count);
             supply.take(pick.slot, pick.count);
-            out.push(Pick { slot: pool, count, takes: pick.takes.clone() });
+            out.push(Pick { slot: offering, count, takes: pick.takes.clone() });
         }
     }
     out
 }
 
-/// The cheapest pool of which a machine takes the same, if there is a cheaper one.
-pub(super) fn cheaper(world: &World<'_>, supply: &Supply, ask: &Ask, pick: &Pick) -> Option<usize> {
+/// The cheapest offering of which a machine takes the same, if there is a cheaper one.
+pub(super) fn cheaper(
+    world: &World<'_>,
+    supply: &Supply,
+    ask: &Ask,
+    pick: &Pick<OfferingIx>,
+) -> Option<OfferingIx> {
     let mut need = alloc::vec![0_i128; world.names.len()];
     let (mut touched, mut elsewhere) = (0, true);
     for &(item, n) in &pick.takes {
@@ -97,19 +115,23 @@ pub(super) fn cheaper(world: &World<'_>, supply: &Supply, ask: &Ask, pick: &Pick
         touched |= request.mask;
         elsewhere &= world.elsewhere[number];
     }
-    let cost = |pool: usize| {
-        let idle = world.has_idle_accelerators(pool, touched);
-        let custom = world.has_idle_custom(pool, touched, elsewhere);
-        (idle && !world.has_prices, custom, world.price[pool], idle, world.weight[pool])
+    let cost = |offering: OfferingIx| {
+        let idle = world.has_idle_accelerators(offering, touched);
+        let custom = world.has_idle_custom(offering, touched, elsewhere);
+        (idle && !world.has_prices, custom, world.price[offering], idle, world.weight[offering])
     };
-    let as_good = |pool: usize| {
+    let as_good = |offering: OfferingIx| {
         pick.takes.iter().all(|&(item, _)| {
-            let rank = |pool: usize| world.rank(ask.items[item].request, world.fresh[pool].class);
-            rank(pool).is_some_and(|r| Some(r) <= rank(pick.slot))
+            let rank =
+                |offering: OfferingIx| world.rank(ask.items[item].request, world.fresh[offering].class);
+            rank(offering).is_some_and(|r| Some(r) <= rank(pick.slot))
         })
     };
-    let fits = |pool: usize| need.iter().zip(&world.fresh[pool].total).all(|(need, total)| need <= total);
+    let fits = |offering: OfferingIx| {
+        need.iter().zip(&world.fresh[offering].total).all(|(need, total)| need <= total)
+    };
     let now = cost(pick.slot);
-    let others = (0..world.fresh.len()).filter(|&pool| cost(pool) < now && supply.left(pool) > 0);
-    others.filter(|&pool| fits(pool) && as_good(pool)).min_by_key(|&pool| cost(pool))
+    let others = OfferingIx::all(world.fresh.len())
+        .filter(|&offering| cost(offering) < now && supply.left(offering) > 0);
+    others.filter(|&offering| fits(offering) && as_good(offering)).min_by_key(|&offering| cost(offering))
 }

@@ -99,6 +99,6 @@ fn launches_for_demand(plan: &Plan) -> bool {
 
 /// Launches all that `ray` launches and more, and places no more for it.
 fn is_more_than(world: &World<'_>, plan: &Plan, ray: &Plan) -> bool {
-    let (mine, rays) = (plan.by_pool(world.fresh.len()), ray.by_pool(world.fresh.len()));
+    let (mine, rays) = (plan.by_offering(world.fresh.len()), ray.by_offering(world.fresh.len()));
     mine != rays && mine.iter().zip(&rays).all(|(a, b)| a >= b) && plan.unplaced() >= ray.unplaced()
 }

@@ -14,9 +14,9 @@ pub(super) fn faults(world: &World<'_>, standing: &Standing) -> Vec<Fault> {
         of_machine(machine, world.is_configured(n), &mut out);
     }
     if standing.short {
-        // The last pool of the configuration with a minimum is the one that comes off worst.
-        let last = world.problem.pools.iter().rfind(|option| option.pool.min > 0);
-        let last = last.map_or_else(Default::default, |option| option.pool.id.to_string());
+        // The last offering of the configuration with a minimum is the one that comes off worst.
+        let last = world.problem.offerings.iter().rfind(|option| option.offering.min > 0);
+        let last = last.map_or_else(Default::default, |option| option.offering.id.to_string());
         out.push(Fault { record: last, kind: FaultKind::MinAboveMax });
     }
     of_demand(world, &mut out);

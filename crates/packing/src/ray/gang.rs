@@ -15,7 +15,7 @@ use super::world::World;
 use crate::fleet::Stage;
 use crate::supply::Supply;
 use alloc::vec::Vec;
-use ostler_model::{Gang, LaunchCause, Strategy};
+use ostler_model::{Gang, LaunchCause, OfferingIx, Strategy};
 
 /// Places every gang of these strategies that can be placed.
 pub(super) fn place_all(run: &mut Run<'_, '_>, of: impl Fn(Strategy) -> bool) {
@@ -40,7 +40,7 @@ fn place_one(run: &mut Run<'_, '_>, gang: usize) {
     }
     run.plan.left.insert(id, world.wants[&id][0].clone());
     let held = || world.problem.shortages.iter().filter(|(_, one)| **one == Shortage::Hold);
-    held().for_each(|(&pool, _)| supply.uncap(pool, limit(world, pool)));
+    held().for_each(|(&offering, _)| supply.uncap(offering, limit(world, offering)));
     if let Some((ask, placed)) = held().next().and_then(|_| attempt(run, gang, Some(&supply))) {
         // Tasks may use the nodes meanwhile, so only a copy of the ledger is booked.
         book(world, &mut run.plan.ledger.clone(), &mut run.plan.needed, &ask, &placed);
@@ -50,10 +50,10 @@ fn place_one(run: &mut Run<'_, '_>, gang: usize) {
 /// What gangs may count on.
 pub(super) fn supply(run: &Run<'_, '_>) -> Supply {
     let mut supply = run.plan.ledger.supply.clone();
-    for (&pool, shortage) in run.world.problem.shortages.iter().filter(|_| run.world.has_shortage()) {
+    for (&offering, shortage) in run.world.problem.shortages.iter().filter(|_| run.world.has_shortage()) {
         let Shortage::Only(most) = *shortage else { continue };
-        let has = limit(run.world, pool).saturating_sub(supply.left_in_pool(pool));
-        supply.cap(pool, most.saturating_sub(has));
+        let has = limit(run.world, offering).saturating_sub(supply.left_in_offering(offering));
+        supply.cap(offering, most.saturating_sub(has));
     }
     supply
 }
@@ -62,23 +62,26 @@ pub(super) fn supply(run: &Run<'_, '_>) -> Supply {
 /// their other new machines wait for that one.
 pub(super) fn commit(run: &mut Run<'_, '_>, ask: &Ask, mut placed: Placed, gangs: &[usize]) {
     let (world, plan) = (run.world, &mut run.plan);
-    let shortage = |pool: usize| world.problem.shortages.get(&pool);
+    let shortage = |offering: OfferingIx| world.problem.shortages.get(&offering);
     let is_in_doubt = |&n: &usize| {
-        world.problem.machines[n].stage <= Stage::Requested && world.pool_of[n].and_then(shortage).is_some()
+        world.problem.machines[n].stage <= Stage::Requested
+            && world.offering_of[n].and_then(shortage).is_some()
     };
     // A plan that is made as if nothing were on its way launches the machines in doubt again.
-    let is_asked = |pool| world.canonical.iter().any(|n| world.pool_of[*n] == Some(pool) && is_in_doubt(n));
-    let is_probe =
-        |pick: &Pick| shortage(pick.slot).is_some_and(|one| *one == Shortage::Probe || is_asked(pick.slot));
+    let is_asked =
+        |offering| world.canonical.iter().any(|n| world.offering_of[*n] == Some(offering) && is_in_doubt(n));
+    let is_probe = |pick: &Pick<OfferingIx>| {
+        shortage(pick.slot).is_some_and(|one| *one == Shortage::Probe || is_asked(pick.slot))
+    };
     let on_doubtful = |pick: &Pick| plan.ledger.slots[pick.slot].machines().iter().any(is_in_doubt);
     if world.has_shortage() && (placed.fresh.iter().any(is_probe) || placed.picks.iter().any(on_doubtful)) {
-        let waits = |pick: &mut Pick| pick.cause(ask) == LaunchCause::Gang && !is_probe(pick);
-        let withheld: Vec<Pick> = placed.fresh.extract_if(.., waits).collect();
+        let waits = |pick: &mut Pick<OfferingIx>| pick.cause(ask) == LaunchCause::Gang && !is_probe(pick);
+        let withheld: Vec<Pick<OfferingIx>> = placed.fresh.extract_if(.., waits).collect();
         plan.unproven.extend(gangs.iter().filter(|_| !withheld.is_empty()));
-        for Pick { slot: pool, count, .. } in withheld {
-            *plan.launches.entry((pool, LaunchCause::Gang)).or_default() += count;
-            *plan.withheld.entry(pool).or_default() += count;
-            plan.ledger.supply.take(pool, count);
+        for Pick { slot: offering, count, .. } in withheld {
+            *plan.launches.entry((offering, LaunchCause::Gang)).or_default() += count;
+            *plan.withheld.entry(offering).or_default() += count;
+            plan.ledger.supply.take(offering, count);
         }
     }
     run.commit(ask, &placed);

@@ -16,7 +16,7 @@ use crate::decision::Unfit;
 use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
 /// An idle machine is exchanged if one for at most this percentage of its price holds the same headroom.
 const EXCHANGE_PERCENT: u128 = 75;
@@ -26,7 +26,7 @@ pub(super) struct Lack {
     ask: Ask,
     /// Which of the problem's headroom it is. `None` for all places that may be in any pool.
     index: Option<usize>,
-    pool: Option<usize>,
+    offering: Option<OfferingIx>,
 }
 
 /// A machine that stays for now, with what is free on it.
@@ -95,49 +95,53 @@ fn wanted(world: &World<'_>) -> Vec<Lack> {
     let (mut lacks, mut anywhere) = (Vec::new(), Vec::new());
     for (index, (headroom, &request)) in world.problem.headroom.iter().zip(&world.headroom).enumerate() {
         let item = Item { request, left: headroom.places.count, cause: LaunchCause::Headroom, apart: None };
-        match headroom.pool {
+        match headroom.offering {
             None => anywhere.push(item),
-            pool => lacks.push(Lack { ask: Ask::of(world, [item]), index: Some(index), pool }),
+            offering => lacks.push(Lack { ask: Ask::of(world, [item]), index: Some(index), offering }),
         }
     }
-    lacks.push(Lack { ask: Ask::of(world, anywhere), index: None, pool: None });
+    lacks.push(Lack { ask: Ask::of(world, anywhere), index: None, offering: None });
     lacks
 }
 
-/// The cheapest first. Idle machines of former pools are left out, because they are to go.
+/// The cheapest first. Idle machines of former offerings are left out, because they are to go.
 fn hosts(world: &World<'_>, plan: &Plan) -> Vec<Host> {
     let staying = || world.canonical.iter().copied().filter(|&n| plan.standing.stays[n]);
-    let mut sizes: BTreeMap<usize, u64> = BTreeMap::new();
-    staying().filter_map(|n| world.pool_of[n]).for_each(|pool| *sizes.entry(pool).or_default() += 1);
-    let is_above_min = |pool: usize| sizes[&pool] > u64::from(world.problem.pools[pool].pool.min);
+    let mut sizes: BTreeMap<OfferingIx, u64> = BTreeMap::new();
+    staying()
+        .filter_map(|n| world.offering_of[n])
+        .for_each(|offering| *sizes.entry(offering).or_default() += 1);
+    let is_above_min =
+        |offering: OfferingIx| sizes[&offering] > u64::from(world.problem.offerings[offering].offering.min);
     let host = |machine: usize| {
         let (spec, free) = world.hosts[machine].clone()?;
         let is_optional = plan.needed[machine] == Need::Nobody
             && is_free_to_go(world, machine)
             && !is_busy(world, machine)
-            && world.pool_of[machine].is_none_or(is_above_min);
+            && world.offering_of[machine].is_none_or(is_above_min);
         let (class, is_coming) = (world.specs[spec].class, world.problem.machines[machine].stage.is_coming());
         let host = Host { machine, class, free, is_coming, is_optional, takes: Vec::new() };
         (!is_optional || world.is_configured(machine)).then_some(host)
     };
     let mut hosts: Vec<Host> = staying().filter_map(host).collect();
-    let cost = |machine: usize| world.pool_of[machine].map(|pool| world.cost(pool));
+    let cost = |machine: usize| world.offering_of[machine].map(|offering| world.cost(offering));
     hosts.sort_by_key(|host| (cost(host.machine), warmth(world, host.machine)));
     hosts
 }
 
 /// Will this pool do where `only` is asked for? It will if it is the same, or another offering of it.
-fn is_of(world: &World<'_>, pool: Option<usize>, only: Option<usize>) -> bool {
-    let name = |pool: usize| world.problem.pools[pool].pool.group();
-    only.is_none() || pool.map(name) == only.map(name)
+fn is_of(world: &World<'_>, offering: Option<OfferingIx>, only: Option<OfferingIx>) -> bool {
+    let name = |offering: OfferingIx| world.problem.offerings[offering].offering.pool.name.as_str();
+    only.is_none() || offering.map(name) == only.map(name)
 }
 
 impl Lack {
     /// Each kind of place goes first to the machines that stay anyway, or for an earlier place.
     fn place(&mut self, world: &World<'_>, plan: &mut Plan, hosts: &mut [Host], on_coming: bool) {
-        let pool = self.pool;
-        let may_hold =
-            |host: &&mut Host| host.is_coming == on_coming && is_of(world, world.pool_of[host.machine], pool);
+        let offering = self.offering;
+        let may_hold = |host: &&mut Host| {
+            host.is_coming == on_coming && is_of(world, world.offering_of[host.machine], offering)
+        };
         for (position, item) in self.ask.items.iter_mut().enumerate() {
             for keeps_another in [false, true] {
                 for host in hosts.iter_mut().filter(may_hold) {
@@ -156,25 +160,27 @@ impl Lack {
     fn supply(&self, world: &World<'_>, plan: &Plan) -> Supply {
         let whole = &plan.standing.supply;
         let mut supply = whole.preferred().unwrap_or_else(|| whole.clone());
-        for other in (0..world.fresh.len()).filter(|&other| !is_of(world, Some(other), self.pool)) {
+        for other in
+            OfferingIx::all(world.fresh.len()).filter(|&other| !is_of(world, Some(other), self.offering))
+        {
             supply.cap(other, 0);
         }
         supply
     }
 
-    /// `None` if the pool can give another machine for it.
+    /// `None` if the offering can give another machine for it.
     fn explain(&self, world: &World<'_>, plan: &Plan) -> Option<Unplaced> {
-        let (index, pool) = self.index.zip(self.pool)?;
+        let (index, offering) = self.index.zip(self.offering)?;
         let item = self.ask.items.iter().find(|item| item.left > 0)?;
         let mut supply = plan.standing.whole_supply();
-        plan.launches.iter().for_each(|(&(pool, _), &count)| supply.take(pool, count));
+        plan.launches.iter().for_each(|(&(offering, _), &count)| supply.take(offering, count));
 
         let mut why = Vec::new();
-        for (n, option) in world.problem.configured().iter().enumerate() {
-            if is_of(world, Some(n), Some(pool)) {
+        for (n, option) in OfferingIx::enumerate(world.problem.configured()) {
+            if is_of(world, Some(n), Some(offering)) {
                 let unfit =
                     Some(unfit(world, &supply, n, item.request)).filter(|why| *why != Unfit::Strategy)?;
-                why.push((option.pool.id.clone(), unfit));
+                why.push((option.offering.id.clone(), unfit));
             }
         }
         Some(Unplaced { index, count: item.left, why })
@@ -198,10 +204,10 @@ impl Host {
     /// Until its idle timeout is over, a machine costs nothing extra.
     fn has_cheaper_stand_in(&self, world: &World<'_>, supply: &Supply, ask: &Ask) -> bool {
         let is_held = !self.takes.is_empty() && is_unused(world, self.machine);
-        let Some(pool) = world.pool_of[self.machine].filter(|_| is_held) else { return false };
-        let pick = Pick { slot: pool, count: 1, takes: self.takes.clone() };
-        let cost = |pool: usize| u128::from(world.cost(pool));
+        let Some(offering) = world.offering_of[self.machine].filter(|_| is_held) else { return false };
+        let pick = Pick { slot: offering, count: 1, takes: self.takes.clone() };
+        let cost = |offering: OfferingIx| u128::from(world.cost(offering));
         cheaper(world, supply, ask, &pick)
-            .is_some_and(|other| cost(other) * 100 < cost(pool) * EXCHANGE_PERCENT)
+            .is_some_and(|other| cost(other) * 100 < cost(offering) * EXCHANGE_PERCENT)
     }
 }

@@ -10,29 +10,29 @@ use crate::fleet::{MachineIx, Stage};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{EndCause, Millis, PoolId};
+use ostler_model::{EndCause, Millis, OfferingId, OfferingIx};
 
 /// What goes beyond the bounds, and why each of the others stays.
 pub(super) struct Idle {
     pub(super) removals: Vec<Removal>,
     pub(super) kept: Vec<(MachineIx, Keep)>,
-    pub(super) pending_unneeded: Vec<PoolId>,
+    pub(super) pending_unneeded: Vec<OfferingId>,
 }
 
 pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
     let mut why: Vec<Option<Keep>> = (0..world.hosts.len()).map(|n| Some(reason(world, plan, n))).collect();
     let gone = plan.standing.removals.iter().chain(&world.released);
     gone.for_each(|removal| why[removal.machine] = None);
-    let mut pools: BTreeMap<Option<usize>, Vec<usize>> = BTreeMap::new();
+    let mut offerings: BTreeMap<Option<OfferingIx>, Vec<usize>> = BTreeMap::new();
     for &n in world.canonical.iter().filter(|&&n| plan.standing.stays[n]) {
-        pools.entry(world.pool_of[n]).or_default().push(n);
+        offerings.entry(world.offering_of[n]).or_default().push(n);
     }
-    let launches = plan.by_pool(world.fresh.len());
+    let launches = plan.by_offering(world.fresh.len());
     let (mut removals, mut pending_unneeded) = (Vec::new(), Vec::new());
-    for (pool, members) in &pools {
-        let option = pool.map(|pool| &world.problem.pools[pool]);
-        let all = members.len() as u64 + pool.map_or(0, |pool| launches[pool]);
-        let spare = all.saturating_sub(option.map_or(0, |option| option.pool.min.into()));
+    for (offering, members) in &offerings {
+        let option = offering.map(|offering| &world.problem.offerings[offering]);
+        let all = members.len() as u64 + offering.map_or(0, |offering| launches[offering]);
+        let spare = all.saturating_sub(option.map_or(0, |option| option.offering.min.into()));
         let mut spare = usize::try_from(spare).unwrap_or(usize::MAX);
         let coming = || members.iter().copied().filter(|&n| is_unneeded_coming(world, plan, n));
         let timeout = world.problem.pending_idle_timeout;
@@ -62,7 +62,7 @@ pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
         // Without a timeout, the time matters only if a queued launch can be withdrawn.
         let waits =
             coming().any(|n| why[n].is_some() && (timeout.is_some() || spare > 0 && may_withdraw(world, n)));
-        pending_unneeded.extend(option.filter(|_| waits).map(|option| option.pool.id.clone()));
+        pending_unneeded.extend(option.filter(|_| waits).map(|option| option.offering.id.clone()));
     }
     let kept = why.into_iter().enumerate().filter_map(|(n, keep)| Some((MachineIx(n), keep?))).collect();
     Idle { removals, kept, pending_unneeded }
@@ -78,7 +78,7 @@ fn is_unneeded_coming(world: &World<'_>, plan: &Plan, n: usize) -> bool {
     world.problem.machines[n].stage.is_coming() && plan.needed[n] == Need::Nobody && is_free_to_go(world, n)
 }
 
-/// Why a machine stays. `Min` is said of machines that would go but for their pool's minimum.
+/// Why a machine stays. `Min` is said of machines that would go but for their offering's minimum.
 fn reason(world: &World<'_>, plan: &Plan, n: usize) -> Keep {
     let machine = &world.problem.machines[n];
     if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Ending) {
@@ -111,7 +111,7 @@ fn reason(world: &World<'_>, plan: &Plan, n: usize) -> Keep {
 }
 
 pub(super) fn timeout(world: &World<'_>, n: usize) -> Option<Millis> {
-    let own = world.pool_of[n].and_then(|p| world.problem.pools[p].pool.idle_timeout);
+    let own = world.offering_of[n].and_then(|p| world.problem.offerings[p].offering.pool.idle_timeout);
     own.or(world.problem.idle_timeout)
 }
 

@@ -9,7 +9,7 @@ use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
 /// Machines that are alike.
 #[derive(Clone)]
@@ -37,8 +37,8 @@ pub(super) struct Slot {
 pub(super) enum Kind {
     /// Index into [`World::specs`].
     Known(usize),
-    /// A new machine of this pool.
-    Fresh(usize),
+    /// A new machine of this offering.
+    Fresh(OfferingIx),
 }
 
 /// Which machines are filled first: those at work before those on their way.
@@ -46,7 +46,7 @@ pub(super) enum Kind {
 pub(super) enum FillOrder {
     Running,
     /// It goes unless a floor needs it, and costs so much: the dearest are the last that a floor keeps. At the same
-    /// price, those of former pools are.
+    /// price, those of former offerings are.
     Expired {
         price: u64,
         is_former: bool,
@@ -73,10 +73,10 @@ pub(super) enum View {
 }
 
 impl Slot {
-    pub(super) fn fresh(world: &World<'_>, pool: usize, count: u64, cause: LaunchCause) -> Self {
+    pub(super) fn fresh(world: &World<'_>, offering: OfferingIx, count: u64, cause: LaunchCause) -> Self {
         Self {
-            kind: Kind::Fresh(pool),
-            free: world.fresh[pool].total.clone(),
+            kind: Kind::Fresh(offering),
+            free: world.fresh[offering].total.clone(),
             count,
             members: Rc::new([]),
             first: 0,
@@ -133,8 +133,8 @@ fn fill_order(world: &World<'_>, machine: usize, whole: bool) -> FillOrder {
     if world.problem.machines[machine].stage.is_coming() {
         return FillOrder::Coming;
     }
-    let price = world.pool_of[machine].map_or(0, |pool| world.price[pool]);
-    let is_former = world.pool_of[machine].is_some() && !world.is_configured(machine);
+    let price = world.offering_of[machine].map_or(0, |offering| world.price[offering]);
+    let is_former = world.offering_of[machine].is_some() && !world.is_configured(machine);
     if whole && (price > 0 || is_former) && is_unused(world, machine) {
         FillOrder::Expired { price, is_former }
     } else {

@@ -83,11 +83,11 @@ fn carried_out(problem: &Problem, decision: &Decision) -> Problem {
         next.machines[removal.machine].stage = Stage::Ending;
     }
     for launch in &decision.launches {
-        let pool = &problem.pools[launch.pool].pool.id;
+        let offering = &problem.offerings[launch.offering].offering.id;
         next.machines.extend((0..launch.count).map(|n| Machine {
             // Behind all that exist.
-            instance: InstanceId::new(alloc::format!("~{}-{:?}-{n}", launch.pool, launch.cause)),
-            pool: pool.clone(),
+            instance: InstanceId::new(alloc::format!("~{}-{:?}-{n}", launch.offering.0, launch.cause)),
+            offering: offering.clone(),
             kind: NodeKind::Worker,
             stage: Stage::Queued,
             outdated: false,
@@ -103,10 +103,10 @@ fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
     let (mut plan, idle, lacks) = settle(&mut world, candidates);
     let headroom_short = headroom::launch(&world, &mut plan, lacks);
     let mut decision = Decision { headroom_short, ..Decision::default() };
-    for (&(pool, cause), &count) in &plan.launches {
-        let withheld = plan.withheld.get(&pool).filter(|_| cause == LaunchCause::Gang);
+    for (&(offering, cause), &count) in &plan.launches {
+        let withheld = plan.withheld.get(&offering).filter(|_| cause == LaunchCause::Gang);
         let count = count.saturating_sub(withheld.copied().unwrap_or(0));
-        decision.launches.extend((count > 0).then_some(Launch { pool, count, cause }));
+        decision.launches.extend((count > 0).then_some(Launch { offering, count, cause }));
     }
     if world.has_prices && decision.launches.iter().any(|launch| purchase::is_for_work(launch.cause)) {
         decision.quote = Some(plan.purchase.quote(&world));

@@ -13,7 +13,7 @@ const IMPLICIT: &str = "node:__internal_implicit_resource_";
 /// The amount of an implicit resource: one unit, in ten-thousandths.
 const ONE: i128 = 10_000;
 
-/// The names that some pool declares or some request asks for. All others (a node's own `node:10.0.0.1`, what a
+/// The names that some offering declares or some request asks for. All others (a node's own `node:10.0.0.1`, what a
 /// placed group holds) can change no decision and are left out.
 pub(super) struct Names<'a> {
     index: BTreeMap<&'a str, usize>,
@@ -31,7 +31,7 @@ impl<'a> Names<'a> {
         let mut add = |resources: &'a Resources| {
             names.extend(resources.0.iter().filter(|(_, a)| a.as_ten_thousandths() > 0).map(|(n, _)| &**n));
         };
-        problem.pools.iter().for_each(|option| add(&option.pool.resources));
+        problem.offerings.iter().for_each(|option| add(&option.offering.resources));
         shapes(problem).for_each(|shape| add(&shape.resources));
         let index: BTreeMap<&str, usize> = names.into_iter().enumerate().map(|(n, name)| (name, n)).collect();
         let implicit = index.iter().filter(|(n, _)| n.starts_with(IMPLICIT)).map(|(_, &i)| i).collect();

@@ -7,7 +7,7 @@ use crate::pods::binpack::{self, Batch, Choice, Group, Kind};
 use crate::supply::Supply;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::Millis;
+use ostler_model::{Millis, OfferingIx};
 
 /// The time to improve one packing. A decision makes several.
 pub(super) const SEARCH: Millis = Millis(200);
@@ -16,9 +16,9 @@ pub(super) const MOST_REQUESTS: u64 = 1 << 40;
 /// Amounts are brought below this power of two, for the same reason.
 const AMOUNT_BITS: u32 = 50;
 
-/// Machines for what is left in `ask`, taken from `supply`. A request goes to the pools that suit it best;
+/// Machines for what is left in `ask`, taken from `supply`. A request goes to the offerings that suit it best;
 /// the next best have their turn once those are full.
-pub(super) fn pack(world: &World<'_>, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick> {
+pub(super) fn pack(world: &World<'_>, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick<OfferingIx>> {
     let mut picks = Vec::new();
     loop {
         let batches = turn(world, supply, ask);
@@ -34,54 +34,57 @@ pub(super) fn pack(world: &World<'_>, supply: &mut Supply, ask: &mut Ask) -> Vec
     }
 }
 
-/// Batches by pool and item.
+/// Batches by offering and item.
 fn turn(world: &World<'_>, supply: &Supply, ask: &Ask) -> Vec<Batch> {
     let items: Vec<usize> = (0..ask.items.len()).filter(|&item| ask.items[item].left > 0).collect();
-    let mut pools: Vec<usize> = (0..world.fresh.len()).filter(|&pool| supply.left(pool) > 0).collect();
-    if items.is_empty() || pools.is_empty() {
+    let mut offerings: Vec<OfferingIx> =
+        OfferingIx::all(world.fresh.len()).filter(|&offering| supply.left(offering) > 0).collect();
+    if items.is_empty() || offerings.is_empty() {
         return Vec::new();
     }
     // Of equals the first is taken.
-    pools.sort_by_key(|&pool| Reverse(world.fresh[pool].standing));
+    offerings.sort_by_key(|&offering| Reverse(world.fresh[offering].standing));
     let columns = Columns::of(world, items.iter().map(|&item| ask.items[item].request));
     // One machine takes all of them.
     let needs_nothing = |item: usize| world.requests.all[ask.items[item].request].need.is_empty();
     let group = |&item: &usize| {
         let request = ask.items[item].request;
-        let suits = |&pool: &usize| {
-            let spec = &world.fresh[pool];
+        let suits = |&offering: &OfferingIx| {
+            let spec = &world.fresh[offering];
             let fits = fits(&world.requests.all[request], &spec.total);
             let rank = world.rank(request, spec.class).filter(|_| fits)?;
             Some((rank, spec.has & world.special & !world.requests.all[request].mask != 0))
         };
-        let best = pools.iter().filter_map(suits).min();
+        let best = offerings.iter().filter_map(suits).min();
         Group {
             ask: columns.needed(&world.requests.all[request].need),
             count: if needs_nothing(item) { 1 } else { ask.items[item].left.min(MOST_REQUESTS) },
-            kinds: (0..pools.len()).filter(|&n| best.is_some() && suits(&pools[n]) == best).collect(),
+            kinds: OfferingIx::all(offerings.len())
+                .filter(|&n| best.is_some() && suits(&offerings[n]) == best)
+                .collect(),
         }
     };
     let groups: Vec<Group> = items.iter().map(group).collect();
-    let kind = |(n, &pool): (usize, &usize)| Kind {
-        has: columns.free(&world.fresh[pool].total),
-        price: world.cost(pool),
-        room: supply.left_in_pool(pool),
-        // Pools that cost the same are filled one after the other.
+    let kind = |(n, &offering): (usize, &OfferingIx)| Kind {
+        has: columns.free(&world.fresh[offering].total),
+        price: world.cost(offering),
+        room: supply.left_in_offering(offering),
+        // Offerings that cost the same are filled one after the other.
         priority: n as i32,
         recently_failed: false,
         here: 0,
     };
-    let kinds: Vec<Kind> = pools.iter().enumerate().map(kind).collect();
+    let kinds: Vec<Kind> = offerings.iter().enumerate().map(kind).collect();
     let packed = binpack::pack(&binpack::Ask {
         groups: &groups,
         kinds: &kinds,
-        supply: &supply.of_pools(&pools),
+        supply: &supply.of_offerings(&offerings),
         choice: Choice::Cost,
         search: Some(if world.has_prices { SEARCH } else { Millis(0) }),
     });
     let mut batches = packed.batches;
     for batch in &mut batches {
-        batch.kind = pools[batch.kind];
+        batch.kind = offerings[batch.kind];
         for (group, count) in &mut batch.holds {
             *group = items[*group];
             if needs_nothing(*group) {

@@ -10,16 +10,16 @@ use super::search;
 use super::world::{Spec, World};
 use crate::supply::Supply;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
-/// `count` machines of a slot take the same.
-pub(super) struct Pick {
-    pub(super) slot: usize,
+/// `count` machines of a slot take the same. Machines that are yet to be launched have an offering in place of a slot.
+pub(super) struct Pick<Slot = usize> {
+    pub(super) slot: Slot,
     pub(super) count: u64,
     pub(super) takes: Takes,
 }
 
-impl Pick {
+impl<Slot> Pick<Slot> {
     /// What new machines are launched for. Those for a floor or a gang are launched all at once.
     pub(super) fn cause(&self, ask: &Ask) -> LaunchCause {
         ask.causes(&self.takes).min().unwrap_or(LaunchCause::Demand)
@@ -31,8 +31,8 @@ impl Pick {
 pub(super) struct Placed {
     /// On machines that exist, best first.
     pub(super) picks: Vec<Pick>,
-    /// On machines to launch: the pool in place of the slot.
-    pub(super) fresh: Vec<Pick>,
+    /// On machines to launch.
+    pub(super) fresh: Vec<Pick<OfferingIx>>,
 }
 
 /// The spec behind a slot.
@@ -79,17 +79,27 @@ pub(super) fn place(
 }
 
 /// Takes new machines from the supply. Exchanging them for cheaper ones may leave room for more.
-pub(super) fn launch(world: &World<'_>, way: Way, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick> {
+pub(super) fn launch(
+    world: &World<'_>,
+    way: Way,
+    supply: &mut Supply,
+    ask: &mut Ask,
+) -> Vec<Pick<OfferingIx>> {
     let mut fresh = Vec::new();
     while !ask.is_done() {
         let picks = if way == Way::Packed && ask.items.iter().all(|item| item.apart.is_none()) {
             pack(world, supply, ask)
         } else {
-            let pools = 0..world.fresh.len();
-            let slots: Vec<Slot> =
-                pools.clone().map(|pool| Slot::fresh(world, pool, 1, LaunchCause::Demand)).collect();
-            let candidates = pools.map(|pool| (pool, supply.left(pool))).filter(|(_, left)| *left > 0);
-            race(world, &slots, candidates.collect(), ask, |pool, count| supply.take_up_to(pool, count))
+            let offerings = OfferingIx::all(world.fresh.len());
+            let slots: Vec<Slot> = offerings
+                .clone()
+                .map(|offering| Slot::fresh(world, offering, 1, LaunchCause::Demand))
+                .collect();
+            let candidates =
+                offerings.map(|offering| (offering.0, supply.left(offering))).filter(|(_, left)| *left > 0);
+            race(world, &slots, candidates.collect(), ask, |offering, count| {
+                supply.take_up_to(offering, count)
+            })
         };
         if picks.is_empty() {
             break;

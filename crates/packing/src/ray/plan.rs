@@ -9,7 +9,7 @@ use super::world::World;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
 /// Who needs a machine.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,8 +35,8 @@ impl Need {
 pub(super) struct Plan {
     /// Who stays, and who goes for the bounds.
     pub(super) standing: Rc<Standing>,
-    /// New machines by pool and cause.
-    pub(super) launches: BTreeMap<(usize, LaunchCause), u64>,
+    /// New machines by offering and cause.
+    pub(super) launches: BTreeMap<(OfferingIx, LaunchCause), u64>,
     pub(super) purchase: Purchase,
     /// By machine.
     pub(super) needed: Vec<Need>,
@@ -44,8 +44,8 @@ pub(super) struct Plan {
     pub(super) left: BTreeMap<WantId, Vec<Item>>,
     /// Gangs that wait for a provider to give a machine that it has refused.
     pub(super) unproven: Vec<usize>,
-    /// Their other machines, by pool. These are among the `launches`, but are not requested yet.
-    pub(super) withheld: BTreeMap<usize, u64>,
+    /// Their other machines, by offering. These are among the `launches`, but are not requested yet.
+    pub(super) withheld: BTreeMap<OfferingIx, u64>,
     /// Preferred label selectors that were passed over.
     pub(super) passed_over: u64,
     /// New machines with custom resources that nothing on them asks for, though all of it could go elsewhere.
@@ -65,7 +65,11 @@ impl Plan {
     pub(super) fn new(world: &World<'_>, standing: &Rc<Standing>, slots: Vec<Slot>) -> Self {
         Self {
             standing: Rc::clone(standing),
-            launches: standing.minimum.iter().map(|&(pool, n)| ((pool, LaunchCause::Min), n)).collect(),
+            launches: standing
+                .minimum
+                .iter()
+                .map(|&(offering, n)| ((offering, LaunchCause::Min), n))
+                .collect(),
             needed: alloc::vec![Need::Nobody; world.problem.machines.len()],
             left: BTreeMap::new(),
             unproven: Vec::new(),
@@ -84,38 +88,40 @@ impl Plan {
     pub(super) fn judge(
         &mut self,
         world: &World<'_>,
-        pool: usize,
+        offering: OfferingIx,
         count: u64,
         touched: u128,
         elsewhere: bool,
     ) {
-        if world.has_idle_custom(pool, touched, elsewhere) {
+        if world.has_idle_custom(offering, touched, elsewhere) {
             self.idle_custom += count;
         }
-        if world.has_idle_accelerators(pool, touched) {
+        if world.has_idle_accelerators(offering, touched) {
             self.idle_accelerators += count;
         }
     }
     /// Adds up what is launched.
     pub(super) fn add_up(&mut self, world: &World<'_>) {
         (self.price, self.weight) = (0, 0);
-        for (&(pool, _), &count) in &self.launches {
-            self.price = self.price.saturating_add(u128::from(world.price[pool]) * u128::from(count));
-            let weight = world.weight[pool].saturating_mul(i128::from(count));
+        for (&(offering, _), &count) in &self.launches {
+            self.price = self.price.saturating_add(u128::from(world.price[offering]) * u128::from(count));
+            let weight = world.weight[offering].saturating_mul(i128::from(count));
             self.weight = self.weight.saturating_add(weight);
         }
     }
-    /// New machines by pool, whatever for.
-    pub(super) fn by_pool(&self, pools: usize) -> Vec<u64> {
-        let mut out = alloc::vec![0; pools];
-        self.launches.iter().for_each(|((pool, _), n)| out[*pool] += n);
+    /// New machines by offering, whatever for.
+    pub(super) fn by_offering(&self, offerings: usize) -> Vec<u64> {
+        let mut out = alloc::vec![0; offerings];
+        self.launches.iter().for_each(|((offering, _), n)| out[*offering] += n);
         out
     }
     /// How many of the new machines need room that is a last resort.
     pub(super) fn deferred(&self) -> u64 {
         let Some(mut preferred) = self.standing.supply.preferred() else { return 0 };
         let launches = self.launches.iter().filter(|((_, cause), _)| *cause != LaunchCause::Min);
-        launches.map(|(&(pool, _), &n)| n - preferred.take_up_to(pool, n)).fold(0, u64::saturating_add)
+        launches
+            .map(|(&(offering, _), &n)| n - preferred.take_up_to(offering, n))
+            .fold(0, u64::saturating_add)
     }
     pub(super) fn waits(&self, want: WantId) -> bool {
         self.left.contains_key(&want)
@@ -126,7 +132,8 @@ impl Plan {
             LaunchCause::Gang => (id, 1),
             _ => (id, items.iter().fold(0, |sum: u64, item| sum.saturating_add(item.left))),
         };
-        let minimums = self.standing.lacks.iter().map(|(&pool, &count)| ((LaunchCause::Min, pool), count));
+        let minimums =
+            self.standing.lacks.iter().map(|(&offering, &count)| ((LaunchCause::Min, offering.0), count));
         minimums.chain(self.left.iter().map(count))
     }
     /// All of that together.

@@ -8,32 +8,33 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_model::{
-    Floor, Gang, InstanceId, Labels, Millis, NodeId, NodeKind, Pool, PoolId, Quantity, Resources, Task, Want,
+    Floor, Gang, InstanceId, Labels, Millis, NodeId, NodeKind, Offering, OfferingId, OfferingIx, PoolName,
+    Quantity, Resources, Task, Want,
 };
 use serde::{Deserialize, Serialize};
 
 /// Which machines should exist for this demand?
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Problem {
-    /// Pools in the order of the configuration, which decides ties.
-    pub pools: Vec<PoolOption>,
-    /// How many pools at the end of the list are no longer configured. They only describe their machines, and must
+    /// Offerings in the order of the configuration, which decides ties.
+    pub offerings: Vec<OfferingOption>,
+    /// How many offerings at the end of the list are no longer configured. They only describe their machines, and must
     /// be backing off.
-    pub former_pools: usize,
+    pub former_offerings: usize,
     /// The pool of the head. The head does not count toward its maximum.
-    pub head_pool: Option<PoolId>,
+    pub head_pool: Option<OfferingId>,
     /// Machines at most over all pools, the head included; `None` is no limit.
     pub max_machines: Option<u64>,
     /// What the `limits` allow beside `machines`.
     pub allowances: Vec<Allowance>,
     /// Pools whose provider gave fewer machines than were asked for, by place in `pools`.
-    pub shortages: BTreeMap<usize, Shortage>,
-    /// Pools that are asked for one machine at a time, because the last launch was refused.
-    pub probed: BTreeSet<usize>,
+    pub shortages: BTreeMap<OfferingIx, Shortage>,
+    /// Offerings that are asked for one machine at a time, because the last launch was refused.
+    pub probed: BTreeSet<OfferingIx>,
     /// Pools that are used only if no other will do, by place in `pools`.
-    pub last_resort: BTreeSet<usize>,
-    /// Pools that launch machines only for work that asks for their accelerators or custom resources.
-    pub reserved: BTreeSet<PoolId>,
+    pub last_resort: BTreeSet<OfferingIx>,
+    /// Offerings that launch machines only for work that asks for their accelerators or custom resources.
+    pub reserved: BTreeSet<PoolName>,
     /// What exists or is on its way, oldest first.
     pub machines: Vec<Machine>,
     /// Independent requests.
@@ -46,7 +47,7 @@ pub struct Problem {
     pub headroom: Vec<Headroom>,
     /// Launches have just been decided or still wait for their turn, so none is added for headroom yet.
     pub is_launching: bool,
-    /// A machine idle for strictly longer goes; `None` is never. A pool's own timeout overrides it.
+    /// A machine idle for strictly longer goes; `None` is never. An offering's own timeout overrides it.
     pub idle_timeout: Option<Millis>,
     /// A machine on its way that nothing has needed for strictly longer is withdrawn. With `None`, only queued
     /// launches are, and at once.
@@ -63,9 +64,9 @@ impl Problem {
         Want::all(&self.tasks, &self.gangs, &self.floors)
     }
 
-    /// The pools without the former ones.
-    pub fn configured(&self) -> &[PoolOption] {
-        &self.pools[..self.pools.len().saturating_sub(self.former_pools)]
+    /// The offerings without the former ones.
+    pub fn configured(&self) -> &[OfferingOption] {
+        &self.offerings[..self.offerings.len().saturating_sub(self.former_offerings)]
     }
 }
 
@@ -73,32 +74,32 @@ impl Problem {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Headroom {
     pub places: Task,
-    /// Their pool, by place in [`Problem::pools`]; `None` is any.
-    pub pool: Option<usize>,
+    /// Their offering, by place in [`Problem::offerings`]; `None` is any.
+    pub offering: Option<OfferingIx>,
 }
 
-/// A pool as an option: its shape and bounds, and how likely it is to be had.
+/// An offering as an option: its shape and bounds, and how likely it is to be had.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PoolOption {
-    pub pool: Pool,
+pub struct OfferingOption {
+    pub offering: Offering,
     /// 1 if its launches never timed out, and less the more recently they did.
     pub availability: Quantity,
     /// 0 after a time-out, recovering to 1 over [`ostler_model::Policy::availability_recovery`].
     pub recoverable: Quantity,
     /// Launch nothing of it now: the provider refused it or cannot be reached.
     pub backing_off: bool,
-    /// For how long nothing has needed this pool's machines on their way (`None`: they are needed).
+    /// For how long nothing has needed this offering's machines on their way (`None`: they are needed).
     pub pending_unneeded: Option<Millis>,
 }
 
-/// What a placement group may expect of a pool whose provider refused to give more machines.
+/// What a placement group may expect of an offering whose provider refused to give more machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shortage {
     /// The refused machines will soon be requested again. Until then the group keeps the nodes that it has.
     Hold,
     /// The refused machines are requested first, and the group's other machines once these exist.
     Probe,
-    /// The group may count on only this many machines in the pool. Trying for more would launch these in vain again.
+    /// The group may count on only this many machines in the offering. Trying for more would launch these in vain again.
     Only(u64),
 }
 
@@ -107,8 +108,8 @@ pub enum Shortage {
 pub struct Machine {
     /// Our record of it.
     pub instance: InstanceId,
-    /// Its pool, which the configuration may no longer have.
-    pub pool: PoolId,
+    /// Its offering, which the configuration may no longer have.
+    pub offering: OfferingId,
     /// Head or worker.
     pub kind: NodeKind,
     /// How far it is.
@@ -151,7 +152,7 @@ impl Machine {
 /// What to launch, what to remove, and what cannot be placed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Decision {
-    /// New machines, pool by pool in the order of the configuration; counts above zero.
+    /// New machines, offering by offering in the order of the configuration; counts above zero.
     pub launches: Vec<Launch>,
     /// The cost of the new machines for tasks and placement groups. `None` if there are none, or no prices.
     pub quote: Option<crate::quote::Quote>,
@@ -169,8 +170,8 @@ pub struct Decision {
     pub startable_gangs: Vec<usize>,
     /// Why each machine stays that does not go.
     pub kept: Vec<(MachineIx, Keep)>,
-    /// Pools whose machines on their way nothing needs, for the planner to remember since when.
-    pub pending_unneeded: Vec<PoolId>,
+    /// Offerings whose machines on their way nothing needs, for the planner to remember since when.
+    pub pending_unneeded: Vec<OfferingId>,
     /// Records that are wrong.
     pub faults: Vec<Fault>,
 }
@@ -182,8 +183,8 @@ pub struct Unplaced {
     pub index: usize,
     /// How many of it (1 for gangs and floors).
     pub count: u64,
-    /// Why no pool could help, pool by pool in the order of the configuration.
-    pub why: Vec<(PoolId, Unfit)>,
+    /// Why no offering could help, offering by offering in the order of the configuration.
+    pub why: Vec<(OfferingId, Unfit)>,
 }
 
 /// Why a machine stays.

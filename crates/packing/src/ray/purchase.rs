@@ -11,7 +11,7 @@ use crate::quote::Quote;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis, Price};
+use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
 
 /// Of a plan that was made as if nothing were on its way, this includes the machines on their way.
 #[derive(Clone)]
@@ -32,10 +32,10 @@ impl Purchase {
         Self { standing: Rc::clone(standing), machines: 0, cost: Price::ZERO, requests: BTreeMap::new() }
     }
 
-    pub(super) fn launch(&mut self, world: &World<'_>, cause: LaunchCause, pool: usize, count: u64) {
+    pub(super) fn launch(&mut self, world: &World<'_>, cause: LaunchCause, offering: OfferingIx, count: u64) {
         if is_for_work(cause) {
             self.machines = self.machines.saturating_add(count);
-            self.cost += Price(world.price[pool]).times(count);
+            self.cost += Price(world.price[offering]).times(count);
         }
     }
 
@@ -49,34 +49,40 @@ impl Purchase {
 
     pub(super) fn book(&mut self, world: &World<'_>, ledger: &Ledger, ask: &Ask, placed: &Placed) {
         placed.fresh.iter().for_each(|pick| self.launch(world, pick.cause(ask), pick.slot, pick.count));
-        let earlier = placed.picks.iter().filter_map(|pick| Some((ledger.slots[pick.slot].cause?, pick)));
-        for (cause, pick) in earlier.chain(placed.fresh.iter().map(|pick| (pick.cause(ask), pick))) {
-            for &(item, each) in &pick.takes {
-                self.hold(cause, ask.items[item].request, each.saturating_mul(pick.count));
+        let earlier = placed
+            .picks
+            .iter()
+            .filter_map(|pick| Some((ledger.slots[pick.slot].cause?, &pick.takes, pick.count)));
+        for (cause, takes, machines) in
+            earlier.chain(placed.fresh.iter().map(|pick| (pick.cause(ask), &pick.takes, pick.count)))
+        {
+            for &(item, each) in takes {
+                self.hold(cause, ask.items[item].request, each.saturating_mul(machines));
             }
         }
     }
 
     /// The bound ignores preferences and strategies, which can only lower it.
     pub(super) fn quote(&self, world: &World<'_>) -> Quote {
-        let (columns, pools) = (Columns::of(world, self.requests.keys().copied()), 0..world.fresh.len());
+        let (columns, offerings) =
+            (Columns::of(world, self.requests.keys().copied()), OfferingIx::all(world.fresh.len()));
         let group = |(&request, &count): (&usize, &u64)| Group {
             ask: columns.needed(&world.requests.all[request].need),
             count,
-            kinds: pools
+            kinds: offerings
                 .clone()
-                .filter(|&pool| world.rank(request, world.fresh[pool].class).is_some())
+                .filter(|&offering| world.rank(request, world.fresh[offering].class).is_some())
                 .collect(),
         };
-        let kind = |pool: usize| Kind {
-            has: columns.free(&world.fresh[pool].total),
-            price: world.price[pool],
-            room: self.standing.supply.left_in_pool(pool),
+        let kind = |offering: OfferingIx| Kind {
+            has: columns.free(&world.fresh[offering].total),
+            price: world.price[offering],
+            room: self.standing.supply.left_in_offering(offering),
             ..Kind::default()
         };
         let ask = binpack::Ask {
             groups: &self.requests.iter().map(group).collect::<Vec<_>>(),
-            kinds: &pools.map(kind).collect::<Vec<_>>(),
+            kinds: &offerings.map(kind).collect::<Vec<_>>(),
             supply: &self.standing.supply,
             choice: Choice::Cost,
             search: Some(SEARCH),

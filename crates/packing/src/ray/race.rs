@@ -37,13 +37,13 @@ struct Offer {
 
 /// Runs until no candidate, a slot and a count, can take anything. `grant` says how many of so many machines of a slot
 /// can be had.
-pub(super) fn race(
+pub(super) fn race<Ix: From<usize>>(
     world: &World<'_>,
     slots: &[Slot],
     candidates: Vec<(usize, u64)>,
     ask: &mut Ask,
-    mut grant: impl FnMut(usize, u64) -> u64,
-) -> Vec<Pick> {
+    mut grant: impl FnMut(Ix, u64) -> u64,
+) -> Vec<Pick<Ix>> {
     let offer = |(slot, count)| Offer { slot, count, takes: Vec::new(), version: 0 };
     let offers = candidates.into_iter().map(offer).collect();
     let (takers, most) = (alloc::vec![Vec::new(); ask.items.len()], alloc::vec![0; ask.items.len()]);
@@ -55,11 +55,11 @@ pub(super) fn race(
         if offer.version != version {
             continue;
         }
-        let count = grant(offer.slot, steady(&offer.takes, ask, &race.most).min(offer.count));
+        let count = grant(offer.slot.into(), steady(&offer.takes, ask, &race.most).min(offer.count));
         if count == 0 {
             continue;
         }
-        let pick = Pick { slot: offer.slot, count, takes: offer.takes.clone() };
+        let pick = Pick { slot: offer.slot.into(), count, takes: offer.takes.clone() };
         pick.takes.iter().for_each(|&(item, takes)| ask.items[item].left -= takes * count);
         if pick.takes.iter().any(|&(item, _)| ask.items[item].left == 0) {
             ask.refresh(world);
@@ -111,7 +111,7 @@ impl Race<'_, '_> {
         let mark = Mark::with(self.world, slot, spec, ask, &offer.takes);
         let has_gpu = self.world.names.gpu.is_some_and(|gpu| spec.total[gpu] > 0);
         let idle_custom = match slot.kind {
-            Kind::Fresh(pool) => self.world.has_idle_custom(pool, mark.touched, mark.elsewhere),
+            Kind::Fresh(offering) => self.world.has_idle_custom(offering, mark.touched, mark.elsewhere),
             Kind::Known(_) => false,
         };
         let filled = Filled {

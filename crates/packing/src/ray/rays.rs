@@ -10,11 +10,11 @@ use crate::ray_exact::{self as ray, Demand, Instance, Kind, NodeRef, State};
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
 /// A machine that Ray would launch, and what it would put there.
 struct New {
-    pool: usize,
+    offering: OfferingIx,
     cause: LaunchCause,
     requests: Vec<usize>,
 }
@@ -24,31 +24,32 @@ struct New {
 pub(super) fn plan(world: &World<'_>, standing: &Rc<Standing>) -> Option<Plan> {
     let labels = GangLabels::of(world.problem);
     let mut input = adapter::input(world.problem, &labels);
-    let minimum = standing.minimum.iter().flat_map(|&(pool, count)| (0..count).map(move |_| pool));
-    let minimum: Vec<usize> = minimum.collect();
+    let minimum = standing.minimum.iter().flat_map(|&(offering, count)| (0..count).map(move |_| offering));
+    let minimum: Vec<OfferingIx> = minimum.collect();
     let there: Vec<usize> = world.canonical.iter().copied().filter(|&n| standing.stays[n]).collect();
     let mut known: Vec<Option<Instance<'_>>> = input.instances.drain(..).map(Some).collect();
     let known = there.iter().filter_map(|&n| known[n].take());
-    input.instances = minimum.iter().map(|&pool| queued(world, pool)).chain(known).collect();
-    for (n, pool) in input.pools.iter_mut().enumerate() {
+    input.instances = minimum.iter().map(|&offering| queued(world, offering)).chain(known).collect();
+    for (n, offering) in OfferingIx::enumerate(&mut input.pools) {
         let launched: u64 =
-            standing.minimum.iter().filter(|(pool, _)| *pool == n).map(|(_, count)| count).sum();
+            standing.minimum.iter().filter(|(offering, _)| *offering == n).map(|(_, count)| count).sum();
         let most =
             standing.count(world, Some(n)).saturating_add(launched).saturating_add(standing.supply.left(n));
-        let head = limit(world, n) - u64::from(world.problem.pools[n].pool.max);
-        (pool.min_workers, pool.max_workers, pool.idle_timeout_s) = (0, most.saturating_sub(head), None);
+        let head = limit(world, n) - u64::from(world.problem.offerings[n].offering.max);
+        (offering.min_workers, offering.max_workers, offering.idle_timeout_s) =
+            (0, most.saturating_sub(head), None);
     }
     // Ray does not count machines whose node type is no longer configured.
-    let now = (there.iter().filter(|&&n| world.pool_of[n].is_some()).count() + minimum.len()) as u64;
+    let now = (there.iter().filter(|&&n| world.offering_of[n].is_some()).count() + minimum.len()) as u64;
     input.max_nodes = world.problem.max_machines.map(|_| now.saturating_add(standing.supply.left_in_total()));
     (input.idle_timeout_s, input.pending_idle, input.disable_launch_config_check) = (None, None, true);
     let (decision, _) = ray::decide(&input, &ray::Memory::default());
     read(world, standing, &decision, &minimum, &there)
 }
 
-fn queued<'a>(world: &World<'a>, pool: usize) -> Instance<'a> {
+fn queued<'a>(world: &World<'a>, offering: OfferingIx) -> Instance<'a> {
     Instance {
-        pool: world.problem.pools[pool].pool.id.as_str(),
+        pool: world.problem.offerings[offering].offering.id.as_str(),
         state: State::Queued,
         kind: Kind::Worker,
         launch_config_hash: "",
@@ -61,7 +62,7 @@ fn read(
     world: &World<'_>,
     standing: &Rc<Standing>,
     decision: &ray::Decision,
-    minimum: &[usize],
+    minimum: &[OfferingIx],
     there: &[usize],
 ) -> Option<Plan> {
     let mut plan = Plan::new(world, standing, Vec::new());
@@ -77,13 +78,17 @@ fn read(
         };
         let requests: Vec<usize> = items.iter().map(|item| item.request).collect();
         let class = match placed.node {
-            NodeRef::New(number, pool) => {
-                let one = new.entry(number).or_insert_with(|| New { pool, cause, requests: Vec::new() });
+            NodeRef::New(number, offering) => {
+                let one = new.entry(number).or_insert_with(|| New {
+                    offering: OfferingIx(offering),
+                    cause,
+                    requests: Vec::new(),
+                });
                 one.requests.extend(&requests);
                 if cause == LaunchCause::Demand {
                     plan.purchase.hold(one.cause, requests[0], placed.count);
                 }
-                world.fresh[pool].class
+                world.fresh[offering].class
             }
             NodeRef::Instance(n) => match n.checked_sub(minimum.len()) {
                 None => world.fresh[minimum[n]].class,
@@ -103,15 +108,17 @@ fn read(
         let passed = requests.iter().filter_map(|&request| world.rank(request, class)).max().unwrap_or(0);
         plan.passed_over = plan.passed_over.saturating_add(u64::from(passed).saturating_mul(placed.count));
     }
-    for New { pool, cause, requests } in new.into_values() {
-        *plan.launches.entry((pool, cause)).or_default() += 1;
-        plan.purchase.launch(world, cause, pool, 1);
-        plan.ledger.supply.take(pool, 1);
+    for New { offering, cause, requests } in new.into_values() {
+        *plan.launches.entry((offering, cause)).or_default() += 1;
+        plan.purchase.launch(world, cause, offering, 1);
+        plan.ledger.supply.take(offering, 1);
         let touched = requests.iter().fold(0, |mask, &n| mask | world.requests.all[n].mask);
-        if plan.ledger.supply.is_overdrawn(pool) || world.classes[world.fresh[pool].class].refuses(touched) {
+        if plan.ledger.supply.is_overdrawn(offering)
+            || world.classes[world.fresh[offering].class].refuses(touched)
+        {
             return None;
         }
-        plan.judge(world, pool, 1, touched, requests.iter().all(|&n| world.elsewhere[n]));
+        plan.judge(world, offering, 1, touched, requests.iter().all(|&n| world.elsewhere[n]));
     }
     for left in decision.infeasible_requests.iter().filter(|left| left.count > 0) {
         let item = Item { left: left.count, ..whole(LaunchCause::Demand, left.request)[0] };

@@ -10,7 +10,7 @@ use super::yielding::{removal, spare, without};
 use crate::decision::Removal;
 use crate::fleet::Stage;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis};
+use ostler_model::{LaunchCause, Millis, OfferingIx};
 
 /// How often a plan is made again with fewer machines going.
 const ROUNDS: usize = 3;
@@ -21,9 +21,9 @@ pub(super) fn make(world: &mut World<'_>, candidates: Candidates, plan: &mut Pla
     let mut idle = spare(world, plan, |n| may_give_way(world, plan, n));
     idle.sort_by_key(|&n| (!world.problem.machines[n].takes_no_work(), plan.needed[n]));
     // Machines that the waiting work could use are tried last, and last of all those that cannot be had again.
-    let rank = |n: usize| match world.pool_of[n] {
+    let rank = |n: usize| match world.offering_of[n] {
         _ if !is_usable(world, plan, n) => 0,
-        Some(pool) if !world.problem.pools[pool].backing_off => 1,
+        Some(offering) if !world.problem.offerings[offering].backing_off => 1,
         _ => 2,
     };
     let up_to = |most| idle.iter().copied().filter(|&n| rank(n) <= most).collect();
@@ -80,7 +80,7 @@ fn fewest(
             break;
         }
     }
-    // A plan avoids pools whose machines are terminating, so it may have replaced usable machines by other types.
+    // A plan avoids offerings whose machines are terminating, so it may have replaced usable machines by other types.
     let ((mut gone, mut other), mut too_few) = (found?, 0);
     while gone.len() > too_few + 1 && gone.iter().any(|&n| is_usable(world, plan, n)) {
         let middle = too_few.midpoint(gone.len());
@@ -104,42 +104,47 @@ fn helps(other: &Plan, plan: &Plan, gone: &[usize]) -> bool {
 
 /// Leaves out the machines that can stand in for a launch of the `other` plan, or have room beside its launches.
 fn in_the_way(world: &World<'_>, other: &Plan, gone: &[usize]) -> Vec<usize> {
-    let (mut supply, mut new) = (other.ledger.supply.clone(), other.by_pool(world.fresh.len()));
-    let mut stays = |n: usize, pool: usize| {
-        if new[pool] > 0 && !world.problem.machines[n].takes_no_work() {
-            new[pool] -= 1;
+    let (mut supply, mut new) = (other.ledger.supply.clone(), other.by_offering(world.fresh.len()));
+    let mut stays = |n: usize, offering: OfferingIx| {
+        if new[offering] > 0 && !world.problem.machines[n].takes_no_work() {
+            new[offering] -= 1;
             return true;
         }
-        // The machine exists, so it needs no new room of a pool that is closed.
-        supply.uncap(pool, limit(world, pool));
-        supply.take_up_to(pool, 1) == 1
+        // The machine exists, so it needs no new room of an offering that is closed.
+        supply.uncap(offering, limit(world, offering));
+        supply.take_up_to(offering, 1) == 1
     };
     let last_first = gone.iter().rev().copied();
     let mut fewer: Vec<usize> =
-        last_first.filter(|&n| !world.pool_of[n].is_some_and(|pool| stays(n, pool))).collect();
+        last_first.filter(|&n| !world.offering_of[n].is_some_and(|offering| stays(n, offering))).collect();
     fewer.reverse();
     fewer
 }
 
-/// A pool that has refused is asked for one machine at first, so only that one gets room. `None` if the `other` plan
-/// counts on no such pool.
+/// An offering that has refused is asked for one machine at first, so only that one gets room. `None` if the `other` plan
+/// counts on no such offering.
 fn for_a_probe(world: &World<'_>, plan: &mut Plan, other: &Plan, gone: &[usize]) -> Option<Vec<usize>> {
-    let (machines, launched) = (&world.problem.machines, plan.by_pool(world.fresh.len()));
-    let more = other.by_pool(world.fresh.len());
-    let is_probed = |pool: usize| world.problem.probed.contains(&pool) && more[pool] > launched[pool];
-    let probe = other.launches.keys().copied().find(|&(pool, _)| is_probed(pool));
+    let (machines, launched) = (&world.problem.machines, plan.by_offering(world.fresh.len()));
+    let more = other.by_offering(world.fresh.len());
+    let is_probed = |offering: OfferingIx| {
+        world.problem.probed.contains(&offering) && more[offering] > launched[offering]
+    };
+    let probe = other.launches.keys().copied().find(|&(offering, _)| is_probed(offering));
     if probe.is_none() && other.unproven.is_empty() {
         return None;
     }
     let asked: Vec<usize> = (0..machines.len()).filter(|&n| machines[n].stage <= Stage::Requested).collect();
     asked.iter().for_each(|&n| plan.needed[n] = plan.needed[n].max(other.needed[n]));
-    let is_asked = |pool| launched[pool] > 0 || asked.iter().any(|&n| world.pool_of[n] == Some(pool));
-    let Some((pool, cause)) = probe.filter(|&(pool, _)| !is_asked(pool)) else { return Some(Vec::new()) };
+    let is_asked =
+        |offering| launched[offering] > 0 || asked.iter().any(|&n| world.offering_of[n] == Some(offering));
+    let Some((offering, cause)) = probe.filter(|&(offering, _)| !is_asked(offering)) else {
+        return Some(Vec::new());
+    };
     let mut supply = plan.ledger.supply.clone();
-    plan.launches.extend((supply.left(pool) > 0).then_some(((pool, cause), 1)));
+    plan.launches.extend((supply.left(offering) > 0).then_some(((offering, cause), 1)));
     let is_needed = |&n: &usize| {
-        let is_full = supply.left(pool) == 0;
-        supply.give_back(world.pool_of[n], 1);
+        let is_full = supply.left(offering) == 0;
+        supply.give_back(world.offering_of[n], 1);
         is_full
     };
     Some(gone.iter().copied().take_while(is_needed).collect())

@@ -12,7 +12,7 @@ use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Strategy};
+use ostler_model::{LaunchCause, OfferingIx, Strategy};
 
 /// The steps that the searches for the new machines of single wants may take in one plan.
 const STEPS: u32 = 20_000;
@@ -67,7 +67,7 @@ const fn is_spread(strategy: Strategy) -> bool {
 }
 
 fn minimum(world: &World<'_>, standing: &Standing) -> Vec<Slot> {
-    let new = |&(pool, n): &(usize, u64)| Slot::fresh(world, pool, n, LaunchCause::Min);
+    let new = |&(offering, n): &(OfferingIx, u64)| Slot::fresh(world, offering, n, LaunchCause::Min);
     standing.minimum.iter().map(new).collect()
 }
 
@@ -106,12 +106,12 @@ impl<'r, 'a> Run<'r, 'a> {
         let placed = self.attempt(&mut ask, Some(&self.plan.ledger.supply));
         self.commit(&ask, &placed);
         self.plan.ledger.slots = free;
-        for Pick { slot: pool, count, takes } in &placed.fresh {
+        for Pick { slot: offering, count, takes } in &placed.fresh {
             // Nothing runs on the new machines yet: to demand they are empty, and they are no waste.
-            self.plan.ledger.slots.push(Slot::fresh(world, *pool, *count, LaunchCause::Floor));
+            self.plan.ledger.slots.push(Slot::fresh(world, *offering, *count, LaunchCause::Floor));
             let requests = || takes.iter().map(|(item, _)| ask.items[*item].request);
             let touched = requests().fold(0, |mask, n| mask | world.requests.all[n].mask);
-            self.plan.judge(world, *pool, *count, touched, requests().all(|n| world.elsewhere[n]));
+            self.plan.judge(world, *offering, *count, touched, requests().all(|n| world.elsewhere[n]));
         }
         self.leave(LaunchCause::Floor, &ask.items);
     }
@@ -166,14 +166,14 @@ impl<'r, 'a> Run<'r, 'a> {
 
     pub(super) fn finish(mut self) -> Plan {
         let new = |slot: &Slot| match (slot.kind, slot.cause) {
-            (Kind::Fresh(pool), Some(LaunchCause::Gang | LaunchCause::Demand)) => {
-                Some((pool, slot.count, slot.mark))
+            (Kind::Fresh(offering), Some(LaunchCause::Gang | LaunchCause::Demand)) => {
+                Some((offering, slot.count, slot.mark))
             }
             _ => None,
         };
         let new: Vec<_> = self.plan.ledger.slots.iter().filter_map(new).collect();
-        for (pool, count, mark) in new {
-            self.plan.judge(self.world, pool, count, mark.touched, mark.elsewhere);
+        for (offering, count, mark) in new {
+            self.plan.judge(self.world, offering, count, mark.touched, mark.elsewhere);
         }
         self.plan.add_up(self.world);
         self.plan

@@ -64,7 +64,7 @@ pub(super) fn score(filled: &Filled<'_>) -> Score {
     }
 }
 
-/// Minimum and mean use over the resources that the pool declares: what else a node reports (its address, the
+/// Minimum and mean use over the resources that the offering declares: what else a node reports (its address, the
 /// object store, what groups hold) is the same for all and says nothing of waste.
 fn shares(filled: &Filled<'_>) -> (i128, i128) {
     let (mut least, mut sum, mut n) = (i128::MAX, 0, 0);

@@ -10,7 +10,7 @@ use super::world::{Spec, World};
 use crate::search::{Bin, Group, MOST_GROUPS, Source, search};
 use crate::supply::Supply;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
 /// The steps of the searches for all wants together.
 const STEPS: u32 = 100_000;
@@ -75,8 +75,10 @@ pub(super) fn place(world: &World<'_>, slots: &[Slot], ask: &Ask, supply: &Suppl
     };
     let existing =
         slots.iter().map(|slot| bin(Source::Existing(slot.count), spec(world, slot.kind), &slot.free));
-    let new = world.fresh.iter().enumerate();
-    let new = new.map(|(pool, spec)| bin(Source::Pool { pool, price: world.cost(pool) }, spec, &spec.total));
+    let new = OfferingIx::enumerate(&world.fresh);
+    let new = new.map(|(offering, spec)| {
+        bin(Source::Offering { offering, price: world.cost(offering) }, spec, &spec.total)
+    });
     let (groups, bins): (Vec<Group>, Vec<Bin>) =
         (items.iter().map(group).collect(), existing.chain(new).collect());
     let mut steps = world.steps.get();
@@ -87,7 +89,7 @@ pub(super) fn place(world: &World<'_>, slots: &[Slot], ask: &Ask, supply: &Suppl
         let takes = items.iter().map(|(n, _)| *n).zip(counts).filter(|(_, count)| *count > 0).collect();
         match bin.checked_sub(slots.len()) {
             None => placed.picks.push(Pick { slot: bin, count: 1, takes }),
-            Some(pool) => placed.fresh.push(Pick { slot: pool, count: 1, takes }),
+            Some(offering) => placed.fresh.push(Pick { slot: OfferingIx(offering), count: 1, takes }),
         }
     }
     Some(placed)

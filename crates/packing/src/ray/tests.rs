@@ -1,12 +1,14 @@
 //! The rules one by one.
 
 use super::decide;
-use super::problem::{Keep, Machine, PoolOption, Problem, Up};
+use super::problem::{Keep, Machine, OfferingOption, Problem, Up};
 use crate::decision::Unfit;
 use crate::fleet::{MachineIx, Stage};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use ostler_model::{EndCause, Floor, Millis, NodeKind, Pool, Price, Quantity, Resources, Shape, Task};
+use ostler_model::{
+    EndCause, Floor, Millis, NodeKind, Offering, Pool, Price, Quantity, Resources, Shape, Task,
+};
 
 fn resources(text: &str) -> Resources {
     let parts = text.split(", ").filter(|part| !part.is_empty());
@@ -16,36 +18,27 @@ fn resources(text: &str) -> Resources {
         .collect()
 }
 
-fn pool(id: &str, has: &str, min: u32, max: u32) -> PoolOption {
-    let pool = Pool {
-        id: id.into(),
-        workload: "ray".into(),
-        provider: "none".into(),
+fn offering(id: &str, has: &str, min: u32, max: u32) -> OfferingOption {
+    let offering = Offering {
         resources: resources(has),
-        labels: Default::default(),
         min,
         max,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::ZERO,
-        launch_hash: String::new(),
-        instance_type: String::new(),
-        node: None,
+        ..Offering::only_one_of(Pool::new(id.into(), "ray".into(), "none".into()))
     };
     let (availability, recoverable) = (Quantity::ONE, Quantity::ONE);
-    PoolOption { pool, availability, recoverable, backing_off: false, pending_unneeded: None }
+    OfferingOption { offering, availability, recoverable, backing_off: false, pending_unneeded: None }
 }
 
 fn wants(count: u64, needs: &str) -> Task {
     Task { shape: Shape { resources: resources(needs), selectors: Vec::new() }, count }
 }
 
-fn coming(id: &str, pool: &str, stage: Stage) -> Machine {
+fn coming(id: &str, offering: &str, stage: Stage) -> Machine {
     let (kind, outdated, keep) = (NodeKind::Worker, false, false);
-    Machine { instance: id.into(), pool: pool.into(), kind, stage, outdated, keep, up: None }
+    Machine { instance: id.into(), offering: offering.into(), kind, stage, outdated, keep, up: None }
 }
 
-fn running(id: &str, pool: &str, has: &str, idle_s: u64) -> Machine {
+fn running(id: &str, offering: &str, has: &str, idle_s: u64) -> Machine {
     let up = Up {
         node: id.into(),
         total: resources(has),
@@ -56,19 +49,21 @@ fn running(id: &str, pool: &str, has: &str, idle_s: u64) -> Machine {
         busy: idle_s == 0,
         stateful: false,
     };
-    Machine { up: Some(up), ..coming(id, pool, Stage::Up) }
+    Machine { up: Some(up), ..coming(id, offering, Stage::Up) }
 }
 
-fn problem(pools: Vec<PoolOption>, machines: Vec<Machine>, tasks: Vec<Task>) -> Problem {
+fn problem(offerings: Vec<OfferingOption>, machines: Vec<Machine>, tasks: Vec<Task>) -> Problem {
     let idle_timeout = Some(Millis::secs(300));
-    Problem { pools, machines, tasks, idle_timeout, conserve_gpu: true, ..Problem::default() }
+    Problem { offerings, machines, tasks, idle_timeout, conserve_gpu: true, ..Problem::default() }
 }
 
-/// `1 A` for each pool that is launched, `-i` for each machine that goes.
+/// `1 A` for each offering that is launched, `-i` for each machine that goes.
 fn says(problem: &Problem) -> String {
     let decision = decide(problem);
-    let launches =
-        decision.launches.iter().map(|l| alloc::format!("{} {}", l.count, problem.pools[l.pool].pool.id));
+    let launches = decision
+        .launches
+        .iter()
+        .map(|l| alloc::format!("{} {}", l.count, problem.offerings[l.offering].offering.id));
     let removals =
         decision.removals.iter().map(|r| alloc::format!("-{}", problem.machines[r.machine].instance));
     launches.chain(removals).collect::<Vec<_>>().join(", ")
@@ -80,22 +75,22 @@ fn says(problem: &Problem) -> String {
 fn the_example_of_the_specification() {
     for order in [["A", "B"], ["B", "A"]] {
         let has = |id: &str| if id == "A" { "GPU 6" } else { "GPU 2, TPU 1" };
-        let pools = order.iter().map(|id| pool(id, has(id), 0, 5)).collect();
-        assert_eq!(says(&problem(pools, Vec::new(), [wants(1, "GPU 2")].into())), "1 A");
+        let offerings = order.iter().map(|id| offering(id, has(id), 0, 5)).collect();
+        assert_eq!(says(&problem(offerings, Vec::new(), [wants(1, "GPU 2")].into())), "1 A");
     }
 }
 
-fn priced(id: &str, has: &str, price: u64) -> PoolOption {
-    let mut option = pool(id, has, 0, 9);
-    option.pool.price = Price(price);
+fn priced(id: &str, has: &str, price: u64) -> OfferingOption {
+    let mut option = offering(id, has, 0, 9);
+    option.offering.price = Price(price);
     option
 }
 
 #[test]
 fn the_cheapest_plan_wins() {
     let launches = |small, large| {
-        let pools = [priced("small", "CPU 4", small), priced("large", "CPU 16", large)];
-        says(&problem(pools.into(), Vec::new(), [wants(16, "CPU 1")].into()))
+        let offerings = [priced("small", "CPU 4", small), priced("large", "CPU 16", large)];
+        says(&problem(offerings.into(), Vec::new(), [wants(16, "CPU 1")].into()))
     };
     assert_eq!(launches(100, 300), "1 large");
     assert_eq!(launches(100, 500), "4 small");
@@ -103,8 +98,8 @@ fn the_cheapest_plan_wins() {
 
 #[test]
 fn launches_come_with_a_lower_bound() {
-    let pools = [priced("small", "CPU 4", 100_000), priced("large", "CPU 16", 300_000)];
-    let decision = super::decide(&problem(pools.into(), Vec::new(), [wants(36, "CPU 1")].into()));
+    let offerings = [priced("small", "CPU 4", 100_000), priced("large", "CPU 16", 300_000)];
+    let decision = super::decide(&problem(offerings.into(), Vec::new(), [wants(36, "CPU 1")].into()));
     let quote = decision.quote.expect("there are prices");
     assert_eq!((quote.machines, quote.cost, quote.bound), (3, Price(700_000), Price(700_000)));
 }
@@ -113,8 +108,8 @@ fn launches_come_with_a_lower_bound() {
 #[test]
 fn a_cheaper_gpu_machine_may_take_plain_tasks() {
     let launches = |gpu| {
-        let pools = [priced("plain", "CPU 8", 300), priced("gpu", "CPU 8, GPU 1", gpu)];
-        says(&problem(pools.into(), Vec::new(), [wants(8, "CPU 1")].into()))
+        let offerings = [priced("plain", "CPU 8", 300), priced("gpu", "CPU 8, GPU 1", gpu)];
+        says(&problem(offerings.into(), Vec::new(), [wants(8, "CPU 1")].into()))
     };
     assert_eq!(launches(200), "1 gpu");
     assert_eq!(launches(300), "1 plain");
@@ -124,8 +119,8 @@ fn a_cheaper_gpu_machine_may_take_plain_tasks() {
 fn at_equal_prices_the_score_decides() {
     for order in [["A", "B"], ["B", "A"]] {
         let has = |id: &str| if id == "A" { "GPU 6" } else { "GPU 2, TPU 1" };
-        let pools = order.iter().map(|id| priced(id, has(id), 100)).collect();
-        assert_eq!(says(&problem(pools, Vec::new(), [wants(1, "GPU 2")].into())), "1 A");
+        let offerings = order.iter().map(|id| priced(id, has(id), 100)).collect();
+        assert_eq!(says(&problem(offerings, Vec::new(), [wants(1, "GPU 2")].into())), "1 A");
     }
 }
 
@@ -133,15 +128,15 @@ fn at_equal_prices_the_score_decides() {
 #[test]
 fn a_machine_with_a_custom_resource_that_nothing_asks_for_is_the_last_choice() {
     for price in [0, 100] {
-        let pools = || {
+        let offerings = || {
             Vec::from([priced("plain", "CPU 16", 3 * price), priced("licensed", "CPU 4, license 1", price)])
         };
-        let launches = |pools, tasks: &[Task]| says(&problem(pools, Vec::new(), tasks.to_vec()));
-        assert_eq!(launches(pools(), &[wants(1, "CPU 1")]), "1 plain");
-        assert_eq!(launches(pools(), &[wants(1, "CPU 1, license 1")]), "1 licensed");
-        assert_eq!(launches(pools(), &[wants(1, "CPU 1, license 1"), wants(3, "CPU 1")]), "1 licensed");
-        let mut full = pools();
-        full[0].pool.max = 0;
+        let launches = |offerings, tasks: &[Task]| says(&problem(offerings, Vec::new(), tasks.to_vec()));
+        assert_eq!(launches(offerings(), &[wants(1, "CPU 1")]), "1 plain");
+        assert_eq!(launches(offerings(), &[wants(1, "CPU 1, license 1")]), "1 licensed");
+        assert_eq!(launches(offerings(), &[wants(1, "CPU 1, license 1"), wants(3, "CPU 1")]), "1 licensed");
+        let mut full = offerings();
+        full[0].offering.max = 0;
         assert_eq!(launches(full, &[wants(1, "CPU 1")]), "1 licensed");
     }
 }
@@ -153,7 +148,7 @@ fn the_most_expensive_idle_machine_goes_first() {
         problem([priced("a", "CPU 4", 100), priced("b", "CPU 4", 200)].into(), machines.into(), Vec::new());
     (asked.idle_timeout, asked.max_machines) = (None, Some(1));
     assert_eq!(says(&asked), "-dear");
-    asked.pools.iter_mut().for_each(|option| option.pool.price = Price::ZERO);
+    asked.offerings.iter_mut().for_each(|option| option.offering.price = Price::ZERO);
     assert_eq!(says(&asked), "-cheap");
 }
 
@@ -168,17 +163,17 @@ fn request_resources_keeps_the_cheapest_idle_machine() {
 
 #[test]
 fn demand_that_fits_on_existing_machines_launches_nothing() {
-    let pools = || [pool("a", "CPU 4", 0, 5)].into();
+    let offerings = || [offering("a", "CPU 4", 0, 5)].into();
     let there = [running("i-1", "a", "CPU 4", 0), coming("i-2", "a", Stage::Requested)];
-    assert_eq!(says(&problem(pools(), there.to_vec(), [wants(8, "CPU 1")].into())), "");
-    assert_eq!(says(&problem(pools(), there.to_vec(), [wants(9, "CPU 1")].into())), "1 a");
+    assert_eq!(says(&problem(offerings(), there.to_vec(), [wants(8, "CPU 1")].into())), "");
+    assert_eq!(says(&problem(offerings(), there.to_vec(), [wants(9, "CPU 1")].into())), "1 a");
 }
 
 #[test]
 fn idle_goes_strictly_after_the_timeout_and_not_below_the_minimum() {
     let with = |min, idle| {
         let machines = [running("i-1", "a", "CPU 4", idle), running("i-2", "a", "CPU 4", idle + 1)].into();
-        says(&problem([pool("a", "CPU 4", min, 5)].into(), machines, Vec::new()))
+        says(&problem([offering("a", "CPU 4", min, 5)].into(), machines, Vec::new()))
     };
     assert_eq!(with(0, 299), "");
     assert_eq!(with(0, 300), "-i-2");
@@ -201,7 +196,7 @@ fn above_the_maximum_queued_launches_go_first_and_busy_machines_last() {
         all[5].keep = false;
         all.to_vec()
     };
-    let with = |max| says(&problem([pool("a", "CPU 4", 0, max)].into(), machines(), Vec::new()));
+    let with = |max| says(&problem([offering("a", "CPU 4", 0, max)].into(), machines(), Vec::new()));
     assert_eq!(with(5), "-queued");
     assert_eq!(with(3), "-queued, -requested, -allocated");
     assert_eq!(with(1), "-queued, -requested, -allocated, -installing, -idle");
@@ -213,8 +208,11 @@ fn the_head_and_protected_machines_stay() {
     let mut machines = [running("i-1", "a", "CPU 4", 900), running("head", "h", "CPU 4", 900)];
     machines[0].keep = true;
     machines[1].kind = NodeKind::Head;
-    let mut asked =
-        problem([pool("a", "CPU 4", 0, 0), pool("h", "CPU 4", 0, 0)].into(), machines.to_vec(), Vec::new());
+    let mut asked = problem(
+        [offering("a", "CPU 4", 0, 0), offering("h", "CPU 4", 0, 0)].into(),
+        machines.to_vec(),
+        Vec::new(),
+    );
     (asked.head_pool, asked.max_machines) = (Some("h".into()), Some(1));
     let decision = decide(&asked);
     assert!(decision.removals.is_empty());
@@ -224,13 +222,13 @@ fn the_head_and_protected_machines_stay() {
 #[test]
 fn a_pool_that_backs_off_leaves_the_demand_to_another() {
     let mut asked = problem(
-        [pool("a", "CPU 4", 1, 5), pool("b", "CPU 8", 0, 5)].into(),
+        [offering("a", "CPU 4", 1, 5), offering("b", "CPU 8", 0, 5)].into(),
         Vec::new(),
         [wants(2, "CPU 4")].into(),
     );
-    asked.pools[0].backing_off = true;
+    asked.offerings[0].backing_off = true;
     assert_eq!(says(&asked), "1 b");
-    asked.pools[1].pool.max = 0;
+    asked.offerings[1].offering.max = 0;
     let decision = decide(&asked);
     assert!(decision.launches.is_empty());
     let why = decision.unplaced_tasks[0].why.iter().map(|(_, why)| why.clone()).collect::<Vec<_>>();
@@ -239,13 +237,16 @@ fn a_pool_that_backs_off_leaves_the_demand_to_another() {
 
 #[test]
 fn unneeded_launches_are_withdrawn_after_their_timeout() {
-    let mut asked =
-        problem([pool("a", "CPU 4", 0, 5)].into(), [coming("i-1", "a", Stage::Allocated)].into(), Vec::new());
+    let mut asked = problem(
+        [offering("a", "CPU 4", 0, 5)].into(),
+        [coming("i-1", "a", Stage::Allocated)].into(),
+        Vec::new(),
+    );
     asked.pending_idle_timeout = Some(Millis::secs(60));
     assert_eq!(decide(&asked).pending_unneeded.iter().map(ToString::to_string).collect::<Vec<_>>(), ["a"]);
-    asked.pools[0].pending_unneeded = Some(Millis::secs(60));
+    asked.offerings[0].pending_unneeded = Some(Millis::secs(60));
     assert_eq!(says(&asked), "");
-    asked.pools[0].pending_unneeded = Some(Millis::secs(61));
+    asked.offerings[0].pending_unneeded = Some(Millis::secs(61));
     assert_eq!(decide(&asked).removals[0].cause, EndCause::PendingIdle);
     assert!(decide(&asked).pending_unneeded.is_empty());
 }
@@ -254,7 +255,7 @@ fn unneeded_launches_are_withdrawn_after_their_timeout() {
 fn an_idle_machine_that_goes_makes_room_for_others() {
     let machines = [running("i-1", "a", "CPU 4", 900)].into();
     let mut asked = problem(
-        [pool("a", "CPU 4", 0, 5), pool("g", "GPU 1", 0, 5)].into(),
+        [offering("a", "CPU 4", 0, 5), offering("g", "GPU 1", 0, 5)].into(),
         machines,
         [wants(1, "GPU 1")].into(),
     );
@@ -266,7 +267,7 @@ fn an_idle_machine_that_goes_makes_room_for_others() {
 fn absurd_input_is_answered() {
     let huge = "CPU 170141183460469231731687303715";
     let mut asked =
-        problem([pool("a", huge, 0, u32::MAX)].into(), Vec::new(), [wants(u64::MAX, huge)].into());
+        problem([offering("a", huge, 0, u32::MAX)].into(), Vec::new(), [wants(u64::MAX, huge)].into());
     asked.tasks.push(wants(0, ""));
     asked.tasks.push(wants(u64::MAX, ""));
     asked.max_machines = Some(0);

@@ -7,6 +7,7 @@ use super::world::World;
 use crate::fleet::Stage;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::OfferingIx;
 
 /// Candidates, the first to go in front. Of idle machines the dearest goes first.
 pub(super) fn ranked(world: &World<'_>, candidates: &[usize]) -> Vec<usize> {
@@ -20,23 +21,24 @@ pub(super) fn ranked(world: &World<'_>, candidates: &[usize]) -> Vec<usize> {
 
 fn idle_price(world: &World<'_>, n: usize) -> u64 {
     let is_idle = world.problem.machines[n].stage == Stage::Up && !is_busy(world, n);
-    world.pool_of[n].filter(|_| is_idle).map_or(0, |pool| world.price[pool])
+    world.offering_of[n].filter(|_| is_idle).map_or(0, |offering| world.price[offering])
 }
 
 /// The first `over` of them. A machine at work is spared while one that is not can go, and of those first the
-/// ones whose pool is above its minimum.
+/// ones whose offering is above its minimum.
 pub(super) fn choose(world: &World<'_>, standing: &Standing, ranked: &[usize], over: u64) -> Vec<usize> {
     let over = usize::try_from(over).unwrap_or(usize::MAX);
     let mut out: Vec<usize> = Vec::new();
-    let mut have: Vec<u64> = (0..world.problem.pools.len()).map(|p| standing.count(world, Some(p))).collect();
+    let mut have: Vec<u64> =
+        OfferingIx::all(world.problem.offerings.len()).map(|p| standing.count(world, Some(p))).collect();
     for (busy, keep_minimum) in [(false, true), (false, false), (true, true), (true, false)] {
         for &n in ranked.iter().filter(|&&n| is_busy(world, n) == busy) {
-            let pool = world.pool_of[n];
-            let min = |p: usize| u64::from(world.problem.pools[p].pool.min);
-            let spare = pool.is_none_or(|p| have[p] > min(p));
+            let offering = world.offering_of[n];
+            let min = |p: OfferingIx| u64::from(world.problem.offerings[p].offering.min);
+            let spare = offering.is_none_or(|p| have[p] > min(p));
             if out.len() < over && !out.contains(&n) && (spare || !keep_minimum) {
                 out.push(n);
-                pool.into_iter().for_each(|p| have[p] = have[p].saturating_sub(1));
+                offering.into_iter().for_each(|p| have[p] = have[p].saturating_sub(1));
             }
         }
     }

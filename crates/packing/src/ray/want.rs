@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{Bundle, LaunchCause, Strategy, Want};
 
-/// The kind of a want, and its place in the problem's list of that kind. A minimum has the place of its pool.
+/// The kind of a want, and its place in the problem's list of that kind. A minimum has the place of its offering.
 pub(super) type WantId = (LaunchCause, usize);
 
 /// The ways to serve a want, in order of preference.

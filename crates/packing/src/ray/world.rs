@@ -4,7 +4,7 @@ use super::fit::{Item, fits};
 use super::idle::is_unused;
 use super::labels::{Class, Classes};
 use super::names::{Names, shapes};
-use super::problem::{Machine, PoolOption, Problem};
+use super::problem::{Machine, OfferingOption, Problem};
 use super::request::{Request, Requests, bit};
 use super::want::{WantId, versions};
 use crate::decision::Removal;
@@ -12,13 +12,13 @@ use crate::fleet::Stage;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cell::Cell;
-use ostler_model::{LaunchCause, NodeKind, PoolId};
+use ostler_model::{LaunchCause, NodeKind, OfferingId, OfferingIx};
 
 /// What is the same for all machines of one kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Spec {
-    /// Its pool, if that is known.
-    pub(super) pool: Option<usize>,
+    /// Its offering, if that is known.
+    pub(super) offering: Option<OfferingIx>,
     /// Capacity by resource number.
     pub(super) total: Vec<i128>,
     /// Resources that it has.
@@ -36,13 +36,13 @@ pub(super) struct World<'a> {
     pub(super) problem: &'a Problem,
     pub(super) names: Names<'a>,
     pub(super) requests: Requests<'a>,
-    /// By request: some pool suits it that has nothing special that it does not ask for.
+    /// By request: some offering suits it that has nothing special that it does not ask for.
     pub(super) elsewhere: Vec<bool>,
     /// Resources that are not to lie idle where it can be helped, as bits: custom ones, and without prices accelerators.
     pub(super) special: u128,
-    /// Does any pool have a price?
+    /// Does any offering have a price?
     pub(super) has_prices: bool,
-    /// An empty machine of each pool.
+    /// An empty machine of each offering.
     pub(super) fresh: Vec<Spec>,
     /// What it costs; all zero if there are no prices.
     pub(super) price: Vec<u64>,
@@ -53,8 +53,8 @@ pub(super) struct World<'a> {
     pub(super) specs: Vec<Spec>,
     /// By machine: its kind and what is free on it; `None`: takes nothing, ever.
     pub(super) hosts: Vec<Option<(usize, Vec<i128>)>>,
-    /// By machine: index of its pool.
-    pub(super) pool_of: Vec<Option<usize>>,
+    /// By machine: index of its offering.
+    pub(super) offering_of: Vec<Option<OfferingIx>>,
     /// Machines by instance id, so that the order of the input decides nothing.
     pub(super) canonical: Vec<usize>,
     /// Machines that were found idle, and go.
@@ -70,18 +70,20 @@ pub(super) struct World<'a> {
 impl<'a> World<'a> {
     pub(super) fn of(problem: &'a Problem) -> Self {
         let names = Names::of(problem);
-        let pools: BTreeMap<&PoolId, usize> =
-            problem.pools.iter().enumerate().rev().map(|(n, option)| (&option.pool.id, n)).collect();
+        let offerings: BTreeMap<&OfferingId, OfferingIx> = OfferingIx::all(problem.offerings.len())
+            .rev()
+            .map(|n| (&problem.offerings[n].offering.id, n))
+            .collect();
         let mut canonical: Vec<usize> = (0..problem.machines.len()).collect();
         canonical.sort_by(|&a, &b| problem.machines[a].instance.cmp(&problem.machines[b].instance));
         let mut world = Self {
-            pool_of: problem.machines.iter().map(|m| pools.get(&m.pool).copied()).collect(),
+            offering_of: problem.machines.iter().map(|m| offerings.get(&m.offering).copied()).collect(),
             requests: Requests::default(),
             elsewhere: Vec::new(),
             special: 0,
-            has_prices: problem.pools.iter().any(|option| option.pool.price.0 > 0),
+            has_prices: problem.offerings.iter().any(|option| option.offering.price.0 > 0),
             fresh: Vec::new(),
-            price: problem.pools.iter().map(|option| option.pool.price.0).collect(),
+            price: problem.offerings.iter().map(|option| option.offering.price.0).collect(),
             weight: Vec::new(),
             classes: Vec::new(),
             specs: Vec::new(),
@@ -117,13 +119,16 @@ impl<'a> World<'a> {
     fn read_machines(&mut self) {
         let problem = self.problem;
         let mut classes = Classes::of(problem);
-        for option in &problem.pools {
-            let total = self.names.amounts(&option.pool.resources);
+        for option in &problem.offerings {
+            let total = self.names.amounts(&option.offering.resources);
             let declared = mask(&total);
-            let class =
-                classes.number(&option.pool.labels, self.reserved(&option.pool.id, declared), &self.requests);
+            let class = classes.number(
+                &option.offering.labels,
+                self.reserved(Some(OfferingIx(self.fresh.len())), declared),
+                &self.requests,
+            );
             self.fresh.push(Spec {
-                pool: Some(self.fresh.len()),
+                offering: Some(OfferingIx(self.fresh.len())),
                 has: declared,
                 declared,
                 class,
@@ -145,11 +150,11 @@ impl<'a> World<'a> {
         self.specs = specs.into_iter().map(|(spec, _)| spec).collect();
     }
 
-    /// What a machine can take, if anything: one on its way counts as a whole empty machine of its pool.
+    /// What a machine can take, if anything: one on its way counts as a whole empty machine of its offering.
     fn host(&self, n: usize, machine: &Machine, classes: &mut Classes) -> Option<(Spec, Vec<i128>)> {
-        let pool = self.pool_of[n];
+        let offering = self.offering_of[n];
         if machine.stage.is_coming() {
-            let spec = self.fresh[pool?].clone();
+            let spec = self.fresh[offering?].clone();
             let free = spec.total.clone();
             return Some((spec, free));
         }
@@ -158,11 +163,11 @@ impl<'a> World<'a> {
         // More free than there is: no machine is launched on account of a reading that is wrong for a moment.
         let free = self.names.amounts(&up.available);
         let has = mask(&total);
-        let fresh = pool.map(|p| &self.fresh[p]);
+        let fresh = offering.map(|p| &self.fresh[p]);
         // Ray runs any work on a reserved node, but such work is no reason to keep it.
-        let reserved = if is_unused(self, n) { self.reserved(&machine.pool, has) } else { 0 };
+        let reserved = if is_unused(self, n) { self.reserved(offering, has) } else { 0 };
         let spec = Spec {
-            pool,
+            offering,
             has,
             declared: fresh.map_or(has, |f| f.declared & has),
             class: classes.number(&up.labels, reserved, &self.requests),
@@ -173,8 +178,9 @@ impl<'a> World<'a> {
     }
 
     /// The resources, of those that a machine `has`, of which work must ask for one.
-    fn reserved(&self, pool: &PoolId, has: u128) -> u128 {
-        if self.problem.reserved.iter().any(|name| pool.is_part_of(name)) {
+    fn reserved(&self, offering: Option<OfferingIx>, has: u128) -> u128 {
+        let pool = offering.map(|offering| &self.problem.offerings[offering].offering.pool);
+        if pool.is_some_and(|pool| self.problem.reserved.contains(&pool.name)) {
             has & (self.names.custom | self.names.accelerators())
         } else {
             0
@@ -186,9 +192,13 @@ impl<'a> World<'a> {
         !self.problem.shortages.is_empty() && !self.problem.gangs.is_empty()
     }
 
-    /// What a machine of the pool costs; without prices, what it weighs.
-    pub(super) fn cost(&self, pool: usize) -> u64 {
-        if self.has_prices { self.price[pool] } else { (self.weight[pool] >> 20).clamp(1, 1 << 36) as u64 }
+    /// What a machine of the offering costs; without prices, what it weighs.
+    pub(super) fn cost(&self, offering: OfferingIx) -> u64 {
+        if self.has_prices {
+            self.price[offering]
+        } else {
+            (self.weight[offering] >> 20).clamp(1, 1 << 36) as u64
+        }
     }
 
     fn find_special(&mut self) {
@@ -200,20 +210,23 @@ impl<'a> World<'a> {
         let elsewhere = |asked: &Request| {
             let has_no_more = |spec: &Spec| spec.has & self.special & !asked.mask == 0;
             let suits = |spec: &Spec| fits(asked, &spec.total) && self.meets(asked, spec.class).is_some();
-            let pools =
-                self.fresh.iter().zip(self.problem.configured()).filter(|(_, option)| option.pool.max > 0);
-            pools.map(|(spec, _)| spec).any(|spec| has_no_more(spec) && suits(spec))
+            let offerings = self
+                .fresh
+                .iter()
+                .zip(self.problem.configured())
+                .filter(|(_, option)| option.offering.max > 0);
+            offerings.map(|(spec, _)| spec).any(|spec| has_no_more(spec) && suits(spec))
         };
         self.elsewhere = self.requests.all.iter().map(elsewhere).collect();
     }
 
-    /// Has a new machine of the pool a custom resource that nothing on it asks for, though all of that could go elsewhere?
-    pub(super) fn has_idle_custom(&self, pool: usize, touched: u128, elsewhere: bool) -> bool {
-        elsewhere && self.fresh[pool].has & self.names.custom & !touched != 0
+    /// Has a new machine of the offering a custom resource that nothing on it asks for, though all of that could go elsewhere?
+    pub(super) fn has_idle_custom(&self, offering: OfferingIx, touched: u128, elsewhere: bool) -> bool {
+        elsewhere && self.fresh[offering].has & self.names.custom & !touched != 0
     }
     /// Has it an accelerator that nothing on it asks for?
-    pub(super) fn has_idle_accelerators(&self, pool: usize, touched: u128) -> bool {
-        self.problem.conserve_gpu && self.fresh[pool].has & self.names.accelerators() & !touched != 0
+    pub(super) fn has_idle_accelerators(&self, offering: OfferingIx, touched: u128) -> bool {
+        self.problem.conserve_gpu && self.fresh[offering].has & self.names.accelerators() & !touched != 0
     }
     /// The wants of one kind, each in its first version.
     pub(super) fn wanted(&self, cause: LaunchCause) -> impl DoubleEndedIterator<Item = (WantId, &[Item])> {
@@ -223,18 +236,18 @@ impl<'a> World<'a> {
     pub(super) fn items(&self, cause: LaunchCause) -> impl Iterator<Item = Item> {
         self.wanted(cause).flat_map(|(_, items)| items).copied()
     }
-    /// Does the configuration still have the pool of this machine?
+    /// Does the configuration still have the offering of this machine?
     pub(super) fn is_configured(&self, machine: usize) -> bool {
-        self.pool_of[machine].is_some_and(|pool| pool < self.problem.configured().len())
+        self.offering_of[machine].is_some_and(|offering| offering.0 < self.problem.configured().len())
     }
     /// Is it the head? It is never removed, and has a place of its own in the bounds.
     pub(super) fn is_head(&self, machine: usize) -> bool {
         self.problem.machines[machine].kind == NodeKind::Head
     }
     /// Index of the head's pool.
-    pub(super) fn head_pool(&self) -> Option<usize> {
+    pub(super) fn head_pool(&self) -> Option<OfferingIx> {
         let head = self.problem.head_pool.as_ref()?;
-        self.problem.pools.iter().position(|option| option.pool.id == *head)
+        OfferingIx::find(&self.problem.offerings, |option| option.offering.id == *head)
     }
     /// The index of the first selector that machines of this class meet, for each list of the request; the worst
     /// of them counts. `None`: they meet none.
@@ -268,14 +281,17 @@ fn weights(names: &Names<'_>) -> Vec<i128> {
 
 /// The most of each resource that a new machine has.
 fn largest(problem: &Problem, names: &Names<'_>) -> Vec<i128> {
-    let most = |name| problem.pools.iter().map(|one| one.pool.resources.get(name).as_ten_thousandths()).max();
+    let most = |name| {
+        problem.offerings.iter().map(|one| one.offering.resources.get(name).as_ten_thousandths()).max()
+    };
     names.all().map(|name| most(name).unwrap_or(0)).collect()
 }
 
 /// How many pools are less likely to be had, or as likely and of lower priority.
-fn standing(problem: &Problem, option: &PoolOption) -> u32 {
-    let key = |option: &PoolOption| (option.recoverable, option.pool.priority, option.availability);
-    problem.pools.iter().filter(|other| key(other) < key(option)).count() as u32
+fn standing(problem: &Problem, option: &OfferingOption) -> u32 {
+    let key =
+        |option: &OfferingOption| (option.recoverable, option.offering.pool.priority, option.availability);
+    problem.offerings.iter().filter(|other| key(other) < key(option)).count() as u32
 }
 
 fn mask(total: &[i128]) -> u128 {

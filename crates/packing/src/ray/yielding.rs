@@ -11,7 +11,7 @@ use crate::fleet::{MachineIx, Stage};
 use alloc::collections::BTreeMap;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, LaunchCause, Pool};
+use ostler_model::{EndCause, LaunchCause, Offering, OfferingIx};
 
 /// How many prices are tried in one plan, the highest first. Each costs a plan of its own.
 const PRICES: usize = 3;
@@ -24,13 +24,13 @@ pub(super) fn to_cheaper(world: &mut World<'_>, candidates: Candidates, plan: Pl
     }
     // Without prices, only accelerators are known to be expensive.
     let cost = |world: &World<'_>, n: usize| {
-        let known = |&pool: &usize| world.has_prices || world.has_idle_accelerators(pool, 0);
-        world.pool_of[n].filter(known).map_or(0, |pool| world.cost(pool))
+        let known = |&offering: &OfferingIx| world.has_prices || world.has_idle_accelerators(offering, 0);
+        world.offering_of[n].filter(known).map_or(0, |offering| world.cost(offering))
     };
     let unused = spare(world, &plan, |n| plan.needed[n] != Need::Demand && is_unused(world, n));
     let held = unused.iter().filter(|&&n| plan.needed[n] == Need::Floor);
     let prices: BTreeSet<u64> = held.map(|&n| cost(world, n)).collect();
-    let cheapest = (0..world.fresh.len()).map(|pool| world.cost(pool)).min().unwrap_or(0);
+    let cheapest = OfferingIx::all(world.fresh.len()).map(|offering| world.cost(offering)).min().unwrap_or(0);
     for price in prices.into_iter().rev().filter(|&price| price > cheapest).take(PRICES) {
         let old: Vec<usize> = unused.iter().copied().filter(|&n| cost(world, n) >= price).collect();
         let other = without(world, candidates, &old).map(|other| beside(world, &plan, other, &old));
@@ -47,11 +47,12 @@ pub(super) fn to_cheaper(world: &mut World<'_>, candidates: Candidates, plan: Pl
     plan
 }
 
-/// The `other` plan with the `old` machines there after all. They take the place of new ones of their pools.
+/// The `other` plan with the `old` machines there after all. They take the place of new ones of their offerings.
 fn beside(world: &World<'_>, plan: &Plan, mut other: Plan, old: &[usize]) -> Plan {
     let (held, rest): (Vec<usize>, Vec<usize>) = old.iter().partition(|&&n| plan.needed[n] == Need::Floor);
     for n in held.into_iter().chain(rest) {
-        let new = world.pool_of[n].and_then(|pool| other.launches.get_mut(&(pool, LaunchCause::Floor)));
+        let new =
+            world.offering_of[n].and_then(|offering| other.launches.get_mut(&(offering, LaunchCause::Floor)));
         if let Some(count) = new.filter(|count| **count > 0) {
             (*count, other.needed[n]) = (*count - 1, Need::Floor);
         }
@@ -65,47 +66,48 @@ fn beside(world: &World<'_>, plan: &Plan, mut other: Plan, old: &[usize]) -> Pla
 fn is_better(world: &World<'_>, other: &Plan, plan: &Plan) -> bool {
     let cost = |plan: &Plan| {
         let kept = (0..plan.needed.len()).filter(|&n| plan.needed[n] != Need::Nobody && !is_busy(world, n));
-        let kept = kept.filter(|&n| is_free_to_go(world, n)).filter_map(|n| Some((world.pool_of[n]?, 1)));
-        let all = plan.launches.iter().map(|(&(pool, _), &count)| (pool, count)).chain(kept);
-        all.map(|(pool, count)| u128::from(world.cost(pool)) * u128::from(count)).sum::<u128>()
+        let kept = kept.filter(|&n| is_free_to_go(world, n)).filter_map(|n| Some((world.offering_of[n]?, 1)));
+        let all = plan.launches.iter().map(|(&(offering, _), &count)| (offering, count)).chain(kept);
+        all.map(|(offering, count)| u128::from(world.cost(offering)) * u128::from(count)).sum::<u128>()
     };
     other.places_all_of(plan)
         && cost(other) < cost(plan)
         && other.deferred() <= plan.deferred()
-        && plan.standing.whole_supply().allows(other.by_pool(world.fresh.len()).into_iter().enumerate())
+        && plan.standing.whole_supply().allows(OfferingIx::enumerate(other.by_offering(world.fresh.len())))
 }
 
-/// Nodes for which `wanted` holds and which their pools can spare, the first to go in front.
+/// Nodes for which `wanted` holds and which their offerings can spare, the first to go in front.
 pub(super) fn spare(world: &World<'_>, plan: &Plan, wanted: impl Fn(usize) -> bool) -> Vec<usize> {
     let is_up = |&n: &usize| plan.standing.stays[n] && world.problem.machines[n].stage == Stage::Up;
     let up: Vec<usize> = world.canonical.iter().copied().filter(is_up).collect();
     let is_of_use = |n: usize| !world.problem.machines[n].takes_no_work();
-    let pool_of = |n: usize| Some(&world.problem.pools[world.pool_of[n]?].pool);
+    let offering_of = |n: usize| Some(&world.problem.offerings[world.offering_of[n]?].offering);
     let mut above: BTreeMap<&str, i64> = BTreeMap::new();
-    for (n, pool) in up.iter().filter_map(|&n| Some((n, pool_of(n)?))) {
-        *above.entry(holder_of_minimum(pool)).or_insert(-must_keep(pool)) += i64::from(is_of_use(n));
+    for (n, offering) in up.iter().filter_map(|&n| Some((n, offering_of(n)?))) {
+        *above.entry(holder_of_minimum(offering)).or_insert(-must_keep(offering)) += i64::from(is_of_use(n));
     }
 
     let mut spare = victims::ranked(world, &up.into_iter().filter(|&n| wanted(n)).collect::<Vec<_>>());
     spare.retain(|&n| {
-        world.pool_of[n].is_none_or(|pool| {
-            let above = above.entry(holder_of_minimum(&world.problem.pools[pool].pool)).or_default();
+        world.offering_of[n].is_none_or(|offering| {
+            let above =
+                above.entry(holder_of_minimum(&world.problem.offerings[offering].offering)).or_default();
             *above -= i64::from(is_of_use(n));
             // A node that takes no work can be spared if its replacement can be launched.
-            *above >= 0 || !is_of_use(n) && !plan.standing.lacks.contains_key(&pool)
+            *above >= 0 || !is_of_use(n) && !plan.standing.lacks.contains_key(&offering)
         })
     });
     spare
 }
 
-fn holder_of_minimum(pool: &Pool) -> &str {
-    if pool.group_min() > 0 { pool.group() } else { pool.id.as_str() }
+fn holder_of_minimum(offering: &Offering) -> &str {
+    if offering.pool.min > 0 { offering.pool.name.as_str() } else { offering.id.as_str() }
 }
 
 /// A shared minimum that is also the maximum gives up one node, or work could never get another offering.
-fn must_keep(pool: &Pool) -> i64 {
-    let shared = i64::from(pool.group_min()) - i64::from(pool.group_max() == Some(pool.group_min()));
-    shared.max(pool.min.into())
+fn must_keep(offering: &Offering) -> i64 {
+    let shared = i64::from(offering.pool.min) - i64::from(offering.pool.has_fixed_size());
+    shared.max(offering.min.into())
 }
 
 /// The best plan if these machines were leaving; `None` if there are none.

@@ -11,7 +11,7 @@ pub type Amounts<'a> = Vec<(&'a str, f64)>;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Input<'a> {
     /// Pools (node types) in the order of the configuration, which decides ties. Names are distinct.
-    pub pools: Vec<Pool<'a>>,
+    pub pools: Vec<NodeType<'a>>,
     /// The pool of the head: it may hold one node more than its `max_workers`, the head itself.
     pub head_pool: &'a str,
     /// Nodes at most over all pools, the head included (`max_workers + 1`); `None` is no limit, and so, when nodes
@@ -44,7 +44,7 @@ pub struct Input<'a> {
 
 impl Input<'_> {
     /// Nodes at most of a pool: its workers, and the head where it is the head's pool.
-    pub fn max_nodes_of(&self, pool: &Pool<'_>) -> u64 {
+    pub fn max_nodes_of(&self, pool: &NodeType<'_>) -> u64 {
         pool.max_workers.saturating_add(u64::from(pool.name == self.head_pool))
     }
 }
@@ -60,7 +60,7 @@ pub struct PendingIdle {
 
 /// A pool: nodes of one type, with bounds.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Pool<'a> {
+pub struct NodeType<'a> {
     pub name: &'a str,
     /// What each node of it has.
     pub resources: Amounts<'a>,

@@ -38,7 +38,7 @@ pub use decision::{
     Cause, Decision, Demand, Fault, FaultCode, Launch, Memory, NodeRef, Placed, Record, Termination, Unplaced,
 };
 pub use input::{
-    Amounts, Gang, Input, Instance, Kind, Node, Operator, PendingIdle, Placement, Pool, Request, Rule,
+    Amounts, Gang, Input, Instance, Kind, Node, NodeType, Operator, PendingIdle, Placement, Request, Rule,
     Selector, State,
 };
 

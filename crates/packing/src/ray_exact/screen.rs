@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::decision::{Demand, Fault, FaultCode, Record};
-use super::input::{Gang, Input, Instance, Kind, Pool, Request, State};
+use super::input::{Gang, Input, Instance, Kind, NodeType, Request, State};
 
 /// Records that are left out.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ impl LeftOut {
 
 /// What can be seen to be bad without deciding anything.
 pub(super) fn screen(input: &Input<'_>) -> Vec<Fault> {
-    let good = |pool: &&Pool<'_>| pool_fault(input, pool).is_none();
+    let good = |pool: &&NodeType<'_>| pool_fault(input, pool).is_none();
     let known: BTreeSet<&str> = input.pools.iter().filter(good).map(|pool| pool.name).collect();
     let pools = indexed(&input.pools, Record::Pool, |pool| pool_fault(input, pool));
     let instances =
@@ -44,7 +44,7 @@ fn indexed<T>(
     records.iter().enumerate().filter_map(found)
 }
 
-fn pool_fault(input: &Input<'_>, pool: &Pool<'_>) -> Option<FaultCode> {
+fn pool_fault(input: &Input<'_>, pool: &NodeType<'_>) -> Option<FaultCode> {
     if pool.min_workers > input.max_nodes_of(pool) {
         return Some(FaultCode::MinAboveMax);
     }

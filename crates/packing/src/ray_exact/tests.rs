@@ -56,8 +56,8 @@ fn amounts(text: &str) -> Amounts<'_> {
     words(text, "").filter(|word| named(word.0)).map(|(name, amount)| (name, number(amount))).collect()
 }
 
-fn pool(text: &str) -> Pool<'_> {
-    Pool {
+fn pool(text: &str) -> NodeType<'_> {
+    NodeType {
         name: text.split_whitespace().next().unwrap(),
         resources: amounts(text),
         labels: words(text, "label:").collect(),
@@ -65,7 +65,7 @@ fn pool(text: &str) -> Pool<'_> {
         max_workers: word(text, "max").map_or(10, |max| number(max) as u64),
         priority: word(text, "prio").map_or(0, |priority| number(priority) as i64),
         launch_config_hash: word(text, "hash").unwrap_or(""),
-        ..Pool::default()
+        ..NodeType::default()
     }
 }
 

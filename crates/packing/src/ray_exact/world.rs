@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use super::catalog::Catalog;
 use super::class::{self, Class, Row};
 use super::decision::{Cause, Demand, NodeRef, Placed, Record};
-use super::input::{Amounts, Input, Instance, Kind, Pool, State};
+use super::input::{Amounts, Input, Instance, Kind, NodeType, State};
 use super::score::Real;
 use super::screen::LeftOut;
 use super::store::{Holding, NOTHING, Store};
@@ -122,7 +122,7 @@ impl<'i, 'a> World<'i, 'a> {
     }
 
     /// The pool of a type, if the configuration has it.
-    pub(super) fn pool(&self, kind_of: u32) -> Option<&'i Pool<'a>> {
+    pub(super) fn pool(&self, kind_of: u32) -> Option<&'i NodeType<'a>> {
         let index = kind_of as usize;
         self.pools.get(index).is_some_and(|&counts| counts).then(|| &self.input.pools[index])
     }
@@ -192,7 +192,7 @@ impl<'i, 'a> World<'i, 'a> {
         if let Some(&holds) = self.blanks.get(&(kind_of, head)) {
             return holds;
         }
-        let nothing = Pool::default();
+        let nothing = NodeType::default();
         let pool = self.pool(kind_of).unwrap_or(&nothing);
         let mut rows = Vec::new();
         class::rows(&self.catalog, &pool.resources, &pool.resources, &mut rows);

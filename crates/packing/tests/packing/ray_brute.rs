@@ -4,11 +4,12 @@
 #![allow(clippy::print_stdout, reason = "figures, for who asks for them")]
 
 use ostler_model::{
-    Bundle, Gang, NodeKind, Operator, Pool, Price, Quantity, Resources, Selector, Shape, Strategy, Task, Term,
+    Bundle, Gang, NodeKind, Offering, Operator, Pool, Quantity, Resources, Selector, Shape, Strategy, Task,
+    Term,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::decide;
-use ostler_packing::ray::problem::{Decision, Machine, PoolOption, Problem, Up};
+use ostler_packing::ray::problem::{Decision, Machine, OfferingOption, Problem, Up};
 
 const PROBLEMS: u64 = 3_000;
 
@@ -50,24 +51,14 @@ fn shape(dice: &mut Dice, wishes: bool) -> Shape {
 }
 
 /// A pool without labels and a price, which may have no machine.
-pub(crate) fn pool(n: u64, resources: Resources) -> PoolOption {
-    let pool = Pool {
-        id: format!("pool-{n}").into(),
-        workload: "tiny".into(),
-        provider: "none".into(),
+pub(crate) fn pool(n: u64, resources: Resources) -> OfferingOption {
+    let offering = Offering {
         resources,
         labels: ostler_model::Labels::new(),
-        min: 0,
-        max: 0,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::ZERO,
-        launch_hash: String::new(),
-        instance_type: String::new(),
-        node: None,
+        ..Offering::only_one_of(Pool::new(format!("pool-{n}").into(), "tiny".into(), "none".into()))
     };
     let (availability, recoverable) = (Quantity::ONE, Quantity::ONE);
-    PoolOption { pool, availability, recoverable, backing_off: false, pending_unneeded: None }
+    OfferingOption { offering, availability, recoverable, backing_off: false, pending_unneeded: None }
 }
 
 fn random(seed: u64) -> Problem {
@@ -77,12 +68,14 @@ fn random(seed: u64) -> Problem {
     for n in 0..1 + dice.below(4) {
         let has = resources(dice.one_of(&[1, 2, 4, 8]), dice.one_of(&[0, 0, 1, 2]));
         let mut option = pool(n, has);
-        (option.pool.labels, option.pool.max) = (zone(&mut dice), dice.below(4) as u32);
-        problem.pools.push(option);
+        (option.offering.labels, option.offering.max) = (zone(&mut dice), dice.below(4) as u32);
+        problem.offerings.push(option);
     }
     for n in 0..dice.below(3) {
-        let pool = &problem.pools[dice.below(problem.pools.len() as u64) as usize].pool;
-        if u64::from(pool.max) <= problem.machines.iter().filter(|m| m.pool == pool.id).count() as u64 {
+        let offering = &problem.offerings[dice.below(problem.offerings.len() as u64) as usize].offering;
+        if u64::from(offering.max)
+            <= problem.machines.iter().filter(|m| m.offering == offering.id).count() as u64
+        {
             continue;
         }
         let running = dice.below(2) == 0;
@@ -94,9 +87,9 @@ fn random(seed: u64) -> Problem {
         };
         let up = running.then(|| Up {
             node: "node".into(),
-            total: pool.resources.clone(),
-            available: free(&mut dice, &pool.resources),
-            labels: pool.labels.clone(),
+            total: offering.resources.clone(),
+            available: free(&mut dice, &offering.resources),
+            labels: offering.labels.clone(),
             idle: ostler_model::Millis(0),
             unused: ostler_model::Millis(0),
             busy: true,
@@ -104,7 +97,7 @@ fn random(seed: u64) -> Problem {
         });
         problem.machines.push(Machine {
             instance: format!("i-{n}").into(),
-            pool: pool.id.clone(),
+            offering: offering.id.clone(),
             kind: NodeKind::Worker,
             stage: if running { Stage::Up } else { Stage::Requested },
             outdated: false,
@@ -196,38 +189,43 @@ fn of_gang(n: usize, gang: &Gang) -> Vec<Part> {
 }
 
 fn rooms(problem: &Problem, launches: &[u64]) -> Vec<Room> {
-    let whole =
-        |pool: &Pool| Room { free: pool.resources.clone(), labels: pool.labels.clone(), taken_by: vec![] };
-    let pool = |machine: &Machine| &problem.pools.iter().find(|p| p.pool.id == machine.pool).unwrap().pool;
+    let whole = |option: &Offering| Room {
+        free: option.resources.clone(),
+        labels: option.labels.clone(),
+        taken_by: vec![],
+    };
+    let option = |machine: &Machine| {
+        &problem.offerings.iter().find(|p| p.offering.id == machine.offering).unwrap().offering
+    };
     let mut rooms: Vec<Room> = problem
         .machines
         .iter()
         .map(|machine| match &machine.up {
             Some(up) => Room { free: up.available.clone(), labels: up.labels.clone(), taken_by: vec![] },
-            None => whole(pool(machine)),
+            None => whole(option(machine)),
         })
         .collect();
-    for (pool, &count) in problem.pools.iter().zip(launches) {
-        rooms.extend((0..count).map(|_| whole(&pool.pool)));
+    for (option, &count) in problem.offerings.iter().zip(launches) {
+        rooms.extend((0..count).map(|_| whole(&option.offering)));
     }
     rooms
 }
 
 /// CPUs, 16 for a GPU, 2 for the machine itself, as `ray` weighs them.
 fn weight(problem: &Problem, launches: &[u64]) -> i128 {
-    let each = |pool: &Pool| {
-        let of = |name: &str| pool.resources.get(name).as_ten_thousandths() / 10_000;
+    let each = |offering: &Offering| {
+        let of = |name: &str| offering.resources.get(name).as_ten_thousandths() / 10_000;
         of("CPU") + 16 * of("GPU") + 2
     };
-    problem.pools.iter().zip(launches).map(|(p, &n)| each(&p.pool) * i128::from(n)).sum()
+    problem.offerings.iter().zip(launches).map(|(p, &n)| each(&p.offering) * i128::from(n)).sum()
 }
 
 /// All launches within the bounds.
 fn all_launches(problem: &Problem) -> Vec<Vec<u64>> {
     let mut all = vec![Vec::new()];
-    for pool in &problem.pools {
-        let there = problem.machines.iter().filter(|m| m.pool == pool.pool.id).count() as u64;
-        let room = u64::from(pool.pool.max).saturating_sub(there);
+    for option in &problem.offerings {
+        let there = problem.machines.iter().filter(|m| m.offering == option.offering.id).count() as u64;
+        let room = u64::from(option.offering.max).saturating_sub(there);
         all = all.iter().flat_map(|l| (0..=room).map(|n| [l.as_slice(), &[n]].concat())).collect();
     }
     let there = problem.machines.len() as u64;
@@ -241,8 +239,8 @@ fn tiny_problems_beside_all_that_could_be_decided() {
     for seed in 0..PROBLEMS {
         let problem = random(seed);
         let decision = decide(&problem);
-        let mut launches = vec![0; problem.pools.len()];
-        decision.launches.iter().for_each(|launch| launches[launch.pool] += launch.count);
+        let mut launches = vec![0; problem.offerings.len()];
+        decision.launches.iter().for_each(|launch| launches[launch.offering] += launch.count);
         let all = all_launches(&problem);
         assert!(all.contains(&launches), "seed {seed}: {launches:?} is out of bounds");
         assert!(decision.removals.is_empty(), "seed {seed}: nothing is idle or too many");

@@ -132,7 +132,8 @@ fn show(problem: &Problem, decision: &Decision) -> String {
     let mut text = String::new();
     for launch in &decision.launches {
         let cause = format!("{:?}", launch.cause).to_lowercase();
-        write!(text, " +{} {} ({cause})", launch.count, problem.pools[launch.pool].pool.id).unwrap();
+        write!(text, " +{} {} ({cause})", launch.count, problem.offerings[launch.offering].offering.id)
+            .unwrap();
     }
     for removal in &decision.removals {
         write!(text, " -{} ({:?})", problem.machines[removal.machine].instance, removal.cause).unwrap();

@@ -3,7 +3,7 @@
 
 use crate::ray_brute::{Dice, pool, resources};
 use ostler_model::{
-    Bundle, Floor, Gang, Millis, NodeKind, Pool, Price, Quantity, Resources, Shape, Strategy, Total,
+    Bundle, Floor, Gang, Millis, NodeKind, Offering, Price, Quantity, Resources, Shape, Strategy, Total,
 };
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::decide;
@@ -31,21 +31,21 @@ fn put(bundle: &mut Bundle, free: &mut Resources, most: u64) {
     }
 }
 
-fn idle_machine(n: usize, pool: &Pool) -> Machine {
+fn idle_machine(n: usize, offering: &Offering) -> Machine {
     let up = Up {
         node: format!("node-{n}").into(),
-        total: pool.resources.clone(),
-        available: pool.resources.clone(),
-        labels: pool.labels.clone(),
+        total: offering.resources.clone(),
+        available: offering.resources.clone(),
+        labels: offering.labels.clone(),
         idle: Millis::secs(10),
         unused: Millis::secs(10),
         busy: false,
         stateful: false,
     };
-    let (instance, pool) = (format!("i-{n}").into(), pool.id.clone());
+    let (instance, offering) = (format!("i-{n}").into(), offering.id.clone());
     Machine {
         instance,
-        pool,
+        offering,
         kind: NodeKind::Worker,
         stage: Stage::Up,
         outdated: false,
@@ -54,7 +54,7 @@ fn idle_machine(n: usize, pool: &Pool) -> Machine {
     }
 }
 
-fn add_demand(dice: &mut Dice, problem: &mut Problem, fleet: &[Pool]) {
+fn add_demand(dice: &mut Dice, problem: &mut Problem, fleet: &[Offering]) {
     let gang = |n: u64, dice: &mut Dice| Gang {
         id: format!("gang-{n}").into(),
         strategy: dice.one_of(&[
@@ -96,22 +96,22 @@ fn planted(seed: u64) -> Problem {
     for n in 0..2 + dice.below(3) {
         let (cpus, gpus, count) = (dice.one_of(&[2, 4, 8, 16]), dice.one_of(&[0, 0, 1, 2]), dice.below(3));
         let mut option = pool(n, resources(cpus, gpus));
-        option.pool.price = Price((cpus as u64 * (3 + dice.below(5)) + gpus as u64 * 30) * 10_000);
-        option.pool.max = (count + dice.below(4)) as u32;
-        fleet.extend((0..count).map(|_| option.pool.clone()));
-        existing.extend((option.pool.max > 0 && dice.below(3) == 0).then(|| option.pool.clone()));
-        problem.pools.push(option);
+        option.offering.price = Price((cpus as u64 * (3 + dice.below(5)) + gpus as u64 * 30) * 10_000);
+        option.offering.max = (count + dice.below(4)) as u32;
+        fleet.extend((0..count).map(|_| option.offering.clone()));
+        existing.extend((option.offering.max > 0 && dice.below(3) == 0).then(|| option.offering.clone()));
+        problem.offerings.push(option);
     }
     add_demand(dice, &mut problem, &fleet);
-    problem.machines = existing.iter().enumerate().map(|(n, pool)| idle_machine(n, pool)).collect();
+    problem.machines = existing.iter().enumerate().map(|(n, offering)| idle_machine(n, offering)).collect();
     problem.max_machines = (dice.below(2) == 0).then_some(fleet.len() as u64);
     for limit in [Total::PerHour, Total::Resource("CPU".into())].into_iter().filter(|_| dice.below(2) == 0) {
-        let takes = |pool: &Pool| match limit {
-            Total::PerHour => i128::from(pool.price.0),
-            _ => Quantity::as_ten_thousandths(pool.resources.get("CPU")),
+        let takes = |offering: &Offering| match limit {
+            Total::PerHour => i128::from(offering.price.0),
+            _ => Quantity::as_ten_thousandths(offering.resources.get("CPU")),
         };
         let left = fleet.iter().map(takes).sum::<i128>() - existing.iter().map(takes).sum::<i128>();
-        let each = problem.pools.iter().map(|option| takes(&option.pool)).collect();
+        let each = problem.offerings.iter().map(|option| takes(&option.offering)).collect();
         problem.allowances.push(Allowance { limit, left, each });
     }
     problem
@@ -119,15 +119,17 @@ fn planted(seed: u64) -> Problem {
 
 /// Do the launches keep every limit, once the removed machines are gone?
 fn keeps_the_limits(problem: &Problem, decision: &Decision) -> bool {
-    let place = |machine: &Machine| problem.pools.iter().position(|one| one.pool.id == machine.pool).unwrap();
-    let mut added = vec![0_i128; problem.pools.len()];
-    decision.launches.iter().for_each(|launch| added[launch.pool] += i128::from(launch.count));
+    let place = |machine: &Machine| {
+        problem.offerings.iter().position(|one| one.offering.id == machine.offering).unwrap()
+    };
+    let mut added = vec![0_i128; problem.offerings.len()];
+    decision.launches.iter().for_each(|launch| added[launch.offering] += i128::from(launch.count));
     decision.removals.iter().for_each(|removal| added[place(&problem.machines[removal.machine])] -= 1);
     let mut after = added.clone();
     problem.machines.iter().for_each(|machine| after[place(machine)] += 1);
     let is_kept =
         |one: &Allowance| added.iter().zip(&*one.each).map(|(n, each)| n * each).sum::<i128>() <= one.left;
-    after.iter().zip(&problem.pools).all(|(count, one)| *count <= one.pool.max.into())
+    after.iter().zip(&problem.offerings).all(|(count, one)| *count <= one.offering.max.into())
         && problem.max_machines.is_none_or(|most| after.iter().sum::<i128>() <= most.into())
         && (decision.launches.is_empty() || problem.allowances.iter().all(is_kept))
 }
@@ -144,8 +146,9 @@ fn nothing_waits_that_some_fleet_holds() {
         if waits(&decision) && decision.kept.iter().any(|(_, why)| *why == Keep::NeededByDemand) {
             // Work that fits on an idle machine starts there at once, so such a machine cannot make room.
             for machine in std::mem::take(&mut problem.machines) {
-                let pool = problem.pools.iter().position(|one| one.pool.id == machine.pool).unwrap();
-                problem.allowances.iter_mut().for_each(|one| one.left += one.each[pool]);
+                let offering =
+                    problem.offerings.iter().position(|one| one.offering.id == machine.offering).unwrap();
+                problem.allowances.iter_mut().for_each(|one| one.left += one.each[offering]);
             }
             decision = decide(&problem);
         }

@@ -81,7 +81,7 @@ fn applied(problem: &Problem, decision: &Decision) -> Problem {
             let n = next.machines.len();
             next.machines.push(Machine {
                 instance: InstanceId::from(format!("new-{n:06}")),
-                pool: next.pools[launch.pool].pool.id.clone(),
+                offering: next.offerings[launch.offering].offering.id.clone(),
                 kind: ostler_model::NodeKind::Worker,
                 stage: Stage::Queued,
                 outdated: false,

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::whereabouts::{Port, Vantage, host_of, is_loopback};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, NodeKind, PoolId, ProviderId, WorkloadPolicy, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, NodeKind, OfferingId, ProviderId, WorkloadPolicy, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
 
@@ -33,7 +33,7 @@ pub(crate) enum View {
 pub(crate) struct Dispute {
     pub(crate) why: HoldReason,
     /// The machines that may be at work.
-    pub(crate) machines: BTreeSet<(CloudId, PoolId)>,
+    pub(crate) machines: BTreeSet<(CloudId, OfferingId)>,
 }
 
 pub(crate) fn view(snapshot: &Snapshot) -> View {
@@ -150,7 +150,7 @@ fn is_foreign_copy(snapshot: &Snapshot) -> bool {
 
 /// Machines of the former cluster that may be at work, that have no node in the observed one, and that no operator has
 /// adopted into it.
-fn left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, PoolId)> {
+fn left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> {
     let (members, memory) = (Members::of(snapshot), &snapshot.memory);
     let is_polars = snapshot.policy.polars().is_some();
     // A machine that is still starting will be confirmed by its node, or held.
@@ -172,7 +172,7 @@ fn left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, PoolId)> {
             && (is_polars || members.node_on(record).is_none())
             && !memory.identity.unconfirmed.contains(record.id())
     };
-    let machine_of = |record: &Instance| Some((record.state().cloud()?.clone(), record.pool().clone()));
+    let machine_of = |record: &Instance| Some((record.state().cloud()?.clone(), record.offering().clone()));
     let recorded: BTreeSet<_> = snapshot.instances.iter().filter_map(machine_of).collect();
     // The original of a copied store has gone on launching machines. No node shows whose a Polars worker is.
     let would_be_ours = |provider: &ProviderId, one: &CloudInstance| {
@@ -208,7 +208,7 @@ fn joined_elsewhere(snapshot: &Snapshot) -> Option<Dispute> {
         return None;
     }
     let records =
-        snapshot.instances.iter().filter_map(|one| Some(((one.state().cloud()?, one.pool()), one.id())));
+        snapshot.instances.iter().filter_map(|one| Some(((one.state().cloud()?, one.offering()), one.id())));
     let records: BTreeMap<_, _> = records.collect();
     let found = joined.filter(|(provider, machine)| match records.get(&(&machine.id, &machine.pool)) {
         Some(record) => {

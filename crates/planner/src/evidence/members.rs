@@ -12,13 +12,13 @@ use crate::snapshot::Snapshot;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, CloudInstance, Node, PoolId, ProviderId};
+use ostler_model::{CloudId, CloudInstance, Node, OfferingId, ProviderId};
 
 /// The listed machines, and the nodes that the observed cluster has on them.
 pub(crate) struct Members<'a> {
-    machines: BTreeMap<(&'a CloudId, &'a PoolId), &'a CloudInstance>,
+    machines: BTreeMap<(&'a CloudId, &'a OfferingId), &'a CloudInstance>,
     nodes: BTreeMap<&'a CloudId, &'a Node>,
-    occupied: BTreeMap<(&'a CloudId, &'a PoolId), &'a Node>,
+    occupied: BTreeMap<(&'a CloudId, &'a OfferingId), &'a Node>,
     /// Where the machines come from that have a node here.
     origins: BTreeSet<Origin<'a>>,
     is_kubernetes: bool,
@@ -27,8 +27,8 @@ pub(crate) struct Members<'a> {
 /// Machines of one origin all join the same cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Origin<'a> {
-    /// The pool's group, or its template, decides which cluster they join.
-    Pool(&'a PoolId),
+    /// The offering's group, or its template, decides which cluster they join.
+    Pool(&'a OfferingId),
     /// The store with this seed launched them.
     Store(u32),
 }
@@ -56,7 +56,7 @@ impl<'a> Members<'a> {
 
     /// The machine of a record, if it is listed.
     pub(crate) fn machine(&self, instance: &Instance) -> Option<&'a CloudInstance> {
-        self.machines.get(&(instance.state().cloud()?, instance.pool())).copied()
+        self.machines.get(&(instance.state().cloud()?, instance.offering())).copied()
     }
 
     /// The node that names the record's machine. Of several, one that is at work comes first.
@@ -66,14 +66,14 @@ impl<'a> Members<'a> {
 
     /// A live node that has the address of the record's machine, and is not known to run elsewhere.
     pub(crate) fn occupant(&self, instance: &Instance) -> Option<&'a Node> {
-        self.occupied.get(&(instance.state().cloud()?, instance.pool())).copied()
+        self.occupied.get(&(instance.state().cloud()?, instance.offering())).copied()
     }
 
     /// Does the machine, or another one of its origin, have a node here?
     pub(crate) fn confirm(&self, instance: &Instance) -> bool {
         let is_launched_here = instance.launched_for().is_some() && self.joins_on_its_own(instance);
         self.node_on(instance).is_some()
-            || is_launched_here && self.pool_has_node(instance.pool())
+            || is_launched_here && self.offering_has_node(instance.offering())
             || self.machine(instance).is_some_and(|machine| self.origins.contains(&origin(machine)))
     }
 
@@ -82,9 +82,9 @@ impl<'a> Members<'a> {
         self.is_kubernetes || self.machine(instance).is_some_and(|machine| machine.in_named_group)
     }
 
-    /// Does any machine of the pool have a node here?
-    pub(crate) fn pool_has_node(&self, pool: &PoolId) -> bool {
-        self.origins.contains(&Origin::Pool(pool))
+    /// Does any machine of the offering have a node here?
+    pub(crate) fn offering_has_node(&self, offering: &OfferingId) -> bool {
+        self.origins.contains(&Origin::Pool(offering))
     }
 
     /// Does any listed machine have a node here?
@@ -131,21 +131,21 @@ pub(crate) fn doubt(draft: &Draft<'_>, instance: &Instance) -> Option<Hold> {
         return None;
     }
     let joined_as = members.machine(instance).and_then(|machine| machine.joined_as.clone());
-    // If other machines of its pool are here, somebody has deleted its node.
-    if let Some(node) = joined_as.filter(|_| !members.pool_has_node(instance.pool())) {
+    // If other machines of its offering are here, somebody has deleted its node.
+    if let Some(node) = joined_as.filter(|_| !members.offering_has_node(instance.offering())) {
         return Some(Hold::JoinedElsewhere(node));
     }
     identity.unconfirmed.contains(instance.id()).then_some(Hold::Unconfirmed)
 }
 
-/// Pools whose machines may all join another cluster. Their group or template decides that, not Ostler, so the machines
+/// Offerings whose machines may all join another cluster. Their group or template decides that, not Ostler, so the machines
 /// that Ostler launches there are in doubt too.
-pub(crate) fn doubtful_pools<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d PoolId> {
+pub(crate) fn doubtful_offerings<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d OfferingId> {
     let (members, identity) = (draft.members(), &draft.memory.identity);
     let raises_a_doubt = |record: &&Instance| {
         (identity.awaits_a_node || identity.unconfirmed.contains(record.id()))
             && members.joins_on_its_own(record)
-            && !members.pool_has_node(record.pool())
+            && !members.offering_has_node(record.offering())
     };
-    draft.instances.values().filter(raises_a_doubt).map(Instance::pool).collect()
+    draft.instances.values().filter(raises_a_doubt).map(Instance::offering).collect()
 }

@@ -63,7 +63,7 @@ fn is_cut_off(draft: &Draft<'_>, record: &Instance, at_once: bool) -> bool {
 
     // The node of a machine that has ended may be deleted a moment before its provider says so.
     let missing_for = draft.memory.missing_since.elapsed(record.id(), draft.snapshot.now);
-    let may_run = draft.members().machine(record).is_some() || !draft.is_seen(record.pool());
+    let may_run = draft.members().machine(record).is_some() || !draft.is_seen(record.offering());
     may_run && missing_for.is_some_and(|span| span >= draft.snapshot.policy.timeouts.node_missing)
 }
 

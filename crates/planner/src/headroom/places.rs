@@ -6,7 +6,7 @@
 use super::{Growth, Request, covering, fitting, ratios};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{AutoHeadroom, Millis, Pool, Price, Resources, Timestamp};
+use ostler_model::{AutoHeadroom, Millis, Offering, Price, Resources, Timestamp};
 
 /// A place must have been of use in so many bursts, within so many times `used_every`.
 const USES: usize = 3;
@@ -21,7 +21,12 @@ const SIMILAR_PRICE: u64 = 45;
 
 impl<R> Growth<R> {
     /// Forgets what is too old to count, and returns the places with their numbers, the largest first.
-    pub(super) fn places(&mut self, auto: AutoHeadroom, pools: &[Pool], now: Timestamp) -> Vec<(R, u64)>
+    pub(super) fn places(
+        &mut self,
+        auto: AutoHeadroom,
+        offerings: &[Offering],
+        now: Timestamp,
+    ) -> Vec<(R, u64)>
     where
         R: Request,
     {
@@ -32,7 +37,8 @@ impl<R> Growth<R> {
             return Vec::new();
         }
         let (mut unserved, order) = (self.table(), largest_first(&self.shapes));
-        let prices: Vec<Price> = self.shapes.iter().map(|shape| price(shape.resources(), pools)).collect();
+        let prices: Vec<Price> =
+            self.shapes.iter().map(|shape| price(shape.resources(), offerings)).collect();
         let mut places = Vec::new();
         for &place in &order {
             let most = unserved.iter().map(|period| period[place]).max().unwrap_or(0);
@@ -108,9 +114,10 @@ const fn horizon(auto: AutoHeadroom) -> Millis {
 }
 
 /// The price of the cheapest machine that holds the shape.
-fn price(shape: &Resources, pools: &[Pool]) -> Price {
-    let holding = pools.iter().filter(|pool| pool.max > 0 && fitting(shape, &pool.resources) > 0);
-    holding.map(|pool| pool.price).min().unwrap_or_default()
+fn price(shape: &Resources, offerings: &[Offering]) -> Price {
+    let holding =
+        offerings.iter().filter(|offering| offering.max > 0 && fitting(shape, &offering.resources) > 0);
+    holding.map(|offering| offering.price).min().unwrap_or_default()
 }
 
 /// A shape that fits into a place.

@@ -67,7 +67,7 @@ fn follow(
     draft.memory.kube.growth.observe(seen_at, demand, boot, |rise| {
         newest(cluster.pods.iter().filter(is_work), &shapes, rise.at + OBSERVING, &rise.amounts)
     });
-    draft.memory.kube.growth.places(auto, &snapshot.pools, snapshot.now)
+    draft.memory.kube.growth.places(auto, &snapshot.offerings, snapshot.now)
 }
 
 /// What the next pod like this one will need of a node. `None` if no node would be launched for it.
@@ -79,7 +79,7 @@ fn shape(draft: &Draft<'_>, policy: &KubePolicy, spec: &PodSpec) -> Option<PodSp
     }
     let requests = spec.requests.iter().filter(|(name, amount)| &***name != PODS && !amount.is_zero());
     let requests: Resources = requests.map(|(name, amount)| (name.clone(), amount)).collect();
-    let declared = draft.snapshot.pools.iter().map(|pool| &pool.resources);
+    let declared = draft.snapshot.offerings.iter().map(|offering| &offering.resources);
     let mut sizes = declared.chain(draft.memory.kube.learned.values().map(|learned| &learned.allocatable));
     sizes.any(|size| fitting(&requests, size) > 0).then(|| PodSpec {
         requests,

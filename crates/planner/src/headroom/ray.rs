@@ -9,8 +9,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::{
-    NodeStatus, Pool, PoolHeadroom, Quantity, RayPolicy, Resources, Scoring, Shape, Task, Timestamp, Want,
-    WorkloadState,
+    NodeStatus, Offering, OfferingIx, PoolHeadroom, Quantity, RayPolicy, Resources, Scoring, Shape, Task,
+    Timestamp, Want, WorkloadState,
 };
 use ostler_packing::ray::problem::{Decision, Headroom};
 
@@ -37,13 +37,14 @@ pub(crate) fn wanted(
     }
     let found = follow(draft, state, seen_at);
     report::begin(draft, found.iter().map(|(shape, count)| (Vocabulary::Ray.shape(shape), *count)));
-    let of_pool = |headroom: &PoolHeadroom| {
-        let pool = draft.snapshot.pools.iter().position(|pool| pool.is_called(&headroom.pool))?;
+    let of_offering = |headroom: &PoolHeadroom| {
+        let offering =
+            OfferingIx::find(&draft.snapshot.offerings, |offering| headroom.pool.selects(offering))?;
         let shape = Shape { resources: headroom.shape.clone(), selectors: Vec::new() };
-        Some(Headroom { places: Task { shape, count: headroom.count.into() }, pool: Some(pool) })
+        Some(Headroom { places: Task { shape, count: headroom.count.into() }, offering: Some(offering) })
     };
-    let anywhere = |(shape, count)| Headroom { places: Task { shape, count }, pool: None };
-    policy.headroom.iter().filter_map(of_pool).chain(found.into_iter().map(anywhere)).collect()
+    let anywhere = |(shape, count)| Headroom { places: Task { shape, count }, offering: None };
+    policy.headroom.iter().filter_map(of_offering).chain(found.into_iter().map(anywhere)).collect()
 }
 
 /// Warns of headroom that its pool cannot give.
@@ -59,29 +60,32 @@ fn follow(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) -> V
         draft.memory.growth = Growth::default();
         return Vec::new();
     };
-    let pools: Vec<&Pool> = snapshot.pools.iter().filter(|pool| pool.max > 0).collect();
-    let waiting = waiting(state, &pools);
-    let mut demand = in_use(state, &pools);
+    let offerings: Vec<&Offering> = snapshot.offerings.iter().filter(|offering| offering.max > 0).collect();
+    let waiting = waiting(state, &offerings);
+    let mut demand = in_use(state, &offerings);
     waiting.iter().for_each(|(shape, &count)| demand.add(&times(&shape.resources, count)));
     let boot = boot_time(draft);
-    draft.memory.growth.observe(seen_at, demand, boot, |rise| explain(&rise, &waiting, &pools));
-    draft.memory.growth.places(auto, &snapshot.pools, snapshot.now)
+    draft.memory.growth.observe(seen_at, demand, boot, |rise| explain(&rise, &waiting, &offerings));
+    draft.memory.growth.places(auto, &snapshot.offerings, snapshot.now)
 }
 
 /// Tasks and bundles that a new machine could hold.
-fn waiting<'s>(state: &'s WorkloadState, pools: &[&Pool]) -> BTreeMap<&'s Shape, u64> {
+fn waiting<'s>(state: &'s WorkloadState, offerings: &[&Offering]) -> BTreeMap<&'s Shape, u64> {
     let mut waiting: BTreeMap<&Shape, u64> = BTreeMap::new();
     for bundle in Want::all(&state.demand.tasks, &state.demand.gangs, &[]).flat_map(|want| want.bundles) {
         let count = waiting.entry(&bundle.shape).or_default();
         *count = count.saturating_add(bundle.count);
     }
-    waiting.retain(|shape, _| pools.iter().any(|pool| fitting(&shape.resources, &pool.resources) > 0));
+    waiting.retain(|shape, _| {
+        offerings.iter().any(|offering| fitting(&shape.resources, &offering.resources) > 0)
+    });
     waiting
 }
 
-/// Of the resources that pools declare. Objects fill the object store, but no task asks for it.
-fn in_use(state: &WorkloadState, pools: &[&Pool]) -> Resources {
-    let names: BTreeSet<&Arc<str>> = pools.iter().flat_map(|pool| pool.resources.0.keys()).collect();
+/// Of the resources that offerings declare. Objects fill the object store, but no task asks for it.
+fn in_use(state: &WorkloadState, offerings: &[&Offering]) -> Resources {
+    let names: BTreeSet<&Arc<str>> =
+        offerings.iter().flat_map(|offering| offering.resources.0.keys()).collect();
     let used = |name: &str| -> Quantity {
         let nodes =
             state.nodes.iter().filter(|node| node.status.is_up() || node.status == NodeStatus::Draining);
@@ -93,7 +97,11 @@ fn in_use(state: &WorkloadState, pools: &[&Pool]) -> Resources {
 
 /// A rise is taken for tasks of one known shape if it is a multiple of that. Otherwise it is what waits, and the rest is
 /// a new shape.
-fn explain(rise: &Rise<'_, Shape>, waiting: &BTreeMap<&Shape, u64>, pools: &[&Pool]) -> Vec<(Shape, u64)> {
+fn explain(
+    rise: &Rise<'_, Shape>,
+    waiting: &BTreeMap<&Shape, u64>,
+    offerings: &[&Offering],
+) -> Vec<(Shape, u64)> {
     let multiple = |(shape, most): (&Shape, u64)| {
         let count = fitting(&shape.resources, &rise.amounts).min(most);
         above(&rise.amounts, &times(&shape.resources, count)).0.is_empty().then(|| (count, shape.clone()))
@@ -109,14 +117,15 @@ fn explain(rise: &Rise<'_, Shape>, waiting: &BTreeMap<&Shape, u64>, pools: &[&Po
         rest = above(&rest, &times(&shape.resources, count));
         requests.push((shape.clone(), count));
     }
-    requests.extend(in_parts(&rest, pools));
+    requests.extend(in_parts(&rest, offerings));
     requests
 }
 
 /// The fewest equal parts of which each fits on a new machine.
-fn in_parts(amounts: &Resources, pools: &[&Pool]) -> Option<(Shape, u64)> {
-    let has_all = |pool: &&&Pool| amounts.0.keys().all(|name| pool.resources.get(name) > Quantity::ZERO);
-    let counts = pools.iter().filter(has_all).map(|pool| covering(&pool.resources, amounts));
+fn in_parts(amounts: &Resources, offerings: &[&Offering]) -> Option<(Shape, u64)> {
+    let has_all =
+        |offering: &&&Offering| amounts.0.keys().all(|name| offering.resources.get(name) > Quantity::ZERO);
+    let counts = offerings.iter().filter(has_all).map(|offering| covering(&offering.resources, amounts));
     let count = counts.min().filter(|&count| count > 0)?;
     let part = |amount: Quantity| Quantity::ten_thousandths(amount.as_ten_thousandths() / i128::from(count));
     let resources = amounts.iter().map(|(name, amount)| (name.clone(), part(amount))).collect();

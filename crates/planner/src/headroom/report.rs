@@ -9,7 +9,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::PODS;
-use ostler_model::{LaunchCause, PoolHeadroom, PoolId, Price, counted};
+use ostler_model::{LaunchCause, OfferingId, PoolHeadroom, PoolRef, Price, counted};
 use ostler_packing::decision::Unfit;
 use ostler_packing::pods::problem::Keep as NodeStays;
 use ostler_packing::ray::problem::Keep;
@@ -37,7 +37,7 @@ pub struct Places {
     pub count: u64,
     /// The pool whose `headroom` they are; `None` for `headroom: auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pool: Option<PoolId>,
+    pub pool: Option<PoolRef>,
 }
 
 impl HeadroomReport {
@@ -91,23 +91,26 @@ fn is_spare(record: &InstanceReport) -> bool {
 /// Reports the headroom of the pools and the places that `headroom: auto` has `found`, if any is configured.
 pub(super) fn begin(draft: &mut Draft<'_>, found: impl Iterator<Item = (String, u64)>) {
     let policy = &draft.snapshot.policy;
-    let of_pool = |headroom: &PoolHeadroom| {
+    let of_offering = |headroom: &PoolHeadroom| {
         let mut shape = headroom.shape.clone();
         shape.0.remove(PODS);
         let shape = Vocabulary::of(policy).resources(&shape);
         Places { shape, count: headroom.count.into(), pool: Some(headroom.pool.clone()) }
     };
-    let of_pools = policy.pool_headroom().iter().filter(|headroom| headroom.count > 0).map(of_pool);
+    let of_offerings = policy.pool_headroom().iter().filter(|headroom| headroom.count > 0).map(of_offering);
     let places: Vec<Places> =
-        of_pools.chain(found.map(|(shape, count)| Places { shape, count, pool: None })).collect();
+        of_offerings.chain(found.map(|(shape, count)| Places { shape, count, pool: None })).collect();
     if policy.auto_headroom.is_some() || !places.is_empty() {
         draft.report.headroom = Some(HeadroomReport { places, machines: 0, price: Price::ZERO });
     }
 }
 
 /// `why` is of one pool, or of each of its offerings.
-pub(super) fn warn(draft: &mut Draft<'_>, missing: u64, why: &[(PoolId, Unfit)]) {
-    if let Some((pool, _)) = why.first() {
-        draft.warn(Subject::Pool(pool.clone()), Reason::HeadroomShort { missing, why: why.to_vec() });
+pub(super) fn warn(draft: &mut Draft<'_>, missing: u64, why: &[(OfferingId, Unfit)]) {
+    if let Some((offering, _)) = why.first() {
+        draft.warn(
+            Subject::Pool(offering.as_str().into()),
+            Reason::HeadroomShort { missing, why: why.to_vec() },
+        );
     }
 }

@@ -21,8 +21,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec, Taint};
 use ostler_model::{
-    CloudId, ClusterMark, InstanceId, Labels, Millis, NodeId, Pool, PoolId, Price, Resources, Shape,
-    Spending, Target, Timestamp,
+    CloudId, ClusterMark, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef, Price,
+    Resources, Shape, Spending, Target, Timestamp,
 };
 use ostler_packing::pods::problem::{Seats, Turn};
 use ostler_packing::quote::Quote;
@@ -38,28 +38,30 @@ pub struct Memory {
     /// Ends all new ids, if machines need proof of ownership.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<ClusterMark>,
-    /// Where the machines of each pool are. Ostler refuses to start with a configuration that would not find them.
+    /// Where the machines of each offering are. Ostler refuses to start with a configuration that would not find them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub sites: BTreeMap<PoolId, String>,
+    pub sites: BTreeMap<PoolRef, String>,
     /// The session of the workload's control plane that was observed last.
     pub session: String,
     /// Which cluster the machines belong to.
     #[serde(default, skip_serializing_if = "Identity::is_empty")]
     pub identity: Identity,
-    /// The recent failures of each pool.
-    pub pools: BTreeMap<PoolId, PoolMemory>,
-    /// Pools that were tried because their nodes were worse than declared, by their names in the configuration.
+    /// The recent failures of each offering.
+    #[serde(rename = "pools")]
+    pub offerings: BTreeMap<OfferingId, OfferingMemory>,
+    /// Offerings that were tried because their nodes were worse than declared, by their names in the configuration.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub trials: BTreeMap<Arc<str>, Trials>,
+    pub trials: BTreeMap<PoolName, Trials>,
     /// The machine that is starting for such a trial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_trial: Option<InstanceId>,
-    /// The last configuration of pools that have machines, also after they have left the configuration.
+    /// The last configuration of offerings that have machines, also after they have left the configuration.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub known_pools: BTreeMap<PoolId, Pool>,
+    #[serde(rename = "known_pools")]
+    pub known_offerings: BTreeMap<OfferingId, Offering>,
     /// The sizes of Ray node types that declare no resources.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub measured: BTreeMap<PoolId, crate::sizes::Measured>,
+    pub measured: BTreeMap<OfferingId, crate::sizes::Measured>,
     /// Nodes that pending demand needed at the last observation.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub needed: BTreeSet<NodeId>,
@@ -114,7 +116,7 @@ pub struct Memory {
     pub kube: KubeMemory,
 }
 
-/// The recent trials of a pool.
+/// The recent trials of an offering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trials {
     /// When the last one ended.
@@ -189,8 +191,8 @@ pub struct KubeMemory {
     /// Recent drains that budgets still count, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disruptions: Vec<Disruption>,
-    /// What nodes of each pool are really like.
-    pub learned: BTreeMap<PoolId, Learned>,
+    /// What nodes of each offering are really like.
+    pub learned: BTreeMap<OfferingId, Learned>,
     /// Pods that the scheduler does not place where they should fit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_taken: Vec<NotTaken>,
@@ -216,12 +218,12 @@ pub struct KubeMemory {
     pub turn: Option<TakenTurn>,
 }
 
-/// Consolidations that began while the load and the pools were the same.
+/// Consolidations that began while the load and the offerings were the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consolidation {
-    /// The pools that had no pods in common with these consolidations. Nothing below counts them.
+    /// The offerings that had no pods in common with these consolidations. Nothing below counts them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub unrelated: BTreeSet<Arc<str>>,
+    pub unrelated: BTreeSet<PoolName>,
     /// When the first one began.
     pub since: Timestamp,
     /// The lowest hourly price of the nodes from which one began.
@@ -237,8 +239,9 @@ pub struct Consolidation {
     pub load: [u64; 2],
     /// A hash of that load. No decision rests on this, but plans show it.
     pub pods: u64,
-    /// A hash of the prices, limits and health of its pools.
-    pub pools: u64,
+    /// A hash of the prices, limits and health of its offerings.
+    #[serde(rename = "pools")]
+    pub offerings: u64,
 }
 
 /// A time in which nothing ran or waited in a cluster.
@@ -270,7 +273,7 @@ pub struct TakenTurn {
     pub next: Turn,
 }
 
-/// What nodes of a pool are really like.
+/// What nodes of an offering are really like.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Learned {
     /// Their usual allocatable, without what DaemonSet and static pods take beyond their template.
@@ -283,30 +286,31 @@ pub struct Learned {
     /// Labels that are declared and that none of them has.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lacks: BTreeSet<Arc<str>>,
-    /// The launch hash of their pool at that time.
+    /// The launch hash of their offering at that time.
     #[serde(default)]
     pub launch_hash: String,
-    /// The resources that their pool declared at that time.
+    /// The resources that their offering declared at that time.
     #[serde(default)]
     pub declared: Resources,
-    /// Since when the pool has had no machine.
+    /// Since when the offering has had no machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vacant_since: Option<Timestamp>,
 }
 
-/// Pods that the scheduler did not place on a node of a pool although they should fit. Until this is forgotten, no node
-/// of the pool is launched for them.
+/// Pods that the scheduler did not place on a node of an offering although they should fit. Until this is forgotten, no node
+/// of the offering is launched for them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NotTaken {
     /// What the pods ask for.
     pub spec: PodSpec,
-    /// The pool, or the node if it is of none.
+    /// The offering, or the node if it is of none.
     pub by: Arc<str>,
     pub node: NodeId,
     /// When this was noticed.
     pub at: Timestamp,
-    /// How the pool was configured.
-    pub pool: Option<Pool>,
+    /// How the offering was configured.
+    #[serde(rename = "pool")]
+    pub offering: Option<Offering>,
     /// Such pods that ran there all the same.
     pub running: u32,
 }
@@ -336,7 +340,8 @@ pub struct RefusedRequest {
     pub amount: u32,
     /// How many were protected.
     pub kept: usize,
-    pub pool: PoolId,
+    #[serde(rename = "pool")]
+    pub offering: OfferingId,
     /// A worker to keep that Ostler does not know. `None`: the provider cannot choose which worker it terminates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown: Option<InstanceId>,
@@ -349,9 +354,9 @@ impl RefusedRequest {
     }
 }
 
-/// What happened to one pool.
+/// What happened to one offering.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct PoolMemory {
+pub struct OfferingMemory {
     /// The provider's last refusal to launch, until a machine came.
     pub refusal: Option<Refusal>,
     /// The provider refused to launch more machines than there were. Until there are more.
@@ -375,7 +380,7 @@ pub struct PoolMemory {
     pub pending_unneeded_since: Option<Timestamp>,
 }
 
-/// Nodes of a pool are smaller than it declares.
+/// Nodes of an offering are smaller than it declares.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Smaller {
     /// The largest amounts that any of them had.

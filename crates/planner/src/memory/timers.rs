@@ -1,6 +1,6 @@
 //! Every "since" and "until" of the memory, and the only code of the planner that knows about clock jumps.
 
-use super::{KubeMemory, Memory, PoolMemory};
+use super::{KubeMemory, Memory, OfferingMemory};
 use alloc::collections::BTreeMap;
 use core::ops::{Deref, DerefMut};
 use ostler_model::{Millis, Policy, Timestamp};
@@ -65,10 +65,10 @@ impl Memory {
     #[rustfmt::skip]
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
-            pools, needed_until, passed_over, fragmented_since, missing_since, spending, idle, announced, target,
+            offerings, needed_until, passed_over, fragmented_since, missing_since, spending, idle, announced, target,
             refused, kube, growth, trials, unneeded_since: never_needed,
             seed: _, serial: _, session: _, needed: _, reported: _, overrides: _, found: _, last_launch: _,
-            mark: _, sites: _, identity: _, measured: _, known_pools: _, on_trial: _, task_retries: _,
+            mark: _, sites: _, identity: _, measured: _, known_offerings: _, on_trial: _, task_retries: _,
         } = self;
         let KubeMemory {
             // These times are in the future, so `not_after` would erase them. `wastes_since` caps them instead.
@@ -84,15 +84,15 @@ impl Memory {
             .chain(replacing.iter_mut().map(|one| &mut one.since))
             .chain(consolidation.iter_mut().chain(other_consolidations).map(|one| &mut one.since))
             .for_each(|time| visit(Counts::Observed, time));
-        let pools = pools.values_mut().flat_map(|pool| {
-            let PoolMemory { refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, reclaimed_at, late: _ } = pool;
+        let offerings = offerings.values_mut().flat_map(|offering| {
+            let OfferingMemory { refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, reclaimed_at, late: _ } = offering;
             timed_out_at.iter_mut().chain(pending_unneeded_since).chain(reclaimed_at)
                 .chain(refusal.as_mut().map(|one| &mut one.at))
                 .chain(shortage.as_mut().map(|one| &mut one.at))
                 .chain(losses.as_mut().map(|one| &mut one.at))
                 .chain(smaller.as_mut().map(|one| &mut one.at))
         });
-        pools.chain([needed_until, drain_failed].into_iter().flat_map(|timers| timers.values_mut()))
+        offerings.chain([needed_until, drain_failed].into_iter().flat_map(|timers| timers.values_mut()))
             .chain(target.as_mut().map(|one| &mut one.accepted_at))
             .chain(refused.as_mut().map(|one| &mut one.at))
             .chain(spending.as_mut().map(|one| &mut one.since))

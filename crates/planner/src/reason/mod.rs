@@ -11,7 +11,9 @@ pub use vocabulary::Vocabulary;
 use crate::action::Action;
 use alloc::string::String;
 use ostler_lifecycle::StateName;
-use ostler_model::{EndCause, Failure, InstanceId, LaunchCause, Millis, NodeId, PoolId, Timestamp, Total};
+use ostler_model::{
+    EndCause, Failure, InstanceId, LaunchCause, Millis, NodeId, OfferingId, Timestamp, Total,
+};
 use ostler_packing::decision::Unfit;
 use ostler_packing::pods::problem::{Closed, Keep as NodeStays};
 use ostler_packing::ray::problem::{Fault, Keep};
@@ -204,14 +206,14 @@ pub enum Reason {
     /// Demand that no pool can take.
     Infeasible {
         /// Pool by pool.
-        why: alloc::vec::Vec<(PoolId, Unfit)>,
+        why: alloc::vec::Vec<(OfferingId, Unfit)>,
     },
     /// A pool cannot give all of its headroom.
     HeadroomShort {
         /// How many places are missing.
         missing: u64,
         /// For the pool, or for each of its offerings.
-        why: alloc::vec::Vec<(PoolId, Unfit)>,
+        why: alloc::vec::Vec<(OfferingId, Unfit)>,
     },
     /// A pod waits for something else than room, or for somebody else.
     PodIgnored {
@@ -378,7 +380,7 @@ pub enum Reason {
         /// What was asked for.
         amount: u32,
         /// The pool that would have to shrink.
-        pool: PoolId,
+        pool: OfferingId,
     },
     /// A request was refused: one of the workers to keep has a name that Ostler never gave.
     TargetNameUnknown {

@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{PoolId, Quantity};
+use ostler_model::{OfferingId, Quantity};
 use ostler_packing::decision::Unfit;
 
 /// More offerings of one pool than this are summarized, in at most as many reasons.
@@ -15,7 +15,7 @@ const OFFERINGS_NAMED: usize = 3;
 impl Vocabulary {
     /// Pools with the same reason share it, and those that would do but for a limit come first:
     /// `gpu: backing off after a failure`, `head, cpu: no GPU`.
-    pub fn unfits(self, why: &[(PoolId, Unfit)]) -> Vec<String> {
+    pub fn unfits(self, why: &[(OfferingId, Unfit)]) -> Vec<String> {
         let mut reasons: Vec<(bool, String, Vec<String>)> = Vec::new();
         for (pool, unfit) in self.summarize(why) {
             let text = self.unfit(unfit);
@@ -30,9 +30,9 @@ impl Vocabulary {
 
     /// Pools and their reasons. A pool with many offerings is named once, with the reasons that matter most: a limit if there is one,
     /// and otherwise the most common ones, each for the offering that comes closest.
-    fn summarize(self, why: &[(PoolId, Unfit)]) -> Vec<(String, &Unfit)> {
-        let group = |id: &'_ PoolId| id.as_str().find('/').filter(|_| self == Self::Kubernetes);
-        let same_pool = |a: &(PoolId, Unfit), b: &(PoolId, Unfit)| {
+    fn summarize(self, why: &[(OfferingId, Unfit)]) -> Vec<(String, &Unfit)> {
+        let group = |id: &'_ OfferingId| id.as_str().find('/').filter(|_| self == Self::Kubernetes);
+        let same_pool = |a: &(OfferingId, Unfit), b: &(OfferingId, Unfit)| {
             group(&a.0).is_some_and(|end| b.0.as_str().starts_with(&a.0.as_str()[..=end]))
         };
         let mut all = Vec::new();
@@ -62,7 +62,7 @@ impl Vocabulary {
     }
 
     /// The same for demand that differs in its amounts only.
-    pub fn kinds_of_unfit(self, why: &[(PoolId, Unfit)]) -> String {
+    pub fn kinds_of_unfit(self, why: &[(OfferingId, Unfit)]) -> String {
         why.iter().map(|(pool, unfit)| format!("{pool}: {}; ", self.kind_of_unfit(unfit))).collect()
     }
 
@@ -76,7 +76,7 @@ impl Vocabulary {
     }
 
     /// What becomes of demand that no pool can take now: does it wait for a limit, or for another configuration?
-    pub fn verdict(self, why: &[(PoolId, Unfit)]) -> String {
+    pub fn verdict(self, why: &[(OfferingId, Unfit)]) -> String {
         match why {
             [] => format!("no {} is configured", self.pool()),
             _ if why.iter().any(|(_, unfit)| would_fit(unfit)) => "waiting for capacity".to_string(),
@@ -174,7 +174,7 @@ mod tests {
             has: Quantity::units(cpu),
         };
         let of = |unfit: &dyn Fn(i64) -> Unfit| {
-            let offerings = (1..=300).map(|n| (PoolId::new(format!("general/type-{n}")), unfit(n)));
+            let offerings = (1..=300).map(|n| (OfferingId::new(format!("general/type-{n}")), unfit(n)));
             let why: Vec<_> = offerings.chain([("gpu/large".into(), Unfit::BackingOff)]).collect();
             Vocabulary::Kubernetes.unfits(&why).join("; ")
         };

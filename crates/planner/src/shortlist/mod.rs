@@ -16,7 +16,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use needs::Needs;
 use ostler_model::kube::{Expander, node_labels};
-use ostler_model::{Pool, Quantity};
+use ostler_model::{Offering, OfferingIx, PoolKind, Quantity};
 
 /// With fewer offerings in all, leaving some out saves no time.
 const FEWEST: usize = 100;
@@ -28,10 +28,10 @@ const MARKETS: usize = 3;
 pub struct Shortlist(Option<Needs>);
 
 impl Shortlist {
-    /// Those of `all` that a plan of this snapshot could use, unless they are the same as last time. The snapshot's own pools
+    /// Those of `all` that a plan of this snapshot could use, unless they are the same as last time. The snapshot's own offerings
     /// are not read.
-    pub fn update(&mut self, all: &[Pool], snapshot: &Snapshot) -> Option<Vec<Pool>> {
-        if !has_many(all, Pool::is_from_catalogue) {
+    pub fn update(&mut self, all: &[Offering], snapshot: &Snapshot) -> Option<Vec<Offering>> {
+        if !has_many(all, Offering::is_from_catalogue) {
             return None;
         }
 
@@ -40,33 +40,35 @@ impl Shortlist {
             return None;
         }
 
-        let mut pools = narrow(all, Pool::is_from_catalogue, &needs);
+        let mut offerings = narrow(all, Offering::is_from_catalogue, &needs);
         if snapshot.policy.kubernetes().is_some() {
             // Each plan would work these out again. Only offerings with nodes must keep declared and assumed labels apart.
-            for pool in pools.iter_mut().filter(|pool| pool.is_from_catalogue() && !needs.names(pool)) {
-                pool.labels = node_labels(pool);
+            for offering in
+                offerings.iter_mut().filter(|offering| offering.is_from_catalogue() && !needs.names(offering))
+            {
+                offering.labels = node_labels(offering);
             }
         }
         self.0 = Some(needs);
-        Some(pools)
+        Some(offerings)
     }
 }
 
 impl Snapshot {
     /// As the engine would have taken it.
     pub fn shortlisted(&self) -> Cow<'_, Self> {
-        self.without_beaten(Pool::is_from_catalogue)
+        self.without_beaten(Offering::is_from_catalogue)
     }
 
-    fn without_beaten(&self, may_go: fn(&Pool) -> bool) -> Cow<'_, Self> {
-        if !has_many(&self.pools, may_go) {
+    fn without_beaten(&self, may_go: fn(&Offering) -> bool) -> Cow<'_, Self> {
+        if !has_many(&self.offerings, may_go) {
             return Cow::Borrowed(self);
         }
         Cow::Owned(Self {
             now: self.now,
             workload: self.workload.clone(),
             policy: self.policy.clone(),
-            pools: narrow(&self.pools, may_go, &Needs::of(self)),
+            offerings: narrow(&self.offerings, may_go, &Needs::of(self)),
             state: self.state.clone(),
             listings: self.listings.clone(),
             reports: self.reports.clone(),
@@ -82,47 +84,54 @@ pub(crate) fn of(snapshot: &Snapshot) -> Cow<'_, Snapshot> {
     if !matches!(expander, Some(Expander::Cost | Expander::Priority)) {
         return Cow::Borrowed(snapshot);
     }
-    snapshot.without_beaten(|pool| !pool.is_from_catalogue() && pool.group() != pool.id.as_str())
+    snapshot.without_beaten(|offering| offering.pool.kind == PoolKind::Listed)
 }
 
 /// Puts the offerings that were left out back into a report, in their places.
-pub(crate) fn complete(report: &mut Report, all: &[Pool]) {
+pub(crate) fn complete(report: &mut Report, all: &[Offering]) {
     let mut planned = core::mem::take(&mut report.pools).into_iter().peekable();
-    for pool in all {
-        report
-            .pools
-            .push(planned.next_if(|one| one.pool == pool.id).unwrap_or_else(|| PoolReport::new(pool)));
+    for offering in all {
+        report.pools.push(
+            planned.next_if(|one| one.pool == offering.id).unwrap_or_else(|| PoolReport::new(offering)),
+        );
     }
     report.pools.extend(planned);
 }
 
-fn has_many(pools: &[Pool], may_go: fn(&Pool) -> bool) -> bool {
-    pools.iter().filter(|pool| may_go(pool)).nth(FEWEST).is_some()
+fn has_many(offerings: &[Offering], may_go: fn(&Offering) -> bool) -> bool {
+    offerings.iter().filter(|offering| may_go(offering)).nth(FEWEST).is_some()
 }
 
-fn narrow(pools: &[Pool], may_go: fn(&Pool) -> bool, needs: &Needs) -> Vec<Pool> {
-    let mut by_price: Vec<(usize, &Pool)> = pools.iter().enumerate().collect();
+fn narrow(offerings: &[Offering], may_go: fn(&Offering) -> bool, needs: &Needs) -> Vec<Offering> {
+    let mut by_price: Vec<(OfferingIx, &Offering)> = OfferingIx::enumerate(offerings).collect();
     // An offering that is in use stands in for no other, because this very plan may find that it fails.
-    by_price.retain(|(_, pool)| may_go(pool) && !needs.names(pool) && !pool.resources.0.is_empty());
-    by_price.sort_by_key(|(_, pool)| pool.price);
+    by_price.retain(|(_, offering)| {
+        may_go(offering) && !needs.names(offering) && !offering.resources.0.is_empty()
+    });
+    by_price.sort_by_key(|(_, offering)| offering.price);
 
     let mut unbeaten: BTreeMap<_, Vec<Rival<'_>>> = BTreeMap::new();
-    let mut is_listed = alloc::vec![true; pools.len()];
-    for (n, pool) in by_price {
-        let rivals = unbeaten.entry((pool.group(), needs.kind_of(pool))).or_default();
-        let own = Rival { pool, useful: needs.useful(pool) };
+    let mut is_listed = alloc::vec![true; offerings.len()];
+    for (n, offering) in by_price {
+        let rivals = unbeaten.entry((offering.pool.name.as_str(), needs.kind_of(offering))).or_default();
+        let own = Rival { offering, useful: needs.useful(offering) };
 
         is_listed[n] = !own.is_beaten_by(rivals);
-        if is_listed[n] && !pool.is_sold_out() {
+        if is_listed[n] && !offering.is_sold_out {
             rivals.push(own);
         }
     }
 
-    pools.iter().zip(is_listed).filter(|(_, is_listed)| *is_listed).map(|(pool, _)| pool.clone()).collect()
+    offerings
+        .iter()
+        .zip(is_listed)
+        .filter(|(_, is_listed)| *is_listed)
+        .map(|(offering, _)| offering.clone())
+        .collect()
 }
 
 struct Rival<'p> {
-    pool: &'p Pool,
+    offering: &'p Offering,
     useful: Vec<Quantity>,
 }
 
@@ -131,7 +140,9 @@ impl Rival<'_> {
         // The dearest rivals are the largest, so they beat the most.
         let mut better = (1..).zip(cheaper.iter().rev().filter(|rival| rival.can_stand_in_for(self)));
         better.any(|(count, rival)| {
-            !self.pool.is_spot() || count == MARKETS || !is_near(self.pool.price, rival.pool.price)
+            !self.offering.is_spot()
+                || count == MARKETS
+                || !is_near(self.offering.price, rival.offering.price)
         })
     }
 
@@ -141,9 +152,8 @@ impl Rival<'_> {
         }
 
         // An offering with a maximum of its own may be full while the others are not.
-        let Some((own, theirs)) = self.pool.node.as_ref().zip(other.pool.node.as_ref()) else { return false };
-        self.pool.group_max() == Some(self.pool.max)
-            && own.taints == theirs.taints
-            && own.terms == theirs.terms
+        let [own, theirs] =
+            [self, other].map(|one| one.offering.node.as_ref().map(|node| (&node.taints, node.terms)));
+        self.offering.pool.max == Some(self.offering.max) && own == theirs
     }
 }

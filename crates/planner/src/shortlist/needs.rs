@@ -6,7 +6,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubePolicy, PODS};
-use ostler_model::{EffectOutcome, Labels, Pool, PoolId, Quantity, Resources, Scope};
+use ostler_model::{EffectOutcome, Labels, Offering, OfferingId, Quantity, Resources, Scope};
 
 /// The last machines under a maximum are bought for more than is asked for yet.
 const ROOM_TO_GROW: u128 = 4;
@@ -14,7 +14,7 @@ const ROOM_TO_GROW: u128 = 4;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Needs {
     /// The offerings that records, machines, the memory or the settings speak of.
-    named: BTreeSet<PoolId>,
+    named: BTreeSet<OfferingId>,
     /// What providers have refused.
     refused: Vec<Scope>,
     /// The resources that the workload's `limits` count.
@@ -54,30 +54,34 @@ impl Needs {
         }
     }
 
-    pub(super) fn names(&self, pool: &Pool) -> bool {
-        pool.min > 0 || self.named.contains(&pool.id)
+    pub(super) fn names(&self, offering: &Offering) -> bool {
+        offering.min > 0 || self.named.contains(&offering.id)
     }
 
-    pub(super) fn kind_of<'p>(&self, pool: &'p Pool) -> Kind<'p> {
+    pub(super) fn kind_of<'p>(&self, offering: &'p Offering) -> Kind<'p> {
         let looks = match &self.pods {
-            Some(pods) => Looks::Node(pods.selected.of_pool(pool)),
-            None => Looks::Worker { labels: &pool.labels, resources: pool.resources.0.keys().collect() },
+            Some(pods) => Looks::Node(pods.selected.of_offering(offering)),
+            None => {
+                Looks::Worker { labels: &offering.labels, resources: offering.resources.0.keys().collect() }
+            }
         };
         Kind {
-            refused_by: (0..self.refused.len()).filter(|&n| self.refused[n].covers(pool)).collect(),
+            refused_by: (0..self.refused.len()).filter(|&n| self.refused[n].covers(offering)).collect(),
             looks,
         }
     }
 
     /// Amounts of which more is better, in the same order for all offerings of a kind.
-    pub(super) fn useful(&self, pool: &Pool) -> Vec<Quantity> {
+    pub(super) fn useful(&self, offering: &Offering) -> Vec<Quantity> {
         let mut useful: Vec<Quantity> = match &self.pods {
-            Some(pods) => pods.most.iter().map(|(name, most)| pool.resources.get(name).min(most)).collect(),
-            None => pool.resources.0.values().copied().collect(),
+            Some(pods) => {
+                pods.most.iter().map(|(name, most)| offering.resources.get(name).min(most)).collect()
+            }
+            None => offering.resources.0.values().copied().collect(),
         };
 
-        let limited = pool.limits().map(|(name, _)| name).chain(&self.limited);
-        useful.extend(limited.map(|name| Quantity::ZERO - pool.capacity(name)));
+        let limited = offering.pool.limits.iter().map(|(name, _)| name).chain(&self.limited);
+        useful.extend(limited.map(|name| Quantity::ZERO - offering.capacity(name)));
         useful
     }
 }
@@ -132,24 +136,27 @@ fn rounded_up(amount: Quantity) -> Quantity {
     rounded.map_or(amount, Quantity::ten_thousandths)
 }
 
-fn named(snapshot: &Snapshot) -> BTreeSet<PoolId> {
+fn named(snapshot: &Snapshot) -> BTreeSet<OfferingId> {
     let Snapshot { memory, policy, .. } = snapshot;
     let machines = snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
     let nodes = snapshot.seen().into_iter().flat_map(|(state, _)| state.nodes.iter());
 
-    let mut named: BTreeSet<&PoolId> = machines.map(|machine| &machine.pool).collect();
+    let mut named: BTreeSet<&OfferingId> = machines.map(|machine| &machine.pool).collect();
     named.extend(nodes.filter_map(|node| node.pool.as_ref()));
-    named.extend(snapshot.instances.iter().map(|instance| instance.pool()));
-    named.extend(memory.pools.keys().chain(memory.kube.learned.keys()).chain(memory.overrides.caps.keys()));
-    named.extend(memory.kube.not_taken.iter().filter_map(|one| Some(&one.pool.as_ref()?.id)));
-    named.extend(policy.pool_headroom().iter().map(|one| &one.pool));
-    named.extend(policy.schedule.iter().map(|one| &one.pool));
-    named.into_iter().cloned().collect()
+    named.extend(snapshot.instances.iter().map(|instance| instance.offering()));
+    named.extend(memory.offerings.keys().chain(memory.kube.learned.keys()));
+    named.extend(memory.kube.not_taken.iter().filter_map(|one| Some(&one.offering.as_ref()?.id)));
+
+    let headroom = policy.pool_headroom().iter().map(|one| &one.pool);
+    let settings =
+        headroom.chain(policy.schedule.iter().map(|one| &one.pool)).chain(memory.overrides.caps.keys());
+    named.into_iter().cloned().chain(settings.map(|name| name.as_str().into())).collect()
 }
 
 /// The refusals that this plan is about to learn of count too, because it sends their demand elsewhere at once.
 fn refused(snapshot: &Snapshot) -> Vec<Scope> {
-    let known = snapshot.memory.pools.values().filter_map(|pool| Some(&pool.refusal.as_ref()?.failure));
+    let known =
+        snapshot.memory.offerings.values().filter_map(|offering| Some(&offering.refusal.as_ref()?.failure));
     let new = snapshot.reports.iter().filter_map(|report| match &report.outcome {
         EffectOutcome::Failed(failure) => Some(failure),
         _ => None,

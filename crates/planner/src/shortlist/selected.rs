@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::Pool;
+use ostler_model::Offering;
 use ostler_model::kube::{
     ARCH, Field, INSTANCE_TYPE, KubePolicy, NodeOperator, NodeSelectorTerm, PodSpec, VolumeNeed, ZONE,
 };
@@ -68,20 +68,20 @@ impl Selected {
         }
     }
 
-    pub(super) fn of_pool<'p>(&self, pool: &'p Pool) -> Vec<Seen<'p>> {
-        self.0.iter().map(|(key, values)| values.seen(key, pool)).collect()
+    pub(super) fn of_offering<'p>(&self, offering: &'p Offering) -> Vec<Seen<'p>> {
+        self.0.iter().map(|(key, values)| values.seen(key, offering)).collect()
     }
 }
 
 impl Values {
-    fn seen<'p>(&self, key: &str, pool: &'p Pool) -> Seen<'p> {
+    fn seen<'p>(&self, key: &str, offering: &'p Offering) -> Seen<'p> {
         // Two labels follow from the instance type unless they are declared.
-        let value = match (key, declared(pool, key)) {
+        let value = match (key, declared(offering, key)) {
             (ARCH | "beta.kubernetes.io/arch", _) => {
-                return Seen::Is(declared(pool, ARCH).unwrap_or(&pool.instance_type));
+                return Seen::Is(declared(offering, ARCH).unwrap_or(&offering.instance_type));
             }
             (_, Some(value)) => value,
-            (INSTANCE_TYPE, None) => &pool.instance_type,
+            (INSTANCE_TYPE, None) => &offering.instance_type,
             (_, None) => return Seen::Absent,
         };
 
@@ -92,8 +92,12 @@ impl Values {
     }
 }
 
-fn declared<'p>(pool: &'p Pool, key: &str) -> Option<&'p str> {
-    pool.labels.get(key).or_else(|| pool.node.as_ref()?.provider_labels.get(key)).map(|value| &**value)
+fn declared<'p>(offering: &'p Offering, key: &str) -> Option<&'p str> {
+    offering
+        .labels
+        .get(key)
+        .or_else(|| offering.node.as_ref()?.provider_labels.get(key))
+        .map(|value| &**value)
 }
 
 fn terms(spec: &PodSpec) -> impl Iterator<Item = &NodeSelectorTerm> {

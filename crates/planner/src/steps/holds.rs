@@ -10,7 +10,7 @@ use crate::report::HeldMachine;
 use alloc::collections::BTreeSet;
 use alloc::string::ToString;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{CloudId, EndCause, Failure, FailureClass, InstanceId, PoolId, fingerprint};
+use ostler_model::{CloudId, EndCause, Failure, FailureClass, InstanceId, OfferingId, fingerprint};
 
 /// Takes note of what ties machines to the observed cluster: their nodes, those of their kin, and an operator's word.
 pub(crate) fn confirm(draft: &mut Draft<'_>, view: &View) {
@@ -23,10 +23,11 @@ pub(crate) fn confirm(draft: &mut Draft<'_>, view: &View) {
         return;
     }
     draft.memory.identity.awaits_a_node &= !draft.members().any_has_node();
-    let (identity, pools) = (&draft.memory.identity, members::doubtful_pools(draft));
+    let (identity, offerings) = (&draft.memory.identity, members::doubtful_offerings(draft));
     let is_unconfirmed = |record: &&Instance| {
         let is_adopted = record.state().cloud().is_some_and(|cloud| identity.adopted.contains(cloud));
-        (identity.unconfirmed.contains(record.id()) || pools.contains(record.pool()) && is_starting(record))
+        (identity.unconfirmed.contains(record.id())
+            || offerings.contains(record.offering()) && is_starting(record))
             && !record.state().name().is_final()
             && !is_adopted
             && !draft.members().confirm(record)
@@ -90,7 +91,7 @@ fn take_adoptions(draft: &mut Draft<'_>) {
 /// An unconfirmed machine is held as soon as it is too old to be starting, not only when its record is.
 fn hold_overdue(draft: &mut Draft<'_>) {
     let unconfirmed = &draft.memory.identity.unconfirmed;
-    let doubtful: BTreeSet<PoolId> = members::doubtful_pools(draft).into_iter().cloned().collect();
+    let doubtful: BTreeSet<OfferingId> = members::doubtful_offerings(draft).into_iter().cloned().collect();
     for serial in draft.serials(|i| i.state().name() == StateName::Allocated && unconfirmed.contains(i.id()))
     {
         let instance = &draft.instances[&serial];
@@ -98,11 +99,12 @@ fn hold_overdue(draft: &mut Draft<'_>) {
         let age = draft.snapshot.now.since(created.map_or(instance.since(), |at| at.min(instance.since())));
         // The limit grows with each late machine, which must not make a held one count as starting again.
         let was_held = draft.memory.identity.held.contains(instance.id());
-        let is_overdue =
-            was_held || age > start_limit(draft, serial) || draft.snapshot.policy.sets_up(instance.pool());
+        let is_overdue = was_held
+            || age > start_limit(draft, serial)
+            || draft.snapshot.policy.sets_up(instance.offering());
         let Some(hold) = members::doubt(draft, instance).filter(|_| is_overdue) else { continue };
-        // In a doubtful pool, a machine that took its place would only be held as well.
-        if hold == Hold::Unconfirmed && !doubtful.contains(instance.pool()) {
+        // In a doubtful offering, a machine that took its place would only be held as well.
+        if hold == Hold::Unconfirmed && !doubtful.contains(instance.offering()) {
             draft.written_off.insert(serial);
         }
         draft.hold(serial, &hold);
@@ -112,7 +114,7 @@ fn hold_overdue(draft: &mut Draft<'_>) {
 /// Holds the whole workload, and names the machines that it is held for.
 pub(crate) fn dispute(draft: &mut Draft<'_>, Dispute { why, machines }: &Dispute) {
     let is_at_stake = |one: &Instance| {
-        one.state().cloud().is_some_and(|cloud| machines.contains(&(cloud.clone(), one.pool().clone())))
+        one.state().cloud().is_some_and(|cloud| machines.contains(&(cloud.clone(), one.offering().clone())))
     };
     for serial in draft.serials(is_at_stake) {
         draft.hold(serial, &Hold::OtherCluster);
@@ -121,7 +123,7 @@ pub(crate) fn dispute(draft: &mut Draft<'_>, Dispute { why, machines }: &Dispute
     draft.note(Subject::Workload, Severity::Warning, Reason::WorkloadHeld { why: why.clone() });
 }
 
-/// Reports the held machines with their prices, and the pools that cannot shrink.
+/// Reports the held machines with their prices, and the offerings that cannot shrink.
 pub(crate) fn report_holds(draft: &mut Draft<'_>) {
     let mut adoptable: BTreeSet<InstanceId> = BTreeSet::new();
     for (serial, reason) in core::mem::take(&mut draft.held) {
@@ -131,17 +133,17 @@ pub(crate) fn report_holds(draft: &mut Draft<'_>) {
             Reason::NodeUnmatched { .. } => draft.warn(Subject::Instance(machine.instance.clone()), reason),
             // The workload's hold says it.
             Reason::OfOtherCluster => {}
-            _ => draft.note(Subject::Pool(machine.pool.clone()), Severity::Warning, reason),
+            _ => draft.note(Subject::Pool((&machine.pool).into()), Severity::Warning, reason),
         }
         adoptable.extend(machine.is_adoptable().then(|| machine.instance.clone()));
         draft.report.held.push(machine);
     }
     draft.memory.identity.held = adoptable;
-    for (pool, why) in draft.notices.pools_that_cannot_shrink() {
+    for (offering, why) in draft.notices.pools_that_cannot_shrink() {
         let reason = Reason::CannotRemove { why: why.into() };
-        let report = draft.report.pools.iter_mut().find(|report| report.pool == *pool);
+        let report = draft.report.pools.iter_mut().find(|report| report.pool == *offering);
         report.into_iter().for_each(|report| report.reasons.push(reason.clone()));
-        draft.warn(Subject::Pool(pool.clone()), reason);
+        draft.warn(Subject::Pool(offering.as_str().into()), reason);
     }
 }
 
@@ -151,8 +153,8 @@ fn held_machine(draft: &Draft<'_>, serial: Serial, reason: &Reason) -> Option<He
     Some(HeldMachine {
         instance: record.id().clone(),
         cloud: record.state().cloud()?.clone(),
-        pool: record.pool().clone(),
-        price: draft.report.price_of(record.pool()),
+        pool: record.offering().clone(),
+        price: draft.report.price_of(record.offering()),
         reason: reason.clone(),
     })
 }

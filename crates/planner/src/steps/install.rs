@@ -19,7 +19,7 @@ pub(crate) fn install(draft: &mut Draft<'_>) {
         .collect();
     let waiting = draft.serials(|i| {
         let up = i.state().cloud().is_some_and(|cloud| running.contains(cloud));
-        up && draft.snapshot.policy.sets_up(i.pool())
+        up && draft.snapshot.policy.sets_up(i.offering())
             && i.kind() == NodeKind::Worker
             && i.state().name() == StateName::Allocated
     });

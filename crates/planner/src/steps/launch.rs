@@ -7,7 +7,7 @@ use crate::supply::health::Refusal;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{LaunchCause, Pool, PoolId, Timestamp};
+use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Timestamp};
 use ostler_packing::decision::Unfit;
 use ostler_packing::supply::Supply;
 
@@ -20,15 +20,15 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
     }
     let mut counts = Counts::of(draft);
     for serial in queued {
-        let Some(&pool) = counts.places.get(draft.instances[&serial].pool()) else {
+        let Some(&offering) = counts.places.get(draft.instances[&serial].offering()) else {
             continue;
         };
-        match held(draft, &counts, serial, pool) {
+        match held(draft, &counts, serial, offering) {
             Some(why) => draft.explain(serial, None, Some(Reason::LaunchHeld { why })),
             None => {
-                counts.add(Some(pool), StateName::Requested);
-                counts.supply.take(pool, 1);
-                let launch_hash = draft.snapshot.pools[pool].launch_hash.clone();
+                counts.add(Some(offering), StateName::Requested);
+                counts.supply.take(offering, 1);
+                let launch_hash = draft.snapshot.offerings[offering].launch_hash.clone();
                 draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
             }
         }
@@ -36,8 +36,8 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
     // Without a timeout, this timer is only about queued launches.
     if draft.snapshot.policy.ray().is_some_and(|ray| ray.pending_idle_timeout.is_none()) {
         let queued = draft.instances.values().filter(|i| i.state().name() == StateName::Queued);
-        let queued: BTreeSet<&PoolId> = queued.map(Instance::pool).collect();
-        let others = draft.memory.pools.iter_mut().filter(|(pool, _)| !queued.contains(pool));
+        let queued: BTreeSet<&OfferingId> = queued.map(Instance::offering).collect();
+        let others = draft.memory.offerings.iter_mut().filter(|(offering, _)| !queued.contains(offering));
         others.for_each(|(_, memory)| memory.pending_unneeded_since = None);
     }
 }
@@ -45,13 +45,13 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
 /// What limits launches.
 struct Counts<'a> {
     supply: Supply,
-    places: BTreeMap<&'a PoolId, usize>,
-    pools: Vec<PoolCounts>,
+    places: BTreeMap<&'a OfferingId, OfferingIx>,
+    offerings: Vec<OfferingCounts>,
     requested: u32,
 }
 
 #[derive(Default, Clone, Copy)]
-struct PoolCounts {
+struct OfferingCounts {
     requested: u64,
     running: u64,
     backing_off_until: Option<Timestamp>,
@@ -60,43 +60,43 @@ struct PoolCounts {
 impl<'a> Counts<'a> {
     /// Counts machines that exist or were requested.
     fn of(draft: &Draft<'a>) -> Self {
-        let pools = &draft.snapshot.pools;
-        let backing_off = |pool: &Pool| PoolCounts {
-            backing_off_until: draft.unavailable(&pool.id).map(|one| one.until),
-            ..PoolCounts::default()
+        let offerings = &draft.snapshot.offerings;
+        let backing_off = |offering: &Offering| OfferingCounts {
+            backing_off_until: draft.unavailable(&offering.id).map(|one| one.until),
+            ..OfferingCounts::default()
         };
         let mut counts = Self {
             supply: draft.supply(exists),
-            places: draft.pool_places(),
-            pools: pools.iter().map(backing_off).collect(),
+            places: draft.offering_places(),
+            offerings: offerings.iter().map(backing_off).collect(),
             requested: 0,
         };
         for instance in draft.instances.values().filter(|instance| exists(instance)) {
-            counts.add(counts.places.get(instance.pool()).copied(), instance.state().name());
+            counts.add(counts.places.get(instance.offering()).copied(), instance.state().name());
         }
         counts
     }
 
-    fn add(&mut self, pool: Option<usize>, state: StateName) {
+    fn add(&mut self, offering: Option<OfferingIx>, state: StateName) {
         self.requested += u32::from(state == StateName::Requested);
-        if let Some(pool) = pool {
-            self.pools[pool].requested += u64::from(state == StateName::Requested);
-            self.pools[pool].running += u64::from(state == StateName::Running);
+        if let Some(offering) = offering {
+            self.offerings[offering].requested += u64::from(state == StateName::Requested);
+            self.offerings[offering].running += u64::from(state == StateName::Running);
         }
     }
 }
 
 /// What a queued launch waits for, `None` if it may go.
-fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, pool: usize) -> Option<HoldReason> {
+fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, offering: OfferingIx) -> Option<HoldReason> {
     let policy = &draft.snapshot.policy;
-    let of_pool = counts.pools[pool];
-    if !draft.is_seen(&draft.snapshot.pools[pool].id) {
+    let of_offering = counts.offerings[offering];
+    if !draft.is_seen(&draft.snapshot.offerings[offering].id) {
         return Some(HoldReason::ProviderUnseen);
     }
-    if let Some(until) = of_pool.backing_off_until {
+    if let Some(until) = of_offering.backing_off_until {
         return Some(HoldReason::BackingOff { until });
     }
-    match counts.supply.blocker(pool) {
+    match counts.supply.blocker(offering) {
         Some(Unfit::AtLimit { limit }) => return Some(HoldReason::AtLimit { limit }),
         Some(_) => return Some(HoldReason::RoomTaken),
         None => {}
@@ -106,12 +106,12 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, pool: usize) -> 
     }
     // What was refused is asked for once, and in numbers only after a machine has come.
     let refused = |refusal: &Refusal| {
-        let pools = draft.snapshot.pools.iter().zip(&counts.pools).enumerate();
-        let concerns = |n: usize, other: &Pool| n == pool || refusal.covers(other);
-        pools.filter(|(n, (other, _))| concerns(*n, other)).any(|(_, (_, counts))| counts.requested > 0)
+        let offerings = OfferingIx::enumerate(draft.snapshot.offerings.iter().zip(&counts.offerings));
+        let concerns = |n: OfferingIx, other: &Offering| n == offering || refusal.covers(other);
+        offerings.filter(|(n, (other, _))| concerns(*n, other)).any(|(_, (_, counts))| counts.requested > 0)
     };
     let is_probed =
-        !policy.is_ray_exact() && draft.health(&draft.snapshot.pools[pool]).refusals().any(refused);
+        !policy.is_ray_exact() && draft.health(&draft.snapshot.offerings[offering]).refusals().any(refused);
     if is_probed || draft.behind_a_probe.contains(&serial) {
         return Some(HoldReason::Probing);
     }
@@ -121,8 +121,8 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, pool: usize) -> 
         Some(LaunchCause::Gang) => !policy.is_ray_exact(),
         _ => false,
     };
-    let allowed = allowed_by_speed(policy.upscaling_speed_percent, of_pool.running);
-    (!asked_for && of_pool.requested >= allowed).then_some(HoldReason::UpscalingSpeed { allowed })
+    let allowed = allowed_by_speed(policy.upscaling_speed_percent, of_offering.running);
+    (!asked_for && of_offering.requested >= allowed).then_some(HoldReason::UpscalingSpeed { allowed })
 }
 
 /// `max(1, ceil(speed × max(running, 1)))`, as Ray.

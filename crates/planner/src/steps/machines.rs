@@ -1,4 +1,4 @@
-//! Compares records with what the providers list. If a provider cannot be listed, only its own pools stay as they are.
+//! Compares records with what the providers list. If a provider cannot be listed, only its own offerings stay as they are.
 //!
 //! That a machine is missing from a listing counts only for records that entered their state before the listing began.
 //! Otherwise an old listing would end what was launched after it.
@@ -14,7 +14,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State, StateName};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, InstanceId, NodeId, NodeKind, PoolId, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, EndCause, InstanceId, NodeId, NodeKind, OfferingId, WorkloadState,
 };
 
 /// Requested → Allocated by token, listed no longer → Terminated, machines without a record → new records.
@@ -41,7 +41,7 @@ fn review_unowned(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
         draft.note(Subject::Workload, Severity::Warning, reason);
     }
     if draft.memory.overrides.adopted.is_empty()
-        || !draft.snapshot.pools.iter().all(|pool| draft.is_seen(&pool.id))
+        || !draft.snapshot.offerings.iter().all(|offering| draft.is_seen(&offering.id))
     {
         return;
     }
@@ -54,7 +54,7 @@ fn review_unowned(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
 /// The usual case, in which there is nothing to do.
 fn are_as_recorded(draft: &Draft<'_>, machines: &[&CloudInstance]) -> bool {
     let mut recorded: Vec<_> =
-        draft.instances.values().filter_map(|i| Some((i.state().cloud()?, i.pool()))).collect();
+        draft.instances.values().filter_map(|i| Some((i.state().cloud()?, i.offering()))).collect();
     recorded.sort();
     recorded.into_iter().eq(machines.iter().map(|machine| (&machine.id, &machine.pool)))
 }
@@ -106,10 +106,10 @@ fn catch_up(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -> bool {
 
 /// An old copy repeats the launches that were in flight at its time. Those whose room has been taken since wait again.
 fn requeue_without_room(draft: &mut Draft<'_>) {
-    let (mut supply, places) = (draft.supply(|one| one.state().cloud().is_some()), draft.pool_places());
+    let (mut supply, places) = (draft.supply(|one| one.state().cloud().is_some()), draft.offering_places());
     for serial in draft.serials(|one| one.state().name() == StateName::Requested) {
-        let Some(&pool) = places.get(draft.instances[&serial].pool()) else { continue };
-        if supply.take_up_to(pool, 1) == 0 {
+        let Some(&offering) = places.get(draft.instances[&serial].offering()) else { continue };
+        if supply.take_up_to(offering, 1) == 0 {
             draft.apply(serial, Event::LaunchRequeued, Reason::StoreOutdated);
         }
     }
@@ -128,20 +128,20 @@ fn claim(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
             by_record.entry(instance).or_default().push(machine);
         }
     }
-    let there: BTreeSet<(&CloudId, &PoolId)> = machines.iter().map(|m| (&m.id, &m.pool)).collect();
+    let there: BTreeSet<(&CloudId, &OfferingId)> = machines.iter().map(|m| (&m.id, &m.pool)).collect();
     // A machine whose node is up is no other one, even if it is not listed. Two attempts may have made one each.
     let nodes = draft.snapshot.seen().map(|(state, _)| state.nodes.as_slice()).unwrap_or_default();
     let used: BTreeSet<&CloudId> =
         nodes.iter().filter(|node| node.status.is_up()).filter_map(|node| node.cloud.as_ref()).collect();
     let seeks = |i: &Instance| match i.state().cloud() {
         Some(cloud) => {
-            by_record.contains_key(i.id()) && !there.contains(&(cloud, i.pool())) && !used.contains(cloud)
+            by_record.contains_key(i.id()) && !there.contains(&(cloud, i.offering())) && !used.contains(cloud)
         }
         None => i.state().name() == StateName::Requested,
     };
     for serial in draft.serials(seeks) {
         let instance = &draft.instances[&serial];
-        let Some(machine) = best_claim(instance, by_record.get(instance.id())) else { continue };
+        let Some(machine) = best_claim(draft, instance, by_record.get(instance.id())) else { continue };
         if instance.state().cloud().is_some() {
             if may_be_renamed(draft, instance, machine) {
                 draft.apply(serial, Event::Renamed { cloud: machine.id.clone() }, Reason::MachineRenamed);
@@ -150,7 +150,8 @@ fn claim(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
         }
         let on_time = attempt_of(machine) == instance.attempt();
         let reason = if on_time { Reason::MachineAppeared } else { Reason::MachineAppearedLate };
-        if let Some(record) = draft.instances.get_mut(&serial).filter(|record| *record.pool() != machine.pool)
+        if let Some(record) =
+            draft.instances.get_mut(&serial).filter(|record| *record.offering() != machine.pool)
         {
             record.correct_offering(machine.pool.clone());
         }
@@ -166,32 +167,33 @@ fn may_be_renamed(draft: &Draft<'_>, instance: &Instance, machine: &CloudInstanc
         || draft.node_of(instance).is_some_and(|node| node.cloud.as_ref() == Some(&machine.id))
 }
 
-/// A pool that gave a machine which was asked for after its last refusal refuses no more, nor does what that covered.
+/// An offering that gave a machine which was asked for after its last refusal refuses no more, nor does what that covered.
 fn end_refusal(draft: &mut Draft<'_>, serial: Serial) {
     let instance = &draft.instances[&serial];
-    let pool = draft.pool(instance.pool());
-    let exists = |i: &&Instance| i.pool() == instance.pool() && i.state().cloud().is_some();
+    let offering = draft.offering(instance.offering());
+    let exists = |i: &&Instance| i.offering() == instance.offering() && i.state().cloud().is_some();
     let here = 1 + draft.instances.values().filter(exists).count();
-    if let Some(memory) = draft.memory.pools.get_mut(instance.pool()) {
+    if let Some(memory) = draft.memory.offerings.get_mut(instance.offering()) {
         memory.shortage.take_if(|shortage| here > shortage.had as usize);
     }
-    for (id, memory) in &mut draft.memory.pools {
+    for (id, memory) in &mut draft.memory.offerings {
         let over = |refusal: &mut Refusal| {
             refusal.at < instance.since()
-                && (id == instance.pool() || pool.is_some_and(|pool| refusal.covers(pool)))
+                && (id == instance.offering() || offering.is_some_and(|offering| refusal.covers(offering)))
         };
         memory.refusal.take_if(over);
     }
 }
 
 fn best_claim<'m>(
+    draft: &Draft<'_>,
     instance: &Instance,
     machines: Option<&Vec<&'m CloudInstance>>,
 ) -> Option<&'m CloudInstance> {
     // A provider may answer a launch with another offering of the same pool.
     let is_of_its_pool = |machine: &CloudInstance| match instance.state().cloud() {
-        Some(_) => machine.pool == *instance.pool(),
-        None => machine.pool.group() == instance.pool().group(),
+        Some(_) => machine.pool == *instance.offering(),
+        None => draft.pool_name(&machine.pool) == draft.pool_name(instance.offering()),
     };
     let claimable = machines?
         .iter()
@@ -206,10 +208,10 @@ fn attempt_of(machine: &CloudInstance) -> u32 {
 fn end_vanished(draft: &mut Draft<'_>, machines: &[&CloudInstance], state: &WorkloadState) {
     let up: BTreeSet<&NodeId> = state.nodes.iter().filter(|n| n.status.is_up()).map(|n| &n.id).collect();
     let is_up = |instance: &Instance| instance.state().node().is_some_and(|node| up.contains(node));
-    let there: BTreeSet<(&CloudId, &PoolId)> = machines.iter().map(|m| (&m.id, &m.pool)).collect();
+    let there: BTreeSet<(&CloudId, &OfferingId)> = machines.iter().map(|m| (&m.id, &m.pool)).collect();
     for serial in draft.serials(|i| i.state().cloud().is_some()) {
         let instance = &draft.instances[&serial];
-        let is_there = |cloud| there.contains(&(cloud, instance.pool()));
+        let is_there = |cloud| there.contains(&(cloud, instance.offering()));
         let gone = instance.state().cloud().is_some_and(|cloud| !is_there(cloud));
         if gone && draft.looks.has_vanished(instance, is_up(instance)) {
             // For a machine that we asked to end this is the good end, and the record keeps its own cause.
@@ -281,9 +283,11 @@ fn withdraw(draft: &mut Draft<'_>, queued: Option<Serial>) {
 }
 
 /// When the last record of each machine ended.
-fn just_ended(draft: &Draft<'_>) -> BTreeMap<(CloudId, PoolId), Serial> {
+fn just_ended(draft: &Draft<'_>) -> BTreeMap<(CloudId, OfferingId), Serial> {
     let ended = |i: &Instance| match i.state() {
-        State::Terminated { cloud: Some(cloud), .. } => Some(((cloud.clone(), i.pool().clone()), i.serial())),
+        State::Terminated { cloud: Some(cloud), .. } => {
+            Some(((cloud.clone(), i.offering().clone()), i.serial()))
+        }
         _ => None,
     };
     draft.instances.values().filter_map(ended).collect()
@@ -292,7 +296,7 @@ fn just_ended(draft: &Draft<'_>) -> BTreeMap<(CloudId, PoolId), Serial> {
 /// Did the machine's record end after this listing began? Then the listing is old, and the machine is not new.
 fn is_ended_since(
     draft: &Draft<'_>,
-    ended: &BTreeMap<(CloudId, PoolId), Serial>,
+    ended: &BTreeMap<(CloudId, OfferingId), Serial>,
     machine: &CloudInstance,
 ) -> bool {
     let key = (machine.id.clone(), machine.pool.clone());

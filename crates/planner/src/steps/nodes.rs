@@ -111,7 +111,7 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
 /// earlier one has started, so a dead node says nothing about the machine.
 fn is_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
     let instance = &draft.instances[&serial];
-    let was_found = instance.launched_for().is_none() && draft.snapshot.policy.sets_up(instance.pool());
+    let was_found = instance.launched_for().is_none() && draft.snapshot.policy.sets_up(instance.offering());
     was_found
         || instance.state().name() == StateName::Installing && serial <= draft.memory.identity.session_since
 }
@@ -189,7 +189,7 @@ impl Machines {
 /// The node counts as up.
 pub(super) fn joined(draft: &mut Draft<'_>, serial: Serial, node: &Node) {
     let instance = &draft.instances[&serial];
-    if let Some(memory) = draft.memory.pools.get_mut(instance.pool()) {
+    if let Some(memory) = draft.memory.offerings.get_mut(instance.offering()) {
         memory.timed_out_at = None;
         if draft.snapshot.now.since(instance.since()) <= draft.snapshot.policy.timeouts.allocate {
             memory.late = 0;
@@ -215,7 +215,8 @@ pub(super) fn successor(draft: &mut Draft<'_>, old: Serial, reason: Reason) -> O
     let old = draft.instances[&old].clone();
     let cloud = old.state().cloud()?.clone();
     let (serial, id) = draft.memory.next_id();
-    let new = Instance::adopted(id, serial, old.pool().clone(), NodeKind::Worker, cloud, draft.snapshot.now);
+    let new =
+        Instance::adopted(id, serial, old.offering().clone(), NodeKind::Worker, cloud, draft.snapshot.now);
     draft.create(new.named(Some(old.name())).launched_with(old.launch_hash()), reason);
     Some(serial)
 }
@@ -263,10 +264,11 @@ pub(super) fn awaits_setup(draft: &Draft<'_>, instance: &Instance) -> bool {
 /// Did the node go with a restart of its head, and does its pool still want such a machine?
 fn can_be_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
     let (policy, instance) = (&draft.snapshot.policy, &draft.instances[&serial]);
-    let is_current = draft.pool(instance.pool()).is_some_and(|pool| !fleet::is_outdated(instance, pool));
+    let is_current =
+        draft.offering(instance.offering()).is_some_and(|offering| !fleet::is_outdated(instance, offering));
     serial <= draft.memory.identity.session_since
         && instance.state().name() == StateName::Running
-        && policy.sets_up(instance.pool())
+        && policy.sets_up(instance.offering())
         && policy.shutdown.is_none()
         && is_current
         && draft.notices.get(instance).is_none()

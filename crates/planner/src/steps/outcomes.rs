@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{
-    EffectOutcome, EffectReport, EndCause, Failure, FailureClass, InstanceId, PoolId, Scoring, Timestamp,
+    EffectOutcome, EffectReport, EndCause, Failure, FailureClass, InstanceId, OfferingId, Scoring, Timestamp,
 };
 
 /// Refused launches, drains, preparations and terminations move their records on.
@@ -65,7 +65,7 @@ fn outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
 /// after the machine must show proves that it is gone, and nobody waits for it any longer.
 fn accepted(draft: &mut Draft<'_>, serial: Serial, listed_by: Timestamp) {
     let (instance, policy) = (&draft.instances[&serial], &draft.snapshot.policy);
-    let shown = draft.looked_at(instance.pool()).is_some_and(|began| began > listed_by);
+    let shown = draft.looked_at(instance.offering()).is_some_and(|began| began > listed_by);
     if !shown || policy.is_ray_exact() {
         return; // Ray waits.
     }
@@ -79,22 +79,23 @@ fn accepted(draft: &mut Draft<'_>, serial: Serial, listed_by: Timestamp) {
     }
 }
 
-/// The record ends, or its machine does, and its pool backs off, with all that the refusal covers: the demand goes
+/// The record ends, or its machine does, and its offering backs off, with all that the refusal covers: the demand goes
 /// elsewhere in this same plan.
 fn refused(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason: Reason) {
     let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
-    let id = draft.instances[&serial].pool().clone();
-    let pool = draft.pool(&id);
-    let last = pool.and_then(|pool| draft.health(pool).refusals().max_by_key(|last| last.until(policy)));
+    let id = draft.instances[&serial].offering().clone();
+    let offering = draft.offering(&id);
+    let last =
+        offering.and_then(|offering| draft.health(offering).refusals().max_by_key(|last| last.until(policy)));
     let (at, in_a_row) = match last {
         // Refusals of one burst count once: ten launches that fail together are one answer, not ten.
         Some(last) if now < last.until(policy) => (last.at, last.in_a_row),
         Some(last) => (now, last.in_a_row + 1),
         None => (now, 1),
     };
-    let provider = pool.map(|pool| pool.provider.clone());
+    let provider = offering.map(|offering| offering.pool.provider.clone());
     let refusal = Refusal { at, in_a_row, failure: failure.clone(), provider };
-    draft.memory.pools.entry(id.clone()).or_default().refusal = Some(refusal.clone());
+    draft.memory.offerings.entry(id.clone()).or_default().refusal = Some(refusal.clone());
     let failure = failure.clone();
     let event = match draft.instances[&serial].state().name() {
         StateName::Installing => Event::InstallFailed { failure },
@@ -107,27 +108,29 @@ fn refused(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason: Rea
     withdraw_queued(draft, &id, &refusal);
 }
 
-/// How many machines the pool has, now that it does not get another one. Only placement groups care.
+/// How many machines the offering has, now that it does not get another one. Only placement groups care.
 fn remember_shortage(draft: &mut Draft<'_>, serial: Serial) {
     let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
     if policy.ray().is_none_or(|ray| ray.scoring != Scoring::Ray) {
         return;
     }
-    let pool = draft.instances[&serial].pool().clone();
-    let others = |i: &&Instance| *i.pool() == pool && i.serial() != serial && exists(i);
+    let offering = draft.instances[&serial].offering().clone();
+    let others = |i: &&Instance| *i.offering() == offering && i.serial() != serial && exists(i);
     let had = draft.instances.values().filter(others).count() as u32;
-    let shortage = &mut draft.memory.pools.entry(pool).or_default().shortage;
+    let shortage = &mut draft.memory.offerings.entry(offering).or_default().shortage;
     *shortage = Some(Shortage::after(shortage.as_ref(), had, policy, now));
 }
 
-/// What still waits in the queue of a pool that refuses would only hide the demand from other pools.
-fn withdraw_queued(draft: &mut Draft<'_>, id: &PoolId, refusal: &Refusal) {
+/// What still waits in the queue of an offering that refuses would only hide the demand from other offerings.
+fn withdraw_queued(draft: &mut Draft<'_>, id: &OfferingId, refusal: &Refusal) {
     if draft.snapshot.policy.is_ray_exact() {
-        return; // Ray asks the same pool again.
+        return; // Ray asks the same offering again.
     }
-    let pools = draft.snapshot.pools.iter().filter(|pool| pool.id == *id || refusal.covers(pool));
-    let pools: BTreeSet<&PoolId> = pools.map(|pool| &pool.id).chain([id]).collect();
-    for serial in draft.serials(|i| i.state().name() == StateName::Queued && pools.contains(i.pool())) {
+    let offerings =
+        draft.snapshot.offerings.iter().filter(|offering| offering.id == *id || refusal.covers(offering));
+    let offerings: BTreeSet<&OfferingId> = offerings.map(|offering| &offering.id).chain([id]).collect();
+    for serial in draft.serials(|i| i.state().name() == StateName::Queued && offerings.contains(i.offering()))
+    {
         let cause = EndCause::PoolRefused;
         draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
     }

@@ -8,8 +8,8 @@ use crate::reason::Reason;
 use alloc::collections::BTreeMap;
 use ostler_lifecycle::{Event, StateName, due_effect};
 use ostler_model::{
-    Backoff, CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Millis, PoolId, Timeouts,
-    Timestamp,
+    Backoff, CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Millis, OfferingId,
+    Timeouts, Timestamp,
 };
 
 /// Moves each overdue record on.
@@ -23,7 +23,7 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
     for serial in waiting {
         let instance = &draft.instances[&serial];
         // Whatever the listing would have shown, a provider that cannot be listed did not get to show it.
-        let listed_at = draft.looked_at(instance.pool());
+        let listed_at = draft.looked_at(instance.offering());
         let judged_by_listing = matches!(
             instance.state().name(),
             StateName::Requested | StateName::Allocated | StateName::Terminating
@@ -46,7 +46,7 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
         if instance.state().name() == StateName::Allocated {
             let seen = draft.snapshot.seen().map(|(_, seen_at)| seen_at).min(listed_at);
             after = seen.map_or(Millis(0), |seen_at| seen_at.since(asked_at));
-            match instance.state().cloud().and_then(|cloud| started.get(&(cloud, instance.pool()))) {
+            match instance.state().cloud().and_then(|cloud| started.get(&(cloud, instance.offering()))) {
                 Some(None) => continue,
                 Some(Some(at)) => after = after.min(draft.snapshot.now.since(*at)),
                 None => {}
@@ -57,7 +57,7 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
 }
 
 /// When the machines started that may have waited in a queue of their provider; `None` for those that still wait.
-fn started<'a>(draft: &Draft<'a>) -> BTreeMap<(&'a CloudId, &'a PoolId), Option<Timestamp>> {
+fn started<'a>(draft: &Draft<'a>) -> BTreeMap<(&'a CloudId, &'a OfferingId), Option<Timestamp>> {
     let listings = &draft.snapshot.listings;
     let machines = listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
     let start = |machine: &'a CloudInstance| match machine.phase {
@@ -73,10 +73,9 @@ const DOUBLINGS: u32 = 3;
 /// How long the node of this record may take to start. If slow machines were always given up after the same time, they
 /// would be replaced for ever.
 pub(super) fn start_limit(draft: &Draft<'_>, serial: Serial) -> Millis {
-    let (policy, pool) = (&draft.snapshot.policy, draft.instances[&serial].pool());
-    let limit = pool.setting_in(&policy.start_timeouts).unwrap_or(&policy.timeouts.allocate);
-    let late = draft.memory.pools.get(pool).map_or(0, |memory| memory.late);
-    Backoff { first: *limit, most: Millis(u64::MAX) }.after(1 + late.min(DOUBLINGS))
+    let (policy, offering) = (&draft.snapshot.policy, draft.instances[&serial].offering());
+    let late = draft.memory.offerings.get(offering).map_or(0, |memory| memory.late);
+    Backoff { first: policy.start_timeout(offering), most: Millis(u64::MAX) }.after(1 + late.min(DOUBLINGS))
 }
 
 fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeouts) {
@@ -102,7 +101,7 @@ fn never_joined(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
     let instance = draft.instances[&serial].clone();
     match draft.evidence(serial, Intent::End(EndCause::NeverJoined)) {
         Ok(_) => {
-            let memory = draft.memory.pools.entry(instance.pool().clone()).or_default();
+            let memory = draft.memory.offerings.entry(instance.offering().clone()).or_default();
             // Machines that started together are late once.
             memory.late += u32::from(memory.timed_out_at.is_none_or(|at| at <= instance.since()));
             memory.timed_out_at = Some(draft.snapshot.now);
@@ -126,17 +125,17 @@ fn never_joined(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
     }
 }
 
-/// The node lacks something that its pool declares, but is not terminated under its pods. It is used as it is, and
-/// other pools come first.
+/// The node lacks something that its offering declares, but is not terminated under its pods. It is used as it is, and
+/// other offerings come first.
 fn stay_as_it_is(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
-    let (id, pool) = (draft.instances[&serial].id().clone(), draft.instances[&serial].pool().clone());
+    let (id, offering) = (draft.instances[&serial].id().clone(), draft.instances[&serial].offering().clone());
     if let Some(node) = draft.members().node_on(&draft.instances[&serial]).filter(|node| node.status.is_up())
     {
         super::nodes::joined(draft, serial, node);
     } else {
         draft.note(Subject::Instance(id), Severity::Warning, Reason::KeptUnready { after });
     }
-    draft.memory.pools.entry(pool).or_default().timed_out_at = Some(draft.snapshot.now);
+    draft.memory.offerings.entry(offering).or_default().timed_out_at = Some(draft.snapshot.now);
 }
 
 /// A machine that comes late from the old attempt is claimed or adopted, see `machines`.

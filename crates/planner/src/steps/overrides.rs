@@ -14,7 +14,7 @@ pub(crate) fn drain(draft: &mut Draft<'_>, seen_at: Timestamp) {
     if wanted.is_empty() || super::shutdown::hold(draft).is_some() {
         return;
     }
-    for serial in draft.serials(|i| wanted.contains(i.id()) && is_running(i) && draft.is_seen(i.pool())) {
+    for serial in draft.serials(|i| wanted.contains(i.id()) && is_running(i) && draft.is_seen(i.offering())) {
         carry_out::remove(draft, serial, EndCause::Asked, seen_at);
     }
 }
@@ -28,7 +28,7 @@ pub(super) fn hold_if_paused(draft: &mut Draft<'_>) -> bool {
     draft.memory.overrides.paused
 }
 
-/// Says which nodes are protected, and forgets the overrides of nodes and pools that are gone.
+/// Says which nodes are protected, and forgets the overrides of nodes and offerings that are gone.
 pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
     let overrides = &mut draft.memory.overrides;
     if overrides.is_empty() {
@@ -40,7 +40,7 @@ pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
     let (running, existing) = (ids(is_running), ids(|i| !i.state().name().is_final()));
     overrides.to_drain.retain(|id| running.contains(id));
     overrides.protected.retain(|id| existing.contains(id));
-    overrides.caps.retain(|id, _| draft.snapshot.pools.iter().any(|pool| pool.is_called(id)));
+    overrides.caps.retain(|id, _| draft.snapshot.offerings.iter().any(|offering| id.selects(offering)));
     let protected = &draft.memory.overrides.protected;
     for serial in
         draft.serials(|i| protected.contains(i.id()) && is_running(i) && draft.notices.get(i).is_none())

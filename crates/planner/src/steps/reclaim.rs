@@ -114,11 +114,14 @@ pub(super) fn time_to_stop(draft: &Draft<'_>, serial: Serial) -> Millis {
 /// Is everything up that was launched since the end was announced and could take its work, and does nothing else speak for waiting?
 fn is_replaced(draft: &Draft<'_>, serial: Serial, since: Timestamp) -> bool {
     let instance = &draft.instances[&serial];
-    let pools = draft.snapshot.kubernetes().zip(instance.state().node());
-    let pools = pools.map(|((policy, cluster), node)| could_take_pods_of(draft, policy, cluster, node));
+    let offerings = draft.snapshot.kubernetes().zip(instance.state().node());
+    let offerings =
+        offerings.map(|((policy, cluster), node)| could_take_pods_of(draft, policy, cluster, node));
     let is_coming = |i: &Instance| {
         fleet::stage(i.state().name()).is_coming()
-            && pools.as_ref().is_none_or(|pools| pools.contains(i.pool()) || i.pool() == instance.pool())
+            && offerings.as_ref().is_none_or(|offerings| {
+                offerings.contains(i.offering()) || i.offering() == instance.offering()
+            })
             && draft.notices.get(i).is_none()
             && i.history().first().is_some_and(|born| born.at >= since)
             && !draft.waits_for_room(i.serial())
@@ -126,7 +129,7 @@ fn is_replaced(draft: &Draft<'_>, serial: Serial, since: Timestamp) -> bool {
     let failed = |node: &NodeId| draft.memory.kube.drain_failed.contains_key(node);
     !draft.may_be_busy(serial, since)
         && !draft.displaced
-        && draft.unavailable(instance.pool()).is_none()
+        && draft.unavailable(instance.offering()).is_none()
         && !instance.state().node().is_some_and(failed)
         && !draft.instances.values().any(is_coming)
 }

@@ -7,6 +7,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
+use ostler_model::OfferingIx;
 
 /// Reports records that are wrong, and records that are stuck.
 pub(crate) fn say(draft: &mut Draft<'_>) {
@@ -15,25 +16,25 @@ pub(crate) fn say(draft: &mut Draft<'_>) {
     say_bounds(draft);
 }
 
-/// Why pools have another minimum than usual, cannot reach their maximum, or are a last resort.
+/// Why offerings have another minimum than usual, cannot reach their maximum, or are a last resort.
 fn say_bounds(draft: &mut Draft<'_>) {
     let (snapshot, supply) = (draft.snapshot, draft.supply(|_| true));
-    for (n, pool) in snapshot.pools.iter().enumerate() {
-        let scheduled = snapshot.policy.scheduled(&pool.id, snapshot.now);
-        let scheduled = scheduled.filter(|one| one.min == pool.min.max(pool.group_min()));
+    for (n, offering) in OfferingIx::enumerate(&snapshot.offerings) {
+        let scheduled = snapshot.policy.scheduled(offering, snapshot.now);
+        let scheduled = scheduled.filter(|one| one.min == offering.min.max(offering.pool.min));
         let scheduled =
             scheduled.map(|one| (Severity::Info, Reason::Scheduled { name: one.name.clone(), min: one.min }));
-        let reached = supply.reached(n).filter(|_| pool.max > 0);
+        let reached = supply.reached(n).filter(|_| offering.max > 0);
         let reached = reached.map(|limit| (Severity::Warning, Reason::LimitReached { limit }));
-        let loses = draft.health(pool).loses_machines();
+        let loses = draft.health(offering).loses_machines();
         let loses = loses.map(|until| (Severity::Warning, Reason::PoolLosesMachines { until }));
         for (severity, reason) in scheduled.into_iter().chain(reached).chain(loses) {
             draft.report.pools[n].reasons.push(reason.clone());
-            if !pool.is_from_catalogue() || matches!(reason, Reason::PoolLosesMachines { .. }) {
-                draft.note(Subject::Pool(pool.id.clone()), severity, reason);
-            } else if snapshot.pools[..n].last().is_none_or(|before| before.group() != pool.group()) {
+            if !offering.is_from_catalogue() || matches!(reason, Reason::PoolLosesMachines { .. }) {
+                draft.note(Subject::Pool((&offering.id).into()), severity, reason);
+            } else if draft.pools.offerings(draft.pools.pool_of(n))[0] == n {
                 // The cheapest offering speaks for the pool.
-                draft.note(Subject::Pool(pool.group().into()), severity, reason);
+                draft.note(Subject::Pool(offering.pool.name.as_str().into()), severity, reason);
             }
         }
     }

@@ -49,15 +49,20 @@ fn remember_whereabouts(draft: &mut Draft<'_>, state: &WorkloadState) {
     }
 }
 
-/// The site of a pool that has left the configuration is kept for as long as the pool has machines.
+/// The site of an offering that has left the configuration is kept for as long as the offering has machines.
 fn remember_sites(draft: &mut Draft<'_>) {
     let configured = &draft.snapshot.policy.ownership.sites;
     if draft.memory.sites == *configured {
         return;
     }
-    let records = &draft.instances;
-    draft.memory.sites.retain(|pool, _| {
-        records.values().any(|one| one.pool().is_part_of(pool) && one.state().cloud().is_some())
+
+    let mut sites = core::mem::take(&mut draft.memory.sites);
+    let with_machines = draft.instances.values().filter(|one| one.state().cloud().is_some());
+    sites.retain(|name, _| {
+        with_machines
+            .clone()
+            .any(|one| name.is_either(one.offering(), &draft.pool_name(one.offering()).into()))
     });
-    draft.memory.sites.extend(configured.clone());
+    sites.extend(configured.clone());
+    draft.memory.sites = sites;
 }

@@ -9,7 +9,7 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 use ostler_lifecycle::Event;
-use ostler_model::{EndCause, InstanceId, LaunchCause, PoolId};
+use ostler_model::{EndCause, InstanceId, LaunchCause, OfferingId};
 
 /// Turns launches and removals into words.
 pub(crate) fn shadow(draft: &mut Draft<'_>) {
@@ -35,7 +35,7 @@ pub(crate) fn shadow(draft: &mut Draft<'_>) {
 }
 
 fn say_launches(draft: &mut Draft<'_>, steps: &[Step]) {
-    let mut launches: BTreeMap<(&PoolId, LaunchCause), u64> = BTreeMap::new();
+    let mut launches: BTreeMap<(&OfferingId, LaunchCause), u64> = BTreeMap::new();
     for step in steps {
         if let (None, Reason::Wanted { cause }) = (&step.event, &step.reason) {
             *launches.entry((&step.pool, *cause)).or_default() += 1;
@@ -43,10 +43,10 @@ fn say_launches(draft: &mut Draft<'_>, steps: &[Step]) {
     }
 
     let words = Vocabulary::of(&draft.snapshot.policy);
-    for ((pool, cause), count) in launches {
-        *draft.report.would_change.launch.entry(pool.clone()).or_default() += count;
+    for ((offering, cause), count) in launches {
+        *draft.report.would_change.launch.entry(offering.clone()).or_default() += count;
         let what = format!("would launch {} {}", words.nodes(count), words.launch_cause(cause));
-        draft.would(Subject::Pool(pool.clone()), &format!("pool {pool}"), what);
+        draft.would(Subject::Pool(offering.as_str().into()), &format!("pool {offering}"), what);
     }
 }
 
@@ -57,7 +57,7 @@ fn say_removals(draft: &mut Draft<'_>, steps: &[Step]) {
     for serial in draft.serials(|record| causes.contains_key(record.id())) {
         let record = draft.instances[&serial].clone();
         if let Some(node) = record.state().node() {
-            draft.report.would_change.remove.insert(node.clone(), record.pool().clone());
+            draft.report.would_change.remove.insert(node.clone(), record.offering().clone());
         }
         let what = format!("would be removed: {}", words.end_cause(causes[record.id()]));
         draft.explain(serial, None, Some(Reason::Would { what: what.clone() }));
@@ -82,7 +82,7 @@ fn removal(step: &Step) -> Option<(&InstanceId, EndCause)> {
 /// was observed, and what was reported.
 pub(crate) fn only_say(plan: Plan, before: &Memory) -> Plan {
     let observed = |after: Memory| Memory {
-        known_pools: after.known_pools,
+        known_offerings: after.known_offerings,
         measured: after.measured,
         needed: after.needed,
         needed_until: after.needed_until,

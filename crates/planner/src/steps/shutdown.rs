@@ -7,7 +7,7 @@ use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{CloudId, CloudInstance, EndCause, Node, NodeStatus, PoolId};
+use ostler_model::{CloudId, CloudInstance, EndCause, Node, NodeStatus, OfferingId};
 use ostler_packing::ray::problem::Keep;
 
 const CAUSE: EndCause = EndCause::Shutdown;
@@ -26,7 +26,7 @@ pub(crate) fn shutdown(draft: &mut Draft<'_>, due: bool) {
             draft.explain(serial, Some(Keep::Protected), None);
         } else if instance.state().cloud().is_none() {
             withdraw(draft, serial);
-        } else if hold.is_none() && draft.is_seen(instance.pool()) {
+        } else if hold.is_none() && draft.is_seen(instance.offering()) {
             end(draft, serial, due);
         }
     }
@@ -60,7 +60,7 @@ pub(super) fn hold(draft: &Draft<'_>) -> Option<HoldReason> {
 
 /// Machines that carry the token of a launch, and those that an operator has adopted. In what may be another cluster,
 /// the token must be this store's.
-fn launched(draft: &Draft<'_>) -> BTreeSet<(CloudId, PoolId)> {
+fn launched(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
     let memory = &draft.memory;
     let records = draft.instances.values().filter(|one| has_served_here(one));
     let served: BTreeSet<&CloudId> = records.filter_map(|one| one.state().cloud()).collect();
@@ -81,8 +81,8 @@ fn has_served_here(instance: &Instance) -> bool {
     state.name() == StateName::Installing || state.node().is_some() || state.end_cause().is_some()
 }
 
-fn is_ours(instance: &Instance, launched: &BTreeSet<(CloudId, PoolId)>) -> bool {
-    let is_listed = |cloud: &CloudId| launched.contains(&(cloud.clone(), instance.pool().clone()));
+fn is_ours(instance: &Instance, launched: &BTreeSet<(CloudId, OfferingId)>) -> bool {
+    let is_listed = |cloud: &CloudId| launched.contains(&(cloud.clone(), instance.offering().clone()));
     instance.launched_for().is_some() || instance.state().cloud().is_some_and(is_listed)
 }
 
@@ -121,7 +121,7 @@ fn end(draft: &mut Draft<'_>, serial: Serial, due: bool) {
     }
 }
 
-/// A node that did not count as up, because it lacks something that its pool promises, may have work all the same.
+/// A node that did not count as up, because it lacks something that its offering promises, may have work all the same.
 fn working_node<'a>(snapshot: &'a Snapshot, instance: &Instance) -> Option<&'a Node> {
     let (state, _) = snapshot.seen()?;
     let works = |node: &&Node| matches!(node.status, NodeStatus::Running | NodeStatus::Idle);

@@ -2,7 +2,7 @@
 
 use crate::draft::Draft;
 use crate::fleet::exists;
-use crate::supply::by_pool;
+use crate::supply::by_offering;
 use ostler_model::Spending;
 
 /// A machine costs from its request until it is gone.
@@ -12,9 +12,9 @@ pub(crate) fn spend(draft: &mut Draft<'_>) {
         draft.memory.spending = None;
         return;
     }
-    let former = draft.former_pools();
-    let machines = by_pool(&snapshot.pools, &former, draft.instances.values().filter(|i| exists(i)));
-    let rate = machines.iter().map(|(pool, count)| pool.price.times(*count)).sum();
+    let former = draft.former_offerings();
+    let machines = by_offering(&snapshot.offerings, &former, draft.instances.values().filter(|i| exists(i)));
+    let rate = machines.iter().map(|(offering, count)| offering.price.times(*count)).sum();
     let last = draft.memory.spending.unwrap_or_default();
     if rate != last.rate {
         draft.memory.spending = Some(Spending { since: snapshot.now, before: last.at(snapshot.now), rate });

@@ -6,7 +6,7 @@ use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{CloudId, CloudPhase, EndCause, Node, NodeStatus, PoolId};
+use ostler_model::{CloudId, CloudPhase, EndCause, Node, NodeStatus, OfferingId};
 
 /// Drained, AllocationTimedOut, InstallFailed and TerminationFailed → Terminating.
 pub(crate) fn terminate(draft: &mut Draft<'_>) {
@@ -45,21 +45,21 @@ pub(crate) fn take_back(draft: &mut Draft<'_>) {
     }
 }
 
-/// Shows the failure at each machine that its provider does not terminate, and once for each pool.
+/// Shows the failure at each machine that its provider does not terminate, and once for each offering.
 fn report_failures(draft: &mut Draft<'_>) {
-    let mut pools = BTreeMap::new();
+    let mut offerings = BTreeMap::new();
     for serial in draft.serials(|i| i.failed_termination().is_some() && !i.state().name().is_final()) {
         let instance = &draft.instances[&serial];
         let Some(failed) = instance.failed_termination() else { continue };
         let reason = Reason::TerminationRefused { failure: failed.failure.clone() };
-        pools.insert(instance.pool().clone(), reason.clone());
+        offerings.insert(instance.offering().clone(), reason.clone());
         draft.explain(serial, None, Some(reason));
     }
-    for (pool, reason) in pools {
-        if let Some(report) = draft.report.pools.iter_mut().find(|report| report.pool == pool) {
+    for (offering, reason) in offerings {
+        if let Some(report) = draft.report.pools.iter_mut().find(|report| report.pool == offering) {
             report.reasons.push(reason.clone());
         }
-        draft.warn(Subject::Pool(pool), reason);
+        draft.warn(Subject::Pool((&offering).into()), reason);
     }
 }
 
@@ -75,7 +75,7 @@ fn end_leftovers(draft: &mut Draft<'_>) {
     let in_use = in_use(draft);
     for serial in leftovers {
         let instance = &draft.instances[&serial];
-        let machine = instance.state().cloud().map(|cloud| (cloud.clone(), instance.pool().clone()));
+        let machine = instance.state().cloud().map(|cloud| (cloud.clone(), instance.offering().clone()));
         if machine.is_some_and(|machine| in_use.contains(&machine)) {
             let event = Event::MachineGone { cause: EndCause::Replaced };
             draft.apply(serial, event, Reason::MachineOwnedByOther);
@@ -88,11 +88,11 @@ fn end_leftovers(draft: &mut Draft<'_>) {
 
 /// Machines that other records use. A node that was restarted on the same machine has its own record, and terminating
 /// the machine for the old record would kill it.
-fn in_use(draft: &Draft<'_>) -> BTreeSet<(CloudId, PoolId)> {
+fn in_use(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
     use StateName::{Allocated, DrainRequested, Installing, Running, UndrainRequested};
     let live = |i: &&Instance| {
         matches!(i.state().name(), Allocated | Installing | Running | DrainRequested | UndrainRequested)
     };
-    let machine = |i: &Instance| Some((i.state().cloud()?.clone(), i.pool().clone()));
+    let machine = |i: &Instance| Some((i.state().cloud()?.clone(), i.offering().clone()));
     draft.instances.values().filter(live).filter_map(machine).collect()
 }

@@ -1,7 +1,7 @@
 //! Machines that end too early.
 //!
 //! Some fail during startup: the command crashes, the image does not boot, or the program dies after a
-//! moment. Their pool backs off as after a refused launch, and other pools take over its demand.
+//! moment. Their offering backs off as after a refused launch, and other offerings take over its demand.
 //!
 //! A machine has failed during startup if it ended by itself before its node had been up for `launch_backoff`. So a
 //! machine is never replaced twice within that time. A node that was up only for a moment does not end the back-off, or
@@ -16,19 +16,19 @@ use crate::steps::KEEP_FOR;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, Millis, Policy, PoolId, Timestamp};
+use ostler_model::{EndCause, Millis, OfferingId, Policy, Timestamp};
 
-/// Until when the pool backs off because its machines fail during startup, if it does. The time doubles with each
+/// Until when the offering backs off because its machines fail during startup, if it does. The time doubles with each
 /// failure in a row, until a machine stays up. Machines that fail together count as one failure.
 pub(crate) fn fails_until<'i>(
     instances: impl Iterator<Item = &'i Instance> + Clone,
-    pool: &PoolId,
+    offering: &OfferingId,
     policy: &Policy,
     now: Timestamp,
 ) -> Option<Timestamp> {
     let first = policy.launch_backoff;
     let is_forgotten = |i: &Instance| i.state().name().is_final() && now.since(i.since()) > KEEP_FOR;
-    let here = instances.filter(|i| i.pool() == pool && !is_forgotten(i));
+    let here = instances.filter(|i| i.offering() == offering && !is_forgotten(i));
     if !here.clone().any(ended_by_itself) {
         return None;
     }
@@ -54,7 +54,7 @@ pub(crate) fn fails_until<'i>(
 /// A machine that is taken away sooner than this after its launch was hardly worth starting.
 const SHORT_LIFE: Millis = Millis::secs(30 * 60);
 
-/// Counts a loss for each pool of which a young machine was taken away, unless most of its machines still run.
+/// Counts a loss for each offering of which a young machine was taken away, unless most of its machines still run.
 pub(crate) fn count_losses(draft: &mut Draft<'_>) {
     remember_reclaims(draft);
 
@@ -64,30 +64,32 @@ pub(crate) fn count_losses(draft: &mut Draft<'_>) {
         let end = if taken { left(i) } else { draft.notices.get(i).map(|_| now) };
         end.zip(came_up(i)).is_some_and(|(end, up)| end.since(up).max(now.since(end)) < SHORT_LIFE)
     };
-    let mut lost: BTreeMap<&PoolId, (usize, u64)> = BTreeMap::new();
+    let mut lost: BTreeMap<&OfferingId, (usize, u64)> = BTreeMap::new();
     for instance in draft.instances.values().filter(is_lost) {
-        let (count, newest) = lost.entry(instance.pool()).or_default();
+        let (count, newest) = lost.entry(instance.offering()).or_default();
         (*count, *newest) = (*count + 1, instance.serial());
     }
-    for memory in draft.memory.pools.values_mut() {
+    for memory in draft.memory.offerings.values_mut() {
         memory.losses.take_if(|losses| now > losses.until(policy) + SHORT_LIFE + SHORT_LIFE);
     }
-    for (pool, (count, newest)) in lost {
+    for (offering, (count, newest)) in lost {
         let runs = |i: &&Instance| {
-            i.pool() == pool && i.state().name() == StateName::Running && draft.notices.get(i).is_none()
+            i.offering() == offering
+                && i.state().name() == StateName::Running
+                && draft.notices.get(i).is_none()
         };
-        let before = draft.memory.pools.get(pool).and_then(|memory| memory.losses.as_ref());
+        let before = draft.memory.offerings.get(offering).and_then(|memory| memory.losses.as_ref());
         if before.is_none_or(|before| newest > before.serial)
             && count >= draft.instances.values().filter(runs).count()
         {
             let in_a_row = before.map_or(1, |before| before.in_a_row.saturating_add(1));
             let losses = Losses { at: now, in_a_row, serial: draft.memory.serial };
-            draft.memory.pools.entry(pool.clone()).or_default().losses = Some(losses);
+            draft.memory.offerings.entry(offering.clone()).or_default().losses = Some(losses);
         }
     }
 }
 
-/// A spot market that has just taken one machine back is likely to take its replacement too, and its pool has others.
+/// A spot market that has just taken one machine back is likely to take its replacement too, and its offering has others.
 fn remember_reclaims(draft: &mut Draft<'_>) {
     let now = draft.snapshot.now;
     let is_recent = |at: &Timestamp| now.since(*at) < draft.snapshot.policy.availability_recovery;
@@ -101,23 +103,23 @@ fn remember_reclaims(draft: &mut Draft<'_>) {
     let mut markets = Vec::new();
     for record in draft.instances.values() {
         if let Some(at) = reclaimed_at(record).filter(is_recent)
-            && draft.pool(record.pool()).is_some_and(ostler_model::Pool::is_spot)
+            && draft.offering(record.offering()).is_some_and(ostler_model::Offering::is_spot)
         {
-            markets.push((record.pool().clone(), at));
+            markets.push((record.offering().clone(), at));
         }
     }
 
-    for memory in draft.memory.pools.values_mut() {
+    for memory in draft.memory.offerings.values_mut() {
         memory.reclaimed_at = memory.reclaimed_at.filter(is_recent);
     }
     for (market, at) in markets {
-        let memory = draft.memory.pools.entry(market).or_default();
+        let memory = draft.memory.offerings.entry(market).or_default();
         memory.reclaimed_at = memory.reclaimed_at.max(Some(at));
     }
 }
 
-/// Failures after which the pool does not back off yet. For Ray and Kubernetes the first one is taken for an accident.
-/// A Polars scheduler waits for all of its workers anyway, so there the pool backs off at once.
+/// Failures after which the offering does not back off yet. For Ray and Kubernetes the first one is taken for an accident.
+/// A Polars scheduler waits for all of its workers anyway, so there the offering backs off at once.
 const fn accidents(policy: &Policy) -> usize {
     if policy.polars().is_some() { 0 } else { 1 }
 }

@@ -1,12 +1,12 @@
-//! Whether a pool gives machines. It is closed for a while after a refusal, or if its machines fail during startup, and
+//! Whether an offering gives machines. It is closed for a while after a refusal, or if its machines fail during startup, and
 //! one launch then probes it. It is a last resort if its machines start late or keep being taken away. Every wait
 //! doubles with each failure in a row.
 
 use super::failures::fails_until;
 use crate::draft::Draft;
-use crate::memory::{Memory, PoolMemory};
+use crate::memory::{Memory, OfferingMemory};
 use ostler_lifecycle::Instance;
-use ostler_model::{Backoff, Failure, Millis, Policy, Pool, ProviderId, Timestamp};
+use ostler_model::{Backoff, Failure, Millis, Offering, Policy, ProviderId, Timestamp};
 use ostler_packing::ray::problem::Shortage as ForGroups;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +30,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// When the pool may be asked again: as the provider says, or after a wait that doubles with each refusal in a row.
+    /// When the offering may be asked again: as the provider says, or after a wait that doubles with each refusal in a row.
     pub fn until(&self, policy: &Policy) -> Timestamp {
         match self.failure.scope.as_ref().and_then(|scope| scope.until) {
             Some(until) => until.min(self.at + LONGEST).max(self.at + policy.launch_backoff),
@@ -38,10 +38,11 @@ impl Refusal {
         }
     }
 
-    /// Does it concern this pool too, although another one was asked for?
-    pub(crate) fn covers(&self, pool: &Pool) -> bool {
-        let scope = self.failure.scope.as_ref().filter(|_| self.provider.as_ref() == Some(&pool.provider));
-        scope.is_some_and(|scope| scope.covers(pool))
+    /// Does it concern this offering too, although another one was asked for?
+    pub(crate) fn covers(&self, offering: &Offering) -> bool {
+        let scope =
+            self.failure.scope.as_ref().filter(|_| self.provider.as_ref() == Some(&offering.pool.provider));
+        scope.is_some_and(|scope| scope.covers(offering))
     }
 }
 
@@ -86,7 +87,7 @@ impl Losses {
     /// So many losses in a row are bad luck.
     const TOLERATED: u32 = 2;
 
-    /// Until when other pools come first.
+    /// Until when other offerings come first.
     pub(super) fn until(&self, policy: &Policy) -> Timestamp {
         match self.in_a_row.saturating_sub(Self::TOLERATED) {
             0 => self.at,
@@ -97,39 +98,44 @@ impl Losses {
     }
 }
 
-/// A pool that is not asked for machines.
+/// An offering that is not asked for machines.
 pub(crate) struct Unavailable<'m> {
     pub(crate) until: Timestamp,
     /// What the provider said; `None`: it launches machines, but they fail during startup.
     pub(crate) refusal: Option<&'m Failure>,
 }
 
-/// What is known about the failures of one pool at one moment.
+/// What is known about the failures of one offering at one moment.
 #[derive(Clone, Copy)]
-pub(crate) struct PoolHealth<'m> {
+pub(crate) struct OfferingHealth<'m> {
     pub(crate) memory: &'m Memory,
-    pub(crate) pool: &'m Pool,
+    pub(crate) offering: &'m Offering,
     pub(crate) policy: &'m Policy,
     pub(crate) now: Timestamp,
 }
 
 impl Draft<'_> {
-    pub(crate) const fn health<'m>(&'m self, pool: &'m Pool) -> PoolHealth<'m> {
-        PoolHealth { memory: &self.memory, pool, policy: &self.snapshot.policy, now: self.snapshot.now }
+    pub(crate) const fn health<'m>(&'m self, offering: &'m Offering) -> OfferingHealth<'m> {
+        OfferingHealth {
+            memory: &self.memory,
+            offering,
+            policy: &self.snapshot.policy,
+            now: self.snapshot.now,
+        }
     }
 }
 
-impl<'m> PoolHealth<'m> {
-    fn own(self) -> Option<&'m PoolMemory> {
-        self.memory.pools.get(&self.pool.id)
+impl<'m> OfferingHealth<'m> {
+    fn own(self) -> Option<&'m OfferingMemory> {
+        self.memory.offerings.get(&self.offering.id)
     }
 
-    /// Is the pool not to be asked for machines just now?
+    /// Is the offering not to be asked for machines just now?
     pub(crate) fn closed<'i>(
         self,
         instances: impl Iterator<Item = &'i Instance> + Clone,
     ) -> Option<Unavailable<'m>> {
-        let crashes = fails_until(instances, &self.pool.id, self.policy, self.now);
+        let crashes = fails_until(instances, &self.offering.id, self.policy, self.now);
         let crashes = crashes.map(|until| Unavailable { until, refusal: None });
         let refused = self
             .refusals()
@@ -137,10 +143,11 @@ impl<'m> PoolHealth<'m> {
         refused.filter(|one| self.now < one.until).chain(crashes).max_by_key(|one| one.until)
     }
 
-    /// What was refused to the pool, and to others if that concerns it, until a machine came.
+    /// What was refused to the offering, and to others if that concerns it, until a machine came.
     pub(crate) fn refusals(self) -> impl Iterator<Item = &'m Refusal> {
-        let all = self.memory.pools.iter().filter_map(|(id, memory)| Some((id, memory.refusal.as_ref()?)));
-        all.filter(move |(id, one)| **id == self.pool.id || one.covers(self.pool)).map(|(_, one)| one)
+        let all =
+            self.memory.offerings.iter().filter_map(|(id, memory)| Some((id, memory.refusal.as_ref()?)));
+        all.filter(move |(id, one)| **id == self.offering.id || one.covers(self.offering)).map(|(_, one)| one)
     }
 
     /// How long ago a machine last took too long to start, if no node has come up since.
@@ -148,12 +155,12 @@ impl<'m> PoolHealth<'m> {
         Some(self.now.since(self.own()?.timed_out_at?))
     }
 
-    /// Until when other pools come first because its machines keep being taken away.
+    /// Until when other offerings come first because its machines keep being taken away.
     pub(crate) fn loses_machines(self) -> Option<Timestamp> {
         Some(self.own()?.losses.as_ref()?.until(self.policy)).filter(|&until| self.now < until)
     }
 
-    /// Is the pool used only if no other will do?
+    /// Is the offering used only if no other will do?
     pub(crate) fn is_last_resort(self) -> bool {
         self.since_timeout().is_some_and(|since| since < self.policy.availability_recovery)
             || self.is_scarce()
@@ -161,7 +168,7 @@ impl<'m> PoolHealth<'m> {
 
     /// Does its provider lack such machines, or take them back?
     pub(crate) fn is_scarce(self) -> bool {
-        self.pool.is_sold_out()
+        self.offering.is_sold_out
             || self.loses_machines().is_some()
             || self.own().is_some_and(|memory| memory.reclaimed_at.is_some())
     }
@@ -172,7 +179,7 @@ impl<'m> PoolHealth<'m> {
         !self.is_last_resort() && !self.refusals().any(is_recent)
     }
 
-    /// What placement groups may expect of the pool, given how many of its machines stay.
+    /// What placement groups may expect of the offering, given how many of its machines stay.
     pub(crate) fn shortage(self, staying: impl FnOnce() -> usize) -> Option<ForGroups> {
         let Shortage { had, at, attempts } = *self.own()?.shortage.as_ref()?;
         if staying() < had as usize {

@@ -4,9 +4,9 @@
 use crate::draft::Draft;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{Pool, Price, Resources};
+use ostler_model::{Offering, OfferingIx, Price};
 use ostler_packing::decision::Launch;
-use ostler_packing::pods::problem::PoolOption;
+use ostler_packing::pods::problem::OfferingOption;
 
 /// Spreading may cost so many percent more than the cheapest market.
 const NEAR_PERCENT: u128 = 5;
@@ -17,11 +17,10 @@ pub(crate) fn is_near(price: Price, lowest: Price) -> bool {
 
 /// Gives such markets one price. Placement balances nodes over offerings of equal size and price, as far as their pods allow,
 /// and consolidation sees no saving in gathering them again.
-pub(crate) fn level_prices(pools: &[Pool], options: &mut [PoolOption]) {
-    let mut by_size: BTreeMap<_, Vec<&mut PoolOption>> = BTreeMap::new();
-    for (pool, option) in pools.iter().zip(options).filter(|(pool, _)| pool.is_spot()) {
-        let size: Option<&Resources> = pool.node.as_ref().map(|node| &node.capacity);
-        by_size.entry((pool.group(), size)).or_default().push(option);
+pub(crate) fn level_prices(offerings: &[Offering], options: &mut [OfferingOption]) {
+    let mut by_size: BTreeMap<_, Vec<&mut OfferingOption>> = BTreeMap::new();
+    for (offering, option) in offerings.iter().zip(options).filter(|(offering, _)| offering.is_spot()) {
+        by_size.entry((&offering.pool.name, &offering.capacity)).or_default().push(option);
     }
 
     for mut markets in by_size.into_values() {
@@ -38,40 +37,43 @@ pub(crate) fn level_prices(pools: &[Pool], options: &mut [PoolOption]) {
 
 /// Moves each spot launch to the market like it that has the fewest machines. If work selects labels, these stay the same.
 pub(crate) fn spread(draft: &Draft<'_>, launches: &[Launch], keeps_labels: bool) -> Vec<Launch> {
-    let pools = &draft.snapshot.pools;
-    let (spot, mut spread): (Vec<Launch>, Vec<Launch>) =
-        launches.iter().cloned().partition(|launch| pools.get(launch.pool).is_some_and(Pool::is_spot));
+    let offerings = &draft.snapshot.offerings;
+    let (spot, mut spread): (Vec<Launch>, Vec<Launch>) = launches
+        .iter()
+        .cloned()
+        .partition(|launch| offerings.get(launch.offering.0).is_some_and(Offering::is_spot));
     if spot.is_empty() {
         return spread;
     }
 
     let mut supply = draft.supply(|_| true);
     for launch in launches {
-        supply.take(launch.pool, launch.count);
+        supply.take(launch.offering, launch.count);
     }
 
-    let mut machines = draft.staying_by_pool();
+    let mut machines = draft.staying_by_offering();
     for launch in spot {
-        let own = &pools[launch.pool];
-        let is_alike = |other: &Pool| {
+        let own = &offerings[launch.offering];
+        let is_alike = |other: &Offering| {
             other.is_spot()
-                && other.group() == own.group()
+                && other.pool.name == own.pool.name
                 && other.resources == own.resources
                 && is_near(other.price, own.price)
                 && (!keeps_labels || other.labels == own.labels)
                 && draft.is_open(other)
                 && draft.health(other).is_sound()
         };
-        let markets: Vec<usize> =
-            (0..pools.len()).filter(|&n| n == launch.pool || is_alike(&pools[n])).collect();
+        let markets: Vec<OfferingIx> = OfferingIx::all(offerings.len())
+            .filter(|&n| n == launch.offering || is_alike(&offerings[n]))
+            .collect();
 
         for _ in 0..launch.count {
-            supply.give_back(launch.pool, 1);
+            supply.give_back(launch.offering, 1);
             let open = markets.iter().copied().filter(|&n| supply.left(n) > 0);
-            let pool = open.min_by_key(|&n| machines[n]).unwrap_or(launch.pool);
-            supply.take(pool, 1);
-            machines[pool] += 1;
-            spread.push(Launch { pool, count: 1, cause: launch.cause });
+            let offering = open.min_by_key(|&n| machines[n]).unwrap_or(launch.offering);
+            supply.take(offering, 1);
+            machines[offering] += 1;
+            spread.push(Launch { offering, count: 1, cause: launch.cause });
         }
     }
     spread

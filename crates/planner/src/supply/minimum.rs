@@ -4,7 +4,7 @@
 use crate::draft::{Draft, Serial};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{LaunchCause, NodeStatus, Pool};
+use ostler_model::{LaunchCause, NodeStatus, Offering, OfferingIx};
 use ostler_packing::decision::Launch;
 
 /// An idle machine is exchanged for one that costs at most this percentage of it.
@@ -12,51 +12,52 @@ const EXCHANGE_PERCENT: u128 = 75;
 
 /// What the minimums lack beside the records and the `planned` launches. `kept` are the machines that only a minimum keeps.
 pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) -> Vec<Launch> {
-    let pools = &draft.snapshot.pools;
-    let with_minimum: Vec<usize> = (0..pools.len()).filter(|&n| pools[n].group_min() > 0).collect();
-    if with_minimum.is_empty() {
+    let offerings = &draft.snapshot.offerings;
+    if draft.pools.iter().all(|(pool, _)| pool.min == 0) {
         return Vec::new();
     }
 
     let mut supply = draft.supply(|_| true);
-    let mut machines = draft.staying_by_pool();
+    let mut machines = draft.staying_by_offering();
     for launch in planned {
-        supply.take(launch.pool, launch.count);
-        machines[launch.pool] += launch.count;
+        supply.take(launch.offering, launch.count);
+        machines[launch.offering] += launch.count;
     }
 
     let mut launches = Vec::new();
-    for offerings in with_minimum.chunk_by(|&a, &b| pools[a].group() == pools[b].group()) {
-        let min = u64::from(pools[offerings[0]].group_min());
-        let mut staying: u64 = offerings.iter().map(|&n| machines[n]).sum();
+    for (pool, members) in draft.pools.iter().filter(|(pool, _)| pool.min > 0) {
+        let min = u64::from(pool.min);
+        let mut staying: u64 = members.iter().map(|&n| machines[n]).sum();
         if staying >= min + kept.len() as u64 {
             continue;
         }
 
-        let mut cheapest_first = offerings.to_vec();
-        cheapest_first
-            .sort_by_cached_key(|&n| (draft.health(&pools[n]).is_last_resort(), pools[n].price, machines[n]));
-        for pool in cheapest_first {
+        let mut cheapest_first = members.to_vec();
+        cheapest_first.sort_by_cached_key(|&n| {
+            (draft.health(&offerings[n]).is_last_resort(), offerings[n].price, machines[n])
+        });
+        for offering in cheapest_first {
             // The dear machine goes like any other idle one, once the cheap one is up.
-            let too_dear =
-                kept.iter().filter(|serial| is_too_dear(draft, &draft.instances[serial], &pools[pool]));
+            let too_dear = kept
+                .iter()
+                .filter(|serial| is_too_dear(draft, &draft.instances[serial], &offerings[offering]));
             let lacks = (min + too_dear.count() as u64).saturating_sub(staying);
             if lacks == 0 {
                 break;
             }
 
-            if supply.left(pool) > 0 && draft.is_open(&pools[pool]) {
-                let count = supply.take_up_to(pool, lacks.min(min));
+            if supply.left(offering) > 0 && draft.is_open(&offerings[offering]) {
+                let count = supply.take_up_to(offering, lacks.min(min));
                 staying += count;
-                launches.push(Launch { pool, count, cause: LaunchCause::Min });
+                launches.push(Launch { offering, count, cause: LaunchCause::Min });
             }
         }
     }
     launches
 }
 
-fn is_too_dear(draft: &Draft<'_>, record: &Instance, cheap: &Pool) -> bool {
-    let Some(own) = draft.pool(record.pool()).filter(|own| own.group() == cheap.group()) else {
+fn is_too_dear(draft: &Draft<'_>, record: &Instance, cheap: &Offering) -> bool {
+    let Some(own) = draft.offering(record.offering()).filter(|own| own.pool.name == cheap.pool.name) else {
         return false;
     };
     u128::from(cheap.price.0) * 100 < u128::from(own.price.0) * EXCHANGE_PERCENT
@@ -70,8 +71,8 @@ pub(crate) fn is_coming_for(draft: &Draft<'_>, record: &Instance) -> bool {
         return false;
     }
 
-    let has_minimum = |pool: &Pool| pool.group_min() > 0 && pool.id == *record.pool();
-    let Some(pool) = draft.snapshot.pools.iter().position(has_minimum) else { return false };
+    let has_minimum = |offering: &Offering| offering.pool.min > 0 && offering.id == *record.offering();
+    let Some(offering) = OfferingIx::find(&draft.snapshot.offerings, has_minimum) else { return false };
     record.state().name() != StateName::Queued
-        || draft.supply(|other| other.id() != record.id()).left(pool) > 0
+        || draft.supply(|other| other.id() != record.id()).left(offering) > 0
 }

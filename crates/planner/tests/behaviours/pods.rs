@@ -52,7 +52,7 @@ fn a_driver_gets_time_to_label_a_node_and_a_pool_without_it_buys_no_more() {
     let with_node = |is_new: bool| {
         changed(&format!("{ZONES}\ninst i1 b running"), |snapshot| {
             add_disk(snapshot, EBS, "eu-west-1b");
-            let (now, labels) = (snapshot.now, snapshot.pools[1].labels.clone());
+            let (now, labels) = (snapshot.now, snapshot.offerings[1].labels.clone());
             let node = &mut cluster(snapshot).nodes[0];
             node.labels = labels;
             if is_new {
@@ -70,7 +70,7 @@ fn a_pod_that_avoids_a_label_of_the_provider_gets_no_node() {
     let plan = changed(ZONES, |snapshot| {
         let provider_labels = [(NODE_POOL.into(), "".into())].into();
         let node = Box::new(NodeTemplate { provider_labels, ..NodeTemplate::default() });
-        snapshot.pools.iter_mut().for_each(|pool| pool.node = Some(node.clone()));
+        snapshot.offerings.iter_mut().for_each(|offering| offering.node = Some(node.clone()));
         cluster(snapshot).specs[0].node_affinity = nodes_with(NODE_POOL, NodeOperator::DoesNotExist, &[]);
     });
     assert!(bought(&plan).is_empty() && plan.report.unplaced.len() == 1, "{plan:?}");

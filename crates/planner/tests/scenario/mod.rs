@@ -70,7 +70,8 @@ pub(crate) fn after(text: &str, actions: &[Action]) -> Result<Plan, &'static str
         let plan = status(&snapshot).act(action)?;
         world::apply(&mut snapshot, &plan);
     }
-    snapshot.pools = snapshot.pools.iter().map(|pool| snapshot.memory.overrides.capped(pool)).collect();
+    snapshot.offerings =
+        snapshot.offerings.iter().map(|offering| snapshot.memory.overrides.capped(offering)).collect();
     Ok(planned(&snapshot))
 }
 
@@ -95,7 +96,7 @@ fn status(snapshot: &Snapshot) -> TargetStatus<'_> {
         now: snapshot.now,
         workload: &snapshot.workload,
         policy: &snapshot.policy,
-        pools: &snapshot.pools,
+        offerings: &snapshot.offerings,
         memory: &snapshot.memory,
         instances: snapshot.instances.iter().collect(),
         listings: &snapshot.listings,
@@ -114,8 +115,8 @@ pub(crate) fn then(first: &str, second: &str) -> Vec<&'static str> {
     let mut snapshot = read::snapshot(second);
     let mut memory = planned(&read::snapshot(first)).memory.expect("something is remembered");
     memory.serial = snapshot.memory.serial;
-    for (pool, read) in &snapshot.memory.pools {
-        memory.pools.entry(pool.clone()).or_default().refusal.clone_from(&read.refusal);
+    for (offering, read) in &snapshot.memory.offerings {
+        memory.offerings.entry(offering.clone()).or_default().refusal.clone_from(&read.refusal);
     }
     snapshot.memory = memory;
     planned(&snapshot).steps.iter().map(|step| step.reason.code()).collect()

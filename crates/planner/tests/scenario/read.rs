@@ -42,8 +42,8 @@ use demand::{gang, tasks};
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{
     Bundle, CloudInstance, CloudPhase, EffectOutcome, EffectReport, EndCause, EndNotice, Failure,
-    FailureClass, Floor, Gang, LaunchCause, Millis, Node, NodeKind, NodeStatus, Observed, Operator,
-    OtherAutoscaler, PolarsPolicy, Policy, Pool, PoolId, Price, ProviderId, RayPolicy, Resources,
+    FailureClass, Floor, Gang, LaunchCause, Millis, Node, NodeKind, NodeStatus, Observed, Offering,
+    OfferingId, Operator, OtherAutoscaler, PolarsPolicy, Policy, Pool, ProviderId, RayPolicy, Resources,
     ScaleRequest, Scope, Scoring, Selector, Shape, Strategy, Target, Task, Term, Timestamp, WorkloadPolicy,
     WorkloadState,
 };
@@ -167,7 +167,7 @@ impl Builder {
                 now: NOW,
                 workload: "w".into(),
                 policy,
-                pools: Vec::new(),
+                offerings: Vec::new(),
                 state: None,
                 listings: Default::default(),
                 reports: Vec::new(),
@@ -253,7 +253,9 @@ impl Builder {
         }
         match &mut policy.workload {
             WorkloadPolicy::Ray(ray) => ray_policy(ray, words),
-            WorkloadPolicy::Polars(polars) => polars.blind_pools.extend(words.get("blind").map(PoolId::from)),
+            WorkloadPolicy::Polars(polars) => {
+                polars.blind_pools.extend(words.get("blind").map(OfferingId::from))
+            }
             WorkloadPolicy::Kubernetes(_) => {}
         }
         policy.upscaling_speed_percent = words.number("speed").unwrap_or(policy.upscaling_speed_percent);
@@ -292,36 +294,33 @@ impl Builder {
     }
 
     fn pool(&mut self, words: &Words<'_>) {
-        self.snapshot.pools.push(Pool {
-            id: words.at(0).into(),
-            workload: "w".into(),
-            provider: words.get("provider").unwrap_or("p").into(),
+        self.snapshot.offerings.push(Offering {
             resources: words.resources(""),
             labels: words.labels(),
             min: words.number("min").unwrap_or(0),
             max: words.number("max").unwrap_or(10),
-            idle_timeout: words.secs("idle"),
-            priority: words.number("priority").unwrap_or(0),
-            price: Price::ZERO,
             launch_hash: words.get("hash").unwrap_or("h1").into(),
-            instance_type: String::new(),
-            node: None,
+            ..Offering::only_one_of(Pool {
+                priority: words.number("priority").unwrap_or(0),
+                idle_timeout: words.secs("idle"),
+                ..Pool::new(words.at(0).into(), "w".into(), words.get("provider").unwrap_or("p").into())
+            })
         });
     }
 
     fn provider_of(&self, pool: &str) -> ProviderId {
-        let pool = self.snapshot.pools.iter().find(|p| p.id.as_str() == pool);
-        pool.map_or_else(|| "p".into(), |pool| pool.provider.clone())
+        let pool = self.snapshot.offerings.iter().find(|p| p.id.as_str() == pool);
+        pool.map_or_else(|| "p".into(), |pool| pool.pool.provider.clone())
     }
 
     /// A node is as large as its pool says, and all of it is free unless it is at work.
     fn size(&self, node: &mut Node, words: &Words<'_>) {
-        let pool = self.snapshot.pools.iter().find(|p| Some(&p.id) == node.pool.as_ref());
+        let offering = self.snapshot.offerings.iter().find(|p| Some(&p.id) == node.pool.as_ref());
         if node.total.0.is_empty() {
-            node.total = pool.map(|p| p.resources.clone()).unwrap_or_default();
+            node.total = offering.map(|p| p.resources.clone()).unwrap_or_default();
         }
         if node.labels.is_empty() {
-            node.labels = pool.map(|p| p.labels.clone()).unwrap_or_default();
+            node.labels = offering.map(|p| p.labels.clone()).unwrap_or_default();
         }
         if node.status != NodeStatus::Running && words.resources("free:").0.is_empty() {
             node.available = node.total.clone();
@@ -418,11 +417,11 @@ impl Builder {
         for word in words.0 {
             let (key, value) = word.split_once('=').expect("key=value");
             let parts: Vec<&str> = value.split(':').collect();
-            let of_pool = || PoolId::from(parts[0]);
+            let of_pool = || OfferingId::from(parts[0]);
             match key {
                 "refusal" => {
                     let in_a_row = parts[2].parse().expect("how many");
-                    memory.pools.entry(of_pool()).or_default().refusal = Some(Refusal {
+                    memory.offerings.entry(of_pool()).or_default().refusal = Some(Refusal {
                         at: time(parts[1]),
                         in_a_row,
                         failure: failure("out_of_capacity"),
@@ -431,7 +430,7 @@ impl Builder {
                 }
                 "shortage" => {
                     let [had, attempts] = [parts[1], parts[3]].map(|n| n.parse().expect("how many"));
-                    memory.pools.entry(of_pool()).or_default().shortage =
+                    memory.offerings.entry(of_pool()).or_default().shortage =
                         Some(Shortage { had, at: time(parts[2]), attempts });
                 }
                 "passed_over" => {
@@ -440,9 +439,12 @@ impl Builder {
                     let one = PassedOver { shape, count, since: time(parts[1]) };
                     memory.passed_over.insert(parts[0].into(), one);
                 }
-                "timed_out" => memory.pools.entry(of_pool()).or_default().timed_out_at = Some(time(parts[1])),
+                "timed_out" => {
+                    memory.offerings.entry(of_pool()).or_default().timed_out_at = Some(time(parts[1]))
+                }
                 "unneeded" => {
-                    memory.pools.entry(of_pool()).or_default().pending_unneeded_since = Some(time(parts[1]))
+                    memory.offerings.entry(of_pool()).or_default().pending_unneeded_since =
+                        Some(time(parts[1]))
                 }
                 "missing" => drop(memory.missing_since.insert(parts[0].into(), time(parts[1]))),
                 "announced" => drop(memory.announced.insert(parts[0].into(), time(parts[1]))),
@@ -453,10 +455,11 @@ impl Builder {
     }
 
     fn finish(mut self) -> Snapshot {
-        if !self.snapshot.pools.iter().any(|pool| pool.id.as_str() == "head") {
+        if !self.snapshot.offerings.iter().any(|offering| offering.id.as_str() == "head") {
             self.line("pool", &Words(&["head", "max=0"], "")); // as Ray's configuration always has
         }
-        let mut providers: Vec<ProviderId> = self.snapshot.pools.iter().map(|p| p.provider.clone()).collect();
+        let mut providers: Vec<ProviderId> =
+            self.snapshot.offerings.iter().map(|p| p.pool.provider.clone()).collect();
         providers.extend(self.machines.iter().map(|(provider, _)| provider.clone()));
         for provider in providers {
             let look = self.looks.iter().find(|(id, _)| *id == provider).map(|(_, look)| look.clone());

@@ -27,11 +27,11 @@ pub(crate) fn go_on(snapshot: &mut Snapshot, plan: &Plan) {
     snapshot.reports.clear();
     snapshot.now = snapshot.now + ROUND;
     // Nodes follow the machines of the round before, machines follow what is asked for now.
-    let (now, pools) = (snapshot.now, snapshot.pools.clone());
+    let (now, offerings) = (snapshot.now, snapshot.offerings.clone());
     if let Some(look) = &mut snapshot.state {
         look.at = now;
         if let Ok(state) = &mut look.result {
-            join(state, &snapshot.instances, &pools);
+            join(state, &snapshot.instances, &offerings);
         }
     }
     for instance in snapshot.instances.clone() {
@@ -42,7 +42,7 @@ pub(crate) fn go_on(snapshot: &mut Snapshot, plan: &Plan) {
     snapshot.listings.values_mut().for_each(|look| look.at = now);
 }
 
-fn join(state: &mut WorkloadState, instances: &[Instance], pools: &[ostler_model::Pool]) {
+fn join(state: &mut WorkloadState, instances: &[Instance], offerings: &[ostler_model::Offering]) {
     for node in Arc::make_mut(&mut state.nodes) {
         if node.status == NodeStatus::Draining {
             node.status = NodeStatus::Dead;
@@ -52,21 +52,21 @@ fn join(state: &mut WorkloadState, instances: &[Instance], pools: &[ostler_model
         }
     }
     for instance in instances.iter().filter(|i| i.state().name().code() == "allocated") {
-        let (Some(cloud), Some(pool)) =
-            (instance.state().cloud(), pools.iter().find(|pool| pool.id == *instance.pool()))
+        let (Some(cloud), Some(offering)) =
+            (instance.state().cloud(), offerings.iter().find(|offering| offering.id == *instance.offering()))
         else {
             continue;
         };
         Arc::make_mut(&mut state.nodes).push(Node {
             id: format!("n-{}", instance.id()).into(),
             cloud: Some(cloud.clone()),
-            pool: Some(pool.id.clone()),
+            pool: Some(offering.id.clone()),
             head: false,
             status: NodeStatus::Idle,
             idle: Millis(0),
-            total: pool.resources.clone(),
-            available: pool.resources.clone(),
-            labels: pool.labels.clone(),
+            total: offering.resources.clone(),
+            available: offering.resources.clone(),
+            labels: offering.labels.clone(),
             address: String::new(),
             instance_type: String::new(),
             activity: Vec::new(),
@@ -78,11 +78,15 @@ fn join(state: &mut WorkloadState, instances: &[Instance], pools: &[ostler_model
 fn done(snapshot: &mut Snapshot, instance: &Instance, act: Act, now: Timestamp) {
     match act {
         Act::Launch { attempt, .. } => {
-            let Some(pool) = snapshot.pools.iter().find(|pool| pool.id == *instance.pool()) else { return };
+            let Some(offering) =
+                snapshot.offerings.iter().find(|offering| offering.id == *instance.offering())
+            else {
+                return;
+            };
             let machine = CloudInstance {
                 id: format!("c-{}", instance.id()).into(),
                 workload: snapshot.workload.clone(),
-                pool: pool.id.clone(),
+                pool: offering.id.clone(),
                 launched_for: Some((instance.id().clone(), attempt)),
                 kind: NodeKind::Worker,
                 phase: CloudPhase::Running,
@@ -94,7 +98,9 @@ fn done(snapshot: &mut Snapshot, instance: &Instance, act: Act, now: Timestamp) 
                 created_at: Some(now),
                 address: String::new(),
             };
-            if let Some(Ok(machines)) = snapshot.listings.get_mut(&pool.provider).map(|l| &mut l.result) {
+            if let Some(Ok(machines)) =
+                snapshot.listings.get_mut(&offering.pool.provider).map(|l| &mut l.result)
+            {
                 machines.push(machine);
             }
         }

@@ -3,7 +3,7 @@
 use super::Source;
 use super::types::InstanceTypes;
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, Excluded, Offering, Operator, Requirement, Shape, Wish, listed,
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, Excluded, Operator, PricedType, Requirement, Shape, Wish, listed,
 };
 use ostler_model::Resources;
 use ostler_model::kube::INSTANCE_TYPE;
@@ -20,7 +20,7 @@ pub(super) fn offerings(
     types: Option<&InstanceTypes>,
     has_reservations: bool,
     requirements: &mut Vec<Requirement>,
-) -> Vec<Offering> {
+) -> Vec<PricedType> {
     let table = types.filter(|types| types.is_choice());
     let mut all = requirements.clone();
     // If nothing is said, Karpenter prefers reserved and then spot machines, while Ostler takes neither.
@@ -67,7 +67,7 @@ pub(super) fn offerings(
     found
 }
 
-fn review(source: &mut Source<'_>, found: &[Offering], is_table: bool) {
+fn review(source: &mut Source<'_>, found: &[PricedType], is_table: bool) {
     if is_table && found.iter().all(|one| one.identity.zone.is_empty()) {
         source.note("--instance-types has no zones, so pods that need a zone, as for a volume, get no node");
     }

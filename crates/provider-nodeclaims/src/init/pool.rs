@@ -6,7 +6,7 @@ use super::{NODE_POOL_LABEL, Source, node_class, requirement};
 use crate::claim::{DO_NOT_DISRUPT, is_set_by_karpenter};
 use crate::node_pool;
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Offering, Operator, Requirement, VARIANTS_MAX, allow, describes_type, listed,
+    AWS, CAPACITY_TYPE, Operator, PricedType, Requirement, VARIANTS_MAX, allow, describes_type, listed,
 };
 use ostler_kube_client::convert::{Invalid, duration, name, number, quantity, taint_text, text};
 use ostler_kube_client::{label_value, taint};
@@ -61,7 +61,7 @@ pub(super) fn pool(
 }
 
 /// Sets `min`, `max` and `limits`, and drops offerings of which the limits do not allow a single machine.
-fn size(source: &mut Source<'_>, offerings: &mut Vec<Offering>, pool: &mut Value) -> Result<(), Invalid> {
+fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Value) -> Result<(), Invalid> {
     if !matches!(source.at("/spec/limits"), Value::Null | Value::Object(_)) {
         return Err(source.invalid("/spec/limits", "must be resources and their quantities"));
     }
@@ -71,7 +71,7 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<Offering>, pool: &mut Value
         let amount = quantity(&resource, &text(&limit)).map_err(|why| source.invalid(&at, &why))?;
         limits.push((resource, text(&limit), amount));
     }
-    let capacity = |one: &Offering, resource: &str| one.machine.capacity().get(resource).to_f64();
+    let capacity = |one: &PricedType, resource: &str| one.machine.capacity().get(resource).to_f64();
     let had_any = !offerings.is_empty();
     let has = |resource: &str| offerings.iter().any(|one| capacity(one, resource) > 0.0);
     let counted: BTreeSet<String> =

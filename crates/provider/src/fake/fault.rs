@@ -1,6 +1,6 @@
 //! Faults on order.
 
-use ostler_model::{FailureClass, Millis, PoolId};
+use ostler_model::{FailureClass, Millis, OfferingId};
 
 /// The next `times` calls that match meet this trouble. Faults are used up in the order in which they were
 /// ordered, one for each call.
@@ -9,7 +9,7 @@ pub struct Fault {
     /// Which calls.
     pub call: Call,
     /// Only calls about this pool; `None` is all. A listing is about no pool.
-    pub pool: Option<PoolId>,
+    pub pool: Option<OfferingId>,
     /// How many calls.
     pub times: u32,
     /// What happens to them.
@@ -47,7 +47,7 @@ pub enum Trouble {
 }
 
 /// Takes the first fault that matches, and counts it down.
-pub(super) fn take(faults: &mut Vec<Fault>, call: Call, pool: Option<&PoolId>) -> Option<Trouble> {
+pub(super) fn take(faults: &mut Vec<Fault>, call: Call, pool: Option<&OfferingId>) -> Option<Trouble> {
     let matches = |f: &Fault| f.call == call && (f.pool.is_none() || f.pool.as_ref() == pool);
     let at = faults.iter().position(matches)?;
     let trouble = faults[at].trouble;

@@ -60,8 +60,8 @@ fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
     plan.steps.iter().any(is_forced)
         || plan.report.pools.iter().any(is_full)
         || plan.report.unplaced.iter().any(|left| !left.impossible)
-        || plan.report.instances.iter().any(|one| next.pools.iter().all(|pool| pool.id != one.pool))
-        || next.memory.pools.values().any(|pool| pool.shortage.is_some())
+        || plan.report.instances.iter().any(|one| next.offerings.iter().all(|pool| pool.id != one.pool))
+        || next.memory.offerings.values().any(|pool| pool.shortage.is_some())
         || !next.memory.announced.is_empty()
 }
 
@@ -85,7 +85,7 @@ fn after(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
         now: snapshot.now,
         workload: snapshot.workload.clone(),
         policy: snapshot.policy.clone(),
-        pools: snapshot.pools.clone(),
+        offerings: snapshot.offerings.clone(),
         state: snapshot.state.clone(),
         listings: snapshot.listings.clone(),
         reports: Vec::new(),

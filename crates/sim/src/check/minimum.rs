@@ -3,7 +3,7 @@
 use super::{Check, limits};
 use crate::cluster::AnyCluster;
 use crate::world::{Site, World};
-use ostler_model::{Millis, Pool, PoolId, Timestamp, WorkloadId};
+use ostler_model::{Millis, Offering, OfferingId, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
 /// Longer than a machine takes to be found missing, and to be asked for again.
@@ -13,7 +13,7 @@ const AFTER_BACKOFF: Millis = Millis::secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct Minimum {
-    below_since: BTreeMap<(WorkloadId, PoolId), Timestamp>,
+    below_since: BTreeMap<(WorkloadId, OfferingId), Timestamp>,
 }
 
 impl Check for Minimum {
@@ -26,7 +26,7 @@ impl Check for Minimum {
             for offerings in with_own_bounds(site).filter(|all| least(&all[0]) > 0 && !is_by_number(site)) {
                 let pool = &offerings[0];
                 let key = (id.clone(), name(pool));
-                let count = site.live_machines().filter(|machine| machine.pool.is_part_of(&key.1)).count();
+                let count = site.live_machines().filter(|machine| counts_for(&machine.pool, pool)).count();
                 let below = (count as u64) < least(pool) && is_possible(site, pool, world.now);
                 // Busy machines of other pools are not ended to make room.
                 let is_full =
@@ -51,12 +51,12 @@ impl Check for Minimum {
 }
 
 /// Each pool alone, except that the offerings from the catalogue come together.
-pub(super) fn with_own_bounds(site: &Site) -> impl Iterator<Item = &[Pool]> {
-    let mut rest = &site.setup.pools[..];
+pub(super) fn with_own_bounds(site: &Site) -> impl Iterator<Item = &[Offering]> {
+    let mut rest = &site.setup.offerings[..];
     std::iter::from_fn(move || {
         let first = rest.first()?;
         let count = if first.is_from_catalogue() {
-            rest.partition_point(|pool| pool.group() == first.group())
+            rest.partition_point(|offering| offering.pool.name == first.pool.name)
         } else {
             1
         };
@@ -64,12 +64,17 @@ pub(super) fn with_own_bounds(site: &Site) -> impl Iterator<Item = &[Pool]> {
     })
 }
 
-pub(super) fn name(pool: &Pool) -> PoolId {
-    if pool.is_from_catalogue() { pool.group().into() } else { pool.id.clone() }
+pub(super) fn name(offering: &Offering) -> OfferingId {
+    if offering.is_from_catalogue() { offering.pool.name.as_str().into() } else { offering.id.clone() }
 }
 
-pub(super) fn least(pool: &Pool) -> u64 {
-    pool.min.max(pool.group_min()).min(pool.max).into()
+/// Whether a machine with this tag counts toward the minimum of the offering, or of its pool with `requirements`.
+pub(super) fn counts_for(tag: &OfferingId, offering: &Offering) -> bool {
+    *tag == offering.id || offering.is_from_catalogue() && tag.presumed_pool() == offering.pool.name.as_str()
+}
+
+pub(super) fn least(offering: &Offering) -> u64 {
+    offering.min.max(offering.pool.min).min(offering.max).into()
 }
 
 /// Whoever asks for a number of workers also says which of them go. The minimums hold for all pools together.
@@ -78,8 +83,8 @@ pub(super) fn is_by_number(site: &Site) -> bool {
 }
 
 /// A maximum over all pools comes before the minimums, and so does a limit that other machines have used up.
-pub(super) fn is_possible(site: &Site, pool: &Pool, now: Timestamp) -> bool {
+pub(super) fn is_possible(site: &Site, offering: &Offering, now: Timestamp) -> bool {
     let total: u64 = with_own_bounds(site).map(|offerings| least(&offerings[0])).sum();
-    limits::allow(site, pool, 1, now)
+    limits::allow(site, offering, 1, now)
         && site.setup.policy.max_workers.is_none_or(|max| total <= u64::from(max))
 }

@@ -80,5 +80,5 @@ pub(crate) fn asked_for<'s>(site: &'s Site, machine: &CloudInstance) -> Option<&
     let record = site.records.get(id)?;
     let waits = record.state().name() == StateName::Requested;
     // A restored store may use an id again for another pool.
-    (waits && record.attempt() == *attempt && *record.pool() == machine.pool).then_some(record)
+    (waits && record.attempt() == *attempt && *record.offering() == machine.pool).then_some(record)
 }

@@ -3,7 +3,7 @@
 use super::{Check, limits};
 use crate::world::{Site, World};
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{Millis, Pool, Timestamp, WorkloadId};
+use ostler_model::{Millis, Offering, Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 
 /// A node that never joins is given up after its start limit, which has doubled up to three times; then another one
@@ -68,7 +68,7 @@ fn within(site: &Site) -> Millis {
 fn starts_slowly(site: &Site, now: Timestamp) -> bool {
     let policy = &site.setup.policy;
     let is_slow = |record: &Instance| {
-        let start = record.pool().setting_in(&policy.start_timeouts).unwrap_or(&policy.timeouts.allocate);
+        let start = policy.start_timeout(record.offering());
         let limit = match record.state().name() {
             StateName::Requested => policy.timeouts.request,
             StateName::Allocated => Millis(start.0.saturating_mul(8)),
@@ -82,12 +82,12 @@ fn starts_slowly(site: &Site, now: Timestamp) -> bool {
 
 /// Requests that wait although a pool could get another machine for them.
 pub(crate) fn neglected<'w>(world: &'w World, site: &'w Site) -> impl Iterator<Item = String> {
-    let has_room = |pool: &Pool, more: u64| {
-        let here = site.machines.iter().filter(|machine| machine.pool == pool.id).count() as u64;
+    let has_room = |offering: &Offering, more: u64| {
+        let here = site.machines.iter().filter(|machine| machine.pool == offering.id).count() as u64;
         let all = site.machines.len() as u64;
-        let max = site.pool(&pool.id).map_or(0, |pool| u64::from(pool.max));
+        let max = site.pool(&offering.id).map_or(0, |offering| u64::from(offering.max));
         here + more <= max
-            && limits::allow(site, pool, more, world.now)
+            && limits::allow(site, offering, more, world.now)
             && site.setup.policy.max_workers.is_none_or(|max| all + more <= u64::from(max))
     };
     site.cluster.neglected(world.now, &has_room).into_iter()

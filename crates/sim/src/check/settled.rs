@@ -6,7 +6,7 @@ use super::record_of;
 use crate::simulation::Broken;
 use crate::world::{Site, World};
 use ostler_lifecycle::Instance;
-use ostler_model::{Millis, Pool, Timestamp};
+use ostler_model::{Millis, Offering, Timestamp};
 
 /// Machines of a schedule that has just ended may still be waiting for their timeout.
 const JUST_NOW: Millis = Millis::secs(100);
@@ -34,33 +34,39 @@ fn at_rest(world: &World, site: &Site, clock: Timestamp) -> Result<(), String> {
     }
     let workers = site.cluster.workers(world.now);
     let policy = &site.setup.policy;
-    let scheduled =
-        |pool: &Pool| policy.min_at(pool, clock).max(policy.min_at(pool, clock - JUST_NOW)).min(pool.max);
+    let scheduled = |offering: &Offering| {
+        policy.min_at(offering, clock).max(policy.min_at(offering, clock - JUST_NOW)).min(offering.max)
+    };
     if is_by_number(site) {
         let count: u64 = workers.values().sum();
         let min: u64 = with_own_bounds(site).map(|offerings| least(&offerings[0])).sum();
         let wrong = || Err(format!("there are {count} workers, the minimum is {min}"));
         // Nobody tells Ostler when the workers of a schedule are free, so they stay until the next request.
         let most = min + policy.schedule.iter().map(|one| u64::from(one.min)).sum::<u64>();
-        let is_limited = !site.setup.pools.iter().all(|pool| is_possible(site, pool, world.now));
+        let is_limited = !site.setup.offerings.iter().all(|offering| is_possible(site, offering, world.now));
         return if count <= most && (count >= min || is_limited) { Ok(()) } else { wrong() };
     }
-    if let Some(pool) = workers.keys().find(|pool| site.pool(pool).is_none()) {
-        return Err(format!("pool {pool} is no longer configured, and still has workers"));
+    if let Some(offering) = workers.keys().find(|offering| site.pool(offering).is_none()) {
+        return Err(format!("pool {offering} is no longer configured, and still has workers"));
     }
-    for pool in with_own_bounds(site).map(|offerings| &offerings[0]) {
-        let name = name(pool);
-        let count: u64 = workers.iter().filter(|(id, _)| id.is_part_of(&name)).map(|(_, count)| count).sum();
-        let min = least(pool);
+    for offering in with_own_bounds(site).map(|offerings| &offerings[0]) {
+        let name = name(offering);
+        let count: u64 = workers
+            .iter()
+            .filter(|(id, _)| super::minimum::counts_for(id, offering))
+            .map(|(_, count)| count)
+            .sum();
+        let min = least(offering);
         let headroom = policy.pool_headroom().iter();
-        let group = |pool: &Pool| pool.node.as_ref().and_then(|node| node.group.clone());
-        let is_here = |one: &Pool| one.id == pool.id || group(one).is_some() && group(one) == group(pool);
+        let is_here = |one: &Offering| one.pool.name == offering.pool.name;
         let headroom: u32 = headroom
-            .filter(|one| one.pool == name || site.pool(&one.pool).is_some_and(is_here))
+            .filter(|one| {
+                one.pool.selects(offering) || site.pool(&one.pool.as_str().into()).is_some_and(is_here)
+            })
             .map(|one| one.count)
             .sum();
-        if (count < min && is_possible(site, pool, world.now))
-            || count > u64::from(scheduled(pool).max(headroom))
+        if (count < min && is_possible(site, offering, world.now))
+            || count > u64::from(scheduled(offering).max(headroom))
         {
             return Err(format!("pool {name} has {count} workers, its minimum is {min}"));
         }

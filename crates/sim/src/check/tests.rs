@@ -8,7 +8,7 @@ use ostler_config::scenario::load_scenario;
 use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect, Instance};
 use ostler_model::{
-    CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeKind, Observed, PoolId, Price, ProviderId,
+    CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeKind, Observed, OfferingId, Price, ProviderId,
     Quantity, Totals, WorkloadId,
 };
 use ostler_planner::{Note, Reason, Severity, Snapshot, Subject, plan};
@@ -57,7 +57,7 @@ fn site(simulation: &mut Simulation) -> &mut Site {
 /// Ostler asks for something that no record calls for.
 fn act(simulation: &mut Simulation, pool: &str, act: Act) {
     let now = simulation.world.now;
-    let (instance, pool) = (InstanceId::from("rogue"), PoolId::from(pool));
+    let (instance, pool) = (InstanceId::from("rogue"), OfferingId::from(pool));
     let effect = Effect { instance, pool, epoch: 0, not_before: now, act };
     let life = simulation.life;
     simulation.at(now, Next::Arrive(life, Call::Act(workload(), effect, 0)));
@@ -100,7 +100,7 @@ fn two_records_have_one_machine() {
 #[test]
 fn a_maximum_is_ignored() {
     let mut simulation = at(10);
-    site(&mut simulation).setup.pools.iter_mut().for_each(|pool| pool.max = 1);
+    site(&mut simulation).setup.offerings.iter_mut().for_each(|offering| offering.max = 1);
     caught(&mut simulation, "bounds");
 }
 
@@ -134,7 +134,12 @@ fn the_machines_of_a_renamed_pool_are_not_counted() {
 #[test]
 fn a_minimum_is_ignored() {
     let mut simulation = at(10);
-    site(&mut simulation).setup.pools.iter_mut().filter(|pool| pool.max > 0).for_each(|pool| pool.min = 1);
+    site(&mut simulation)
+        .setup
+        .offerings
+        .iter_mut()
+        .filter(|offering| offering.max > 0)
+        .for_each(|offering| offering.min = 1);
     caught(&mut simulation, "minimum");
 }
 
@@ -187,7 +192,7 @@ fn a_plan_leaves_something_for_the_next_one() {
         now,
         workload: workload(),
         policy: site.setup.policy.clone(),
-        pools: site.setup.pools.clone(),
+        offerings: site.setup.offerings.clone(),
         state: Some(Observed { at: now, result: site.cluster.observe(now) }),
         listings: [(ProviderId::from("cloud"), listed)].into(),
         reports: Vec::new(),

@@ -2,7 +2,7 @@
 
 use super::Check;
 use crate::world::{Site, World};
-use ostler_model::{CloudId, EndCause, Millis, PoolId, WorkloadId};
+use ostler_model::{CloudId, EndCause, Millis, OfferingId, WorkloadId};
 use std::collections::BTreeMap;
 
 /// From the last fault until what it caused is over: machines that were launched during it may have no use.
@@ -11,9 +11,9 @@ const LATER: Millis = Millis::secs(120);
 #[derive(Debug, Default)]
 pub(super) struct Wasted {
     /// Machines that came in calm times, and have not had work.
-    new: BTreeMap<CloudId, (WorkloadId, PoolId)>,
+    new: BTreeMap<CloudId, (WorkloadId, OfferingId)>,
     /// Those of them that Ostler ended, for each [`demand`].
-    removed: BTreeMap<(WorkloadId, PoolId, Option<usize>), u32>,
+    removed: BTreeMap<(WorkloadId, OfferingId, Option<usize>), u32>,
     /// How many machines Ostler had ended at the last check.
     ended: usize,
 }
@@ -46,10 +46,10 @@ impl Check for Wasted {
             };
             // Schedules, `max_age` and `headroom: auto` ask for machines to come and go without work.
             let policy = &site.setup.policy;
-            let max_age = policy.kubernetes().and_then(|kube| pool.setting_in(&kube.pools)?.max_age);
+            let max_age = policy.kubernetes().and_then(|kube| kube.rules(&pool)?.max_age);
             if max_age.is_some()
                 || policy.auto_headroom.is_some()
-                || policy.schedule.iter().any(|one| pool.is_part_of(&one.pool))
+                || policy.schedule.iter().any(|one| one.pool.is_either(&pool, &pool.presumed_pool().into()))
             {
                 continue;
             }

@@ -8,7 +8,7 @@ use ostler_config::scenario::{Found, Habits, load_scenario};
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{KubePolicy, PODS};
 use ostler_model::{
-    Labels, Millis, NodeId, Policy, Pool, PoolId, Price, ProviderId, Quantity, Resources, Timeouts,
+    Millis, NodeId, Offering, Policy, Pool, PoolName, Price, ProviderId, Quantity, Resources, Timeouts,
     Timestamp, WorkloadId, WorkloadPolicy,
 };
 use ostler_planner::{Plan, Vocabulary};
@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub struct KubeWorld {
     /// How it is scaled.
     pub policy: Policy,
-    pub pools: Vec<Pool>,
+    pub offerings: Vec<Offering>,
     /// The world around it.
     pub simulation: Simulation,
 }
@@ -63,7 +63,7 @@ impl KubeWorld {
         simulation.notes = Some(Vec::new());
         // Many tests are about pods that have to wait.
         simulation.checks.retain(|check| check.name() != "neglected");
-        Self { policy, pools: Vec::new(), simulation }
+        Self { policy, offerings: Vec::new(), simulation }
     }
 
     /// How a machine behaves unless something else is said.
@@ -80,7 +80,7 @@ impl KubeWorld {
     }
 
     /// Adds a pool of nodes with `cpu` cores and `memory` GiB that cost `price` thousandths.
-    pub fn pool(&mut self, id: &str, cpu: i64, memory: i64, price: u64, max: u32) -> &mut Pool {
+    pub fn pool(&mut self, id: &str, cpu: i64, memory: i64, price: u64, max: u32) -> &mut Offering {
         let resources: Resources = [
             ("cpu", Quantity::units(cpu)),
             ("memory", Quantity::units(memory << 30)),
@@ -89,22 +89,14 @@ impl KubeWorld {
         .into_iter()
         .collect();
         self.habits(id, Self::usual());
-        self.pools.push(Pool {
-            id: PoolId::new(id),
-            workload: workload(),
-            provider: ProviderId::new("cloud"),
+        self.offerings.push(Offering {
             resources,
-            labels: Labels::new(),
-            min: 0,
             max,
-            idle_timeout: None,
-            priority: 0,
             price: Price(price * 1000),
-            launch_hash: String::new(),
-            instance_type: String::new(),
             node: Some(Box::default()),
+            ..Offering::only_one_of(Pool::new(PoolName::new(id), workload(), ProviderId::new("cloud")))
         });
-        self.pools.last_mut().expect("it was just added")
+        self.offerings.last_mut().expect("it was just added")
     }
 
     /// Machines of a pool behave so from now on.
@@ -148,10 +140,10 @@ impl KubeWorld {
 
     /// Ostler reads its configuration if that has changed.
     fn configure(&mut self) {
-        let (policy, pools) = (self.policy.clone(), self.pools.clone());
+        let (policy, offerings) = (self.policy.clone(), self.offerings.clone());
         let site = self.site_mut();
-        let changed = site.setup.policy != policy || site.setup.pools != pools;
-        (site.setup.policy, site.setup.pools) = (policy, pools);
+        let changed = site.setup.policy != policy || site.setup.offerings != offerings;
+        (site.setup.policy, site.setup.offerings) = (policy, offerings);
         site.configured();
         if changed {
             self.simulation.reconfigured();
@@ -253,7 +245,7 @@ impl KubeWorld {
                 let found = plan.report.instances.iter().find(|report| report.instance == *record.id())?;
                 Some(found.reason.as_ref()?.text(Vocabulary::Kubernetes, self.now()))
             });
-            let (pool, state, why) = (record.pool(), record.state().name(), why.unwrap_or_default());
+            let (pool, state, why) = (record.offering(), record.state().name(), why.unwrap_or_default());
             text += &format!("{pool} {state} {node} ({} pods) {why}\n", pods.count());
         }
         for left in plan.into_iter().flat_map(|plan| &plan.report.unplaced) {

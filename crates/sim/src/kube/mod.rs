@@ -26,8 +26,8 @@ use ostler_kube_sim::ClosedNodes;
 use ostler_kube_sim::nodes::template;
 use ostler_model::kube::{Budget, KubeNode, KubePolicy, PODS, PodSpec};
 use ostler_model::{
-    CloudId, CloudInstance, EndCause, Failure, FailureClass, Labels, Millis, NodeId, Pool, PoolId, Price,
-    Resources, Timestamp, WorkloadState,
+    CloudId, CloudInstance, EndCause, Failure, FailureClass, Labels, Millis, NodeId, Offering, OfferingId,
+    Price, Resources, Timestamp, WorkloadState,
 };
 use ostler_packing::pods::{self, ledger::Ledger};
 use ostler_planner::Report;
@@ -77,7 +77,7 @@ pub struct VirtualKube {
     /// The labels of namespaces.
     pub(crate) namespaces: BTreeMap<Arc<str>, Labels>,
     /// The labels of a pool's new nodes, where they are more than it declares.
-    pub(crate) known_labels: BTreeMap<PoolId, Labels>,
+    pub(crate) known_labels: BTreeMap<OfferingId, Labels>,
     /// Leaves out `fewest`, the floor, the spending and the use, which take much of the time.
     pub(crate) skips_books: bool,
     manifests: Manifests,
@@ -92,9 +92,9 @@ pub struct VirtualKube {
     /// Nodes with our taint.
     draining: BTreeMap<NodeId, Drain>,
     members: BTreeMap<CloudId, Member>,
-    pools: BTreeMap<PoolId, (Pool, Habits)>,
+    pools: BTreeMap<OfferingId, (Offering, Habits)>,
     /// The cheapest pool of each size. The others cannot lower the floor.
-    cheapest: Vec<Pool>,
+    cheapest: Vec<Offering>,
     policy: KubePolicy,
     /// When nodes that have lost touch are back.
     back_at: BTreeMap<NodeId, Timestamp>,
@@ -125,17 +125,18 @@ pub struct VirtualKube {
 const DRAIN_TIMEOUT: Millis = Millis::secs(600);
 
 impl Cluster for VirtualKube {
-    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<PoolId, Habits>) {
+    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<OfferingId, Habits>) {
         self.policy = setup.policy.kubernetes().cloned().unwrap_or_default();
-        for pool in &setup.pools {
-            let habits = habits.get(&pool.id).cloned().unwrap_or_default();
-            self.pools.insert(pool.id.clone(), (pool.clone(), habits));
+        for offering in &setup.offerings {
+            let habits = habits.get(&offering.id).cloned().unwrap_or_default();
+            self.pools.insert(offering.id.clone(), (offering.clone(), habits));
         }
 
-        let mut by_price: Vec<&Pool> = self.pools.values().map(|(pool, _)| pool).collect();
-        by_price.sort_by_key(|pool| pool.price);
+        let mut by_price: Vec<&Offering> = self.pools.values().map(|(offering, _)| offering).collect();
+        by_price.sort_by_key(|offering| offering.price);
         let mut sizes = BTreeSet::new();
-        self.cheapest = by_price.into_iter().filter(|pool| sizes.insert(&pool.resources)).cloned().collect();
+        self.cheapest =
+            by_price.into_iter().filter(|offering| sizes.insert(&offering.resources)).cloned().collect();
         self.touch();
     }
 
@@ -270,13 +271,14 @@ impl Cluster for VirtualKube {
         self.worked.contains(machine)
     }
 
-    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Pool, u64) -> bool) -> Vec<String> {
-        let pools = self.pools.values().map(|(pool, _)| pool);
+    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
+        let offerings = self.pools.values().map(|(offering, _)| offering);
         let waits = self.pods.values().any(|pod| pod.node.is_none());
         // A pool may have hundreds of offerings, and one of the first usually does.
-        let node_of =
-            |pool| (LazyCell::new(move || template(pool)), LazyCell::new(move || has_room(pool, 1)));
-        let new: Vec<_> = pools.filter(|_| waits).map(node_of).collect();
+        let node_of = |offering| {
+            (LazyCell::new(move || template(offering)), LazyCell::new(move || has_room(offering, 1)))
+        };
+        let new: Vec<_> = offerings.filter(|_| waits).map(node_of).collect();
         let Some(cluster) = new.first().and_then(|_| self.look(now).cluster) else { return Vec::new() };
         let mut ledger = Ledger::new(&cluster, &self.policy);
         let mut known = BTreeMap::new();
@@ -297,7 +299,7 @@ impl Cluster for VirtualKube {
         let has_room_for_gang = |spec: u32| {
             let pods = waiting.clone().filter(|pod| pod.spec == spec);
             cluster.specs[spec as usize].group.is_none()
-                || self.pools.values().any(|(pool, _)| has_room(pool, pods.clone().count() as u64))
+                || self.pools.values().any(|(offering, _)| has_room(offering, pods.clone().count() as u64))
         };
         waiting
             .clone()
@@ -322,7 +324,7 @@ impl Cluster for VirtualKube {
         self.in_use
     }
 
-    fn workers(&self, now: Timestamp) -> BTreeMap<PoolId, u64> {
+    fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
         for member in self.members.values().filter(|member| member.is_ready(now)) {
             *workers.entry(member.made_of.id.clone()).or_insert(0) += 1;

@@ -5,8 +5,8 @@ use crate::cluster::{Killed, running, take_oddity};
 use ostler_config::scenario::Habits;
 use ostler_model::kube::{Budget, EvictionBlocker, HOSTNAME};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, Motive, NodeId, Pool, Quantity, Resources,
-    Timestamp,
+    CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, Motive, NodeId, Offering, Quantity,
+    Resources, Timestamp,
 };
 use ostler_workload::DrainCause;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub(super) struct Member {
     pub(super) node: NodeId,
     /// Its pool as it was when it was made.
-    pub(super) made_of: Pool,
+    pub(super) made_of: Offering,
     pub(super) habits: Habits,
     pub(super) labels: Labels,
     pub(super) allocatable: Resources,

@@ -111,9 +111,9 @@ impl Case {
 
     /// The setting `pools`. Each node that exists is a pool with a minimum.
     pub fn pools(&self, provider: &str) -> Value {
-        let mut pools = json!({});
+        let mut offerings = json!({});
         for offering in &self.offerings {
-            let pool = &mut pools[offering.pool];
+            let pool = &mut offerings[offering.pool];
             pool["provider"] = json!(provider);
             pool["max"] = json!(NODES_MAX);
             pool["offerings"][&offering.name] = offering.settings();
@@ -124,9 +124,9 @@ impl Case {
             pool["provider"] = json!(provider);
             pool["min"] = json!(1);
             pool["max"] = json!(1);
-            pools[format!("node-{n}")] = pool;
+            offerings[format!("node-{n}")] = pool;
         }
-        pools
+        offerings
     }
 
     /// It ends before any node is consolidated.

@@ -66,7 +66,7 @@ impl World {
         if site.machines.iter().any(|machine| is_named(&machine.launched_for)) {
             return;
         }
-        let cloud = site.pool(&effect.pool).and_then(|pool| self.mistakes.clouds.get(&pool.provider));
+        let cloud = site.pool(&effect.pool).and_then(|pool| self.mistakes.clouds.get(&pool.pool.provider));
         let (in_a_group, knows_nodes) =
             cloud.map_or((false, false), |cloud| (cloud.groups, cloud.knows_nodes));
         let cannot_know = site.cannot_know_better(&effect.pool) || self.mistakes.loses_the_store(self.now);

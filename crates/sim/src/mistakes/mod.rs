@@ -115,14 +115,16 @@ impl Mistakes {
 
     /// Puts into a workload's settings what the daemon derives from its providers and its host.
     pub(crate) fn configure(&self, id: &WorkloadId, site: &mut Site) {
-        let (pools, policy) = (&site.setup.pools, &mut site.setup.policy);
+        let (offerings, policy) = (&site.setup.offerings, &mut site.setup.policy);
         let with = |has: fn(&Cloud) -> bool| {
             self.clouds.iter().filter(move |(_, cloud)| has(cloud)).map(|(id, _)| id)
         };
         if policy.ray().is_some() && with(|cloud| cloud.sets_up).next().is_some() {
-            let joining =
-                pools.iter().filter(|pool| with(|cloud| !cloud.sets_up).any(|id| *id == pool.provider));
-            (policy.install, policy.joining_pools) = (true, joining.map(|pool| pool.id.clone()).collect());
+            let joining = offerings
+                .iter()
+                .filter(|offering| with(|cloud| !cloud.sets_up).any(|id| *id == offering.pool.provider));
+            (policy.install, policy.joining_pools) =
+                (true, joining.map(|offering| offering.id.clone()).collect());
         }
         policy.ownership.shared.extend(with(|cloud| cloud.groups).cloned());
         let of_the_other = |own: ClusterMark| ClusterMark::of(&format!("another cluster than {own}"));

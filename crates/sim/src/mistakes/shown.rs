@@ -6,7 +6,7 @@ use crate::world::{Site, World};
 use ostler_config::scenario::MistakeKind;
 use ostler_model::whereabouts::{FormerHead, Head, Port};
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, Millis, Node, NodeId, NodeKind, NodeStatus, Pool, ProviderId,
+    CloudId, CloudInstance, CloudPhase, Millis, Node, NodeId, NodeKind, NodeStatus, Offering, ProviderId,
     Resources, WorkloadId, WorkloadState,
 };
 use ostler_planner::{HoldReason, Plan};
@@ -82,21 +82,26 @@ impl World {
             .active
             .as_ref()
             .filter(|active| matches!(active.kind, MistakeKind::SecondSite | MistakeKind::DownElsewhere));
-        let pools =
-            second_site.and_then(|active| self.sites.get(&active.workload)).map(|site| &site.setup.pools);
-        let pools = pools.into_iter().flatten().filter(|pool| pool.provider == *provider && pool.max > 0);
+        let offerings =
+            second_site.and_then(|active| self.sites.get(&active.workload)).map(|site| &site.setup.offerings);
+        let offerings = offerings
+            .into_iter()
+            .flatten()
+            .filter(|offering| offering.pool.provider == *provider && offering.max > 0);
         let in_named_group = cloud.groups && careless == Some(Careless::ClaimsByName);
         machines.extend(
-            pools.enumerate().map(|(n, pool)| CloudInstance { in_named_group, ..self.stranger(n, pool) }),
+            offerings
+                .enumerate()
+                .map(|(n, offering)| CloudInstance { in_named_group, ..self.stranger(n, offering) }),
         );
     }
 
     /// A busy machine of another cluster that was made from the same file.
-    fn stranger(&self, n: usize, pool: &Pool) -> CloudInstance {
+    fn stranger(&self, n: usize, offering: &Offering) -> CloudInstance {
         CloudInstance {
-            id: CloudId::new(format!("{}/{}{STRANGER}", pool.provider, pool.id)),
-            workload: pool.workload.clone(),
-            pool: pool.id.clone(),
+            id: CloudId::new(format!("{}/{}{STRANGER}", offering.pool.provider, offering.id)),
+            workload: offering.pool.workload.clone(),
+            pool: offering.id.clone(),
             launched_for: Some((format!("i-5ec0d517-{}", n + 1).into(), 1)),
             kind: NodeKind::Worker,
             phase: CloudPhase::Running,
@@ -143,9 +148,9 @@ impl Mistakes {
 
 impl Site {
     /// Has the store known no other cluster than the wrong one, and found nothing in this pool that raises a doubt?
-    pub(super) fn cannot_know_better(&self, pool: &ostler_model::PoolId) -> bool {
+    pub(super) fn cannot_know_better(&self, pool: &ostler_model::OfferingId) -> bool {
         let identity = &self.memory.identity;
-        let is_doubted = |id| self.records.get(id).is_some_and(|record| record.pool() == pool);
+        let is_doubted = |id| self.records.get(id).is_some_and(|record| record.offering() == pool);
         !identity.awaits_a_node && !identity.unconfirmed.iter().any(is_doubted)
     }
 }

@@ -6,7 +6,7 @@ use ostler_config::scenario::{Event, Habits, Query, Silence};
 use ostler_engine::Setup;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, InstanceId, Labels, Millis, Node,
-    NodeId, NodeStatus, Pool, PoolId, Resources, ScaleRequest, Timestamp, WorkloadState,
+    NodeId, NodeStatus, Offering, OfferingId, Resources, ScaleRequest, Timestamp, WorkloadState,
 };
 use ostler_polars_scheduler::{Answer, Call, Scheduler, Settings};
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
@@ -18,7 +18,7 @@ pub struct VirtualPolars {
     /// The one who asks.
     pub scheduler: Scheduler,
     workers: BTreeMap<CloudId, Worker>,
-    pools: BTreeMap<PoolId, (Pool, Habits)>,
+    pools: BTreeMap<OfferingId, (Offering, Habits)>,
     /// A call without an answer yet, and since when.
     open: Option<Timestamp>,
     silent_until: Timestamp,
@@ -36,7 +36,7 @@ pub struct VirtualPolars {
 #[derive(Debug, Clone)]
 struct Worker {
     name: String,
-    pool: PoolId,
+    pool: OfferingId,
     ready_at: Option<Timestamp>,
     registered: bool,
 }
@@ -149,10 +149,10 @@ pub(crate) fn request(amount: u32, keep: &BTreeSet<String>, delete: &BTreeSet<St
 }
 
 impl Cluster for VirtualPolars {
-    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<PoolId, Habits>) {
-        for pool in &setup.pools {
-            let habits = habits.get(&pool.id).cloned().unwrap_or_default();
-            self.pools.insert(pool.id.clone(), (pool.clone(), habits));
+    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<OfferingId, Habits>) {
+        for offering in &setup.offerings {
+            let habits = habits.get(&offering.id).cloned().unwrap_or_default();
+            self.pools.insert(offering.id.clone(), (offering.clone(), habits));
         }
     }
 
@@ -242,8 +242,8 @@ impl Cluster for VirtualPolars {
         self.worked.contains(machine)
     }
 
-    fn neglected(&self, _: Timestamp, has_room: &dyn Fn(&Pool, u64) -> bool) -> Vec<String> {
-        if !self.pools.values().any(|(pool, _)| has_room(pool, 1)) {
+    fn neglected(&self, _: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
+        if !self.pools.values().any(|(offering, _)| has_room(offering, 1)) {
             return Vec::new();
         }
         self.scheduler.waiting().map(|id| format!("query {id}")).collect()
@@ -268,7 +268,7 @@ impl Cluster for VirtualPolars {
         self.workers.values().filter(|worker| self.scheduler.holds(&worker.name)).count() as u64 * 1000
     }
 
-    fn workers(&self, _: Timestamp) -> BTreeMap<PoolId, u64> {
+    fn workers(&self, _: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
         for worker in self.workers.values().filter(|worker| worker.registered) {
             *workers.entry(worker.pool.clone()).or_insert(0) += 1;

@@ -18,7 +18,7 @@ use ostler_engine::Setup;
 use ostler_model::demand::is_special;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Labels, Millis, Node, NodeId,
-    NodeStatus, Pool, PoolId, Resources, Shape, Timestamp, WorkloadState,
+    NodeStatus, Offering, OfferingId, PoolName, Resources, Shape, Timestamp, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,13 +35,13 @@ pub struct VirtualRay {
     killed: Vec<Killed>,
     nodes: BTreeMap<NodeId, VirtualNode>,
     speed: Speed,
-    pools: BTreeMap<PoolId, (Pool, Habits)>,
-    head_pool: Option<PoolId>,
-    reserved: BTreeSet<PoolId>,
+    pools: BTreeMap<OfferingId, (Offering, Habits)>,
+    head_pool: Option<OfferingId>,
+    reserved: BTreeSet<PoolName>,
     /// Machines that run, with the time at which their node joins (`None`: never).
-    met: BTreeMap<CloudId, (PoolId, Option<Timestamp>)>,
+    met: BTreeMap<CloudId, (OfferingId, Option<Timestamp>)>,
     /// Pools whose machines join only when Ostler sets them up.
-    set_up_pools: BTreeSet<PoolId>,
+    set_up_pools: BTreeSet<OfferingId>,
     /// Their machines that can join, with the session that each was last set up for.
     set_up_for: BTreeMap<CloudId, Option<u32>>,
     drained_for: BTreeMap<NodeId, EndCause>,
@@ -183,10 +183,10 @@ impl VirtualRay {
     }
 
     fn join_due(&mut self, now: Timestamp) {
-        let due = |(cloud, (pool, at)): (&CloudId, &(PoolId, Option<Timestamp>))| {
+        let due = |(cloud, (pool, at)): (&CloudId, &(OfferingId, Option<Timestamp>))| {
             at.is_some_and(|at| at <= now).then(|| (cloud.clone(), pool.clone()))
         };
-        let due: Vec<(CloudId, PoolId)> = self.met.iter().filter_map(due).collect();
+        let due: Vec<(CloudId, OfferingId)> = self.met.iter().filter_map(due).collect();
         if !self.trouble.is_head_up(now) {
             return;
         }
@@ -196,7 +196,7 @@ impl VirtualRay {
         }
     }
 
-    fn made_of(&self, pool: Option<&PoolId>) -> (Resources, Labels) {
+    fn made_of(&self, pool: Option<&OfferingId>) -> (Resources, Labels) {
         let Some((pool, habits)) = pool.and_then(|pool| self.pools.get(pool)) else {
             return Default::default();
         };
@@ -205,7 +205,7 @@ impl VirtualRay {
         (total, pool.labels.clone())
     }
 
-    fn join(&mut self, cloud: Option<CloudId>, pool: Option<PoolId>, now: Timestamp) {
+    fn join(&mut self, cloud: Option<CloudId>, pool: Option<OfferingId>, now: Timestamp) {
         self.joined += 1;
         let id = NodeId::new(format!("node-{:04}", self.joined));
         let (mut total, labels) =
@@ -279,13 +279,14 @@ impl VirtualRay {
 }
 
 impl Cluster for VirtualRay {
-    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<PoolId, Habits>) {
-        for pool in &setup.pools {
-            let habits = habits.get(&pool.id).cloned().unwrap_or_default();
-            self.pools.insert(pool.id.clone(), (pool.clone(), habits));
+    fn configure(&mut self, setup: &Setup, habits: &BTreeMap<OfferingId, Habits>) {
+        for offering in &setup.offerings {
+            let habits = habits.get(&offering.id).cloned().unwrap_or_default();
+            self.pools.insert(offering.id.clone(), (offering.clone(), habits));
         }
-        self.set_up_pools
-            .extend(setup.pools.iter().map(|pool| pool.id.clone()).filter(|id| setup.policy.sets_up(id)));
+        self.set_up_pools.extend(
+            setup.offerings.iter().map(|offering| offering.id.clone()).filter(|id| setup.policy.sets_up(id)),
+        );
         self.head_pool = setup.policy.head_pool().cloned();
         self.reserved = setup.policy.ray().map(|ray| ray.reserved.clone()).unwrap_or_default();
         let (total, labels) = self.made_of(self.head_pool.as_ref());
@@ -400,15 +401,17 @@ impl Cluster for VirtualRay {
         self.worked.contains(machine)
     }
 
-    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Pool, u64) -> bool) -> Vec<String> {
-        let pools = || self.pools.values().map(|(pool, _)| pool);
+    fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
+        let offerings = || self.pools.values().map(|(offering, _)| offering);
         let waits = |(_, work): &(usize, &Work)| work.waits(now) && !matches!(work.kind, Kind::Floor { .. });
         let could_run = |work: &Work| {
             let (shape, nodes) = work.hosts();
-            let is_meant = |pool: &Pool| {
-                !self.reserved.contains(pool.group()) || shape.resources.0.keys().any(|name| is_special(name))
+            let is_meant = |offering: &Offering| {
+                !self.reserved.contains(offering.pool.name.as_str())
+                    || shape.resources.0.keys().any(|name| is_special(name))
             };
-            pools().any(|pool| takes(pool, &shape) && is_meant(pool) && has_room(pool, nodes))
+            offerings()
+                .any(|offering| takes(offering, &shape) && is_meant(offering) && has_room(offering, nodes))
         };
         let open = self.work.iter().enumerate().skip(self.started);
         let waiting = open.filter(waits).filter(|(_, work)| could_run(work));
@@ -437,7 +440,7 @@ impl Cluster for VirtualRay {
         self.nodes.values().filter(|node| node.running > 0 && !node.is_head()).map(|node| node.in_use).sum()
     }
 
-    fn workers(&self, now: Timestamp) -> BTreeMap<PoolId, u64> {
+    fn workers(&self, now: Timestamp) -> BTreeMap<OfferingId, u64> {
         let mut workers = BTreeMap::new();
         for pool in self.nodes.values().filter(|node| node.is_up(now)).filter_map(|node| node.pool.clone()) {
             *workers.entry(pool).or_insert(0) += 1;
@@ -447,13 +450,13 @@ impl Cluster for VirtualRay {
 }
 
 /// Does an empty machine of the pool take the request?
-fn takes(pool: &Pool, shape: &Shape) -> bool {
-    let labels = shape.selectors.is_empty() || shape.selectors.iter().any(|s| s.matches(&pool.labels));
+fn takes(offering: &Offering, shape: &Shape) -> bool {
+    let labels = shape.selectors.is_empty() || shape.selectors.iter().any(|s| s.matches(&offering.labels));
     labels
         && shape
             .resources
             .iter()
-            .all(|(name, amount)| amount <= pool.resources.get(name).max(node::unlisted(name)))
+            .all(|(name, amount)| amount <= offering.resources.get(name).max(node::unlisted(name)))
 }
 
 fn free(nodes: &mut BTreeMap<NodeId, VirtualNode>, on: &[NodeId], shape: &Shape, at: Timestamp) {

@@ -3,7 +3,7 @@
 use crate::cluster::used_share;
 use ostler_model::demand::ACCELERATORS;
 use ostler_model::{
-    CloudId, Labels, Millis, Node, NodeId, NodeStatus, PoolId, Quantity, Resources, Shape, Timestamp,
+    CloudId, Labels, Millis, Node, NodeId, NodeStatus, OfferingId, Quantity, Resources, Shape, Timestamp,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub struct VirtualNode {
     pub id: NodeId,
     /// Its machine; the head has none that a provider lists.
     pub cloud: Option<CloudId>,
-    pub pool: Option<PoolId>,
+    pub pool: Option<OfferingId>,
     /// How it is, in truth.
     pub life: Life,
     /// The control plane does not know it again before this time.

@@ -4,7 +4,7 @@ use super::{Life, VirtualRay};
 use ostler_config::scenario::{
     BadRecords, Event, Hang, NeverJoin, OddNodes, RejectDrains, Rejoin, ReplaceHead, Silence,
 };
-use ostler_model::{Millis, Node, NodeId, NodeStatus, PoolId, Quantity, Timestamp};
+use ostler_model::{Millis, Node, NodeId, NodeStatus, OfferingId, Quantity, Timestamp};
 
 /// Orders that are open.
 #[derive(Debug, Clone, Default)]
@@ -71,13 +71,13 @@ impl VirtualRay {
                 self.replace_head(now, *down, *nodes, *after);
                 return now + *down + *after;
             }
-            Event::Hang(Hang { pool, .. }) => self.hang(&PoolId::from(pool.as_str())),
+            Event::Hang(Hang { pool, .. }) => self.hang(&OfferingId::from(pool.as_str())),
             _ => {}
         }
         now
     }
 
-    fn hang(&mut self, pool: &PoolId) {
+    fn hang(&mut self, pool: &OfferingId) {
         let node = self.nodes.values_mut().find(|node| node.pool.as_ref() == Some(pool) && !node.hangs);
         if let Some(node) = node {
             node.hangs = true;

@@ -5,7 +5,7 @@ use ostler_config::scenario::{
     Event, Kill, Operate, Operation, Query, Reclaim, Refuse, Rejoin, ReplaceHead, When,
 };
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudPhase, EffectOutcome, FailureClass, Labels, Millis, PoolId, Timestamp};
+use ostler_model::{CloudPhase, EffectOutcome, FailureClass, Labels, Millis, OfferingId, PoolRef, Timestamp};
 use ostler_planner::Snapshot;
 use ostler_wire::changes::Frame;
 use std::collections::BTreeMap;
@@ -87,7 +87,7 @@ fn has_new_head(before: &Snapshot, now: &Snapshot) -> bool {
 fn caps(passes: &[&Snapshot]) -> Events {
     let none = BTreeMap::new();
     let end = passes.last().map(|last| (last.now, &none));
-    let mut in_force: BTreeMap<&PoolId, (Timestamp, u32)> = BTreeMap::new();
+    let mut in_force: BTreeMap<&PoolRef, (Timestamp, u32)> = BTreeMap::new();
     let mut events = Vec::new();
     for (now, caps) in passes.iter().map(|pass| (pass.now, &pass.memory.overrides.caps)).chain(end) {
         for (pool, (since, max)) in in_force.extract_if(.., |pool, (_, max)| caps.get(*pool) != Some(max)) {
@@ -104,15 +104,15 @@ fn caps(passes: &[&Snapshot]) -> Events {
 
 /// A pool that refuses a launch does so until one is asked for that comes.
 fn refusals(passes: &[&Snapshot]) -> Events {
-    let mut refusals: BTreeMap<(PoolId, Timestamp), (FailureClass, Timestamp)> = BTreeMap::new();
+    let mut refusals: BTreeMap<(OfferingId, Timestamp), (FailureClass, Timestamp)> = BTreeMap::new();
     for pass in passes {
         for report in &pass.reports {
             let EffectOutcome::Failed(failure) = &report.outcome else { continue };
             let is_asked =
                 |one: &&Instance| one.state().name() == StateName::Requested && *one.id() == report.instance;
             let Some(record) = pass.instances.iter().find(is_asked) else { continue };
-            let until = next_launch(passes, record.pool(), report.at);
-            refusals.entry((record.pool().clone(), until)).or_insert((failure.class, report.at));
+            let until = next_launch(passes, record.offering(), report.at);
+            refusals.entry((record.offering().clone(), until)).or_insert((failure.class, report.at));
         }
     }
 
@@ -133,12 +133,12 @@ fn refusals(passes: &[&Snapshot]) -> Events {
 }
 
 /// When the next machine of a pool was asked for that came; a while after the end if there was none.
-fn next_launch(passes: &[&Snapshot], pool: &PoolId, after: Timestamp) -> Timestamp {
+fn next_launch(passes: &[&Snapshot], pool: &OfferingId, after: Timestamp) -> Timestamp {
     let asked_at = |record: &Instance| {
         let entered = |state| record.history().iter().rfind(|one| one.state == state).map(|one| one.at);
         entered(StateName::Allocated).and(entered(StateName::Requested))
     };
-    let records = passes.iter().flat_map(|pass| &pass.instances).filter(|record| record.pool() == pool);
+    let records = passes.iter().flat_map(|pass| &pass.instances).filter(|record| record.offering() == pool);
     let next = records.filter_map(asked_at).filter(|at| *at > after).min();
     next.unwrap_or_else(|| passes.last().map_or(after, |last| last.now + Millis::secs(60)))
 }

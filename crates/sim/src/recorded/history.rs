@@ -9,7 +9,7 @@ use super::pods::{PodHistory, PodReading};
 use super::tasks::{TaskHistory, TaskReading};
 use ostler_config::scenario::Event;
 use ostler_engine::Setup;
-use ostler_model::{Millis, Policy, Pool, PoolId, Timestamp, WorkloadId};
+use ostler_model::{Millis, Offering, OfferingId, Policy, Timestamp, WorkloadId};
 use ostler_planner::Snapshot;
 use ostler_wire::changes::{Differ, Frame, Kind};
 use serde::Serialize;
@@ -222,10 +222,10 @@ impl Reading {
 struct Settings {
     policy: Option<Policy>,
     /// Every pool that a frame has named, in the order in which they first were. That order decides ties.
-    pools: Vec<Pool>,
-    places: BTreeMap<PoolId, usize>,
+    pools: Vec<Offering>,
+    places: BTreeMap<OfferingId, usize>,
     /// The pools of the last frame.
-    current: BTreeMap<PoolId, ()>,
+    current: BTreeMap<OfferingId, ()>,
 }
 
 impl Settings {
@@ -253,12 +253,13 @@ impl Settings {
 
     /// A pass has only the offerings that are of use to it, so those of earlier passes still belong to their pool.
     fn finish(self, workload: &WorkloadId) -> Option<Setup> {
-        let current = self.pools.iter().filter(|pool| self.current.contains_key(&pool.id));
-        let groups: BTreeSet<&str> = current.map(Pool::group).collect();
-        let is_configured = |pool: &&Pool| {
-            self.current.contains_key(&pool.id) || pool.is_from_catalogue() && groups.contains(pool.group())
+        let current = self.pools.iter().filter(|offering| self.current.contains_key(&offering.id));
+        let groups: BTreeSet<&str> = current.map(|offering| offering.pool.name.as_str()).collect();
+        let is_configured = |offering: &&Offering| {
+            self.current.contains_key(&offering.id)
+                || offering.is_from_catalogue() && groups.contains(offering.pool.name.as_str())
         };
-        let pools = self.pools.iter().filter(is_configured).cloned().collect();
-        Some(Setup { workload: workload.clone(), policy: self.policy?, pools })
+        let offerings = self.pools.iter().filter(is_configured).cloned().collect();
+        Some(Setup { workload: workload.clone(), policy: self.policy?, offerings })
     }
 }

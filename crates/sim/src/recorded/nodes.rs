@@ -2,7 +2,7 @@
 
 use super::history::Moment;
 use ostler_model::kube::KubeNode;
-use ostler_model::{Millis, NodeId, PoolId};
+use ostler_model::{Millis, NodeId, OfferingId};
 use ostler_wire::changes::{Frame, Worker};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ pub(super) struct NodeLife {
     pub(super) id: NodeId,
     pub(super) body: Body,
     /// The pool in which Ostler had it on record.
-    pub(super) pool: Option<PoolId>,
+    pub(super) pool: Option<OfferingId>,
     /// It existed when the recording began.
     pub(super) is_initial: bool,
     pub(super) from: Millis,

@@ -111,7 +111,7 @@ impl Outcome {
     }
 
     fn bill(&mut self, fleet: &Fleet, lease: &Lease, length: Millis) {
-        let offering = &fleet.pools[lease.offering];
+        let offering = &fleet.offerings[lease.offering];
         let hours = between(lease.from, lease.to).0 as f64 / HOUR;
         let cores = offering.resources.cpus().to_f64();
         let price = fleet.has_prices.then_some(offering.price.0 as f64 / 1e6);
@@ -121,7 +121,7 @@ impl Outcome {
         self.node_hours += hours;
         self.core_hours += cores * hours;
 
-        let pool = self.pool(offering.group());
+        let pool = self.pool(offering.pool.name.as_str());
         pool.cost = add_cost(pool.cost);
         pool.node_hours += hours;
 

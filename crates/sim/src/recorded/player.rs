@@ -15,13 +15,13 @@ use crate::score::Score;
 use crate::simulation::Simulation;
 use crate::world::{START, Site, World, named_id};
 use ostler_config::scenario::{Cloud, Habits, Happening, Scenario};
-use ostler_config::{PoolConfig, WorkloadConfig};
+use ostler_config::{OfferingConfig, WorkloadConfig};
 use ostler_engine::Source;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{self, HOSTNAME, ZoneLabels, node_labels};
 use ostler_model::{
-    CloudId, CloudPhase, InstanceId, Labels, LaunchToken, Millis, NodeKind, Pool, PoolId, ProviderId,
-    Timestamp,
+    CloudId, CloudPhase, InstanceId, Labels, LaunchToken, Millis, NodeKind, Offering, OfferingId, Pool,
+    ProviderId, Timestamp,
 };
 use ostler_provider::{LaunchSpec, tags};
 use ostler_wire::changes::Kind;
@@ -110,9 +110,9 @@ fn scenario(trials: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
         scenario.providers.insert(provider(trial), cloud);
         scenario.workloads.push(workload(trial));
 
-        for pool in &trial.fleet.pools {
+        for offering in &trial.fleet.offerings {
             let habits = Habits { boot: timing.boots, ..Habits::default() };
-            scenario.habits.insert((history.workload.clone(), pool.id.clone()), habits);
+            scenario.habits.insert((history.workload.clone(), offering.id.clone()), habits);
         }
         for (at, event) in &history.events {
             let workload = Some(history.workload.clone());
@@ -129,15 +129,19 @@ fn provider(trial: &Trial<'_>) -> ProviderId {
 
 fn workload(trial: &Trial<'_>) -> WorkloadConfig {
     let id = &trial.history.workload;
-    let config = |pool: &Pool| PoolConfig {
-        pool: Pool { workload: id.clone(), provider: provider(trial), ..pool.clone() },
+    let config = |offering: &Offering| OfferingConfig {
+        offering: Offering {
+            pool: Pool { workload: id.clone(), provider: provider(trial), ..Pool::clone(&offering.pool) }
+                .into(),
+            ..offering.clone()
+        },
         template: serde_json::Value::Null,
         tags: BTreeMap::new(),
     };
     WorkloadConfig {
         id: id.clone(),
         policy: trial.policy.clone(),
-        pools: trial.fleet.pools.iter().map(config).collect(),
+        offerings: trial.fleet.offerings.iter().map(config).collect(),
         ..empty_scenario(trial.history.kind).workloads.remove(0)
     }
 }
@@ -147,7 +151,7 @@ fn workload(trial: &Trial<'_>) -> WorkloadConfig {
 struct Part<'t> {
     trial: &'t Trial<'t>,
     origin: Timestamp,
-    offerings: BTreeMap<&'t PoolId, usize>,
+    offerings: BTreeMap<&'t OfferingId, usize>,
     controllers: Controllers<'t>,
     /// Those that have yet to come.
     requests: &'t [Request],
@@ -167,7 +171,13 @@ impl<'t> Part<'t> {
         let mut part = Self {
             trial,
             origin: world.now,
-            offerings: trial.fleet.pools.iter().enumerate().map(|(place, pool)| (&pool.id, place)).collect(),
+            offerings: trial
+                .fleet
+                .offerings
+                .iter()
+                .enumerate()
+                .map(|(place, pool)| (&pool.id, place))
+                .collect(),
             controllers: Controllers::new(&history.pods, &trial.counted()),
             requests: &history.tasks.requests,
             open: BTreeMap::new(),
@@ -205,7 +215,7 @@ impl<'t> Part<'t> {
 
     /// It has Ostler's tags, so Ostler adopts it.
     fn add_machine(&mut self, world: &mut World, number: usize, offering: usize) -> CloudId {
-        let pool = &self.trial.fleet.pools[offering];
+        let pool = &self.trial.fleet.offerings[offering];
         let name = format!("initial-{number}");
         let spec = LaunchSpec {
             workload: self.trial.history.workload.clone(),
@@ -304,7 +314,7 @@ impl<'t> Part<'t> {
     fn shrink_former_offerings(&self, site: &mut Site) -> bool {
         let mut has_changed = false;
         for &offering in &self.trial.fleet.former {
-            let pool = &mut site.setup.pools[offering];
+            let pool = &mut site.setup.offerings[offering];
             let nodes =
                 self.open.values().filter(|lease| lease.offering == offering && lease.is_initial).count()
                     as u32;
@@ -346,7 +356,7 @@ fn describe_nodes(trial: &Trial<'_>, site: &mut Site) {
         labels.retain(|key, value| {
             node.labels.get(key) == Some(&*value) && &**key != HOSTNAME && **value != *node.id.as_str()
         });
-        site.habits.entry(trial.fleet.pools[offering].id.clone()).or_default().allocatable =
+        site.habits.entry(trial.fleet.offerings[offering].id.clone()).or_default().allocatable =
             node.allocatable.clone();
     }
     site.configured();
@@ -355,7 +365,7 @@ fn describe_nodes(trial: &Trial<'_>, site: &mut Site) {
         trial.history.pods.apps.iter().map(|app| &*app.spec).collect::<BTreeSet<_>>().into_iter().cloned();
     let zone_labels = ZoneLabels::of(&kube::Cluster { specs: specs.collect(), ..kube::Cluster::default() });
     let AnyCluster::Kube(cluster) = &mut site.cluster else { return };
-    for (offering, pool) in trial.fleet.pools.iter().enumerate() {
+    for (offering, pool) in trial.fleet.offerings.iter().enumerate() {
         let mut labels = shared.remove(&offering).unwrap_or_default();
         labels.extend(node_labels(pool).iter().map(|(key, value)| (key.clone(), value.clone())));
         let missing = zone_labels.missing(&labels);

@@ -8,7 +8,7 @@ use crate::ray;
 use ostler_catalogue::Catalogue;
 use ostler_config::scenario::{Scenario, load_scenario};
 use ostler_model::kube::{Cluster, INSTANCE_TYPE, KubeNode};
-use ostler_model::{Labels, Millis, Policy, Pool, PoolId, Price, Resources, WorkloadPolicy};
+use ostler_model::{Labels, Millis, Offering, OfferingId, Policy, Pool, PoolKind, Price, WorkloadPolicy};
 use ostler_savings::{Fleet, Question};
 use ostler_wire::changes::{Kind, Worker};
 use std::collections::BTreeMap;
@@ -50,11 +50,11 @@ pub struct Trial<'h> {
 
 impl<'h> Trial<'h> {
     /// Without pools, they are found from the nodes.
-    pub fn new(history: &'h History, policy: &Policy, pools: &[Pool], prices: PriceList<'_>) -> Self {
+    pub fn new(history: &'h History, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Self {
         let mut policy = live(policy);
         let mut fleet = match history.kind {
-            Kind::Kubernetes => kube_fleet(history, &policy, pools, prices),
-            Kind::Ray | Kind::Polars => worker_fleet(history, pools, prices),
+            Kind::Kubernetes => kube_fleet(history, &policy, offerings, prices),
+            Kind::Ray | Kind::Polars => worker_fleet(history, offerings, prices),
         };
         match &mut policy.workload {
             WorkloadPolicy::Kubernetes(kube) => kube.pools.extend(fleet.rules.clone()),
@@ -72,27 +72,28 @@ impl<'h> Trial<'h> {
     /// With the settings of the Ostler that recorded, or else with the defaults.
     pub fn as_recorded(history: &'h History, prices: PriceList<'_>) -> Self {
         match &history.setup {
-            Some(setup) => Self::new(history, &setup.policy, &setup.pools, prices),
+            Some(setup) => Self::new(history, &setup.policy, &setup.offerings, prices),
             None => Self::new(history, &default_policy(history.kind), &[], prices),
         }
     }
 
     /// Other settings for the same nodes and pods, so that the two can be compared.
-    pub fn with(&self, policy: &Policy, pools: &[Pool], prices: PriceList<'_>) -> Self {
-        let mut pools = pools.to_vec();
-        for pool in pools.iter_mut().filter(|pool| pool.resources.0.is_empty()) {
-            let learned = self.fleet.pools.iter().find(|known| known.id == pool.id);
+    pub fn with(&self, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Self {
+        let mut offerings = offerings.to_vec();
+        for pool in offerings.iter_mut().filter(|pool| pool.resources.0.is_empty()) {
+            let learned = self.fleet.offerings.iter().find(|known| known.id == pool.id);
             pool.resources = learned.map(|known| known.resources.clone()).unwrap_or_default();
         }
 
-        let mut other = Self::new(self.history, policy, &pools, prices);
+        let mut other = Self::new(self.history, policy, &offerings, prices);
         let fleet = &mut other.fleet;
         fleet.members.retain(|node, _| self.fleet.members.contains_key(node));
         let mut copies = BTreeMap::new();
         for (node, &offering) in &self.fleet.members {
             if !fleet.members.contains_key(node) {
-                let copy =
-                    *copies.entry(offering).or_insert_with(|| add_former(fleet, &self.fleet.pools[offering]));
+                let copy = *copies
+                    .entry(offering)
+                    .or_insert_with(|| add_former(fleet, &self.fleet.offerings[offering]));
                 fleet.members.insert(node.clone(), copy);
             }
         }
@@ -114,7 +115,10 @@ impl<'h> Trial<'h> {
             let time: u64 = own().map(|lease| between(lease.from, lease.to).0).sum();
             let mean = (time + self.history.length.0 / 2) / self.history.length.0.max(1);
             let initial = own().filter(|lease| lease.is_initial).count() as u64;
-            stop_at(&mut like.fleet.pools[offering], u32::try_from(mean.max(initial)).unwrap_or(u32::MAX));
+            stop_at(
+                &mut like.fleet.offerings[offering],
+                u32::try_from(mean.max(initial)).unwrap_or(u32::MAX),
+            );
         }
         Some(like)
     }
@@ -184,12 +188,12 @@ impl<'h> Trial<'h> {
 
     /// An offering that the settings do not have keeps the nodes that it has at the start, and gets no more.
     fn close_former_offerings(&mut self) {
-        let mut initial = vec![0; self.fleet.pools.len()];
+        let mut initial = vec![0; self.fleet.offerings.len()];
         for (_, _, offering) in self.members().filter(|(_, node, _)| node.is_initial) {
             initial[offering] += 1;
         }
         for &offering in &self.fleet.former {
-            stop_at(&mut self.fleet.pools[offering], initial[offering]);
+            stop_at(&mut self.fleet.offerings[offering], initial[offering]);
         }
     }
 
@@ -259,35 +263,32 @@ fn live(policy: &Policy) -> Policy {
     policy
 }
 
-fn stop_at(offering: &mut Pool, nodes: u32) {
+fn stop_at(offering: &mut Offering, nodes: u32) {
     offering.max = offering.max.min(nodes);
     offering.min = offering.min.min(nodes);
 }
 
 /// Returns the place of the copy.
-fn add_former(fleet: &mut Fleet, offering: &Pool) -> usize {
-    let place = fleet.pools.len();
-    let id = PoolId::new(format!("{}/former~{place}", offering.group()));
-    let mut copy = Pool { id, min: 0, max: WORKERS_MAX, ..offering.clone() };
-    if let Some(node) = &mut copy.node {
-        node.group = Some(offering.group().into());
-        node.group_max = None;
-        node.group_min = 0;
-        node.capacity_type = None;
-    }
-    fleet.pools.push(copy);
+fn add_former(fleet: &mut Fleet, offering: &Offering) -> usize {
+    let place = fleet.offerings.len();
+    let id = OfferingId::new(format!("{}/former~{place}", offering.pool.name.as_str()));
+    let pool = Pool { kind: PoolKind::Listed, ..offering.pool.without_bounds() }.into();
+    let copy = Offering { id, pool, min: 0, max: WORKERS_MAX, capacity_type: None, ..offering.clone() };
+    fleet.offerings.push(copy);
     fleet.former.insert(place);
     place
 }
 
-fn kube_fleet(history: &History, policy: &Policy, pools: &[Pool], prices: PriceList<'_>) -> Fleet {
+fn kube_fleet(history: &History, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Fleet {
     // A node that never became ready was paid for all the same.
     let at_work = |life: &NodeLife| {
         Some(KubeNode { id: life.id.clone(), ready: true, draining: false, ..life.kube()?.clone() })
     };
-    let is_recorded_offering = |id: &PoolId| {
-        let recorded = history.setup.iter().flat_map(|setup| &setup.pools).find(|pool| pool.id == *id);
-        let same = |old: &Pool| pools.iter().any(|new| new.id == *id && new.resources == old.resources);
+    let is_recorded_offering = |id: &OfferingId| {
+        let recorded =
+            history.setup.iter().flat_map(|setup| &setup.offerings).find(|offering| offering.id == *id);
+        let same =
+            |old: &Offering| offerings.iter().any(|new| new.id == *id && new.resources == old.resources);
         recorded.is_some_and(same)
     };
     let members = history.nodes.iter().filter_map(|node| Some((node.id.clone(), node.pool.clone()?)));
@@ -299,40 +300,41 @@ fn kube_fleet(history: &History, policy: &Policy, pools: &[Pool], prices: PriceL
             ..Cluster::default()
         }),
         policy: policy.clone(),
-        pools: pools.to_vec(),
-        members: members.filter(|(_, pool)| is_recorded_offering(pool)).collect(),
+        offerings: offerings.to_vec(),
+        members: members.filter(|(_, offering)| is_recorded_offering(offering)).collect(),
     };
     Fleet::of(&question, prices.price, prices.catalogue)
 }
 
 /// Ray does not say which task ran on which node, so no worker can be left out. Unless all have a price, none is used.
-fn worker_fleet(history: &History, pools: &[Pool], prices: PriceList<'_>) -> Fleet {
-    let mut fleet = Fleet { pools: pools.to_vec(), ..Fleet::default() };
+fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>) -> Fleet {
+    let mut fleet = Fleet { offerings: offerings.to_vec(), ..Fleet::default() };
     for node in history.nodes.iter().filter(|node| !node.is_head()) {
         let Some(worker) = node.worker() else { continue };
         let claimed = node.pool.as_ref().or(worker.pool.as_ref());
-        let offering = find_offering(&fleet.pools, pools.len(), claimed, worker).unwrap_or(fleet.pools.len());
-        if offering == fleet.pools.len() {
-            fleet.pools.push(pool_like(history, claimed, worker, &fleet.pools));
+        let offering = find_offering(&fleet.offerings, offerings.len(), claimed, worker)
+            .unwrap_or(fleet.offerings.len());
+        if offering == fleet.offerings.len() {
+            fleet.offerings.push(pool_like(history, claimed, worker, &fleet.offerings));
         }
-        if fleet.pools[offering].resources.0.is_empty() {
-            fleet.pools[offering].resources = worker.total.clone();
+        if fleet.offerings[offering].resources.0.is_empty() {
+            fleet.offerings[offering].resources = worker.total.clone();
         }
         fleet.members.insert(node.id.clone(), offering);
     }
-    if !pools.is_empty() {
-        fleet.former.extend(pools.len()..fleet.pools.len());
+    if !offerings.is_empty() {
+        fleet.former.extend(offerings.len()..fleet.offerings.len());
     }
 
-    for pool in fleet.pools.iter_mut().filter(|pool| pool.price.is_zero()) {
+    for pool in fleet.offerings.iter_mut().filter(|pool| pool.price.is_zero()) {
         let mut labels = pool.labels.clone();
         labels.insert(INSTANCE_TYPE.into(), pool.instance_type.as_str().into());
         pool.price = (prices.price)(&labels).unwrap_or_default();
     }
-    let mut usable = fleet.pools.iter().filter(|pool| pool.max > 0).peekable();
+    let mut usable = fleet.offerings.iter().filter(|pool| pool.max > 0).peekable();
     fleet.has_prices = usable.peek().is_some()
         && usable
-            .chain(fleet.members.values().map(|&offering| &fleet.pools[offering]))
+            .chain(fleet.members.values().map(|&offering| &fleet.offerings[offering]))
             .all(|pool| !pool.price.is_zero());
     fleet
 }
@@ -340,68 +342,66 @@ fn worker_fleet(history: &History, pools: &[Pool], prices: PriceList<'_>) -> Fle
 /// The pool that a worker claims to be of, or else the first of its size. Pools that were found from other workers come
 /// after the `configured` ones, and take none that claims another.
 fn find_offering(
-    pools: &[Pool],
+    offerings: &[Offering],
     configured: usize,
-    claimed: Option<&PoolId>,
+    claimed: Option<&OfferingId>,
     worker: &Worker,
 ) -> Option<usize> {
-    let is_of_size = |pool: &Pool| {
-        let agrees = |name: &&str| pool.resources.get(name) == worker.total.get(name);
-        pool.resources.0.is_empty() || worker.total.0.is_empty() || ["CPU", "GPU"].iter().all(agrees)
+    let is_of_size = |offering: &Offering| {
+        let agrees = |name: &&str| offering.resources.get(name) == worker.total.get(name);
+        offering.resources.0.is_empty() || worker.total.0.is_empty() || ["CPU", "GPU"].iter().all(agrees)
     };
-    if let Some(named) = pools.iter().position(|pool| Some(&pool.id) == claimed && is_of_size(pool)) {
+    if let Some(named) =
+        offerings.iter().position(|offering| Some(&offering.id) == claimed && is_of_size(offering))
+    {
         return Some(named);
     }
 
-    let is_name_free = claimed.is_some_and(|name| pools.iter().all(|pool| pool.id != *name));
-    let candidates = if is_name_free { &pools[..configured] } else { pools };
-    candidates.iter().position(|pool| pool.max > 0 && is_of_size(pool))
+    let is_name_free = claimed.is_some_and(|name| offerings.iter().all(|offering| offering.id != *name));
+    let candidates = if is_name_free { &offerings[..configured] } else { offerings };
+    candidates.iter().position(|offering| offering.max > 0 && is_of_size(offering))
 }
 
-fn pool_like(history: &History, claimed: Option<&PoolId>, worker: &Worker, others: &[Pool]) -> Pool {
-    let free_name = claimed.filter(|name| others.iter().all(|pool| pool.id != **name));
-    let id = free_name.cloned().unwrap_or_else(|| PoolId::new(format!("workers~{}", others.len())));
-    let recorded = history.setup.iter().flat_map(|setup| &setup.pools).find(|pool| Some(&pool.id) == claimed);
-    Pool {
+fn pool_like(
+    history: &History,
+    claimed: Option<&OfferingId>,
+    worker: &Worker,
+    others: &[Offering],
+) -> Offering {
+    let free_name = claimed.filter(|name| others.iter().all(|offering| offering.id != **name));
+    let id = free_name.cloned().unwrap_or_else(|| OfferingId::new(format!("workers~{}", others.len())));
+    let recorded = history
+        .setup
+        .iter()
+        .flat_map(|setup| &setup.offerings)
+        .find(|offering| Some(&offering.id) == claimed);
+    Offering {
         resources: worker.total.clone(),
         labels: worker.labels.clone(),
         max: WORKERS_MAX,
-        price: recorded.map_or(Price::ZERO, |pool| pool.price),
+        price: recorded.map_or(Price::ZERO, |offering| offering.price),
         instance_type: worker.instance_type.clone(),
         ..bare_pool(history, id)
     }
 }
 
 /// The simulated head has the resources of the recorded one, because tasks ran there too. It is on neither bill.
-fn add_head(history: &History, fleet: &mut Fleet, id: &PoolId) {
-    let place = fleet.pools.iter().position(|pool| pool.id == *id).unwrap_or(fleet.pools.len());
-    if place == fleet.pools.len() {
-        fleet.pools.push(bare_pool(history, id.clone()));
+fn add_head(history: &History, fleet: &mut Fleet, id: &OfferingId) {
+    let place =
+        fleet.offerings.iter().position(|offering| offering.id == *id).unwrap_or(fleet.offerings.len());
+    if place == fleet.offerings.len() {
+        fleet.offerings.push(bare_pool(history, id.clone()));
     }
 
-    let pool = &mut fleet.pools[place];
+    let offering = &mut fleet.offerings[place];
     if let Some(head) = history.nodes.iter().rfind(|node| node.is_head()).and_then(NodeLife::worker)
-        && pool.max == 0
+        && offering.max == 0
     {
-        pool.resources = head.total.clone();
-        pool.labels = head.labels.clone();
+        offering.resources = head.total.clone();
+        offering.labels = head.labels.clone();
     }
 }
 
-fn bare_pool(history: &History, id: PoolId) -> Pool {
-    Pool {
-        id,
-        workload: history.workload.clone(),
-        provider: "".into(),
-        resources: Resources::default(),
-        labels: Labels::new(),
-        min: 0,
-        max: 0,
-        idle_timeout: None,
-        priority: 0,
-        price: Price::ZERO,
-        launch_hash: String::new(),
-        instance_type: String::new(),
-        node: None,
-    }
+fn bare_pool(history: &History, id: OfferingId) -> Offering {
+    Offering::only_one_of(Pool::new(id.as_str().into(), history.workload.clone(), "".into()))
 }

@@ -2,7 +2,7 @@
 
 use ostler_kube_sim::random::Random;
 use ostler_model::kube::{PodSpec, node_labels};
-use ostler_model::{Labels, Millis, Pool};
+use ostler_model::{Labels, Millis, Offering};
 use ostler_sim::kube::{App, KubeWorld};
 use ostler_sim::load_scenario;
 use std::path::Path;
@@ -13,7 +13,7 @@ providers: {cloud: {}}
 ";
 
 /// It selects labels of up to three types, so there may be none that has them all.
-fn pod(random: &mut Random, offerings: &[(Pool, Labels)]) -> App {
+fn pod(random: &mut Random, offerings: &[(Offering, Labels)]) -> App {
     let millicores = *random.pick(&[100, 900, 1500, 3000, 7000, 30_000]);
     let mut app = App::new("one", 1, millicores, *random.pick(&[128, 2000, 7000, 60_000]));
 
@@ -28,31 +28,33 @@ fn pod(random: &mut Random, offerings: &[(Pool, Labels)]) -> App {
     app
 }
 
-fn holds((pool, labels): &(Pool, Labels), spec: &PodSpec) -> bool {
+fn holds((offering, labels): &(Offering, Labels), spec: &PodSpec) -> bool {
     spec.node_selector.iter().all(|(key, value)| labels.get(key) == Some(value))
-        && spec.requests.iter().all(|(name, amount)| pool.resources.get(name) >= amount)
+        && spec.requests.iter().all(|(name, amount)| offering.resources.get(name) >= amount)
 }
 
 #[test]
 fn a_thousand_pods_each_get_the_cheapest_offering() {
     let scenario = load_scenario(EVERY_TYPE, Path::new("all.yaml")).expect("a scenario");
-    let pools = scenario.workloads[0].pools.iter().map(|one| &one.pool);
-    let offerings: Vec<(Pool, Labels)> = pools.map(|pool| (pool.clone(), node_labels(pool))).collect();
+    let pools = scenario.workloads[0].offerings.iter().map(|one| &one.offering);
+    let offerings: Vec<(Offering, Labels)> =
+        pools.map(|offering| (offering.clone(), node_labels(offering))).collect();
 
     let mut served = 0;
     for seed in 0..1000 {
         let app = pod(&mut Random::stream(seed, "pod"), &offerings);
-        let cheapest = offerings.iter().filter(|one| holds(one, &app.spec)).map(|(pool, _)| pool.price).min();
+        let cheapest =
+            offerings.iter().filter(|one| holds(one, &app.spec)).map(|(offering, _)| offering.price).min();
 
         let mut world = KubeWorld::new();
         world.kube().new_pod_delay = Millis(0);
-        world.pools = offerings.iter().map(|(pool, _)| pool.clone()).collect();
+        world.offerings = offerings.iter().map(|(offering, _)| offering.clone()).collect();
         world.app("one", app.clone());
         world.run(Millis::secs(5));
 
         let site = world.site();
         let bought: Vec<_> =
-            site.records.values().filter_map(|one| Some(site.pool(one.pool())?.price)).collect();
+            site.records.values().filter_map(|one| Some(site.pool(one.offering())?.price)).collect();
         assert_eq!(bought, Vec::from_iter(cheapest), "seed {seed}: {:?}", app.spec);
         served += bought.len();
     }

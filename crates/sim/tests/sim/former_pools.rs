@@ -59,9 +59,10 @@ fn a_pool_that_the_store_does_not_know_counts_like_its_successor() {
     for workload in [RAY, POLARS, KUBERNETES] {
         let last = renamed(workload).snapshots.and_then(|mut all| all.pop()).expect("a snapshot");
         let mut snapshot = (*last).clone();
-        snapshot.memory.known_pools.clear();
-        let pool = snapshot.pools.last_mut().expect("a pool");
-        (pool.id, pool.min) = ("new".into(), 1);
+        snapshot.memory.known_offerings.clear();
+        let offering = snapshot.offerings.last_mut().expect("a pool");
+        offering.rename("new");
+        offering.min = 1;
         assert_eq!(spending_rate(&snapshot), Some(Price(2_000_000)), "{}", workload.0);
         let launches =
             |snapshot: &Snapshot| plan(snapshot).steps.iter().any(|step| step.pool.as_str() == "new");

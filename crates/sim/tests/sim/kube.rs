@@ -87,8 +87,8 @@ fn a_refusal_is_answered_elsewhere_at_once() {
 fn partial_success_falls_back() {
     let mut world = KubeWorld::new();
     world.kube().expander = ostler_model::kube::Expander::Priority;
-    world.pool("spot", 4, 16, 30, 100).priority = 100;
-    world.pool("on-demand", 4, 16, 100, 100).priority = 10;
+    world.pool("spot", 4, 16, 30, 100).pool_mut().priority = 100;
+    world.pool("on-demand", 4, 16, 100, 100).pool_mut().priority = 10;
     world.habits("spot", Habits { stock: Some(5), ..KubeWorld::usual() });
     world.app("web", App::new("web", 40, 1000, 512));
     world.until("all pods run", minutes(5), |w| w.cluster().placed("web") == 40);
@@ -286,7 +286,7 @@ fn a_drain_is_taken_back_when_the_room_is_wanted_again() {
 #[test]
 fn minimum_and_maximum_hold() {
     let mut world = small(4);
-    world.pools[0].min = 2;
+    world.offerings[0].min = 2;
     world.until("two nodes", minutes(5), |w| w.in_state(StateName::Running) == 2);
     world.app("web", App::new("web", 100, 1000, 512));
     world.run(minutes(10));

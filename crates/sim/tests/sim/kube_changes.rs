@@ -42,9 +42,9 @@ fn changed_resources_of_a_pool_take_effect() {
             world.scale("web", 0);
             world.until("its node is gone", minutes(10), |w| w.machines() == 0);
         }
-        world.pools[0].resources.0.insert("cpu".into(), Quantity::units(8));
+        world.offerings[0].resources.0.insert("cpu".into(), Quantity::units(8));
         if hash {
-            world.pools[0].launch_hash = "eight".into();
+            world.offerings[0].launch_hash = "eight".into();
         }
         world.app("wide", App::new("wide", 1, 6000, 512));
         world.until("it runs on a larger node", minutes(5), |w| w.cluster().placed("wide") == 1);
@@ -59,7 +59,7 @@ fn one_node_shows_that_a_pool_has_grown() {
     world.app("web", App::new("web", 1, 3000, 512));
     world.until("it runs", minutes(5), settled);
     world.run(minutes(1));
-    world.pools[0].resources.0.insert("cpu".into(), Quantity::units(8));
+    world.offerings[0].resources.0.insert("cpu".into(), Quantity::units(8));
     world.app("wide", App::new("wide", 1, 6000, 512));
     world.until("it runs", minutes(5), settled);
     assert_eq!(world.made(), 2, "{}", world.picture());
@@ -72,7 +72,7 @@ fn machines_of_a_pool_that_is_taken_out_go_gently() {
     world.app("web", App { min_available: Some(1), ..App::new("web", 2, 3000, 512) });
     world.until("both run", minutes(5), settled);
     world.run(minutes(2));
-    world.pools.remove(0);
+    world.offerings.remove(0);
     world.until("p is gone", minutes(60), |w| w.count("p") == 0 && settled(w));
     assert!(world.cluster().fewest["web"] >= 1, "{}", world.picture());
     world.run(minutes(30));
@@ -84,10 +84,10 @@ fn machines_of_a_pool_that_is_taken_out_go_gently() {
 #[test]
 fn empty_machines_of_a_pool_that_is_taken_out_go() {
     let mut world = two_pools();
-    world.pools.truncate(1);
-    world.pools[0].min = 2;
+    world.offerings.truncate(1);
+    world.offerings[0].min = 2;
     world.until("both are up", minutes(5), |w| w.in_state(ostler_lifecycle::StateName::Running) == 2);
-    world.pools.clear();
+    world.offerings.clear();
     world.pool("q", 4, 16, 120, 10);
     world.until("they are gone", minutes(5), |w| w.machines() == 0);
 }
@@ -98,7 +98,7 @@ fn machines_of_a_provider_that_is_taken_out_are_left_alone() {
     let mut world = two_pools();
     world.app("web", App::new("web", 1, 1000, 512));
     world.until("it runs", minutes(5), settled);
-    world.pools.remove(0);
+    world.offerings.remove(0);
     world.simulation.world.hidden.insert("p".into());
     world.run(minutes(20));
     assert_eq!((world.made(), world.cluster().evictions), (1, 0), "{}", world.picture());
@@ -113,7 +113,7 @@ fn without_another_place_they_stay_and_say_why() {
     world.pool("q", 4, 16, 100, 10);
     world.app("web", App::new("web", 1, 6000, 512));
     world.until("it runs", minutes(5), settled);
-    world.pools.remove(0);
+    world.offerings.remove(0);
     world.run(minutes(20));
     assert_eq!((world.count("p"), world.made()), (1, 1), "{}", world.picture());
     let why = why(&world, "p");
@@ -134,7 +134,7 @@ fn pods_do_not_bring_new_nodes_while_those_of_a_pool_that_is_taken_out_come_up()
     world.app("web", App::new("web", 2, 3000, 512));
     world.run(Millis::secs(30));
     assert_eq!((world.count("p"), world.cluster().placed("web")), (2, 0), "{}", world.picture());
-    world.pools.remove(0);
+    world.offerings.remove(0);
     world.until("both run", minutes(5), settled);
     assert_eq!(world.count("q"), 0, "{}", world.picture());
     world.until("p is gone", minutes(60), |w| w.count("p") == 0 && settled(w));
@@ -144,16 +144,16 @@ fn pods_do_not_bring_new_nodes_while_those_of_a_pool_that_is_taken_out_come_up()
 #[test]
 fn a_lowered_maximum_is_reached_where_pods_have_another_place() {
     let mut world = two_pools();
-    world.pools[0].max = 6;
-    world.pools[0].min = 2;
+    world.offerings[0].max = 6;
+    world.offerings[0].min = 2;
     world.app("web", App::new("web", 5, 3000, 512));
     world.until("all run", minutes(5), settled);
     assert_eq!(world.count("p"), 5);
-    world.pools[0].max = 3;
+    world.offerings[0].max = 3;
     world.until("three are left", minutes(60), |w| w.count("p") == 3 && settled(w));
     world.run(minutes(60));
     assert_eq!((world.count("p"), world.count("q")), (3, 2), "{}", world.picture());
-    world.pools[1].max = 0;
+    world.offerings[1].max = 0;
     world.run(minutes(5));
     let why = why(&world, "q");
     assert!(why.contains("its pool is over its maximum, but pod web-"), "{why}");
@@ -176,9 +176,9 @@ fn nodes_that_show_less_than_is_declared_of_them_are_learnt_anew() {
     world.habits("p", Habits { allocatable: cores(3), ..KubeWorld::usual() });
     world.app("web", App::new("web", 3, 1000, 512));
     world.until("they run", minutes(5), settled);
-    world.pools[0].launch_hash = "2".into();
+    world.offerings[0].launch_hash = "2".into();
     world.until("it is made anew", minutes(60), |w| w.made() > 1 && w.machines() == 1 && settled(w));
-    let learned = &world.site().memory.kube.learned[&world.pools[0].id];
+    let learned = &world.site().memory.kube.learned[&world.offerings[0].id];
     assert_eq!((&*learned.launch_hash, learned.allocatable.get("cpu")), ("2", Quantity::units(3)));
     let made = world.made();
     world.run(minutes(30));

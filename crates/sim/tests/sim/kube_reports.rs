@@ -40,10 +40,10 @@ fn even(mut app: App, topology: &str) -> App {
 fn the_successor_is_there_before_the_pod_goes() {
     let mut world = small(10);
     world.policy.replace_outdated = true;
-    world.pools[0].launch_hash = "old".into();
+    world.offerings[0].launch_hash = "old".into();
     world.app("web", App::new("web", 1, 1000, 512));
     world.until("it runs", minutes(5), settled);
-    world.pools[0].launch_hash = "new".into();
+    world.offerings[0].launch_hash = "new".into();
     world.until("it is evicted", minutes(60), |w| w.cluster().evictions > 0);
     assert_eq!(world.made(), 2, "{}", world.picture());
     assert_eq!(world.in_state(StateName::Running), 1, "the successor is up: {}", world.picture());
@@ -57,10 +57,10 @@ fn the_successor_is_there_before_the_pod_goes() {
 fn never_are_all_replicas_away() {
     let mut world = small(10);
     world.policy.replace_outdated = true;
-    world.pools[0].launch_hash = "old".into();
+    world.offerings[0].launch_hash = "old".into();
     world.app("web", App { min_available: Some(1), ..App::new("web", 2, 3000, 512) });
     world.until("both run", minutes(5), settled);
-    world.pools[0].launch_hash = "new".into();
+    world.offerings[0].launch_hash = "new".into();
     world.until("both are made anew", minutes(120), |w| w.made() == 4 && w.machines() == 2 && settled(w));
     assert!(world.cluster().fewest["web"] >= 1);
     world.run(minutes(30));
@@ -75,7 +75,8 @@ fn sold_out_offers_are_not_tried_one_by_one() {
     for n in 0..30 {
         let id = format!("spot-{n:02}");
         let pool = world.pool(&id, 4, 16, 30 + n, 10);
-        pool.node.as_mut().expect("a node").group = Some("spot".into());
+        pool.pool_mut().name = "spot".into();
+        pool.pool_mut().kind = ostler_model::PoolKind::Listed;
         let sold_out = Habits { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() };
         world.habits(&id, sold_out);
     }
@@ -162,7 +163,7 @@ fn nodes_that_are_larger_than_thought_are_merged() {
 #[test]
 fn the_minimum_is_of_nodes_that_work() {
     let mut world = small(10);
-    world.pools[0].min = 3;
+    world.offerings[0].min = 3;
     world.habits("general", Habits { never_ready: true, ..KubeWorld::usual() });
     world.run(Millis::secs(10));
     world.habits("general", KubeWorld::usual());
@@ -216,8 +217,8 @@ fn a_drain_that_would_wait_for_itself_is_not_begun() {
 fn weights_fall_back_at_once() {
     let mut world = KubeWorld::new();
     world.kube().expander = Expander::Priority;
-    world.pool("spot", 4, 16, 30, 10).priority = 100;
-    world.pool("on-demand", 4, 16, 100, 10).priority = 10;
+    world.pool("spot", 4, 16, 30, 10).pool_mut().priority = 100;
+    world.pool("on-demand", 4, 16, 100, 10).pool_mut().priority = 10;
     let habits = Habits { refuse: Some(FailureClass::OutOfCapacity), ..KubeWorld::usual() };
     world.habits("spot", habits);
     world.app("web", App::new("web", 10, 1000, 512));

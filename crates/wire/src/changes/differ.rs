@@ -3,7 +3,7 @@
 use super::{Delta, Frame, Worker};
 use ostler_model::kube::{Budget, Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec};
 use ostler_model::{
-    Demand, Labels, Node, NodeId, NodeStatus, Policy, Pool, PoolId, Quantity, Resources, Timestamp,
+    Demand, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity, Resources, Timestamp,
     WorkloadState,
 };
 use ostler_planner::Snapshot;
@@ -16,8 +16,8 @@ pub struct Differ {
     /// The session and version of the last observation.
     version: Option<(String, i64)>,
     policy: Option<Policy>,
-    pools: BTreeMap<PoolId, Pool>,
-    members: BTreeMap<NodeId, PoolId>,
+    pools: BTreeMap<OfferingId, Offering>,
+    members: BTreeMap<NodeId, OfferingId>,
     specs: BTreeMap<PodSpec, u32>,
     nodes: BTreeMap<NodeId, KubeNode>,
     pods: BTreeMap<Arc<str>, Pod>,
@@ -54,13 +54,16 @@ impl Differ {
         let mut frame = self.observed(snapshot.now, state);
         frame.policy = changed(&mut self.policy, snapshot.policy.clone());
 
-        let pools: Vec<_> =
-            snapshot.pools.iter().map(|pool| (pool.id.clone(), self.as_configured(pool, snapshot))).collect();
-        frame.pools = Delta::update(&mut self.pools, pools);
+        let offerings: Vec<_> = snapshot
+            .offerings
+            .iter()
+            .map(|offering| (offering.id.clone(), self.as_configured(offering, snapshot)))
+            .collect();
+        frame.pools = Delta::update(&mut self.pools, offerings);
 
         let records = snapshot.instances.iter();
         let members =
-            records.filter_map(|record| Some((record.state().node()?.clone(), record.pool().clone())));
+            records.filter_map(|record| Some((record.state().node()?.clone(), record.offering().clone())));
         frame.members = Delta::update(&mut self.members, members.collect::<BTreeMap<_, _>>());
 
         if snapshot.policy.polars().is_some() {
@@ -71,20 +74,20 @@ impl Differ {
     }
 
     /// A snapshot has the bounds of the moment. An operator's cap or a scheduled minimum must not pass for a setting.
-    fn as_configured(&self, pool: &Pool, snapshot: &Snapshot) -> Pool {
-        let is_capped = snapshot.memory.overrides.caps.keys().any(|name| pool.is_called(name));
-        let is_scheduled = snapshot.policy.scheduled(&pool.id, snapshot.now).is_some();
-        if let Some(known) = self.pools.get(&pool.id).filter(|_| is_capped || is_scheduled) {
+    fn as_configured(&self, offering: &Offering, snapshot: &Snapshot) -> Offering {
+        let is_capped = snapshot.memory.overrides.caps.keys().any(|name| name.selects(offering));
+        let is_scheduled = snapshot.policy.scheduled(offering, snapshot.now).is_some();
+        if let Some(known) = self.pools.get(&offering.id).filter(|_| is_capped || is_scheduled) {
             return known.clone();
         }
 
-        let mut pool = pool.clone();
-        if pool.resources.0.is_empty()
-            && let Some(learned) = snapshot.memory.kube.learned.get(&pool.id)
+        let mut offering = offering.clone();
+        if offering.resources.0.is_empty()
+            && let Some(learned) = snapshot.memory.kube.learned.get(&offering.id)
         {
-            pool.resources = learned.allocatable.clone();
+            offering.resources = learned.allocatable.clone();
         }
-        pool
+        offering
     }
 
     fn compare_cluster(&mut self, cluster: &Cluster, frame: &mut Frame) {

@@ -9,7 +9,9 @@ pub use differ::Differ;
 pub use file::{EXTENSION, Header, Reader, Writer};
 
 use ostler_model::kube::{Budget, Daemon, Headroom, KubeNode, Pod, PodSpec};
-use ostler_model::{Demand, Labels, NodeId, Policy, Pool, PoolId, Resources, Timestamp, WorkloadPolicy};
+use ostler_model::{
+    Demand, Labels, NodeId, Offering, OfferingId, Policy, Resources, Timestamp, WorkloadPolicy,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,10 +66,10 @@ pub struct Frame {
     pub policy: Option<Policy>,
     /// Its pools, as far as they were of use to a plan.
     #[serde(skip_serializing_if = "Delta::is_empty")]
-    pub pools: Delta<PoolId, Pool>,
+    pub pools: Delta<OfferingId, Offering>,
     /// The pool in which it had each node on record.
     #[serde(skip_serializing_if = "Delta::is_empty")]
-    pub members: Delta<NodeId, PoolId>,
+    pub members: Delta<NodeId, OfferingId>,
 
     /// Specs that are new since the last whole frame. They are numbered on from the earlier ones.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -116,7 +118,7 @@ impl Frame {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Worker {
     /// The node type that it claims to be of.
-    pub pool: Option<PoolId>,
+    pub pool: Option<OfferingId>,
     /// It runs the control plane.
     pub is_head: bool,
     /// Its capacity, without what Ray adds by itself.

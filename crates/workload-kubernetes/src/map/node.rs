@@ -16,7 +16,7 @@ use ostler_model::kube::{
     CLOSED_TAINTS, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, INSTANCE_TYPE,
     KubeNode, Taint,
 };
-use ostler_model::{CloudId, Motive, NodeId, PoolId, Timestamp};
+use ostler_model::{CloudId, Motive, NodeId, OfferingId, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub struct NodeFacts {
     /// Its machine: the object that an annotation or a label names, or else `spec.providerID`.
     pub cloud: Option<CloudId>,
     /// The pool that its label names.
-    pub pool: Option<PoolId>,
+    pub pool: Option<OfferingId>,
     /// It runs the control plane.
     pub head: bool,
     /// Address, for people.

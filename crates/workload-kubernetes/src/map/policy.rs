@@ -231,6 +231,9 @@ impl BufferFacts {
 }
 
 /// The pool that labels name.
-pub(super) fn pool(labels: &Labels) -> Option<ostler_model::PoolId> {
-    labels.get(POOL_LABEL).filter(|name| !name.is_empty()).map(|name| ostler_model::PoolId::new(name.clone()))
+pub(super) fn pool(labels: &Labels) -> Option<ostler_model::OfferingId> {
+    labels
+        .get(POOL_LABEL)
+        .filter(|name| !name.is_empty())
+        .map(|name| ostler_model::OfferingId::new(name.clone()))
 }

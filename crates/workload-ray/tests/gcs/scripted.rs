@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use expect_test::expect;
-use ostler_model::{FailureClass, InstanceId, NodeId, PoolId, Timestamp};
+use ostler_model::{FailureClass, InstanceId, NodeId, OfferingId, Timestamp};
 use ostler_testkit::gcs::{Gcs, Script, head, node_id, worker};
 use ostler_workload::conformance::{self, Subject};
 use ostler_workload::{
@@ -214,7 +214,7 @@ async fn a_drain_says_why_and_until_when() {
 }
 
 fn published(generation: u64) -> Published {
-    let (pool, instance_type) = (PoolId::from("cpu"), "m5.large".to_owned());
+    let (pool, instance_type) = (OfferingId::from("cpu"), "m5.large".to_owned());
     let (pool2, instance_type2) = (pool.clone(), instance_type.clone());
     Published {
         workload_version: 5,

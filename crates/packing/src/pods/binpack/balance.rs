@@ -5,6 +5,7 @@ use super::{Batch, Packed};
 use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// Moves machines between kinds that may stand for each other.
 pub(super) fn out(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) {
@@ -12,7 +13,7 @@ pub(super) fn out(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) {
         return;
     }
     let mut here: Vec<u64> = scene.ask.kinds.iter().map(|kind| kind.here).collect();
-    let mut batches: BTreeMap<(usize, Vec<(usize, u64)>), u64> = BTreeMap::new();
+    let mut batches: BTreeMap<(OfferingIx, Vec<(usize, u64)>), u64> = BTreeMap::new();
     let (mut mixed, fixed): (Vec<Batch>, Vec<Batch>) = core::mem::take(&mut packed.batches)
         .into_iter()
         .partition(|batch| scene.kinds[batch.kind].alike.len() > 1);
@@ -26,7 +27,7 @@ pub(super) fn out(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) {
         while count > 0 {
             let alike = scene.kinds[batch.kind].alike.iter().copied();
             let room = alike.filter(|&k| supply.left(k) > 0 && supply.weighs_no_more(k, batch.kind));
-            let mut order: Vec<usize> = room.collect();
+            let mut order: Vec<OfferingIx> = room.collect();
             order.sort_by_key(|&k| (here[k], k));
             // The kind it was opened of has room at the least: it was given back.
             let kind = order.first().copied().unwrap_or(batch.kind);

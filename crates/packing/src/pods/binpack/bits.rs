@@ -1,20 +1,24 @@
-//! A set of small numbers.
+//! A set of positions in a list.
 
 use alloc::vec::Vec;
+use core::marker::PhantomData;
+use ostler_model::OfferingIx;
 
-/// A set of small numbers, 64 to a word.
+/// A set with one bit for each position. Most such sets are sets of offerings.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(crate) struct Bits(Vec<u64>);
+pub(crate) struct Bits<Ix = OfferingIx>(Vec<u64>, PhantomData<Ix>);
 
-impl Bits {
-    pub(crate) fn set(&mut self, n: usize) {
+impl<Ix: From<usize> + Into<usize>> Bits<Ix> {
+    pub(crate) fn set(&mut self, index: Ix) {
+        let n: usize = index.into();
         if self.0.len() <= n / 64 {
             self.0.resize(n / 64 + 1, 0);
         }
         self.0[n / 64] |= 1 << (n % 64);
     }
 
-    pub(crate) fn has(&self, n: usize) -> bool {
+    pub(crate) fn has(&self, index: Ix) -> bool {
+        let n: usize = index.into();
         self.0.get(n / 64).is_some_and(|word| word >> (n % 64) & 1 == 1)
     }
 
@@ -29,15 +33,15 @@ impl Bits {
         self.0.iter().map(|word| word.count_ones()).sum()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = usize> + '_ {
-        (0..self.0.len() * 64).filter(|&n| self.has(n))
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Ix> + '_ {
+        (0..self.0.len() * 64).filter(|&n| self.has(n.into())).map(Ix::from)
     }
 }
 
-impl FromIterator<usize> for Bits {
-    fn from_iter<I: IntoIterator<Item = usize>>(iter: I) -> Self {
-        let mut bits = Self::default();
-        iter.into_iter().for_each(|n| bits.set(n));
+impl<Ix: From<usize> + Into<usize>> FromIterator<Ix> for Bits<Ix> {
+    fn from_iter<I: IntoIterator<Item = Ix>>(iter: I) -> Self {
+        let mut bits = Self(Vec::new(), PhantomData);
+        iter.into_iter().for_each(|index| bits.set(index));
         bits
     }
 }

@@ -4,10 +4,12 @@ use super::Packed;
 use super::fill::Scene;
 use crate::supply::Supply;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// Exchanges machines for cheaper ones that hold the same.
 pub(super) fn each(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) {
-    let mut order: Vec<usize> = (0..scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
+    let mut order: Vec<OfferingIx> =
+        OfferingIx::all(scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
     order.sort_by_key(|&k| (scene.kinds[k].price, k));
     let mut at = 0;
     while at < packed.batches.len() {
@@ -18,7 +20,7 @@ pub(super) fn each(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) 
             continue;
         }
         let sum = sum(scene, &batch.holds);
-        let holds = |k: usize| {
+        let holds = |k: OfferingIx| {
             sum.iter().zip(&scene.kinds[k].fills).all(|(sum, has)| sum <= has)
                 && batch.holds.iter().all(|(g, _)| scene.kinds[k].takers.binary_search(g).is_ok())
         };

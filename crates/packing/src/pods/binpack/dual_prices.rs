@@ -6,7 +6,7 @@
 //! enough for a score.
 
 use alloc::vec::Vec;
-use ostler_model::{Pool, Price, Quantity, Resources};
+use ostler_model::{Offering, Price, Quantity, Resources};
 
 /// Prices of the resources by what machines cost.
 struct Prices {
@@ -39,8 +39,8 @@ impl Prices {
     }
 }
 
-/// The hourly price of the cheapest fractions of these pools' nodes that have these resources together.
-pub fn floor<'p>(pools: impl Iterator<Item = &'p Pool>, requests: &Resources) -> Price {
+/// The hourly price of the cheapest fractions of these offerings' nodes that have these resources together.
+pub fn floor<'p>(offerings: impl Iterator<Item = &'p Offering>, requests: &Resources) -> Price {
     let columns = |amounts: &Resources| -> Vec<i64> {
         let part = |(name, asked): (_, Quantity)| {
             let part = (amounts.get(name).as_ten_thousandths() << 24) / asked.as_ten_thousandths().max(1);
@@ -48,7 +48,8 @@ pub fn floor<'p>(pools: impl Iterator<Item = &'p Pool>, requests: &Resources) ->
         };
         requests.0.iter().map(|(name, asked)| part((&**name, *asked))).collect()
     };
-    let machines: Vec<(Vec<i64>, u64)> = pools.map(|pool| (columns(&pool.resources), pool.price.0)).collect();
+    let machines: Vec<(Vec<i64>, u64)> =
+        offerings.map(|offering| (columns(&offering.resources), offering.price.0)).collect();
     let demand = columns(requests);
     let prices = Prices::of(&machines, &demand.iter().map(|&part| part.into()).collect::<Vec<_>>());
     Price(prices.worth_per_price(&demand, 1_000_000).unsigned_abs())

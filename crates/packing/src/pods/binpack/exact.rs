@@ -6,6 +6,7 @@ use super::{Batch, Packed};
 use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// Requests at most.
 pub(crate) const HANDFUL: u64 = 8;
@@ -15,7 +16,7 @@ const STEPS: u32 = 60_000;
 /// One machine while it is filled.
 #[derive(Clone)]
 struct Machine {
-    kind: usize,
+    kind: OfferingIx,
     free: Vec<i64>,
     holds: Vec<usize>,
 }
@@ -25,7 +26,7 @@ struct Search<'s, 'a> {
     /// The group of each request, the one that is worth the most first.
     requests: Vec<usize>,
     /// By request: the kinds that take part and would take it, the cheapest first.
-    kinds: Vec<Vec<usize>>,
+    kinds: Vec<Vec<OfferingIx>>,
     open: Vec<Machine>,
     steps: u32,
     /// How many are left over, the price, and the machines.
@@ -42,7 +43,8 @@ pub(super) fn best(scene: &Scene<'_>, supply: &Supply, packed: &Packed) -> Optio
     }
     let mut requests: Vec<usize> = groups.iter().flat_map(|&g| (0..packed.left[g]).map(move |_| g)).collect();
     requests.sort_by_key(|&g| (core::cmp::Reverse(scene.worth[g]), g));
-    let mut kinds: Vec<usize> = (0..scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
+    let mut kinds: Vec<OfferingIx> =
+        OfferingIx::all(scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
     kinds.sort_by_key(|&k| (scene.kinds[k].price, k));
     let taking = |g: &usize| {
         kinds.iter().copied().filter(|&k| scene.kinds[k].takers.binary_search(g).is_ok()).collect()

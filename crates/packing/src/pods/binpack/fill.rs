@@ -2,6 +2,7 @@
 
 use super::{Ask, Kind, dual_prices};
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// Fractional bits of a scaled column: the norm of the column is `1 << SCALE`.
 const SCALE: u32 = 20;
@@ -37,7 +38,7 @@ pub(super) struct Sort {
     /// Takes part in this turn.
     pub(super) open: bool,
     /// Kinds that are as good, itself among them.
-    pub(super) alike: Vec<usize>,
+    pub(super) alike: Vec<OfferingIx>,
 }
 
 /// How the next request for a machine is chosen.
@@ -94,7 +95,7 @@ impl<'a> Scene<'a> {
         };
         let prices = without_currency(ask.kinds);
         let mut kinds: Vec<Sort> = Vec::new();
-        for (n, kind) in ask.kinds.iter().enumerate() {
+        for (n, kind) in OfferingIx::enumerate(ask.kinds) {
             let fits = |g: &usize| {
                 let group = &ask.groups[*g];
                 group.kinds.has(n) && group.ask.iter().zip(&kind.has).all(|(&ask, &has)| ask <= has)
@@ -124,12 +125,12 @@ impl<'a> Scene<'a> {
 
     /// Kinds of one price and nearly one size that take the same groups may stand for each other.
     fn find_alike(&mut self, scale: &dyn Fn(&[i64]) -> Vec<i64>) {
-        let mut by_price: Vec<usize> = (0..self.kinds.len()).collect();
+        let mut by_price: Vec<OfferingIx> = OfferingIx::all(self.kinds.len()).collect();
         by_price.sort_by_key(|&k| (self.ask.kinds[k].price, k));
         for run in by_price.chunk_by(|&a, &b| self.ask.kinds[a].price == self.ask.kinds[b].price) {
             for &a in run {
-                let alike = |&b: &usize| are_alike(&self.ask.kinds[a], &self.ask.kinds[b]);
-                let mut others: Vec<usize> = run.iter().copied().filter(alike).collect();
+                let alike = |&b: &OfferingIx| are_alike(&self.ask.kinds[a], &self.ask.kinds[b]);
+                let mut others: Vec<OfferingIx> = run.iter().copied().filter(alike).collect();
                 others.retain(|&b| self.kinds[b].takers == self.kinds[a].takers);
                 if others.len() < 2 {
                     continue;
@@ -149,9 +150,9 @@ impl<'a> Scene<'a> {
 
     /// A type has an offering in each zone. One of them is enough for the search, since balancing spreads its machines afterwards.
     fn close_twins(&mut self) {
-        for k in 0..self.kinds.len() {
+        for k in OfferingIx::all(self.kinds.len()) {
             let own = &self.kinds[k];
-            let is_twin = |&first: &usize| {
+            let is_twin = |&first: &OfferingIx| {
                 let other = &self.kinds[first];
                 first < k && other.open && other.alike == own.alike && self.ask.supply.shares_room(k, first)
             };
@@ -169,8 +170,8 @@ impl<'a> Scene<'a> {
         self.close_twins();
 
         let groups = ask.groups.len();
-        let mut served: Vec<Vec<usize>> = alloc::vec![Vec::new(); groups];
-        for (k, sort) in self.kinds.iter().enumerate().filter(|(_, sort)| sort.open) {
+        let mut served: Vec<Vec<OfferingIx>> = alloc::vec![Vec::new(); groups];
+        for (k, sort) in OfferingIx::enumerate(&self.kinds).filter(|(_, sort)| sort.open) {
             sort.takers.iter().for_each(|&g| served[g].push(k));
         }
         let mut classes: Vec<usize> = (0..groups).filter(|&g| !served[g].is_empty()).collect();
@@ -205,8 +206,8 @@ impl<'a> Scene<'a> {
     }
 
     /// The kinds that take part, and can take something.
-    pub(super) fn usable(&self) -> impl Iterator<Item = usize> {
-        (0..self.kinds.len()).filter(|&k| self.kinds[k].open && !self.kinds[k].takers.is_empty())
+    pub(super) fn usable(&self) -> impl Iterator<Item = OfferingIx> {
+        OfferingIx::all(self.kinds.len()).filter(|&k| self.kinds[k].open && !self.kinds[k].takers.is_empty())
     }
 
     /// How many of `count` requests of a group fit into this room.
@@ -231,7 +232,7 @@ impl<'a> Scene<'a> {
     }
 
     /// What a new machine of this kind would hold.
-    pub(super) fn load(&self, k: usize, left: &[u64], rule: Rule, scratch: &mut Scratch) -> Load {
+    pub(super) fn load(&self, k: OfferingIx, left: &[u64], rule: Rule, scratch: &mut Scratch) -> Load {
         let sort = &self.kinds[k];
         scratch.free.clone_from(&sort.fills);
         scratch.free_scaled.clone_from(&sort.scaled);
@@ -247,7 +248,7 @@ impl<'a> Scene<'a> {
         left: &[u64],
         rule: Rule,
         scratch: &mut Scratch,
-        k: usize,
+        k: OfferingIx,
     ) -> Load {
         scratch.free.clear();
         scratch.free.extend_from_slice(free);

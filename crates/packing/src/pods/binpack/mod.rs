@@ -3,7 +3,7 @@
 //! Equal requests form a [`Group`] and equal machines a [`Batch`], so only variety takes time. [`dual_prices`] gives each
 //! request a worth: a machine is good if its load is worth nearly its price. [`open`] adds the best machine until nothing is
 //! left, [`local_search`] repacks the worst ones, and [`exact`] tries all ways for a few requests. Then [`downsize`] picks the
-//! cheapest machine for each load, and [`balance`] spreads ties over similar pools.
+//! cheapest machine for each load, and [`balance`] spreads ties over similar offerings.
 //!
 //! That is the first plan. Given time, [`lp`] improves it, and proves how close to the cheapest a plan is.
 
@@ -27,8 +27,8 @@ pub(crate) use spare::{Spare, spare};
 
 use crate::supply::Supply;
 use alloc::vec::Vec;
-use ostler_model::Millis;
 use ostler_model::kube::Expander;
+use ostler_model::{Millis, OfferingIx};
 
 /// Equal requests.
 #[derive(Debug, Clone)]
@@ -62,7 +62,7 @@ pub(crate) struct Kind {
 pub(crate) struct Ask<'a> {
     pub(crate) groups: &'a [Group],
     pub(crate) kinds: &'a [Kind],
-    /// Its pools are the kinds.
+    /// Its offerings are the kinds.
     pub(crate) supply: &'a Supply,
     pub(crate) choice: Choice,
     /// How long to search beyond the first plan. `None` asks for an estimate, which takes a tenth of the time of that plan.
@@ -85,7 +85,7 @@ pub(crate) enum Choice {
 /// `count` machines that hold the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Batch {
-    pub(crate) kind: usize,
+    pub(crate) kind: OfferingIx,
     pub(crate) count: u64,
     /// Groups and how many of each, on one machine; in the order of the groups.
     pub(crate) holds: Vec<(usize, u64)>,
@@ -103,7 +103,7 @@ impl Ask<'_> {
     /// The supply within the room of each kind.
     fn room(&self) -> Supply {
         let mut supply = self.supply.clone();
-        for (n, kind) in self.kinds.iter().enumerate() {
+        for (n, kind) in OfferingIx::enumerate(self.kinds) {
             supply.cap(n, kind.room);
         }
         supply

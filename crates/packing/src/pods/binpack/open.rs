@@ -6,6 +6,7 @@ use crate::supply::Supply;
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::OfferingIx;
 
 /// One way of opening machines.
 pub(super) struct Way {
@@ -24,8 +25,8 @@ pub(super) struct Way {
 pub(super) fn all(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed, way: &Way) {
     let mut scratch = Scratch::default();
     let mut loads: Vec<Load> = scene.kinds.iter().map(|_| Load::default()).collect();
-    let mut queue: BinaryHeap<(Merit, Reverse<usize>)> = BinaryHeap::new();
-    for (k, sort) in scene.kinds.iter().enumerate().filter(|(_, sort)| sort.open) {
+    let mut queue: BinaryHeap<(Merit, Reverse<OfferingIx>)> = BinaryHeap::new();
+    for (k, sort) in OfferingIx::enumerate(&scene.kinds).filter(|(_, sort)| sort.open) {
         queue.push((Merit::at_most(scene, sort, way), Reverse(k)));
     }
     while let Some((_, Reverse(k))) = queue.pop() {
@@ -63,7 +64,7 @@ pub(super) fn all(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed, w
 struct Merit(i64, i64, i64);
 
 impl Merit {
-    fn of(scene: &Scene<'_>, k: usize, load: &Load, way: &Way) -> Self {
+    fn of(scene: &Scene<'_>, k: OfferingIx, load: &Load, way: &Way) -> Self {
         let sort = &scene.kinds[k];
         // Close ones count as equal: a worth is a rounded number.
         let ratio = ((i128::from(load.worth) << 8) / i128::from(sort.price)) as i64;

@@ -22,7 +22,12 @@ pub(crate) struct Taken {
 
 /// Fills the machines in the order in which they are given; `left` is what of each group has no place yet.
 /// `takes`: the groups that each class of machines would take.
-pub(crate) fn spare(groups: &[Group], takes: &[Bits], spares: &[Spare], left: &mut [u64]) -> Vec<Taken> {
+pub(crate) fn spare(
+    groups: &[Group],
+    takes: &[Bits<usize>],
+    spares: &[Spare],
+    left: &mut [u64],
+) -> Vec<Taken> {
     let width = groups.first().map_or(0, |group| group.ask.len());
     let mut taken = Vec::new();
     // Groups of each class, the one that asks for the most first.

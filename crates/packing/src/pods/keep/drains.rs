@@ -91,7 +91,7 @@ impl<'a> Left<'a> {
         let mut all: BTreeMap<Option<&Arc<str>>, (i64, i64)> = BTreeMap::new();
         for n in sim.problem.each_machine().filter(|&n| selects(sim, rule, n)) {
             let machine = sim.machine(n);
-            if machine.pool.is_none() || !(machine.stage == Stage::Up || machine.stage.is_leaving()) {
+            if machine.offering.is_none() || !(machine.stage == Stage::Up || machine.stage.is_leaving()) {
                 continue;
             }
             let (nodes, leaving) = all.entry(value(sim, rule, n)).or_default();

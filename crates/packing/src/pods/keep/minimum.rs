@@ -1,4 +1,4 @@
-//! A pool keeps its minimum. Machines on their way do not count, because they may never come, nor do lost ones.
+//! Offerings and pools keep their minimums. Machines on their way do not count, because they may never come, nor do lost ones.
 
 use crate::decision::Unfit;
 use crate::fleet::Stage;
@@ -6,44 +6,50 @@ use crate::pods::problem::{Keep, Unplaced};
 use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use ostler_model::{OfferingIx, PoolIx};
 
-/// How many machines of each pool are up and stay, and how many must.
+/// How many machines of each offering are up and stay, and how many must.
 pub(in crate::pods) struct Sizes {
     pub(in crate::pods) up: Vec<u64>,
     /// Up and coming.
     pub(in crate::pods) all: Vec<u64>,
     min: Vec<u64>,
-    /// The group of each pool that shares a minimum.
-    groups: Vec<Option<usize>>,
-    /// How many machines of each such group are up beyond its minimum.
-    spare: BTreeMap<usize, i64>,
+    /// The pool of each offering, if the pool has a minimum.
+    pools: Vec<Option<PoolIx>>,
+    /// How many machines of each such pool are up beyond its minimum.
+    spare: BTreeMap<PoolIx, i64>,
 }
 
 impl Sizes {
     pub(in crate::pods) fn of(sim: &Simulation<'_>) -> Self {
-        let pools = &sim.problem.pools;
-        let (mut up, mut all) = (alloc::vec![0; pools.len()], alloc::vec![0; pools.len()]);
+        let offerings = &sim.problem.offerings;
+        let (mut up, mut all) = (alloc::vec![0; offerings.len()], alloc::vec![0; offerings.len()]);
         for n in sim.problem.each_machine().filter(|&n| !sim.lost[n]) {
             let machine = sim.machine(n);
-            let Some(pool) = machine.pool.filter(|&pool| pool < pools.len()) else { continue };
+            let Some(offering) = machine.offering.filter(|&offering| offering.0 < offerings.len()) else {
+                continue;
+            };
             // While too many nodes are not ready, none counts as lost, but none can stand in for a ready one either.
             let is_silent = sim.problem.node(n).is_some_and(|node| !node.ready);
-            up[pool] += u64::from(machine.stage == Stage::Up && !(sim.too_many_unready && is_silent));
-            all[pool] += u64::from(machine.stage == Stage::Up || machine.stage.is_coming());
+            up[offering] += u64::from(machine.stage == Stage::Up && !(sim.too_many_unready && is_silent));
+            all[offering] += u64::from(machine.stage == Stage::Up || machine.stage.is_coming());
         }
 
-        let groups: Vec<_> =
-            (0..pools.len()).map(|n| sim.supply.group(n).filter(|_| pools[n].group_min > 0)).collect();
+        let pools: Vec<_> = sim
+            .problem
+            .each_offering()
+            .map(|n| (offerings[n].pool.min > 0).then(|| sim.pools.pool_of(n)))
+            .collect();
         let mut spare = BTreeMap::new();
-        for (pool, group) in groups.iter().enumerate() {
-            if let Some(group) = *group {
-                *spare.entry(group).or_insert(-i64::from(pools[pool].group_min)) += up[pool] as i64;
+        for (offering, pool) in OfferingIx::enumerate(&pools) {
+            if let Some(pool) = *pool {
+                *spare.entry(pool).or_insert(-i64::from(offerings[offering].pool.min)) += up[offering] as i64;
             }
         }
-        Self { up, all, min: pools.iter().map(|pool| pool.min.into()).collect(), groups, spare }
+        Self { up, all, min: offerings.iter().map(|offering| offering.min.into()).collect(), pools, spare }
     }
 
-    /// A group whose minimum is its maximum gives up one machine for a pod that needs another of its pools.
+    /// A pool whose minimum is its maximum gives up one machine for a pod that needs another of its offerings.
     pub(in crate::pods) fn make_way(mut self, sim: &Simulation<'_>, waiting: &[Unplaced]) -> Self {
         if self.spare.is_empty() {
             return self;
@@ -52,44 +58,45 @@ impl Sizes {
         let obstacles = waiting.iter().flat_map(|pods| &pods.why);
         let at_max =
             obstacles.filter(|(_, why)| matches!(why, Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }));
-        let wanted: BTreeSet<_> = at_max.map(|(pool, _)| pool).collect();
+        let wanted: BTreeSet<_> = at_max.map(|(offering, _)| offering).collect();
 
         let mut crowded = BTreeSet::new();
-        for (pool, option) in sim.problem.pools.iter().enumerate().filter(|(_, one)| wanted.contains(&one.id))
+        for (offering, option) in
+            OfferingIx::enumerate(&sim.problem.offerings).filter(|(_, one)| wanted.contains(&one.id))
         {
-            let is_open = !option.unavailable && option.max > 0 && sim.supply.reached(pool).is_none();
-            if is_open && option.group_max == Some(option.group_min) {
-                crowded.extend(self.groups[pool]);
+            let is_open = !option.unavailable && option.max > 0 && sim.supply.reached(offering).is_none();
+            if is_open && option.pool.has_fixed_size() {
+                crowded.extend(self.pools[offering]);
             }
         }
-        for group in crowded {
-            *self.spare.entry(group).or_default() += 1;
+        for pool in crowded {
+            *self.spare.entry(pool).or_default() += 1;
         }
         self
     }
 
-    /// Why no machine of the pool that is up may go.
-    pub(in crate::pods) fn keep(&self, pool: usize) -> Option<Keep> {
-        let has_none_to_spare = self.groups[pool].is_some_and(|group| self.spare[&group] <= 0);
-        (self.up[pool] <= self.min[pool] || has_none_to_spare).then_some(Keep::Min)
+    /// Why no machine of the offering that is up may go.
+    pub(in crate::pods) fn keep(&self, offering: OfferingIx) -> Option<Keep> {
+        let has_none_to_spare = self.pools[offering].is_some_and(|pool| self.spare[&pool] <= 0);
+        (self.up[offering] <= self.min[offering] || has_none_to_spare).then_some(Keep::Min)
     }
 
     /// The same for one that is on its way.
-    pub(in crate::pods) fn keep_coming(&self, pool: usize) -> Option<Keep> {
-        (self.all[pool] <= self.min[pool]).then_some(Keep::Min)
+    pub(in crate::pods) fn keep_coming(&self, offering: OfferingIx) -> Option<Keep> {
+        (self.all[offering] <= self.min[offering]).then_some(Keep::Min)
     }
 
     /// One that was up goes.
-    pub(in crate::pods) fn take(&mut self, pool: usize) {
-        if let Some(group) = self.groups[pool] {
-            *self.spare.entry(group).or_default() -= 1;
+    pub(in crate::pods) fn take(&mut self, offering: OfferingIx) {
+        if let Some(pool) = self.pools[offering] {
+            *self.spare.entry(pool).or_default() -= 1;
         }
-        self.up[pool] = self.up[pool].saturating_sub(1);
-        self.all[pool] = self.all[pool].saturating_sub(1);
+        self.up[offering] = self.up[offering].saturating_sub(1);
+        self.all[offering] = self.all[offering].saturating_sub(1);
     }
 
     /// One that was on its way goes.
-    pub(in crate::pods) fn take_coming(&mut self, pool: usize) {
-        self.all[pool] = self.all[pool].saturating_sub(1);
+    pub(in crate::pods) fn take_coming(&mut self, offering: OfferingIx) {
+        self.all[offering] = self.all[offering].saturating_sub(1);
     }
 }

@@ -1,4 +1,4 @@
-//! Only machines of our pools go.
+//! Only machines of our offerings go.
 
 use super::Facts;
 use crate::fleet::MachineIx;
@@ -6,6 +6,7 @@ use crate::pods::problem::Keep;
 
 pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
     let problem = facts.sim.problem;
-    let pool = problem.machines[machine].pool.filter(|&pool| pool < problem.pools.len());
-    pool.is_none().then_some(Keep::NotOurs)
+    let offering =
+        problem.machines[machine].offering.filter(|&offering| offering.0 < problem.offerings.len());
+    offering.is_none().then_some(Keep::NotOurs)
 }

@@ -20,9 +20,8 @@ fn not_up(problem: &Problem<'_>, machine: MachineIx) -> Option<Keep> {
     if !node.ready {
         return Some(Keep::NodeNotReady { node: record.name.clone() });
     }
-    let taint = node
-        .taints
-        .iter()
-        .find(|taint| record.pool.is_some_and(|pool| !problem.pools[pool].template.taints.contains(taint)))?;
+    let taint = node.taints.iter().find(|taint| {
+        record.offering.is_some_and(|offering| !problem.offerings[offering].template.taints.contains(taint))
+    })?;
     Some(Keep::NodeTainted { node: record.name.clone(), taint: taint.to_string().into() })
 }

@@ -16,7 +16,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::PodSpec;
-use ostler_model::{LaunchCause, Price};
+use ostler_model::{LaunchCause, PoolIx, Price};
 
 /// Why a machine cannot be emptied.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub(super) struct Trial {
 }
 
 /// Room for a pod: its spec, and the pool that it needs if it is headroom.
-pub(super) type Room = (u32, Option<usize>);
+pub(super) type Room = (u32, Option<PoolIx>);
 
 /// Tries changes, and remembers those that were kept.
 #[derive(Clone)]
@@ -385,8 +385,8 @@ impl Change {
 
     /// Puts the new machines on the ledger.
     fn open(&self, sim: &mut Simulation<'_>) -> Vec<NodeIx> {
-        let pools = self.add.iter().flat_map(|&(pool, count)| (0..count).map(move |_| pool));
-        pools.map(|pool| sim.open(pool, LaunchCause::Replacement)).collect()
+        let offerings = self.add.iter().flat_map(|&(offering, count)| (0..count).map(move |_| offering));
+        offerings.map(|offering| sim.open(offering, LaunchCause::Replacement)).collect()
     }
 
     /// What the old machines cost per hour.
@@ -395,7 +395,7 @@ impl Change {
     }
 
     fn new_price(&self, sim: &Simulation<'_>) -> Price {
-        self.add.iter().map(|&(pool, count)| sim.problem.pools[pool].price.times(count)).sum()
+        self.add.iter().map(|&(offering, count)| sim.problem.offerings[offering].price.times(count)).sum()
     }
 
     /// By how much it raises the hourly bill, which may be less than nothing.
@@ -415,12 +415,12 @@ impl Change {
         let wanted = u128::from(self.price(sim).0) * u128::from(sim.problem.policy.min_saving_percent);
         let before = max_share::sizes(sim);
         let mut after = before.clone();
-        self.add.iter().for_each(|&(pool, count)| after[pool] += count);
-        let old = || self.remove.iter().filter_map(|&machine| sim.machine(machine).pool);
-        old().for_each(|pool| after[pool] = after[pool].saturating_sub(1));
+        self.add.iter().for_each(|&(offering, count)| after[offering] += count);
+        let old = || self.remove.iter().filter_map(|&machine| sim.machine(machine).offering);
+        old().for_each(|offering| after[offering] = after[offering].saturating_sub(1));
         saving > 0
             && saving * 100 >= wanted
-            && old().all(|pool| sim.has_minimum(pool, |pool| after[pool]))
+            && old().all(|offering| sim.has_minimum(offering, |offering| after[offering]))
             && max_share::excess(sim, &after) <= max_share::excess(sim, &before)
     }
 }

@@ -100,10 +100,10 @@ pub(super) fn emptiest(
         };
         let Some(node) = problem.node(machine).filter(|_| may_close) else { continue };
         let specs: Vec<u32> = sim.specs_on(machine).collect();
-        if let Some(pools) =
-            specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.pools.clone())).max()
+        if let Some(offerings) =
+            specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.offerings.clone())).max()
         {
-            let zone = clusters.entry(pools).or_default().entry(node.labels.get(ZONE)).or_default();
+            let zone = clusters.entry(offerings).or_default().entry(node.labels.get(ZONE)).or_default();
             zone.push((review.machines[machine].yields, &node.id, machine));
         }
     }

@@ -14,14 +14,14 @@ pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, review: &m
     let is_held = review.gate.is_some() || review.machines.iter().any(|standing| standing.wanted.is_some());
     for &machine in &sim.order {
         let record = sim.machine(machine);
-        let Some(pool) = record.pool.filter(|_| record.stage.is_coming()) else { continue };
+        let Some(offering) = record.offering.filter(|_| record.stage.is_coming()) else { continue };
         let Some(node) = sim.nodes[machine] else { continue };
         let needed =
             sim.ledger.pods_on(node).count() > sim.base[machine] || sim.foreign(machine).next().is_some();
         if record.replaces || record.keep.is_some() || needed || grows || sim.too_many_unready {
             continue;
         }
-        if let Some(keep) = review.sizes.keep_coming(pool) {
+        if let Some(keep) = review.sizes.keep_coming(offering) {
             review.machines[machine].verdict = Verdict::Fixed(keep);
             continue;
         }
@@ -29,7 +29,7 @@ pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, review: &m
         let verdict = &mut review.machines[machine].verdict;
         if has_waited || record.stage == Stage::Queued {
             *verdict = Verdict::Drain;
-            review.sizes.take_coming(pool);
+            review.sizes.take_coming(offering);
             review.removals.push(Removal { machine, cause: EndCause::PendingIdle });
         } else {
             *verdict = Verdict::Unneeded(verdict.reason().cloned().unwrap_or(Keep::Coming));

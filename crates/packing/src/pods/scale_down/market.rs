@@ -11,9 +11,9 @@ use crate::pods::scale_up::{new_nodes, pending::PendingGroup, probe::Probes};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis};
+use ostler_model::{LaunchCause, Millis, OfferingIx};
 
-/// Among offers of one pool, each machine adds one part in so many to the price. Otherwise hundreds of tiny machines would
+/// Among offers of one offering, each machine adds one part in so many to the price. Otherwise hundreds of tiny machines would
 /// win by a rounding error.
 const SURCHARGE_PARTS: u128 = 1_000;
 
@@ -31,7 +31,7 @@ pub(super) struct Offer {
 pub(super) struct Terms {
     /// The lowest priority of their pools.
     pub(super) priority: Option<i32>,
-    /// All of one pool. A mix may hold the pods only if each lands on the right node, which no scheduler promises.
+    /// All of one offering. A mix may hold the pods only if each lands on the right node, which no scheduler promises.
     pub(super) uniform: bool,
     /// The old nodes are no domains of a topology spread any more.
     pub(super) vanish: bool,
@@ -43,9 +43,9 @@ pub(super) struct Terms {
 }
 
 impl Terms {
-    /// Whether an offer may have machines of this pool.
-    pub(super) fn admit(&self, sim: &Simulation<'_>, pool: usize) -> bool {
-        sim.can_launch(pool) && Some(sim.problem.pools[pool].priority) >= self.priority
+    /// Whether an offer may have machines of this offering.
+    pub(super) fn admit(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
+        sim.can_launch(offering) && Some(sim.problem.offerings[offering].pool.priority) >= self.priority
     }
 }
 
@@ -73,11 +73,11 @@ impl Market<'_> {
         let taking: Vec<MachineIx> = old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
         for &machine in old {
             sim.takes[machine] = false;
-            sim.supply.give_back(sim.machine(machine).pool, terms.old_first.into());
+            sim.supply.give_back(sim.machine(machine).offering, terms.old_first.into());
         }
         let is_served = !rest.is_empty() && is_promising(&rest) && self.open(sim, &rest, terms);
-        let mut add: BTreeMap<usize, u64> = BTreeMap::new();
-        sim.opened[opened..].iter().for_each(|one| *add.entry(one.pool).or_default() += 1);
+        let mut add: BTreeMap<OfferingIx, u64> = BTreeMap::new();
+        sim.opened[opened..].iter().for_each(|one| *add.entry(one.offering).or_default() += 1);
         if let Some(decision) = decision
             && let Some(purchase) = Purchase::of(sim, self.probes)
         {
@@ -117,21 +117,24 @@ impl Market<'_> {
         old: MachineIx,
         spec: u32,
     ) -> Option<Offer> {
-        let (pools, site) = (&sim.problem.pools, self.probes.topology[sim.machine(old).pool?]);
+        let (offerings, site) = (&sim.problem.offerings, self.probes.topology[sim.machine(old).offering?]);
         let (preferred, holds) = (self.probes.preferred(sim, spec), self.probes.holds(sim, spec));
         let add = || offer.change.add.iter().copied();
-        let will_do = |&pool: &usize| {
-            preferred.has(pool)
-                && self.probes.topology[pool] == site
-                && offer.terms.admit(sim, pool)
-                && !pools[pool].price.is_zero()
-                && sim.supply.allows(add().chain([(pool, 1)]))
+        let will_do = |&offering: &OfferingIx| {
+            preferred.has(offering)
+                && self.probes.topology[offering] == site
+                && offer.terms.admit(sim, offering)
+                && !offerings[offering].price.is_zero()
+                && sim.supply.allows(add().chain([(offering, 1)]))
         };
-        let largest = add().map(|(pool, _)| pools[pool].price.0).max()?;
-        let pool = holds.iter().filter(will_do).min_by_key(|&pool| pools[pool].price.0.abs_diff(largest))?;
+        let largest = add().map(|(offering, _)| offerings[offering].price.0).max()?;
+        let offering = holds
+            .iter()
+            .filter(will_do)
+            .min_by_key(|&offering| offerings[offering].price.0.abs_diff(largest))?;
 
-        let mut counts: BTreeMap<usize, u64> = add().collect();
-        *counts.entry(pool).or_default() += 1;
+        let mut counts: BTreeMap<OfferingIx, u64> = add().collect();
+        *counts.entry(offering).or_default() += 1;
         let change = Change { remove: offer.change.remove.clone(), add: counts.into_iter().collect() };
         Some(Offer { change, terms: offer.terms, is_searched: false })
     }
@@ -144,36 +147,36 @@ impl Market<'_> {
             group
         };
         let mut pending: Vec<PendingGroup> = rest.chunk_by(|a, b| a == b).map(group).collect();
-        for (pool, option) in sim.problem.pools.iter().enumerate() {
-            if Some(option.priority) < terms.priority {
-                sim.supply.cap(pool, 0);
+        for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
+            if Some(option.pool.priority) < terms.priority {
+                sim.supply.cap(offering, 0);
             }
         }
         if terms.uniform {
-            let only = self.one_pool(sim, &pending);
-            for pool in (0..sim.problem.pools.len()).filter(|&pool| Some(pool) != only) {
-                sim.supply.cap(pool, 0);
+            let only = self.one_offering(sim, &pending);
+            for offering in sim.problem.each_offering().filter(|&offering| Some(offering) != only) {
+                sim.supply.cap(offering, 0);
             }
         }
         new_nodes::open(sim, self.probes, &mut pending, LaunchCause::Replacement, terms.search);
         pending.iter().all(|group| group.left() == 0)
     }
 
-    /// The cheapest pool for the sum of the pods.
-    fn one_pool(&mut self, sim: &mut Simulation<'_>, pending: &[PendingGroup]) -> Option<usize> {
+    /// The cheapest offering for the sum of the pods.
+    fn one_offering(&mut self, sim: &mut Simulation<'_>, pending: &[PendingGroup]) -> Option<OfferingIx> {
         let suits: Vec<_> = pending.iter().map(|group| self.probes.preferred(sim, group.spec)).collect();
         let asks = || pending.iter().map(|group| (sim.ledger.request(group.spec), u128::from(group.left())));
         let load = crate::pods::mix::Load::of(asks());
-        let price = |pool: usize| {
-            let (option, has) = (&sim.problem.pools[pool], &self.probes.free[pool]);
+        let price = |offering: OfferingIx| {
+            let (option, has) = (&sim.problem.offerings[offering], &self.probes.free[offering]);
             let count = load.whole_nodes(has);
-            let will_do = count <= sim.supply.left(pool).into()
+            let will_do = count <= sim.supply.left(offering).into()
                 && !(option.recently_failed || option.unavailable)
-                && suits.iter().all(|suits| suits.has(pool))
+                && suits.iter().all(|suits| suits.has(offering))
                 && asks().all(|(ask, _)| ask.iter().zip(has).all(|(ask, has)| ask <= has));
             let price = || (count * u128::from(option.price.0)).saturating_mul(SURCHARGE_PARTS + count);
-            will_do.then(|| (price(), count, pool))
+            will_do.then(|| (price(), count, offering))
         };
-        (0..sim.problem.pools.len()).filter_map(price).min().map(|(.., pool)| pool)
+        sim.problem.each_offering().filter_map(price).min().map(|(.., offering)| offering)
     }
 }

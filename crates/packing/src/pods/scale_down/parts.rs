@@ -1,6 +1,6 @@
 //! The parts of a cluster that have nothing to do with each other. A change waits only for what happens in its own part.
 //!
-//! Two pools are in one part if they share a maximum, if a pod could run on both, or if a spread or an affinity ties their pods.
+//! Two offerings are in one part if they share a maximum, if a pod could run on both, or if a spread or an affinity ties their pods.
 
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::keep;
@@ -42,18 +42,18 @@ impl Part {
 }
 
 pub(super) struct Parts {
-    /// The number of each pool's part, and then of each spec's. The last is for the machines of no pool.
+    /// The number of each offering's part, and then of each spec's. The last is for the machines of no offering.
     numbers: Vec<usize>,
-    pools: usize,
+    offerings: usize,
     parts: Vec<Part>,
 }
 
 impl Parts {
     pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, decision: &Decision) -> Self {
-        let pools = sim.problem.pools.len();
-        let count = pools + sim.rank.len() + 1;
+        let offerings = sim.problem.offerings.len();
+        let count = offerings + sim.rank.len() + 1;
         let mut parts =
-            Self { numbers: (0..count).collect(), pools, parts: alloc::vec![Part::default(); count] };
+            Self { numbers: (0..count).collect(), offerings, parts: alloc::vec![Part::default(); count] };
 
         parts.join_all(sim, probes, decision);
         for n in 0..count {
@@ -64,13 +64,17 @@ impl Parts {
         parts
     }
 
-    pub(super) fn by_pool(&self) -> Vec<usize> {
-        self.numbers[..self.pools].to_vec()
+    pub(super) fn by_offering(&self) -> Vec<usize> {
+        self.numbers[..self.offerings].to_vec()
     }
 
     pub(super) fn number(&self, sim: &Simulation<'_>, machine: MachineIx) -> usize {
-        self.numbers
-            [sim.machine(machine).pool.filter(|&pool| pool < self.pools).unwrap_or(self.numbers.len() - 1)]
+        self.numbers[sim
+            .machine(machine)
+            .offering
+            .map(usize::from)
+            .filter(|&offering| offering < self.offerings)
+            .unwrap_or(self.numbers.len() - 1)]
     }
 
     pub(super) fn around(&self, sim: &Simulation<'_>, machine: MachineIx) -> &Part {
@@ -79,18 +83,17 @@ impl Parts {
 
     fn join_all(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, decision: &Decision) {
         let problem = sim.problem;
-        let mut groups = BTreeMap::new();
-        for pool in 0..self.pools {
-            if let Some(group) = sim.supply.group(pool) {
-                self.join(pool, *groups.entry(group).or_insert(pool));
+        for (_, offerings) in sim.pools.iter() {
+            for offering in offerings {
+                self.join(offering.0, offerings[0].0);
             }
         }
 
         let mut specs: BTreeSet<u32> =
             decision.placed.iter().map(|&(pod, _)| problem.cluster.pods[pod].spec).collect();
-        for machine in problem.each_machine().filter(|&machine| sim.machine(machine).pool.is_some()) {
+        for machine in problem.each_machine().filter(|&machine| sim.machine(machine).offering.is_some()) {
             for spec in sim.specs_on(machine) {
-                if self.join(self.number(sim, machine), self.pools + spec as usize) {
+                if self.join(self.number(sim, machine), self.offerings + spec as usize) {
                     specs.insert(spec);
                 }
             }
@@ -99,10 +102,10 @@ impl Parts {
         let mut natures = BTreeMap::new();
         let mut counts = BTreeMap::new();
         for spec in specs {
-            let own = self.pools + spec as usize;
+            let own = self.offerings + spec as usize;
             match natures.insert(sim.ledger.nature(spec), own) {
                 Some(alike) => _ = self.join(own, alike),
-                None => probes.suits(sim, spec).iter().for_each(|pool| _ = self.join(own, pool)),
+                None => probes.suits(sim, spec).iter().for_each(|offering| _ = self.join(own, offering.0)),
             }
             for count in sim.ledger.kind(spec).into_iter().flat_map(|kind| kind.counts()) {
                 self.join(own, *counts.entry(count).or_insert(own));
@@ -145,7 +148,7 @@ impl Parts {
     fn note_pods(&mut self, sim: &Simulation<'_>, decision: &Decision) {
         let problem = sim.problem;
         for pod in &problem.cluster.pods {
-            let Some(&number) = self.numbers.get(self.pools + pod.spec as usize) else { continue };
+            let Some(&number) = self.numbers.get(self.offerings + pod.spec as usize) else { continue };
             let newest = &mut self.parts[number].newest_pod;
             if pod.created_at > *newest && pod.is_movable() && !problem.must_complete(pod) {
                 *newest = pod.created_at;
@@ -155,7 +158,7 @@ impl Parts {
         let mut queued = 0;
         for &(pod, place) in &decision.placed {
             let pod = &problem.cluster.pods[pod];
-            let part = &mut self.parts[self.numbers[self.pools + pod.spec as usize]];
+            let part = &mut self.parts[self.numbers[self.offerings + pod.spec as usize]];
             match place {
                 Place::Machine(machine) if !sim.machine(machine).stage.is_coming() => {
                     queued += usize::from(

@@ -17,7 +17,7 @@ use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::{Simulation, empty_supply};
 use alloc::vec::Vec;
-use ostler_model::EndCause;
+use ostler_model::{EndCause, OfferingIx};
 
 /// Gives a verdict on every machine that no rule keeps. The mover that it returns has kept these changes.
 pub(super) fn machines<'a>(
@@ -65,7 +65,7 @@ struct Search<'s, 'a> {
 
 impl Search<'_, '_> {
     /// Returns whether everything on the machine has a place.
-    fn propose(&mut self, machine: MachineIx, pool: usize, cause: EndCause) -> bool {
+    fn propose(&mut self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> bool {
         match self.mover.try_change(self.sim, &Change::removal(machine)) {
             Ok(trial) => drop(self.mover.keep(self.sim, trial)),
             // Its replacement was chosen for the scheduler's placement, so only that counts.
@@ -76,7 +76,7 @@ impl Search<'_, '_> {
             }
         }
         if !self.sim.lost[machine] {
-            self.review.sizes.take(pool);
+            self.review.sizes.take(offering);
         }
         self.review.machines[machine].verdict = Verdict::Drain;
         self.proposed.push(Removal { machine, cause });
@@ -92,15 +92,15 @@ impl Search<'_, '_> {
         open
     }
 
-    /// The empty ones first, so that no pod moves to one of them. A minimum is no reason to stay: the pool is filled up again.
+    /// The empty ones first, so that no pod moves to one of them. A minimum is no reason to stay: the offering is filled up again.
     fn outdated(&mut self) {
         let (problem, mut order) = (self.sim.problem, self.sim.order.clone());
         order.sort_by_key(|&machine| self.sim.movable(machine).next().is_some());
         for machine in order {
             let record = self.sim.machine(machine);
-            let Some(pool) = record.pool.filter(|_| record.outdated) else { continue };
+            let Some(offering) = record.offering.filter(|_| record.outdated) else { continue };
             let cause = match () {
-                () if problem.pools[pool].gone => EndCause::PoolGone,
+                () if problem.offerings[offering].gone => EndCause::PoolGone,
                 () if record.broken => EndCause::Broken,
                 () if problem.is_expired(machine) => EndCause::Expired,
                 () => EndCause::Outdated,
@@ -108,32 +108,34 @@ impl Search<'_, '_> {
             let standing = &mut self.review.machines[machine];
             standing.due = Some(cause);
             if standing.verdict == Verdict::Open && !self.mover.received.contains(&machine) {
-                self.propose(machine, pool, cause);
+                self.propose(machine, offering, cause);
             }
         }
     }
 
-    /// A pool that is at its minimum keeps it, unless all pools together may not have as many as all minimums.
+    /// An offering that is at its minimum keeps it, unless all offerings together may not have as many as all minimums.
     fn above_a_maximum(&mut self) {
         let problem = self.sim.problem;
-        let mut supply = empty_supply(problem);
-        self.review.sizes.all.iter().enumerate().for_each(|(pool, &machines)| supply.take(pool, machines));
-        if (0..problem.pools.len()).all(|pool| supply.exceeded(pool).is_none()) {
+        let mut supply = empty_supply(problem, &self.sim.pools);
+        OfferingIx::enumerate(&self.review.sizes.all)
+            .for_each(|(offering, &machines)| supply.take(offering, machines));
+        if problem.each_offering().all(|offering| supply.exceeded(offering).is_none()) {
             return;
         }
-        let minimums: u64 = problem.pools.iter().map(|pool| u64::from(pool.min.min(pool.max))).sum();
+        let minimums: u64 =
+            problem.offerings.iter().map(|offering| u64::from(offering.min.min(offering.max))).sum();
         let minimums_fit = problem.max_machines.is_none_or(|max| minimums <= max);
         for machine in self.candidates() {
-            let Some(pool) = self.sim.machine(machine).pool else { continue };
-            let Some(cause) = supply.exceeded(pool) else { continue };
+            let Some(offering) = self.sim.machine(machine).offering else { continue };
+            let Some(cause) = supply.exceeded(offering) else { continue };
             if self.mover.received.contains(&machine)
-                || minimums_fit && self.review.sizes.keep(pool).is_some()
+                || minimums_fit && self.review.sizes.keep(offering).is_some()
             {
                 continue;
             }
             self.review.machines[machine].due = Some(cause);
-            if self.propose(machine, pool, cause) {
-                supply.give_back(pool, 1);
+            if self.propose(machine, offering, cause) {
+                supply.give_back(offering, 1);
             }
         }
 
@@ -141,10 +143,10 @@ impl Search<'_, '_> {
         for machine in problem.each_machine() {
             let standing = &mut self.review.machines[machine];
             let is_pinned = matches!(standing.verdict, Verdict::Fixed(Keep::Blocked { .. }));
-            let Some(pool) = problem.machines[machine].pool.filter(|_| is_pinned) else { continue };
-            let Some(cause) = supply.exceeded(pool) else { continue };
+            let Some(offering) = problem.machines[machine].offering.filter(|_| is_pinned) else { continue };
+            let Some(cause) = supply.exceeded(offering) else { continue };
             standing.pinned_above = Some(cause);
-            supply.give_back(pool, 1);
+            supply.give_back(offering, 1);
         }
     }
 
@@ -161,17 +163,17 @@ impl Search<'_, '_> {
             candidates.sort_by_cached_key(|&machine| (!is_known(machine)).then(|| in_turn(machine)));
         }
         for machine in candidates {
-            let Some(pool) = self.sim.machine(machine).pool else { continue };
+            let Some(offering) = self.sim.machine(machine).offering else { continue };
             let cause = cause(self.sim, machine);
-            match self.objection(machine, pool, cause) {
+            match self.objection(machine, offering, cause) {
                 Some(verdict) => self.review.machines[machine].verdict = verdict,
-                None => _ = self.propose(machine, pool, cause),
+                None => _ = self.propose(machine, offering, cause),
             }
         }
     }
 
     /// Why the machine stays although its pods may fit elsewhere.
-    fn objection(&self, machine: MachineIx, pool: usize, cause: EndCause) -> Option<Verdict> {
+    fn objection(&self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> Option<Verdict> {
         let (sim, record) = (&*self.sim, self.sim.machine(machine));
         let blocker = || self.review.machines[machine].blocker.clone();
         if self.mover.received.contains(&machine)
@@ -179,7 +181,7 @@ impl Search<'_, '_> {
         {
             return Some(Verdict::Stuck(blocker().unwrap_or_else(|| used::reason(sim, machine))));
         }
-        if let Some(minimum) = self.review.sizes.keep(pool).filter(|_| !sim.lost[machine]) {
+        if let Some(minimum) = self.review.sizes.keep(offering).filter(|_| !sim.lost[machine]) {
             return Some(Verdict::Needed(minimum));
         }
         let is_optional = cause != EndCause::Unready && !record.replaced;

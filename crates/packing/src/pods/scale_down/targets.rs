@@ -14,6 +14,7 @@ use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::PoolIx;
 
 /// How many nodes with room are compared for a pod. kube-scheduler also stops early in a large cluster.
 const WINDOW: usize = 32;
@@ -38,7 +39,7 @@ pub(super) enum Takes {
 pub(super) struct Seeker {
     pub(super) spec: u32,
     /// The pool that it needs, if it is headroom.
-    pub(super) only: Option<usize>,
+    pub(super) only: Option<PoolIx>,
     pub(super) is_replaced: bool,
     /// It ends soon, or has to move whatever that costs.
     pub(super) takes_any_node: bool,
@@ -192,7 +193,7 @@ impl Targets {
             }
             if !is_plain || ledger.is_awaited(node) {
                 self.work = self.work.checked_sub(8).ok_or(OutOfWork)?;
-                if !(sim.is_of(sim.pool_of(node), seeker.only) && ledger.fits(spec, node)) {
+                if !(sim.is_of(sim.offering_of(node), seeker.only) && ledger.fits(spec, node)) {
                     continue;
                 }
             }
@@ -218,8 +219,8 @@ fn has_space(sim: &Simulation<'_>, spec: u32, node: NodeIx) -> bool {
 
 /// Do only new Jobs keep the machine?
 fn is_passing(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let has_minimum = sim.machine(machine).pool.is_some_and(|own| {
-        !sim.has_minimum(own, |pool| sim.size_of(pool).saturating_sub((pool == own).into()))
+    let has_minimum = sim.machine(machine).offering.is_some_and(|own| {
+        !sim.has_minimum(own, |offering| sim.size_of(offering).saturating_sub((offering == own).into()))
     });
     let mut pods = sim.movable(machine).peekable();
     pods.peek().is_some()

@@ -225,7 +225,7 @@ impl<'a> Review<'a> {
             (record.unneeded_since.unwrap_or(problem.now), problem.unneeded_for(machine, is_empty));
         let own = since + Millis(shortest.0.saturating_mul(percent) / 100);
         // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
-        let steady = record.pool.and_then(|pool| problem.steady_since.get(&pool));
+        let steady = record.offering.and_then(|offering| problem.steady_since.get(&offering));
         let steady = steady.filter(|_| !is_empty).map(|&since| since + shortest);
         let until = match problem.node(machine).filter(|node| !node.ready) {
             Some(_) => record.unready_since.unwrap_or(problem.now) + problem.policy.unready,
@@ -276,7 +276,7 @@ impl<'a> Review<'a> {
             decision.kept.extend(standing.verdict.reason().map(|keep| (machine, keep.clone())));
         }
 
-        decision.parts = self.parts.by_pool();
+        decision.parts = self.parts.by_offering();
         self.moved.sort_unstable();
         (decision.turn, decision.removals, decision.moved) = (self.turn, self.removals, self.moved);
     }

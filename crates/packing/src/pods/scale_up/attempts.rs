@@ -11,12 +11,12 @@ use crate::pods::simulation::{Checkpoint, Opened, Simulation};
 use crate::pods::{binpack, max_share, purchase};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis, Price};
+use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
 
 /// Times that pods are placed anew so that all of them lie evenly over the machines that are there in the end. Once is
 /// nearly always enough.
 const ROUNDS: usize = 4;
-/// Times that pools are capped for `max_share`. Each time, the demand moves on to the next cheapest ones.
+/// Times that offerings are capped for `max_share`. Each time, the demand moves on to the next cheapest ones.
 const SHARE_ROUNDS: usize = 24;
 
 /// Opens machines for these groups, given by priority. All at once is the cheapest; only if bounds do not let
@@ -66,9 +66,9 @@ struct Attempts {
     start: Checkpoint,
     cause: LaunchCause,
     levels: Vec<Vec<PendingGroup>>,
-    /// How many machines these pools may add, unless pods can go nowhere else.
-    caps: BTreeMap<usize, u64>,
-    /// These pools come first, instead of those that suit the mix.
+    /// How many machines these offerings may add, unless pods can go nowhere else.
+    caps: BTreeMap<OfferingIx, u64>,
+    /// These offerings come first, instead of those that suit the mix.
     among: Option<Bits>,
     /// How long each step may search for cheaper machines.
     search: Millis,
@@ -110,8 +110,8 @@ impl Attempts {
             return first;
         }
         let mut best = (first.score.clone(), None);
-        for pools in maximums::ever_larger(sim, probes, &self.start) {
-            self.among = Some(pools);
+        for offerings in maximums::ever_larger(sim, probes, &self.start) {
+            self.among = Some(offerings);
             let found = self.repeat(sim, probes, &first);
             // A lower price alone is no reason, since the mix and the expander have chosen the first machines.
             if found.score < (Score { price: Price::ZERO, ..best.0.clone() }) {
@@ -128,7 +128,7 @@ impl Attempts {
         }
     }
 
-    /// Caps the pools that exceed `max_share`, until none does or nothing changes.
+    /// Caps the offerings that exceed `max_share`, until none does or nothing changes.
     fn diversify(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Outcome) -> Outcome {
         let mut best = (first.score.clone(), BTreeMap::new());
         for _ in 0..SHARE_ROUNDS {
@@ -160,19 +160,19 @@ impl Attempts {
         if found.score <= first.score { found } else { self.repeat(sim, probes, &first) }
     }
 
-    /// From the start, machines of these pools there before any pod is placed.
+    /// From the start, machines of these offerings there before any pod is placed.
     fn run_onto(
         &self,
         sim: &mut Simulation<'_>,
         probes: &mut Probes,
         steps: Vec<Vec<PendingGroup>>,
-        pools: &[usize],
+        offerings: &[OfferingIx],
     ) -> Outcome {
         sim.back_to(&self.start);
         let maximums: Vec<_> =
-            self.caps.iter().map(|(&pool, &cap)| (pool, sim.supply.cap(pool, cap))).collect();
-        for &pool in pools {
-            sim.open(pool, self.cause);
+            self.caps.iter().map(|(&offering, &cap)| (offering, sim.supply.cap(offering, cap))).collect();
+        for &offering in offerings {
+            sim.open(offering, self.cause);
         }
         let mut left = Vec::new();
         for step in &steps {
@@ -182,7 +182,7 @@ impl Attempts {
             left.extend(pending.into_iter().filter(|group| group.left() > 0));
         }
         if !maximums.is_empty() {
-            maximums.into_iter().for_each(|(pool, max)| sim.supply.uncap(pool, max));
+            maximums.into_iter().for_each(|(offering, max)| sim.supply.uncap(offering, max));
             new_nodes::open(sim, probes, &mut left, self.cause, Some(Millis(0)));
         }
         self.follow(sim, probes, &mut left);
@@ -209,7 +209,8 @@ impl Attempts {
             let specs: BTreeSet<u32> = pending.iter().map(|group| group.spec).collect();
             left.iter().filter(|group| specs.contains(&group.spec)).map(PendingGroup::left).sum()
         };
-        let prices = sim.opened[self.start.opened..].iter().map(|one| sim.problem.pools[one.pool].price);
+        let prices =
+            sim.opened[self.start.opened..].iter().map(|one| sim.problem.offerings[one.offering].price);
         Score {
             missing: self.levels.iter().map(missing).collect(),
             above_max_share: max_share::excess(sim, &max_share::sizes(sim)),
@@ -221,13 +222,17 @@ impl Attempts {
     /// Did others take the last machine that something without a place could have had?
     fn is_contested(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Outcome) -> bool {
         let machines = sim.problem.machines.iter().filter(|machine| machine.stage.is_coming());
-        let minimums = sim.opened[..self.start.opened].iter().map(|one| one.pool);
-        let not_up: BTreeSet<usize> = machines.filter_map(|machine| machine.pool).chain(minimums).collect();
-        let run_out = |sim: &Simulation<'_>, pool: usize| {
-            let could_be_had = self.start.supply.left(pool) > 0 || not_up.contains(&pool);
-            could_be_had && sim.supply.left(pool) == 0
+        let minimums = sim.opened[..self.start.opened].iter().map(|one| one.offering);
+        let not_up: BTreeSet<OfferingIx> =
+            machines.filter_map(|machine| machine.offering).chain(minimums).collect();
+        let run_out = |sim: &Simulation<'_>, offering: OfferingIx| {
+            let could_be_had = self.start.supply.left(offering) > 0 || not_up.contains(&offering);
+            could_be_had && sim.supply.left(offering) == 0
         };
-        outcome.left.iter().any(|group| probes.holds(sim, group.spec).iter().any(|pool| run_out(sim, pool)))
+        outcome
+            .left
+            .iter()
+            .any(|group| probes.holds(sim, group.spec).iter().any(|offering| run_out(sim, offering)))
     }
 
     /// Each level in two steps, what has no place first.
@@ -259,17 +264,15 @@ impl Attempts {
         for _ in 0..ROUNDS {
             let opened = sim.opened[self.start.opened..].iter();
             let (used, unused): (Vec<&Opened>, Vec<_>) =
-                opened.partition(|one| sim.ledger.free(one.node) != probes.free[one.pool]);
-            let pools: Vec<usize> = used.iter().map(|one| one.pool).collect();
-            needless.extend(
-                unused
-                    .iter()
-                    .map(|one| (one.pool, pools.iter().filter(|&&pool| pool == one.pool).count() as u64)),
-            );
+                opened.partition(|one| sim.ledger.free(one.node) != probes.free[one.offering]);
+            let offerings: Vec<OfferingIx> = used.iter().map(|one| one.offering).collect();
+            needless.extend(unused.iter().map(|one| {
+                (one.offering, offerings.iter().filter(|&&offering| offering == one.offering).count() as u64)
+            }));
             if unused.is_empty() && lies_evenly(sim, self.start.placed) {
                 return outcome;
             }
-            outcome = self.run_onto(sim, probes, outcome.steps, &pools);
+            outcome = self.run_onto(sim, probes, outcome.steps, &offerings);
         }
         if lies_evenly(sim, self.start.placed) {
             outcome
@@ -279,13 +282,13 @@ impl Attempts {
     }
 
     /// A machine for other pods adds a domain, so fewer of the spread pods fit, so the others take their room and the machine
-    /// is needless again. Then the others try different pools, or choose first.
+    /// is needless again. Then the others try different offerings, or choose first.
     fn break_cycle(
         &self,
         sim: &mut Simulation<'_>,
         probes: &mut Probes,
         steps: Vec<Vec<PendingGroup>>,
-        caps: BTreeMap<usize, u64>,
+        caps: BTreeMap<OfferingIx, u64>,
     ) -> Outcome {
         let outcome = Self { caps, ..self.clone() }.run(sim, probes, steps);
         if lies_evenly(sim, self.start.placed) {
@@ -297,8 +300,9 @@ impl Attempts {
             if lies_evenly(sim, self.start.placed) {
                 break;
             }
-            let pools: Vec<usize> = sim.opened[self.start.opened..].iter().map(|one| one.pool).collect();
-            outcome = self.run_onto(sim, probes, outcome.steps, &pools);
+            let offerings: Vec<OfferingIx> =
+                sim.opened[self.start.opened..].iter().map(|one| one.offering).collect();
+            outcome = self.run_onto(sim, probes, outcome.steps, &offerings);
         }
         outcome
     }
@@ -306,11 +310,11 @@ impl Attempts {
 
 /// Would every pod that was placed, from this one on, fit where it is with all machines there?
 pub(super) fn lies_evenly(sim: &mut Simulation<'_>, from: usize) -> bool {
-    let new: BTreeMap<(usize, usize), NodeIx> =
-        sim.opened.iter().map(|one| ((one.pool, one.nth), one.node)).collect();
+    let new: BTreeMap<(OfferingIx, usize), NodeIx> =
+        sim.opened.iter().map(|one| ((one.offering, one.nth), one.node)).collect();
     let node = |sim: &Simulation<'_>, place: Place| match place {
         Place::Machine(machine) => sim.nodes[machine],
-        Place::New(pool, nth) => new.get(&(pool, nth)).copied(),
+        Place::New(offering, nth) => new.get(&(offering, nth)).copied(),
     };
     let pods = &sim.problem.cluster.pods;
     let placed = sim.placed[from..].iter().map(|&(pod, place)| (pods[pod].spec, place));

@@ -9,6 +9,7 @@ use crate::pods::simulation::{Simulation, What};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::{OfferingIx, PoolIx};
 
 /// Pods that the scheduler has nominated keep their node: others are leaving it for them.
 pub(super) fn nominated(sim: &mut Simulation<'_>, waiting: &Waiting) {
@@ -93,7 +94,7 @@ fn fullest_first(sim: &Simulation<'_>, of: impl Fn(Stage) -> bool) -> Vec<NodeIx
 /// One pod after the other, each judged by all filters.
 pub(super) fn seek(sim: &mut Simulation<'_>, group: &mut PendingGroup, targets: &[NodeIx]) {
     let may = |sim: &Simulation<'_>, node: NodeIx| {
-        sim.is_of(sim.pool_of(node), group.only)
+        sim.is_of(sim.offering_of(node), group.only)
             && has_room(sim.ledger.request(group.spec), sim.ledger.free(node))
             && sim.ledger.static_fit(group.spec, node)
     };
@@ -152,7 +153,7 @@ pub(super) struct MergedGroup {
 
 /// Merges plain groups that ask for the same.
 pub(super) fn merge_plain(sim: &Simulation<'_>, pending: &[PendingGroup]) -> Vec<MergedGroup> {
-    let mut merged: BTreeMap<(Vec<i64>, u32, Option<usize>), MergedGroup> = BTreeMap::new();
+    let mut merged: BTreeMap<(Vec<i64>, u32, Option<PoolIx>), MergedGroup> = BTreeMap::new();
     let mut order: Vec<usize> = (0..pending.len()).collect();
     order.sort_by_key(|&n| (sim.rank[pending[n].spec as usize], !pending[n].brings, n));
     for n in order {
@@ -202,18 +203,18 @@ pub(super) fn place_plain(sim: &mut Simulation<'_>, pending: &mut [PendingGroup]
         return;
     }
     let groups: Vec<Group> = merged.iter().map(|merge| merge.group.clone()).collect();
-    let mut classes: BTreeMap<(u32, Option<usize>), usize> = BTreeMap::new();
-    let mut takes: Vec<Bits> = Vec::new();
+    let mut classes: BTreeMap<(u32, Option<OfferingIx>), usize> = BTreeMap::new();
+    let mut takes: Vec<Bits<usize>> = Vec::new();
     let mut spares = Vec::new();
     let mut nodes = Vec::new();
     let pooled = pending.iter().any(|group| group.only.is_some());
     for &node in targets.iter().filter(|&&node| !sim.ledger.is_awaited(node)) {
-        let pool = sim.pool_of(node);
-        let key = (sim.ledger.class(node), pool.filter(|_| pooled));
+        let offering = sim.offering_of(node);
+        let key = (sim.ledger.class(node), offering.filter(|_| pooled));
         let class = *classes.entry(key).or_insert_with(|| {
             let fits = |&c: &usize| {
                 let group = &pending[merged[c].members[0]];
-                sim.is_of(pool, group.only) && sim.ledger.static_fit(group.spec, node)
+                sim.is_of(offering, group.only) && sim.ledger.static_fit(group.spec, node)
             };
             takes.push((0..merged.len()).filter(fits).collect());
             takes.len() - 1

@@ -1,4 +1,4 @@
-//! Why a pod has no place: pool by pool.
+//! Why a pod has no place: offering by offering.
 
 use super::pending::PendingGroup;
 use crate::decision::Unfit;
@@ -11,7 +11,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::Daemon;
-use ostler_model::{PoolId, Quantity};
+use ostler_model::{OfferingId, OfferingIx, Quantity};
 
 /// Whether specs may share an answer: plain ones that ask the same.
 type Key = (Vec<i64>, u32, Option<u32>);
@@ -19,14 +19,15 @@ type Key = (Vec<i64>, u32, Option<u32>);
 /// One entry for each group with pods that wait; leaving and lower pods that found none are no entry of their
 /// own.
 pub(super) fn all(sim: &mut Simulation<'_>, pending: &[PendingGroup]) -> Vec<Unplaced> {
-    let mut known: BTreeMap<Key, Vec<(PoolId, Unfit)>> = BTreeMap::new();
+    let mut known: BTreeMap<Key, Vec<(OfferingId, Unfit)>> = BTreeMap::new();
     let mut unplaced = Vec::new();
     for group in pending.iter().filter(|group| group.waiting() > 0) {
         let own = (!sim.is_plain(group.spec)).then_some(group.spec);
         let key = (sim.ledger.request(group.spec).to_vec(), sim.ledger.nature(group.spec), own);
         if !known.contains_key(&key) {
-            let pools = (0..sim.problem.pools.len()).filter(|&pool| !sim.problem.pools[pool].gone);
-            let why = pools.map(|pool| why(sim, group.spec, pool)).collect();
+            let offerings =
+                sim.problem.each_offering().filter(|&offering| !sim.problem.offerings[offering].gone);
+            let why = offerings.map(|offering| why(sim, group.spec, offering)).collect();
             known.insert(key.clone(), why);
         }
         let why = known.get(&key).cloned().unwrap_or_default();
@@ -40,10 +41,10 @@ fn priority(sim: &Simulation<'_>, spec: u32) -> i32 {
     sim.ledger.spec(spec).map_or(0, |spec| spec.priority)
 }
 
-/// What stands against one more machine of this pool: the machine itself, then whether it can be had.
-pub(super) fn why(sim: &mut Simulation<'_>, spec: u32, pool: usize) -> (PoolId, Unfit) {
+/// What stands against one more machine of this offering: the machine itself, then whether it can be had.
+pub(super) fn why(sim: &mut Simulation<'_>, spec: u32, offering: OfferingIx) -> (OfferingId, Unfit) {
     let problem = sim.problem;
-    let option = &problem.pools[pool];
+    let option = &problem.offerings[offering];
     let mark = sim.ledger.mark();
     let node = sim.ledger.add_node(&option.template);
     let fit = sim.ledger.fit(spec, node);
@@ -59,7 +60,7 @@ pub(super) fn why(sim: &mut Simulation<'_>, spec: u32, pool: usize) -> (PoolId, 
             Unfit::TakenByDaemons { daemons, asked, has, taken: has - free, resource }
         }
         Err(unfit) => unfit,
-        Ok(()) => bound(sim, pool),
+        Ok(()) => bound(sim, offering),
     };
     (option.id.clone(), unfit)
 }
@@ -86,9 +87,9 @@ fn daemons(sim: &Simulation<'_>, node: NodeIx, resource: &str) -> String {
 }
 
 /// Which bound keeps a machine away that would take the pod.
-fn bound(sim: &Simulation<'_>, pool: usize) -> Unfit {
-    if sim.problem.pools[pool].unavailable {
+fn bound(sim: &Simulation<'_>, offering: OfferingIx) -> Unfit {
+    if sim.problem.offerings[offering].unavailable {
         return Unfit::BackingOff;
     }
-    sim.supply.blocker(pool).unwrap_or(Unfit::Strategy)
+    sim.supply.blocker(offering).unwrap_or(Unfit::Strategy)
 }

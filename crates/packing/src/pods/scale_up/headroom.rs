@@ -11,16 +11,16 @@ use crate::pods::problem::{Problem, Unplaced};
 use crate::pods::simulation::{Simulation, What};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
 use ostler_model::Quantity;
 use ostler_model::kube::{PODS, PodSpec, Toleration};
+use ostler_model::{LaunchCause, OfferingIx, PoolIx, PoolRef};
 
 /// Room that is kept free on a node.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::pods) struct Kept {
     pub(in crate::pods) node: NodeIx,
     pub(in crate::pods) spec: u32,
-    pub(in crate::pods) only: Option<usize>,
+    pub(in crate::pods) only: Option<PoolIx>,
 }
 
 /// Specs that stand for the shapes of the policy's headroom in its order, and then for those of `headroom: auto`.
@@ -28,7 +28,7 @@ pub(in crate::pods) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
     let shape = |headroom: &ostler_model::kube::PoolHeadroom| {
         let mut requests = headroom.shape.clone();
         requests.0.insert(PODS.into(), Quantity::ONE);
-        // The pool is named, so its taints do not matter.
+        // The offering is named, so its taints do not matter.
         let bears_all = Toleration { key: None, value: None, effect: None, compare: None };
         PodSpec { requests, tolerations: alloc::vec![bears_all], ..PodSpec::default() }
     };
@@ -57,13 +57,9 @@ pub(super) fn keep(
     let problem = sim.problem;
     let cluster = problem.cluster;
     let mut pending: Vec<(Option<usize>, PendingGroup)> = Vec::new();
-    // That of a pool has less choice, so it comes first.
+    // That of an offering has less choice, so it comes first.
     for (n, headroom) in problem.policy.headroom.iter().enumerate() {
-        let Some(pool) =
-            problem.pools.iter().position(|pool| pool.id.is_part_of(&headroom.pool) && !pool.gone)
-        else {
-            continue;
-        };
+        let Some(pool) = configured_pool(sim, &headroom.pool) else { continue };
         let mut group = PendingGroup::of_others((cluster.specs.len() + n) as u32, headroom.count.into());
         group.only = Some(pool);
         pending.push((Some(cluster.headroom.len() + n), group));
@@ -100,10 +96,16 @@ pub(super) fn keep(
     (kept, short)
 }
 
-/// Do these pods wait for room under a limit that several pools share? Then spare nodes must not hold that room.
+fn configured_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {
+    let named =
+        OfferingIx::find(&sim.problem.offerings, |one| !one.gone && name.is_either(&one.id, &one.pool.name))?;
+    Some(sim.pools.pool_of(named))
+}
+
+/// Do these pods wait for room under a limit that several offerings share? Then spare nodes must not hold that room.
 fn is_crowded_out(sim: &mut Simulation<'_>, probes: &mut Probes, group: &PendingGroup) -> bool {
     let is_shared = |limit: Unfit| !matches!(limit, Unfit::PoolAtMax { .. });
-    probes.holds(sim, group.spec).iter().any(|pool| sim.supply.blocker(pool).is_some_and(is_shared))
+    probes.holds(sim, group.spec).iter().any(|offering| sim.supply.blocker(offering).is_some_and(is_shared))
 }
 
 /// Why pools cannot give their headroom, of all that is `short`.
@@ -111,11 +113,11 @@ pub(in crate::pods) fn explain_headroom(sim: &mut Simulation<'_>, short: &[(usiz
     let problem = sim.problem;
     let explain = |&(place, count): &(usize, u32)| {
         let n = place.checked_sub(problem.cluster.headroom.len())?;
-        let own = problem.pools.iter().position(|pool| pool.id.is_part_of(&problem.policy.headroom[n].pool));
-        let is_offering = |&pool: &usize| !problem.pools[pool].gone && sim.is_of(Some(pool), own);
-        let offerings: Vec<usize> = (0..problem.pools.len()).filter(is_offering).collect();
+        let own = sim.pools.offerings(configured_pool(sim, &problem.policy.headroom[n].pool)?);
+        let offerings: Vec<OfferingIx> =
+            own.iter().copied().filter(|&n| !problem.offerings[n].gone).collect();
         let spec = (problem.cluster.specs.len() + n) as u32;
-        let why = offerings.into_iter().map(|pool| explain::why(sim, spec, pool)).collect();
+        let why = offerings.into_iter().map(|offering| explain::why(sim, spec, offering)).collect();
         Some(Unplaced { spec, count: count.into(), why })
     };
     short.iter().filter_map(explain).collect()
@@ -133,7 +135,7 @@ pub(super) fn placed_since(
     sim: &Simulation<'_>,
     before: &[usize],
     spec: u32,
-    only: Option<usize>,
+    only: Option<PoolIx>,
 ) -> Vec<Kept> {
     let on_node = |(n, count): (usize, usize)| {
         let new = count - before.get(n).copied().unwrap_or(0);

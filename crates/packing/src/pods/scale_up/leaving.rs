@@ -186,7 +186,7 @@ fn can_stay(sim: &Simulation<'_>, machine: MachineIx) -> bool {
 
     let record = sim.machine(machine);
     let drains_first = sim.problem.rules(machine).is_some_and(|rules| rules.drain_first);
-    let makes_room = drains_first && record.pool.is_some_and(|pool| sim.supply.left(pool) == 0);
+    let makes_room = drains_first && record.offering.is_some_and(|offering| sim.supply.left(offering) == 0);
     let cause = record.leaving_for.filter(|&cause| !(makes_room && cause == EndCause::Consolidated));
     cause.is_some_and(|cause| {
         use EndCause::{MaxPerPool, MaxTotal, Outdated, PoolGone};

@@ -6,6 +6,7 @@ use crate::pods::binpack::Bits;
 use crate::pods::simulation::{Checkpoint, Simulation};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// Could the scheduler leave one of these pods over on the machines that were opened from this one on, with no further machine
 /// to be had? It packs different pods less tightly than planned, and may lose room for one pod on each machine but the last.
@@ -16,7 +17,7 @@ pub(super) fn is_tight(
     specs: &BTreeSet<u32>,
 ) -> bool {
     let opened = &sim.opened[from..];
-    if opened.len() < 2 || opened.iter().all(|one| sim.supply.left(one.pool) > 0) {
+    if opened.len() < 2 || opened.iter().all(|one| sim.supply.left(one.offering) > 0) {
         return false;
     }
     let requests: BTreeSet<&[i64]> = specs.iter().map(|&spec| sim.ledger.request(spec)).collect();
@@ -27,25 +28,29 @@ pub(super) fn is_tight(
     };
     requests.len() > 1
         && requests.iter().any(is_short)
-        && specs.iter().any(|&spec| probes.holds(sim, spec).iter().all(|pool| sim.supply.left(pool) == 0))
+        && specs
+            .iter()
+            .any(|&spec| probes.holds(sim, spec).iter().all(|offering| sim.supply.left(offering) == 0))
 }
 
-/// Sets of pools in which the smallest machine doubles, from the smallest that was opened since `start` to the largest.
+/// Sets of offerings in which the smallest machine doubles, from the smallest that was opened since `start` to the largest.
 pub(super) fn ever_larger(sim: &Simulation<'_>, probes: &Probes, start: &Checkpoint) -> Vec<Bits> {
     // The size is the product of CPU and memory, so that more of either makes a step.
-    let size =
-        |pool: usize| probes.free[pool].iter().take(2).map(|&has| i128::from(has.max(1))).product::<i128>();
-    let is_sound = |&pool: &usize| {
-        let option = &sim.problem.pools[pool];
-        !option.unavailable && !option.recently_failed && start.supply.left(pool) > 0
+    let size = |offering: OfferingIx| {
+        probes.free[offering].iter().take(2).map(|&has| i128::from(has.max(1))).product::<i128>()
     };
-    let pools = || (0..sim.problem.pools.len()).filter(is_sound);
-    let largest = pools().map(size).max().unwrap_or(0);
-    let bought = sim.opened[start.opened..].iter().map(|one| size(one.pool)).min();
+    let is_sound = |&offering: &OfferingIx| {
+        let option = &sim.problem.offerings[offering];
+        !option.unavailable && !option.recently_failed && start.supply.left(offering) > 0
+    };
+    let offerings = || sim.problem.each_offering().filter(is_sound);
+    let largest = offerings().map(size).max().unwrap_or(0);
+    let bought = sim.opened[start.opened..].iter().map(|one| size(one.offering)).min();
     let double = |&size: &i128| (size < largest).then(|| size.saturating_mul(2).min(largest));
     let smallest = core::iter::successors(bought, double).skip(1);
-    let mut sets: Vec<Bits> =
-        smallest.map(|smallest| pools().filter(|&pool| size(pool) >= smallest).collect()).collect();
+    let mut sets: Vec<Bits> = smallest
+        .map(|smallest| offerings().filter(|&offering| size(offering) >= smallest).collect())
+        .collect();
     sets.dedup();
     sets
 }

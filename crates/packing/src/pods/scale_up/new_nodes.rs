@@ -6,22 +6,22 @@ use super::{constrained, existing_nodes, preferred};
 use crate::pods::binpack::{self, Ask, Choice, Kind};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis};
+use ostler_model::{LaunchCause, Millis, OfferingIx};
 
-/// Opens what the pools lack of their minimums, as far as the bounds allow.
+/// Opens what the offerings lack of their minimums, as far as the bounds allow.
 pub(super) fn minimums(sim: &mut Simulation<'_>) {
-    for (pool, option) in sim.problem.pools.iter().enumerate() {
+    for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
         if option.unavailable {
             continue;
         }
-        let lacks = u64::from(option.min).saturating_sub(sim.size_of(pool));
-        for _ in 0..lacks.min(sim.supply.left(pool)) {
-            sim.open(pool, LaunchCause::Min);
+        let lacks = u64::from(option.min).saturating_sub(sim.size_of(offering));
+        for _ in 0..lacks.min(sim.supply.left(offering)) {
+            sim.open(offering, LaunchCause::Min);
         }
     }
 }
 
-/// Opens machines for these groups: of the pools that a group names or that suit its mix, and then of any. What finds no
+/// Opens machines for these groups: of the offerings that a group names or that suit its mix, and then of any. What finds no
 /// place stays pending.
 pub(in crate::pods) fn open(
     sim: &mut Simulation<'_>,
@@ -39,8 +39,10 @@ pub(in crate::pods) fn open(
         && pending.iter().map(PendingGroup::left).sum::<u64>() <= binpack::HANDFUL;
     let uses_mix = is_growing || cause == LaunchCause::Replacement || !(is_constrained || are_few);
     for group in pending.iter_mut().filter(|group| uses_mix && group.among.is_none()) {
-        group.among =
-            probes.mix(sim, group.spec).map(|mix| if is_growing { &mix.large } else { &mix.pools }).cloned();
+        group.among = probes
+            .mix(sim, group.spec)
+            .map(|mix| if is_growing { &mix.large } else { &mix.offerings })
+            .cloned();
     }
 
     constrained::open(sim, probes, pending, cause, search);
@@ -78,7 +80,7 @@ fn pack_plain(
     for merge in &mut merged {
         let group = &pending[merge.members[0]];
         let suits = probes.suits(sim, group.spec).iter();
-        merge.group.kinds = suits.filter(|&pool| group.may_launch(sim, pool)).collect();
+        merge.group.kinds = suits.filter(|&offering| group.may_launch(sim, offering)).collect();
     }
     let groups: Vec<_> = merged.iter().map(|merge| merge.group.clone()).collect();
     let kinds = kinds(sim, probes);
@@ -93,19 +95,19 @@ fn pack_plain(
     preferred::open(sim, &batches, &kinds, &merged, pending, cause);
 }
 
-/// The pools as kinds of machines, in their order.
+/// The offerings as kinds of machines, in their order.
 pub(in crate::pods) fn kinds(sim: &Simulation<'_>, probes: &Probes) -> Vec<Kind> {
-    let kind = |(n, option): (usize, &crate::pods::problem::PoolOption)| Kind {
+    let kind = |(n, option): (OfferingIx, &crate::pods::problem::OfferingOption)| Kind {
         has: probes.free[n].clone(),
         price: option.price.0,
         room: if option.unavailable || sim.supply.reached(n).is_some() {
             0
         } else {
-            sim.supply.left_in_pool(n)
+            sim.supply.left_in_offering(n)
         },
-        priority: option.priority,
+        priority: option.pool.priority,
         recently_failed: option.recently_failed,
         here: sim.size_of(n),
     };
-    sim.problem.pools.iter().enumerate().map(kind).collect()
+    OfferingIx::enumerate(&sim.problem.offerings).map(kind).collect()
 }

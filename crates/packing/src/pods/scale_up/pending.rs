@@ -8,6 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::Pod;
+use ostler_model::{OfferingIx, PoolIx};
 
 /// Equal pods that need a place.
 #[derive(Debug, Clone)]
@@ -21,8 +22,8 @@ pub(in crate::pods) struct PendingGroup {
     /// May bring machines.
     pub(in crate::pods) brings: bool,
     /// On machines of this pool, or of another offering of it, alone.
-    pub(in crate::pods) only: Option<usize>,
-    /// New machines come only from these pools.
+    pub(in crate::pods) only: Option<PoolIx>,
+    /// New machines come only from these offerings.
     pub(super) among: Option<Bits>,
 }
 
@@ -31,9 +32,10 @@ impl PendingGroup {
         Self { spec, pods: Vec::new(), at: 0, others, brings: true, only: None, among: None }
     }
 
-    /// May a machine of this pool be launched for them, if it suits them?
-    pub(super) fn may_launch(&self, sim: &Simulation<'_>, pool: usize) -> bool {
-        sim.is_of(Some(pool), self.only) && self.among.as_ref().is_none_or(|pools| pools.has(pool))
+    /// May a machine of this offering be launched for them, if it suits them?
+    pub(super) fn may_launch(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
+        sim.is_of(Some(offering), self.only)
+            && self.among.as_ref().is_none_or(|offerings| offerings.has(offering))
     }
 
     /// How many have no place yet.

@@ -1,11 +1,11 @@
-//! Opens packed machines. Among pools that are alike, the preferences of the pods on each machine choose.
+//! Opens packed machines. Among offerings that are alike, the preferences of the pods on each machine choose.
 
 use super::existing_nodes::{self, MergedGroup, has_room};
 use super::pending::PendingGroup;
 use crate::pods::binpack::{self, Batch, Kind};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
 pub(super) fn open(
     sim: &mut Simulation<'_>,
@@ -22,16 +22,18 @@ pub(super) fn open(
     for batch in batches {
         let others = if choosy { alternatives(batch, kinds, merged) } else { Vec::new() };
         for _ in 0..batch.count {
-            let mut pool = batch.kind;
+            let mut offering = batch.kind;
             if !others.is_empty() {
                 let pods = next_pods(batch, merged, pending);
-                let dislike = |&pool: &usize| sim.ledger.dislike(&pods, &sim.problem.pools[pool].template);
-                supply.give_back(pool, 1);
+                let dislike = |&offering: &OfferingIx| {
+                    sim.ledger.dislike(&pods, &sim.problem.offerings[offering].template)
+                };
+                supply.give_back(offering, 1);
                 let open = others.iter().copied().filter(|&other| supply.left(other) > 0);
-                pool = core::iter::once(pool).chain(open).min_by_key(dislike).unwrap_or(pool);
-                supply.take(pool, 1);
+                offering = core::iter::once(offering).chain(open).min_by_key(dislike).unwrap_or(offering);
+                supply.take(offering, 1);
             }
-            let node = sim.open(pool, cause);
+            let node = sim.open(offering, cause);
             for &(group, count) in &batch.holds {
                 existing_nodes::seat(sim, &merged[group], pending, node, count);
             }
@@ -39,20 +41,20 @@ pub(super) fn open(
     }
 }
 
-/// Other pools whose machines hold the same pods at the same price.
-fn alternatives(batch: &Batch, kinds: &[Kind], merged: &[MergedGroup]) -> Vec<usize> {
+/// Other offerings whose machines hold the same pods at the same price.
+fn alternatives(batch: &Batch, kinds: &[Kind], merged: &[MergedGroup]) -> Vec<OfferingIx> {
     let own = &kinds[batch.kind];
     let mut load = alloc::vec![0; own.has.len()];
     for &(group, count) in &batch.holds {
         load.iter_mut().zip(&merged[group].group.ask).for_each(|(sum, ask)| *sum += ask * count as i64);
     }
-    let will_do = |&pool: &usize| {
-        let other = &kinds[pool];
+    let will_do = |&offering: &OfferingIx| {
+        let other = &kinds[offering];
         binpack::are_alike(own, other)
             && has_room(&load, &other.has)
-            && batch.holds.iter().all(|&(group, _)| merged[group].group.kinds.has(pool))
+            && batch.holds.iter().all(|&(group, _)| merged[group].group.kinds.has(offering))
     };
-    (0..kinds.len()).filter(|&pool| pool != batch.kind).filter(will_do).collect()
+    OfferingIx::all(kinds.len()).filter(|&offering| offering != batch.kind).filter(will_do).collect()
 }
 
 /// The specs that the next machine of the batch gets, and how many of each.

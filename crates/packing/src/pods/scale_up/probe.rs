@@ -1,4 +1,4 @@
-//! What a new machine of each pool is like with its daemon pods.
+//! What a new machine of each offering is like with its daemon pods.
 
 use super::has_room;
 use crate::pods::binpack::Bits;
@@ -6,19 +6,20 @@ use crate::pods::mix::{self, Mix};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
-/// What a new machine of each pool is like.
+/// What a new machine of each offering is like.
 pub(in crate::pods) struct Probes {
-    /// What is free on one, by pool.
+    /// What is free on one, by offering.
     pub(in crate::pods) free: Vec<Vec<i64>>,
-    /// By pool. The new machines of pools with the same number are alike to every spread and affinity.
-    pub(in crate::pods) topology: Vec<usize>,
-    /// Sets of pools that are alike to every selector and toleration.
-    classes: BTreeMap<u32, Vec<usize>>,
-    /// Pools whose labels, taints and features suit a nature of pods.
+    /// By offering. The new machines of offerings with the same number are alike to every spread and affinity.
+    pub(in crate::pods) topology: Vec<OfferingIx>,
+    /// Sets of offerings that are alike to every selector and toleration.
+    classes: BTreeMap<u32, Vec<OfferingIx>>,
+    /// Offerings whose labels, taints and features suit a nature of pods.
     suits: BTreeMap<u32, Bits>,
     none: Bits,
-    /// Pools that could launch a machine when the probes were made.
+    /// Offerings that could launch a machine when the probes were made.
     open: Bits,
     /// By spec, once they are needed.
     mixes: Option<BTreeMap<u32, Mix>>,
@@ -28,19 +29,19 @@ impl Probes {
     pub(in crate::pods) fn of(sim: &mut Simulation<'_>) -> Self {
         let mark = sim.ledger.mark();
         let problem = sim.problem;
-        let mut free = Vec::with_capacity(problem.pools.len());
-        let mut topology = Vec::with_capacity(problem.pools.len());
+        let mut free = Vec::with_capacity(problem.offerings.len());
+        let mut topology = Vec::with_capacity(problem.offerings.len());
         let mut numbers = BTreeMap::new();
-        let mut classes: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
-        for (pool, option) in problem.pools.iter().enumerate() {
+        let mut classes: BTreeMap<u32, Vec<OfferingIx>> = BTreeMap::new();
+        for (offering, option) in OfferingIx::enumerate(&problem.offerings) {
             let node = sim.ledger.add_node(&option.template);
             free.push(sim.ledger.free(node).to_vec());
-            topology.push(*numbers.entry(sim.ledger.topology_of(node)).or_insert(pool));
-            classes.entry(sim.ledger.class(node)).or_default().push(pool);
+            topology.push(*numbers.entry(sim.ledger.topology_of(node)).or_insert(offering));
+            classes.entry(sim.ledger.class(node)).or_default().push(offering);
             sim.ledger.back_to(mark);
         }
 
-        let open = (0..problem.pools.len()).filter(|&pool| sim.can_launch(pool)).collect();
+        let open = problem.each_offering().filter(|&offering| sim.can_launch(offering)).collect();
         Self { free, topology, classes, suits: BTreeMap::new(), none: Bits::default(), open, mixes: None }
     }
 
@@ -52,19 +53,19 @@ impl Probes {
         self.mixes.as_ref()?.get(&spec)
     }
 
-    /// The pools of its mix, or else all that suit it.
+    /// The offerings of its mix, or else all that suit it.
     pub(in crate::pods) fn preferred(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
-        let pools = self.mix(sim, spec).map(|mix| mix.pools.clone());
-        pools.unwrap_or_else(|| self.suits(sim, spec).clone())
+        let offerings = self.mix(sim, spec).map(|mix| mix.offerings.clone());
+        offerings.unwrap_or_else(|| self.suits(sim, spec).clone())
     }
 
-    /// Pools that suit this spec, and whose machines are large enough for it.
+    /// Offerings that suit this spec, and whose machines are large enough for it.
     pub(in crate::pods) fn holds(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
         let suits = self.suits(sim, spec).clone();
-        suits.iter().filter(|&pool| has_room(sim.ledger.request(spec), &self.free[pool])).collect()
+        suits.iter().filter(|&offering| has_room(sim.ledger.request(spec), &self.free[offering])).collect()
     }
 
-    /// Pools that suit the nature of this spec, room or not.
+    /// Offerings that suit the nature of this spec, room or not.
     pub(in crate::pods) fn suits(&mut self, sim: &mut Simulation<'_>, spec: u32) -> &Bits {
         if sim.ledger.spec(spec).is_none_or(|spec| spec.unjudged.is_some()) {
             return &self.none;
@@ -75,10 +76,10 @@ impl Probes {
             let problem = sim.problem;
             let mut bits = Bits::default();
             let at_once = if sim.ledger.goes_by_name(spec) { 1 } else { usize::MAX };
-            for alike in self.classes.values().flat_map(|pools| pools.chunks(at_once)) {
-                let node = sim.ledger.add_node(&problem.pools[alike[0]].template);
+            for alike in self.classes.values().flat_map(|offerings| offerings.chunks(at_once)) {
+                let node = sim.ledger.add_node(&problem.offerings[alike[0]].template);
                 if sim.ledger.static_fit(spec, node) {
-                    alike.iter().for_each(|&pool| bits.set(pool));
+                    alike.iter().for_each(|&offering| bits.set(offering));
                 }
                 sim.ledger.back_to(mark);
             }

@@ -51,7 +51,7 @@ impl FreeSeats {
                 let Some(seats) = self.0.get_mut(&key(sim, group.spec)) else { continue };
                 for (node, count) in seats.iter_mut() {
                     if group.left() > 0
-                        && sim.is_of(sim.pool_of(*node), group.only)
+                        && sim.is_of(sim.offering_of(*node), group.only)
                         && sim.ledger.fits(group.spec, *node)
                     {
                         group.seat(sim, *node, 1);

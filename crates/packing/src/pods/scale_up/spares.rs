@@ -18,7 +18,7 @@ pub(super) fn dearer_machines(
 ) -> BTreeSet<MachineIx> {
     let problem = sim.problem;
     let cost = |(spec, count): (u32, u64)| {
-        let prices = probes.holds(sim, spec).iter().map(|pool| problem.pools[pool].price.0).min();
+        let prices = probes.holds(sim, spec).iter().map(|offering| problem.offerings[offering].price.0).min();
         prices.unwrap_or(0).saturating_mul(count)
     };
     let spares = places.map(cost).fold(0, u64::saturating_add);
@@ -29,7 +29,7 @@ pub(super) fn dearer_machines(
     let (facts, sizes) = (Facts::of(sim, BTreeSet::new()), Sizes::of(sim));
     let is_dearer = |&machine: &MachineIx| {
         let (record, keep) = (sim.machine(machine), facts.keep(machine).or_else(|| facts.waits(machine)));
-        let is_above_minimum = record.pool.is_some_and(|pool| sizes.keep_coming(pool).is_none());
+        let is_above_minimum = record.offering.is_some_and(|offering| sizes.keep_coming(offering).is_none());
         matches!(keep, Some(Keep::Blocked { .. }))
             && is_above_minimum
             && worth.of_overpriced(sim, machine).is_some_and(|worth| record.price.0 - worth > spares)

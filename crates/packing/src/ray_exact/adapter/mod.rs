@@ -2,7 +2,7 @@
 //!
 //! Everything else in `ray_exact` speaks Ray's language, so that it can repeat Ray bit by bit.
 //!
-//! Ray's scheduler knows nothing of machines that are kept, of pools that back off, or of machines beyond the
+//! Ray's scheduler knows nothing of machines that are kept, of offerings that back off, or of machines beyond the
 //! drain; what it would do with those that it does know is passed on as it is, and the planner's lifecycle and
 //! audit decide what of it may happen.
 
@@ -16,13 +16,13 @@ use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{
-    Bundle, EndCause, Gang, Labels, LaunchCause, Millis, NodeKind, Operator, Resources, Selector, Shape,
-    Strategy, Task, Term,
+    Bundle, EndCause, Gang, Labels, LaunchCause, Millis, NodeKind, OfferingIx, Operator, Resources, Selector,
+    Shape, Strategy, Task, Term,
 };
 
 /// Decides as Ray 2.60.0 would.
 ///
-/// The pending-idle timeout is told since when *some* machine on its way is not needed, pool by pool; Ray keeps
+/// The pending-idle timeout is told since when *some* machine on its way is not needed, offering by offering; Ray keeps
 /// one time for each. It is off by default.
 pub fn decide(problem: &Problem) -> Decision {
     let names = GangLabels::of(problem);
@@ -44,11 +44,11 @@ impl GangLabels {
 }
 
 pub(crate) fn input<'a>(problem: &'a Problem, names: &'a GangLabels) -> ray::Input<'a> {
-    let availability = |value: fn(&crate::ray::problem::PoolOption) -> ostler_model::Quantity| {
-        problem.pools.iter().map(|p| (p.pool.id.as_str(), value(p).to_f64())).collect()
+    let availability = |value: fn(&crate::ray::problem::OfferingOption) -> ostler_model::Quantity| {
+        problem.offerings.iter().map(|p| (p.offering.id.as_str(), value(p).to_f64())).collect()
     };
     ray::Input {
-        pools: problem.pools.iter().map(pool).collect(),
+        pools: problem.offerings.iter().map(offering).collect(),
         head_pool: problem.head_pool.as_ref().map_or("", |id| id.as_str()),
         max_nodes: problem.max_machines,
         idle_timeout_s: problem.idle_timeout.map(seconds),
@@ -68,24 +68,28 @@ pub(crate) fn input<'a>(problem: &'a Problem, names: &'a GangLabels) -> ray::Inp
     }
 }
 
-fn pool(option: &crate::ray::problem::PoolOption) -> ray::Pool<'_> {
-    let pool = &option.pool;
-    ray::Pool {
-        name: pool.id.as_str(),
-        resources: amounts(&pool.resources),
-        labels: labels(&pool.labels),
-        min_workers: pool.min.into(),
-        max_workers: pool.max.into(),
-        idle_timeout_s: pool.idle_timeout.map(seconds),
-        priority: pool.priority.into(),
-        launch_config_hash: &pool.launch_hash,
+fn offering(option: &crate::ray::problem::OfferingOption) -> ray::NodeType<'_> {
+    let offering = &option.offering;
+    ray::NodeType {
+        name: offering.id.as_str(),
+        resources: amounts(&offering.resources),
+        labels: labels(&offering.labels),
+        min_workers: offering.min.into(),
+        max_workers: offering.max.into(),
+        idle_timeout_s: offering.pool.idle_timeout.map(seconds),
+        priority: offering.pool.priority.into(),
+        launch_config_hash: &offering.launch_hash,
     }
 }
 
 fn instance<'a>(problem: &'a Problem, machine: &'a Machine) -> ray::Instance<'a> {
-    let hash = problem.pools.iter().find(|p| p.pool.id == machine.pool).map(|p| p.pool.launch_hash.as_str());
+    let hash = problem
+        .offerings
+        .iter()
+        .find(|p| p.offering.id == machine.offering)
+        .map(|p| p.offering.launch_hash.as_str());
     ray::Instance {
-        pool: machine.pool.as_str(),
+        pool: machine.offering.as_str(),
         state: state(machine.stage),
         kind: if machine.kind == NodeKind::Head { ray::Kind::Head } else { ray::Kind::Worker },
         launch_config_hash: if machine.outdated { "outdated" } else { hash.unwrap_or("") },
@@ -166,11 +170,12 @@ fn seconds(span: Millis) -> f64 {
 #[allow(clippy::float_arithmetic, reason = "Ray counts in float seconds")]
 fn memory(problem: &Problem) -> ray::Memory {
     let mut unneeded_since_s = BTreeMap::new();
-    for option in &problem.pools {
-        let coming = problem.machines.iter().filter(|m| m.pool == option.pool.id && m.stage.is_coming());
+    for option in &problem.offerings {
+        let coming =
+            problem.machines.iter().filter(|m| m.offering == option.offering.id && m.stage.is_coming());
         if let Some(unneeded) = option.pending_unneeded {
             let since = alloc::vec![NOW_S - seconds(unneeded); coming.count()];
-            unneeded_since_s.insert(option.pool.id.to_string(), since);
+            unneeded_since_s.insert(option.offering.id.to_string(), since);
         }
     }
     ray::Memory { unneeded_since_s }
@@ -183,12 +188,12 @@ fn answer(
     memory: &ray::Memory,
 ) -> Decision {
     let removals: Vec<Removal> = removals(problem, decision);
-    let mut launched = alloc::vec![0; problem.pools.len()];
+    let mut launched = alloc::vec![0; problem.offerings.len()];
     decision.launches.iter().for_each(|launch| launched[launch.pool] += launch.count);
     let whole = |index: usize, shape: Option<&Shape>| Unplaced {
         index,
         count: 1,
-        why: shape.map(|shape| why::pools(problem, &launched, shape)).unwrap_or_default(),
+        why: shape.map(|shape| why::offerings(problem, &launched, shape)).unwrap_or_default(),
     };
     Decision {
         launches: launches(decision),
@@ -209,9 +214,9 @@ fn answer(
             Vec::new()
         },
         pending_unneeded: problem
-            .pools
+            .offerings
             .iter()
-            .map(|option| &option.pool.id)
+            .map(|option| &option.offering.id)
             .filter(|id| memory.unneeded_since_s.get(id.as_str()).is_some_and(|since| !since.is_empty()))
             .cloned()
             .collect(),
@@ -223,7 +228,7 @@ fn answer(
 fn unplaced_tasks(problem: &Problem, launched: &[u64], decision: &ray::Decision) -> Vec<Unplaced> {
     let unplaced = |u: &ray::Unplaced| {
         let shape = problem.tasks.get(u.request).map(|task| &task.shape);
-        let why = shape.map(|shape| why::pools(problem, launched, shape)).unwrap_or_default();
+        let why = shape.map(|shape| why::offerings(problem, launched, shape)).unwrap_or_default();
         Unplaced { index: u.request, count: u.count, why }
     };
     decision.infeasible_requests.iter().map(unplaced).collect()
@@ -233,34 +238,35 @@ fn unplaced_tasks(problem: &Problem, launched: &[u64], decision: &ray::Decision)
 fn launches(decision: &ray::Decision) -> Vec<Launch> {
     let mut cause_of: BTreeMap<usize, (usize, LaunchCause)> = BTreeMap::new();
     for placed in &decision.placed {
-        if let ray::NodeRef::New(number, pool) = placed.node {
+        if let ray::NodeRef::New(number, offering) = placed.node {
             let cause = match placed.demand {
                 ray::Demand::Request(_) => LaunchCause::Demand,
                 ray::Demand::Gang(_) => LaunchCause::Gang,
                 ray::Demand::Constraint(_) => LaunchCause::Floor,
             };
-            cause_of.entry(number).or_insert((pool, cause));
+            cause_of.entry(number).or_insert((offering, cause));
         }
     }
     let mut counts: BTreeMap<(usize, LaunchCause), u64> = BTreeMap::new();
     for launch in &decision.launches {
         counts.insert((launch.pool, LaunchCause::Min), launch.count);
     }
-    for (pool, cause) in cause_of.into_values() {
+    for (offering, cause) in cause_of.into_values() {
         // Nodes that Ray makes and ends in the same breath are among those that took something, but not launched.
-        let Some(rest) = counts.get_mut(&(pool, LaunchCause::Min)).filter(|rest| **rest > 0) else {
+        let Some(rest) = counts.get_mut(&(offering, LaunchCause::Min)).filter(|rest| **rest > 0) else {
             continue;
         };
         *rest -= 1;
-        *counts.entry((pool, cause)).or_insert(0) += 1;
+        *counts.entry((offering, cause)).or_insert(0) += 1;
     }
-    let launch = |((pool, cause), count)| Launch { pool, count, cause };
+    let launch = |((offering, cause), count)| Launch { offering: OfferingIx(offering), count, cause };
     counts.into_iter().filter(|(_, count)| *count > 0).map(launch).collect()
 }
 
 fn removals(problem: &Problem, decision: &ray::Decision) -> Vec<Removal> {
-    let pool_is_gone =
-        |machine: MachineIx| !problem.pools.iter().any(|p| p.pool.id == problem.machines[machine].pool);
+    let pool_is_gone = |machine: MachineIx| {
+        !problem.offerings.iter().any(|p| p.offering.id == problem.machines[machine].offering)
+    };
     let mut found: Vec<Removal> = Vec::new();
     for end in &decision.terminations {
         let Some(machine) = end.instance.map(MachineIx) else { continue };
@@ -306,8 +312,8 @@ fn keep(problem: &Problem, input: &ray::Input<'_>, n: usize, needed: Option<Keep
     let timeout = input
         .pools
         .iter()
-        .find(|pool| pool.name == machine.pool.as_str())
-        .and_then(|pool| pool.idle_timeout_s)
+        .find(|offering| offering.name == machine.offering.as_str())
+        .and_then(|offering| offering.idle_timeout_s)
         .or(input.idle_timeout_s);
     match (machine.kind, machine.stage, &machine.up) {
         (NodeKind::Head, ..) => Keep::Head,
@@ -326,7 +332,7 @@ fn keep(problem: &Problem, input: &ray::Input<'_>, n: usize, needed: Option<Keep
 
 fn fault(problem: &Problem, fault: &ray::Fault) -> Fault {
     let record = match fault.record {
-        ray::Record::Pool(n) => problem.pools.get(n).map(|p| alloc::format!("pool {}", p.pool.id)),
+        ray::Record::Pool(n) => problem.offerings.get(n).map(|p| alloc::format!("pool {}", p.offering.id)),
         ray::Record::Instance(n) => problem.machines.get(n).map(|m| m.instance.to_string()),
         ray::Record::Demand(ray::Demand::Request(n)) => {
             problem.tasks.get(n).map(|t| alloc::format!("request {}", t.shape))

@@ -1,6 +1,7 @@
 //! A decision as text, and the world after it.
 
 use super::world::World;
+use ostler_model::OfferingIx;
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::pods::ledger::Ledger;
@@ -11,11 +12,11 @@ use std::fmt::Write;
 /// What was decided, line by line.
 pub(crate) fn text(world: &World, decision: &Decision) -> String {
     let name = |machine: MachineIx| &*world.machines[machine].name;
-    let pool = |pool: usize| world.pools[pool].id.as_str();
+    let pool = |pool: OfferingIx| world.offerings[pool].id.as_str();
     let mut out = String::new();
     for launch in &decision.launches {
         let cause = word(&launch.cause);
-        writeln!(out, "launch {} x{} for {cause}", pool(launch.pool), launch.count).unwrap();
+        writeln!(out, "launch {} x{} for {cause}", pool(launch.offering), launch.count).unwrap();
     }
     for replacement in &decision.replacements {
         let old: Vec<&str> = replacement.remove.iter().map(|&machine| name(machine)).collect();
@@ -72,9 +73,9 @@ fn places(decision: &Decision) -> BTreeMap<Place, usize> {
 /// thought.
 pub(crate) fn apply(world: &World, decision: &Decision) -> World {
     let mut made = world.made;
-    let name = |pool: usize| {
+    let name = |pool: OfferingIx| {
         made += 1;
-        format!("new-{}-{}", world.pools[pool].id, 100 + made).into()
+        format!("new-{}-{}", world.offerings[pool].id, 100 + made).into()
     };
     let (cluster, machines) = ostler_kube_sim::apply(&world.problem(), decision, name);
     World { cluster, machines, made, turn: decision.turn.clone(), ..world.clone() }

@@ -114,7 +114,7 @@ fn tiny_worlds_are_planned_as_well_as_can_be() {
         let left: u64 = decision.unplaced.iter().map(|one| one.count).sum();
         let placed = tiny.pods.len() - left as usize;
         let price: u64 =
-            decision.launches.iter().map(|launch| tiny.kinds[launch.pool].2 * launch.count).sum();
+            decision.launches.iter().map(|launch| tiny.kinds[launch.offering].2 * launch.count).sum();
         assert_eq!(placed, most, "seed {seed}\n{}", tiny.text());
         full += 1;
         assert!(price * 100 <= least * FACTOR, "seed {seed}: {price} for {least}\n{}", tiny.text());

@@ -76,7 +76,7 @@ fn mixed(kind: &str) -> World {
 fn a_new_node_suits_the_mix_of_the_cluster_unless_its_pods_are_jobs() {
     let launched = |world: World| {
         let decision = decide(&Problem { is_growing: true, ..world.problem() });
-        world.pools[decision.launches[0].pool].id.to_string()
+        world.offerings[decision.launches[0].offering].id.to_string()
     };
     assert_eq!([launched(mixed("")), launched(mixed("job"))], ["large", "lean"]);
 }

@@ -76,19 +76,20 @@ fn never_costs_less(worsen: impl Fn(&mut World, usize)) {
 
 #[test]
 fn more_supply_never_costs_more() {
-    never_costs_less(|world, pool| world.pools[pool].max = 1);
+    never_costs_less(|world, pool| world.offerings[pool].max = 1);
 }
 
 #[test]
 fn raising_a_price_never_lowers_the_total() {
-    never_costs_less(|world, pool| world.pools[pool].price += Price(3000));
+    never_costs_less(|world, pool| world.offerings[pool].price += Price(3000));
 }
 
 #[test]
 fn scaling_all_prices_scales_the_cost() {
     for (seed, factor) in (0..12).zip([3, 157, 1_000_000].into_iter().cycle()) {
         let world = market(seed, 6, 100);
-        let scaled = changed(&world, |world| world.pools.iter_mut().for_each(|pool| pool.price.0 *= factor));
+        let scaled =
+            changed(&world, |world| world.offerings.iter_mut().for_each(|pool| pool.price.0 *= factor));
         assert_eq!(scaled.cost, quote(&world).cost.times(factor), "seed {seed}");
     }
 }
@@ -97,7 +98,7 @@ fn scaling_all_prices_scales_the_cost() {
 fn with_bad_prices_the_first_plan_stands() {
     for (price, caveat) in [(0, Caveat::MissingPrice), (u64::MAX / 2000, Caveat::AbsurdPrice)] {
         let mut world = market(1, 6, 100);
-        world.pools[1].price = Price(price);
+        world.offerings[1].price = Price(price);
         assert_eq!(quote(&world), Quote { bound: Price::ZERO, caveat: Some(caveat), ..first_plan(&world) });
     }
 }
@@ -113,7 +114,7 @@ fn too_many_shapes_get_the_first_plan_and_a_rough_bound() {
 #[test]
 fn without_offerings_there_is_nothing_to_quote() {
     let mut world = market(1, 6, 100);
-    world.pools.iter_mut().for_each(|pool| pool.unavailable = true);
+    world.offerings.iter_mut().for_each(|pool| pool.unavailable = true);
     let decision = decide(&world.problem());
     assert_eq!((decision.quote, decision.unplaced.len()), (None, 6));
 }
@@ -253,7 +254,7 @@ fn a_replacement_does_not_count_on_a_perfect_scheduler() {
     let problem = world.problem();
     let [replacement] = &decide(&problem).replacements[..] else { panic!("nothing is replaced") };
     let new: Price =
-        replacement.add.iter().map(|&(pool, count)| problem.pools[pool].price.times(count)).sum();
+        replacement.add.iter().map(|&(offering, count)| problem.offerings[offering].price.times(count)).sum();
     assert!(replacement.remove.len() as u64 * 1_000_000 - new.0 >= 2_250_000, "{replacement:?}");
 }
 
@@ -267,7 +268,7 @@ fn only_a_burst_gets_a_second_shape_and_only_if_that_pays() {
              pods {pods} fat cpu=1 mem=4"
         ));
         let launches = decide(&world.problem()).launches;
-        launches.iter().map(|launch| world.pools[launch.pool].id.to_string()).collect::<Vec<_>>()
+        launches.iter().map(|launch| world.offerings[launch.offering].id.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(pools_for(160, "0.64"), ["general", "compute"]);
     assert_eq!(pools_for(48, "0.64"), ["general"]);

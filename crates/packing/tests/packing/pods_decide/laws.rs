@@ -6,7 +6,7 @@ use ostler_model::{EndCause, LaunchCause, NodeId};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::decide;
 use ostler_packing::pods::ledger::Ledger;
-use ostler_packing::pods::problem::{Decision, Machine, Place, PoolOption};
+use ostler_packing::pods::problem::{Decision, Machine, OfferingOption, Place};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Rounds after which a world is at rest: exchanges are one in a plan, and each takes two.
@@ -26,17 +26,17 @@ pub(crate) fn hold(world: &World, decision: &Decision) {
 
 /// No pool, group or all above its maximum, whatever is leaving or coming.
 fn within_bounds(world: &World, decision: &Decision) {
-    let mut counts: Vec<u64> = vec![0; world.pools.len()];
-    world.machines.iter().filter_map(|machine| machine.pool).for_each(|pool| counts[pool] += 1);
+    let mut counts: Vec<u64> = vec![0; world.offerings.len()];
+    world.machines.iter().filter_map(|machine| machine.offering).for_each(|pool| counts[pool] += 1);
     let before = counts.clone();
-    decision.launches.iter().for_each(|launch| counts[launch.pool] += launch.count);
+    decision.launches.iter().for_each(|launch| counts[launch.offering] += launch.count);
     let replacements = decision.replacements.iter().flat_map(|one| &one.add);
     replacements.for_each(|&(pool, count)| counts[pool] += count);
     let mut groups: BTreeMap<&str, (u64, u64, u64)> = BTreeMap::new();
-    for (n, pool) in world.pools.iter().enumerate() {
+    for (n, pool) in world.offerings.iter().enumerate() {
         assert!(counts[n] <= u64::from(pool.max).max(before[n]), "{} has {} machines", pool.id, counts[n]);
-        if let (Some(group), Some(max)) = (&pool.group, pool.group_max) {
-            let sum = groups.entry(group).or_insert((0, max.into(), 0));
+        if let Some(max) = pool.pool.max {
+            let sum = groups.entry(pool.pool.name.as_str()).or_insert((0, max.into(), 0));
             sum.0 += counts[n];
             sum.1 = sum.1.min(max.into());
             sum.2 += before[n];
@@ -58,19 +58,19 @@ fn machines_have_one_fate(world: &World, decision: &Decision) {
     assert_eq!(kept.len(), decision.kept.len(), "a machine is kept for two reasons");
     assert!(kept.is_disjoint(&gone));
     assert_eq!(kept.len() + gone.len(), world.machines.len(), "a machine has no reason");
-    for (pool, option) in world.pools.iter().enumerate() {
+    for (pool, option) in world.offerings.iter().enumerate() {
         let lost = |machine: &Machine| {
             let node = &world.cluster.nodes[machine.node.expect("what is up has a node")];
             !node.ready && NOW.since(node.ready_since) >= world.policy.unready
         };
         let up = |machine: &MachineIx| {
             let machine = &world.machines[*machine];
-            machine.pool == Some(pool) && machine.stage == Stage::Up && !lost(machine)
+            machine.offering == Some(pool.into()) && machine.stage == Stage::Up && !lost(machine)
         };
         let goes = |cause: EndCause| cause != EndCause::Outdated;
         let leaves = decision.removals.iter().filter(|one| goes(one.cause) && up(&one.machine)).count();
         let all = (0..world.machines.len()).map(MachineIx).filter(up).count();
-        let minimums: u64 = world.pools.iter().map(|pool| u64::from(pool.min)).sum();
+        let minimums: u64 = world.offerings.iter().map(|pool| u64::from(pool.min)).sum();
         // Where not all can be kept, none must be.
         let fit = world.max_machines.is_none_or(|max| minimums <= max);
         let is_kept = all - leaves >= option.min as usize;
@@ -121,10 +121,10 @@ fn nothing_that_fits_is_left(world: &World, decision: &Decision) {
         return;
     }
     let next = apply(world, decision);
-    let mut counts = vec![0; world.pools.len()];
-    let machines = world.machines.iter().filter_map(|machine| machine.pool);
+    let mut counts = vec![0; world.offerings.len()];
+    let machines = world.machines.iter().filter_map(|machine| machine.offering);
     machines.for_each(|pool| counts[pool] += 1);
-    decision.launches.iter().for_each(|launch| counts[launch.pool] += launch.count);
+    decision.launches.iter().for_each(|launch| counts[launch.offering] += launch.count);
     let mut ledger = Ledger::new(&next.cluster, &next.policy);
     for left in &decision.unplaced {
         let app = &world.cluster.specs[left.spec as usize].labels["app"];
@@ -134,7 +134,7 @@ fn nothing_that_fits_is_left(world: &World, decision: &Decision) {
             let takes = next.cluster.nodes[at].ready && ledger.fits(left.spec, node);
             assert!(!takes, "{app} is left and fits on {}", machine.name);
         }
-        for (pool, option) in world.pools.iter().enumerate() {
+        for (pool, option) in world.offerings.iter().enumerate() {
             let mark = ledger.mark();
             let node = ledger.add_node(&option.template);
             let can_be_had = !option.unavailable && has_room(world, &counts, pool);
@@ -149,13 +149,13 @@ fn leaves(world: &World) -> bool {
     world.machines.iter().any(|machine| machine.stage.is_leaving())
 }
 
-fn has_room(world: &World, counts: &[u64], pool: usize) -> bool {
-    let option = &world.pools[pool];
-    let in_group = |other: &&PoolOption| option.group.is_some() && other.group == option.group;
-    let most = world.pools.iter().filter(in_group).filter_map(|other| other.group_max).min();
-    let group = world.pools.iter().zip(counts).filter(|(other, _)| in_group(other));
+fn has_room(world: &World, counts: &[u64], offering: usize) -> bool {
+    let option = &world.offerings[offering];
+    let in_group = |other: &&OfferingOption| other.pool.name == option.pool.name;
+    let most = world.offerings.iter().filter(in_group).filter_map(|other| other.pool.max).min();
+    let group = world.offerings.iter().zip(counts).filter(|(other, _)| in_group(other));
     let group: u64 = group.map(|(_, count)| count).sum();
-    counts[pool] < option.max.into()
+    counts[offering] < option.max.into()
         && most.is_none_or(|max| group < max.into())
         && world.max_machines.is_none_or(|max| counts.iter().sum::<u64>() < max)
 }

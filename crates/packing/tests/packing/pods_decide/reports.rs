@@ -405,7 +405,7 @@ fn many_pools_grow_in_one_plan() {
     let decision = decide(&world.problem());
     hold(&world, &decision);
     assert_eq!(decision.launches.len(), 50);
-    assert!(decision.launches.iter().all(|launch| launch.count == 1 && launch.pool % 4 == 0));
+    assert!(decision.launches.iter().all(|launch| launch.count == 1 && launch.offering.0 % 4 == 0));
 }
 
 #[test]

@@ -133,6 +133,7 @@ fn small_pools_are_not_starved() {
     let world = World::of(&text);
     let decision = decide(&world.problem());
     hold(&world, &decision);
-    let gone = decision.removals.iter().filter(|one| world.machines[one.machine].pool == Some(1)).count();
+    let gone =
+        decision.removals.iter().filter(|one| world.machines[one.machine].offering == Some(1.into())).count();
     assert_eq!((gone, decision.removals.len()), (2, 2));
 }

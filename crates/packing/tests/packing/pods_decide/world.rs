@@ -15,9 +15,9 @@ use ostler_model::kube::{
     Budget, Cluster, Daemon, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME, Headroom, KubePolicy,
     Owner, Pod, PoolHeadroom, ProvisioningRequest, Share, WhilePending,
 };
-use ostler_model::{Millis, Price, Timestamp};
+use ostler_model::{Millis, Pool, PoolKind, Price, Timestamp};
 use ostler_packing::fleet::Stage;
-use ostler_packing::pods::problem::{Keep, Machine, PoolOption, Problem, Turn, WORK};
+use ostler_packing::pods::problem::{Keep, Machine, OfferingOption, Problem, Turn, WORK};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub(crate) const NOW: Timestamp = Timestamp(1_000_000_000);
 pub(crate) struct World {
     pub(crate) cluster: Cluster,
     pub(crate) policy: KubePolicy,
-    pub(crate) pools: Vec<PoolOption>,
+    pub(crate) offerings: Vec<OfferingOption>,
     pub(crate) machines: Vec<Machine>,
     pub(crate) max_machines: Option<u64>,
     pub(crate) quiet_until: Option<Timestamp>,
@@ -47,7 +47,7 @@ impl World {
             quiet_until: self.quiet_until,
             work: self.work.unwrap_or(WORK),
             turn: self.turn.clone(),
-            ..Problem::new(NOW, &self.cluster, &self.policy, self.pools.clone(), self.machines.clone())
+            ..Problem::new(NOW, &self.cluster, &self.policy, self.offerings.clone(), self.machines.clone())
         }
     }
 
@@ -83,16 +83,19 @@ impl World {
         let mut template = node(name, words);
         template.labels.insert("pool".into(), name.into());
         let most = if words.has("gone") { 0 } else { 1000 };
-        self.pools.push(PoolOption {
+        self.offerings.push(OfferingOption {
             id: name.into(),
             template,
             price: price(words.text("price").unwrap_or("1")),
             min: words.number("min").filter(|_| !words.has("gone")).unwrap_or(0),
             max: words.number("max").filter(|_| !words.has("gone")).unwrap_or(most),
-            priority: words.number("priority").unwrap_or(0),
-            group: words.text("group").map(Into::into),
-            group_max: words.number("groupmax"),
-            group_min: 0,
+            pool: Pool {
+                kind: if words.text("group").is_some() { PoolKind::Listed } else { PoolKind::Plain },
+                max: words.number("groupmax"),
+                priority: words.number("priority").unwrap_or(0),
+                ..Pool::named(words.text("group").unwrap_or(name))
+            }
+            .into(),
             unavailable: words.has("closed") || words.has("gone"),
             recently_failed: words.has("doubtful"),
             gone: words.has("gone"),
@@ -100,17 +103,17 @@ impl World {
     }
 
     fn node(&mut self, name: &str, pool: &str, words: &Words<'_>) {
-        let place = self.pools.iter().position(|option| option.id.as_str() == pool);
+        let place = self.offerings.iter().position(|option| option.id.as_str() == pool);
         let place = place.unwrap_or_else(|| panic!("no pool {pool}"));
         let coming = words.has("coming") || words.has("booting");
-        let option = &self.pools[place];
+        let option = &self.offerings[place];
         let stage = match () {
             () if coming => Stage::Allocated,
             () if words.text("leaving").is_some() || words.has("leaving") => Stage::Draining,
             () if words.has("ending") => Stage::Ending,
             () => Stage::Up,
         };
-        let mut machine = Machine::new(name.into(), Some(place), stage, None, option.price);
+        let mut machine = Machine::new(name.into(), Some(place.into()), stage, None, option.price);
         machine.leaving_for = words.text("leaving").map(cause);
         machine.outdated = words.has("outdated") || option.gone;
         machine.replaces = words.has("replaces");

@@ -10,14 +10,14 @@ use ostler_model::{EndCause, NodeStatus, Timestamp};
 use ostler_packing::decision::Launch;
 use ostler_packing::quote::Quote;
 
-/// Queues launches, and returns their records. In every question the pools of the configuration come first.
+/// Queues launches, and returns their records. In every question the offerings of the configuration come first.
 pub(crate) fn launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<Serial> {
-    let Some(pool) = draft.snapshot.pools.get(launch.pool) else { return Vec::new() };
+    let Some(offering) = draft.snapshot.offerings.get(launch.offering.0) else { return Vec::new() };
     let (mut queued, cause) = (Vec::new(), launch.cause);
     for _ in 0..launch.count {
         let (serial, id) = draft.memory.next_id();
         queued.push(serial);
-        let instance = Instance::queued(id, serial, pool.id.clone(), cause, draft.snapshot.now);
+        let instance = Instance::queued(id, serial, offering.id.clone(), cause, draft.snapshot.now);
         draft.create(instance, Reason::Wanted { cause });
     }
     queued

@@ -16,7 +16,7 @@ use crate::reason::Reason;
 use crate::supply::count_losses;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, Pool, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
+use ostler_model::{EndCause, Offering, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
 
 /// Launches and removes machines as the workload's policy decides. The policy knows every limit, and is asked once.
 pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
@@ -33,32 +33,33 @@ pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Times
     }
 }
 
-/// A queued launch that cannot be sent would only hide its demand from other pools. The newest go first.
+/// A queued launch that cannot be sent would only hide its demand from other offerings. The newest go first.
 fn withdraw_hopeless(draft: &mut Draft<'_>) {
     let queued = draft.serials(|i| i.state().name() == StateName::Queued);
     if queued.is_empty() {
         return;
     }
-    let places = draft.pool_places();
+    let places = draft.offering_places();
     // Our policy for Ray launches into the room of machines that it removes, so it withdraws such launches itself.
     let withdraws_itself = draft.snapshot.policy.ray().is_some_and(|ray| ray.scoring == Scoring::Ray);
-    let is_of_former_pool = |i: &Instance| !places.contains_key(i.pool());
+    let is_of_former_offering = |i: &Instance| !places.contains_key(i.offering());
     let mut supply = draft.supply(|i: &Instance| match i.state().name() {
-        StateName::Queued if is_of_former_pool(i) => false,
+        StateName::Queued if is_of_former_offering(i) => false,
         state => stays(state) && draft.notices.get(i).is_none(),
     });
-    let is_closed =
-        |pool: &Pool| draft.snapshot.policy.kubernetes().is_some() && draft.unavailable(&pool.id).is_some();
-    let closed: Vec<bool> = draft.snapshot.pools.iter().map(is_closed).collect();
+    let is_closed = |offering: &Offering| {
+        draft.snapshot.policy.kubernetes().is_some() && draft.unavailable(&offering.id).is_some()
+    };
+    let closed: Vec<bool> = draft.snapshot.offerings.iter().map(is_closed).collect();
     for serial in queued.into_iter().rev() {
-        let pool = places.get(draft.instances[&serial].pool()).copied();
-        let cause = match pool {
+        let offering = places.get(draft.instances[&serial].offering()).copied();
+        let cause = match offering {
             None => EndCause::PoolGone,
-            Some(pool) if closed[pool] => EndCause::PoolRefused,
-            Some(pool) if supply.is_overdrawn(pool) && !withdraws_itself => EndCause::MaxTotal,
+            Some(offering) if closed[offering] => EndCause::PoolRefused,
+            Some(offering) if supply.is_overdrawn(offering) && !withdraws_itself => EndCause::MaxTotal,
             Some(_) => continue,
         };
-        pool.into_iter().for_each(|pool| supply.give_back(pool, 1));
+        offering.into_iter().for_each(|offering| supply.give_back(offering, 1));
         draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
     }
 }

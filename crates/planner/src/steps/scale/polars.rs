@@ -54,7 +54,7 @@ fn target_status<'d>(draft: &'d Draft<'_>) -> TargetStatus<'d> {
         now: snapshot.now,
         workload: &snapshot.workload,
         policy: &snapshot.policy,
-        pools: &snapshot.pools,
+        offerings: &snapshot.offerings,
         memory: &draft.memory,
         instances: draft.instances.values().collect(),
         listings: &snapshot.listings,

@@ -14,7 +14,7 @@ use super::trial::{PriceList, Trial};
 use crate::ray::Kind;
 use names::Names;
 use ostler_config::scenario::{Event, flow, write_resources, write_span};
-use ostler_model::{Millis, Operator, PoolId, Shape};
+use ostler_model::{Millis, OfferingId, Operator, Shape};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -113,7 +113,7 @@ fn write_shape(shape: &Shape, draft: &mut Draft) -> String {
 }
 
 /// `pools` has the names of the pools in the scenario.
-fn write_events(history: &History, pools: &BTreeMap<PoolId, String>, draft: &mut Draft) {
+fn write_events(history: &History, pools: &BTreeMap<OfferingId, String>, draft: &mut Draft) {
     for (at, event) in &history.events {
         match write_event(event, pools) {
             Some(line) => draft.events.push((*at, line)),
@@ -122,7 +122,7 @@ fn write_events(history: &History, pools: &BTreeMap<PoolId, String>, draft: &mut
     }
 }
 
-fn write_event(event: &Event, pools: &BTreeMap<PoolId, String>) -> Option<String> {
+fn write_event(event: &Event, pools: &BTreeMap<OfferingId, String>) -> Option<String> {
     let pool = |id: &String| pools.get(id.as_str());
     Some(match event {
         Event::Query(query) => {

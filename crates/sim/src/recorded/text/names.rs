@@ -1,7 +1,7 @@
 //! Other names in place of those that somebody has chosen: `pool-1`, `app-2`.
 
 use ostler_model::kube::{KubePolicy, Taint};
-use ostler_model::{Labels, Policy, PoolId, Resources, WorkloadPolicy};
+use ostler_model::{Labels, Policy, PoolRef, Resources, WorkloadPolicy};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl Names {
         format!("{what}-{}", numbers.entry(name.to_owned()).or_insert(next))
     }
 
-    pub(super) fn pool(&mut self, id: &PoolId) -> String {
+    pub(super) fn pool(&mut self, id: &PoolRef) -> String {
         self.of("pool", id.as_str())
     }
 

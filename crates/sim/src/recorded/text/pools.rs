@@ -7,7 +7,7 @@ use crate::recorded::events::whole_seconds;
 use crate::recorded::trial::Trial;
 use ostler_config::scenario::write_workload;
 use ostler_model::kube::{ARCH, node_labels};
-use ostler_model::{Millis, Policy, Pool, PoolId, WorkloadPolicy};
+use ostler_model::{Millis, Offering, OfferingId, Policy, Pool, WorkloadPolicy};
 use std::collections::BTreeMap;
 
 /// How long the simulated provider itself takes to start a machine.
@@ -18,13 +18,13 @@ pub(super) fn section(
     name: &str,
     trial: &Trial<'_>,
     draft: &mut Draft,
-) -> (String, BTreeMap<PoolId, String>) {
-    let is_written = |(place, pool): &(usize, &Pool)| {
+) -> (String, BTreeMap<OfferingId, String>) {
+    let is_written = |(place, pool): &(usize, &Offering)| {
         let is_only_for_the_head = pool.max == 0 && Some(&pool.id) == trial.policy.head_pool();
         !is_only_for_the_head && !trial.fleet.former.contains(place)
     };
-    let offerings: Vec<&Pool> =
-        trial.fleet.pools.iter().enumerate().filter(is_written).map(|(_, pool)| pool).collect();
+    let offerings: Vec<&Offering> =
+        trial.fleet.offerings.iter().enumerate().filter(is_written).map(|(_, pool)| pool).collect();
     if trial.members().any(|(_, node, _)| node.is_initial) {
         draft.left_out.insert("the nodes that existed at the start");
     }
@@ -37,12 +37,12 @@ pub(super) fn section(
         // Only the first offering gets the minimum that they share.
         if offerings
             .iter()
-            .find(|one| one.group() == offering.group())
+            .find(|one| one.pool.name == offering.pool.name)
             .is_some_and(|one| one.id == offering.id)
         {
-            pool.min = pool.min.max(offering.group_min());
+            pool.min = pool.min.max(offering.pool.min);
         }
-        draft.providers.insert(pool.provider.to_string());
+        draft.providers.insert(pool.pool.provider.to_string());
         names.insert(offering.id.clone(), pool.id.to_string());
         pools.push((pool, boot));
     }
@@ -53,7 +53,7 @@ pub(super) fn section(
 }
 
 /// Offerings get the rules of their pool, and one of them its headroom.
-fn for_single_offerings(policy: &Policy, pools: &[&Pool]) -> Policy {
+fn for_single_offerings(policy: &Policy, pools: &[&Offering]) -> Policy {
     let offerings = || pools.iter().filter(|pool| pool.is_from_catalogue());
     let mut policy = policy.clone();
     let headroom: &mut [_] = match &mut policy.workload {
@@ -61,8 +61,8 @@ fn for_single_offerings(policy: &Policy, pools: &[&Pool]) -> Policy {
         WorkloadPolicy::Polars(_) => &mut [],
         WorkloadPolicy::Kubernetes(kube) => {
             for offering in offerings() {
-                let rules = offering.id.setting_in(&kube.pools).cloned();
-                kube.pools.extend(rules.map(|rules| (offering.id.clone(), rules)));
+                let rules = kube.rules(&offering.id).cloned();
+                kube.pools.extend(rules.map(|rules| ((&offering.id).into(), rules)));
             }
             &mut kube.headroom
         }
@@ -70,20 +70,20 @@ fn for_single_offerings(policy: &Policy, pools: &[&Pool]) -> Policy {
 
     for headroom in headroom {
         let holds =
-            |pool: &Pool| headroom.shape.iter().all(|(name, amount)| pool.resources.get(name) >= amount);
-        if let Some(offering) = offerings().find(|pool| pool.is_called(&headroom.pool) && holds(pool)) {
-            headroom.pool = offering.id.clone();
+            |pool: &Offering| headroom.shape.iter().all(|(name, amount)| pool.resources.get(name) >= amount);
+        if let Some(offering) = offerings().find(|pool| headroom.pool.selects(pool) && holds(pool)) {
+            headroom.pool = offering.id.as_str().into();
         }
     }
     policy
 }
 
 /// A maximum that offerings share can only be written as that of the whole workload.
-fn limit_the_sum(policy: &mut Policy, offerings: &[&Pool], draft: &mut Draft) {
+fn limit_the_sum(policy: &mut Policy, offerings: &[&Offering], draft: &mut Draft) {
     let mut groups: BTreeMap<&str, u32> = BTreeMap::new();
     for offering in offerings {
-        let max = groups.entry(offering.group()).or_default();
-        *max = max.saturating_add(offering.max).min(offering.group_max().unwrap_or(u32::MAX));
+        let max = groups.entry(offering.pool.name.as_str()).or_default();
+        *max = max.saturating_add(offering.max).min(offering.pool.max.unwrap_or(u32::MAX));
     }
 
     let together = groups.values().copied().fold(0, u32::saturating_add);
@@ -96,21 +96,25 @@ fn limit_the_sum(policy: &mut Policy, offerings: &[&Pool], draft: &mut Draft) {
     }
 }
 
-fn renamed(pool: &Pool, names: &mut Names) -> Pool {
-    let mut labels = pool.labels.clone();
+fn renamed(offering: &Offering, names: &mut Names) -> Offering {
+    let mut labels = offering.labels.clone();
     // The new name of its type no longer tells the architecture.
-    if let Some(arch) = node_labels(pool).get(ARCH).filter(|arch| pool.node.is_some() && &***arch != "amd64")
+    if let Some(arch) =
+        node_labels(offering).get(ARCH).filter(|arch| offering.node.is_some() && &***arch != "amd64")
     {
         labels.insert(ARCH.into(), arch.clone());
     }
 
-    let mut new = Pool {
-        id: names.pool(&pool.id).into(),
-        provider: names.of("provider", pool.provider.as_str()).into(),
-        resources: names.resources(&pool.resources),
+    let name = names.pool(&(&offering.id).into());
+    let provider = names.of("provider", offering.pool.provider.as_str()).into();
+    let pool = Pool { name: name.as_str().into(), provider, ..Pool::clone(&offering.pool) };
+    let mut new = Offering {
+        id: name.as_str().into(),
+        pool: pool.into(),
+        resources: names.resources(&offering.resources),
         labels: names.labels(&labels),
-        instance_type: names.value(&pool.instance_type),
-        ..pool.clone()
+        instance_type: names.value(&offering.instance_type),
+        ..offering.clone()
     };
     if let Some(node) = &mut new.node {
         node.taints = node.taints.iter().map(|taint| names.taint(taint)).collect();

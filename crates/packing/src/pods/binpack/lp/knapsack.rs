@@ -6,6 +6,7 @@ use alloc::collections::{BTreeMap, BinaryHeap};
 use alloc::vec::Vec;
 use core::array::from_fn;
 use core::cmp::Reverse;
+use ostler_model::OfferingIx;
 
 /// Upper bounds look at this many resources, the scarcest. Loads respect all of them.
 const RESOURCES: usize = 4;
@@ -58,7 +59,7 @@ impl Knapsack<'_> {
     /// No new dive begins after this many `branches`.
     pub(super) fn solve(
         &self,
-        kind: usize,
+        kind: OfferingIx,
         mut best: f64,
         mut branches: u32,
         steps: &mut Steps,
@@ -90,7 +91,7 @@ impl Knapsack<'_> {
         (load, best * CLOSE)
     }
 
-    fn root(&self, kind: usize) -> Branch {
+    fn root(&self, kind: OfferingIx) -> Branch {
         let sort = &self.scene.kinds[kind];
         let free = sort.fills.clone();
         let wanted = || sort.takers.iter().copied().filter(|&g| self.demand[g] > 0 && self.values[g] > 0.0);

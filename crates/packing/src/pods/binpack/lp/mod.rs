@@ -13,7 +13,7 @@ use super::fill::{HIGHEST_PRICE, Scene, gcd};
 use super::{Ask, Batch, Packed, exact};
 use crate::quote::{Caveat, Quote};
 use alloc::vec::Vec;
-use ostler_model::Price;
+use ostler_model::{OfferingIx, Price};
 use relaxation::Relaxation;
 
 /// The simplex method needs the square of this in memory, and about the cube in time.
@@ -92,7 +92,8 @@ pub(crate) fn quote(ask: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
     {
         (quote.bound, quote.caveat) = (Price(best.price(ask.kinds) as u64), None);
     }
-    let ceilings = (0..ask.kinds.len()).map(|kind| lp.column((kind, Vec::new())).reduced_cost(&lp.proof));
+    let ceilings =
+        OfferingIx::all(ask.kinds.len()).map(|kind| lp.column((kind, Vec::new())).reduced_cost(&lp.proof));
     let values = lp.proof.iter().copied().take(ask.groups.len());
     (quote, values.chain(ceilings).map(|value| (value * unit * 1e6) as u64).collect())
 }

@@ -9,17 +9,18 @@ use crate::supply::Supply;
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// The effort for one load. It grows whenever the search stalls.
 const BRANCHES: core::ops::Range<u32> = 8..2000;
 
 /// A kind of machine with a load.
-pub(super) type Pattern = (usize, Vec<(usize, u64)>);
+pub(super) type Pattern = (OfferingIx, Vec<(usize, u64)>);
 
 pub(super) struct Relaxation<'a> {
     scene: &'a Scene<'a>,
     /// Those that are worth considering.
-    kinds: Vec<usize>,
+    kinds: Vec<OfferingIx>,
     /// The price that counts as 1.
     pub(super) unit: f64,
     /// Added to every price.
@@ -106,7 +107,7 @@ impl<'a> Relaxation<'a> {
             }
             let before = self.master.cost() - self.bound();
             let patterns = self.price_all(self.damped(damping), branches, steps);
-            let mut kinds: Vec<usize> = patterns.iter().map(|(kind, _)| *kind).collect();
+            let mut kinds: Vec<OfferingIx> = patterns.iter().map(|(kind, _)| *kind).collect();
             let stalled = !self.add(patterns, steps);
             // Most progress comes from the few kinds that the solution uses.
             for _ in 0..3 {
@@ -168,7 +169,7 @@ impl<'a> Relaxation<'a> {
     }
 
     /// The best load of a kind, and by which factor a load may be worth more than it costs.
-    fn price(&self, kind: usize, duals: &[f64], branches: u32, steps: &mut Steps) -> (Pattern, f64) {
+    fn price(&self, kind: OfferingIx, duals: &[f64], branches: u32, steps: &mut Steps) -> (Pattern, f64) {
         let cost = self.column((kind, Vec::new())).reduced_cost(duals);
         let knapsack = Knapsack { scene: self.scene, demand: &self.demand, values: duals };
         let (holds, most) = knapsack.solve(kind, cost, branches, steps);
@@ -200,13 +201,13 @@ pub(super) fn clip(holds: &[(usize, u64)], left: &[u64]) -> Vec<(usize, u64)> {
 }
 
 /// Leaves out each kind whose loads fit on one that costs no more and cannot run out.
-fn undominated(scene: &Scene<'_>, supply: &Supply, plan: &[Batch]) -> Vec<usize> {
-    let mut all: Vec<usize> = scene.usable().collect();
+fn undominated(scene: &Scene<'_>, supply: &Supply, plan: &[Batch]) -> Vec<OfferingIx> {
+    let mut all: Vec<OfferingIx> = scene.usable().collect();
     all.sort_by_key(|&k| scene.kinds[k].price);
     let each = plan.iter().map(|batch| scene.kinds[batch.kind].price.saturating_mul(batch.count));
     let (price, mut kinds) = (each.fold(0, u64::saturating_add), Vec::new());
     for k in all {
-        let dominates = |&other: &usize| {
+        let dominates = |&other: &OfferingIx| {
             let (one, better) = (&scene.kinds[k], &scene.kinds[other]);
             supply.can_replace(k, other, price / better.price)
                 && one.fills.iter().zip(&better.fills).all(|(one, better)| one <= better)

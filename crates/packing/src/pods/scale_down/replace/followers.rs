@@ -61,7 +61,7 @@ impl Search<'_, '_> {
             standing.verdict == Verdict::Open
                 && standing.blocker.is_none()
                 && !record.outdated
-                && record.pool.is_some_and(|pool| self.review.sizes.keep(pool).is_none())
+                && record.offering.is_some_and(|offering| self.review.sizes.keep(offering).is_none())
                 && self.is_candidate(machine)
         };
 
@@ -71,15 +71,15 @@ impl Search<'_, '_> {
         old
     }
 
-    /// One machine of each pool that could take such a pod, in the place of this one.
+    /// One machine of each offering that could take such a pod, in the place of this one.
     fn swaps(&mut self, machine: MachineIx, spec: u32) -> Vec<Offer> {
         let terms = preferred(self.sim, &[machine]);
-        let pools = self.market.probes.holds(self.sim, spec);
-        let swap = |pool| Offer {
-            change: Change { remove: alloc::vec![machine], add: alloc::vec![(pool, 1)] },
+        let offerings = self.market.probes.holds(self.sim, spec);
+        let swap = |offering| Offer {
+            change: Change { remove: alloc::vec![machine], add: alloc::vec![(offering, 1)] },
             terms,
             is_searched: false,
         };
-        pools.iter().filter(|&pool| terms.admit(self.sim, pool)).map(swap).collect()
+        offerings.iter().filter(|&offering| terms.admit(self.sim, offering)).map(swap).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! Changes that launch machines in the place of others: of those that are due, of small ones in a full pool, of those
+//! Changes that launch machines in the place of others: of those that are due, of small ones in a full offering, of those
 //! without room for [followers], and of [dear ones](savings).
 
 mod followers;
@@ -18,7 +18,7 @@ use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::kube::Expander;
-use ostler_model::{EndCause, Millis};
+use ostler_model::{EndCause, Millis, OfferingIx};
 
 /// How many machines are tried on their own.
 const SINGLES: usize = 200;
@@ -71,23 +71,23 @@ pub(super) fn machines<'a>(
     }
 }
 
-/// The pools in which a change is under way, or has a node that a pending pod could use.
-fn unsettled(sim: &Simulation<'_>, review: &Review<'_>) -> BTreeSet<usize> {
+/// The offerings in which a change is under way, or has a node that a pending pod could use.
+fn unsettled(sim: &Simulation<'_>, review: &Review<'_>) -> BTreeSet<OfferingIx> {
     let is_unsettled = |&machine: &MachineIx| {
         let (record, standing) = (sim.machine(machine), &review.machines[machine]);
         let is_moving = record.replaces || record.stage.is_coming() || record.stage.is_leaving();
         is_moving || standing.verdict == Verdict::Drain || standing.wanted.is_some()
     };
     let machines =
-        sim.problem.each_machine().filter(is_unsettled).filter_map(|machine| sim.machine(machine).pool);
-    machines.chain(sim.opened.iter().map(|one| one.pool)).collect()
+        sim.problem.each_machine().filter(is_unsettled).filter_map(|machine| sim.machine(machine).offering);
+    machines.chain(sim.opened.iter().map(|one| one.offering)).collect()
 }
 
 struct Search<'s, 'a> {
     sim: &'s mut Simulation<'a>,
     review: &'s mut Review<'a>,
     market: Market<'s>,
-    unsettled: BTreeSet<usize>,
+    unsettled: BTreeSet<OfferingIx>,
 }
 
 impl Search<'_, '_> {
@@ -120,9 +120,9 @@ impl Search<'_, '_> {
         }
 
         // The limits of the whole cluster also count for the other parts.
-        for &(pool, count) in &offer.change.add {
-            self.sim.supply.take(pool, count);
-            self.unsettled.insert(pool);
+        for &(offering, count) in &offer.change.add {
+            self.sim.supply.take(offering, count);
+            self.unsettled.insert(offering);
         }
         decision.replacements.push(offer.change);
     }
@@ -148,17 +148,18 @@ impl Search<'_, '_> {
 
         // Nodes that start or leave change which replacement is best.
         let part = self.review.parts.around(self.sim, machine);
-        if part.awaits_a_launch || part.is_about_to_change(cause) || self.uses_unsettled_pool(machine) {
+        if part.awaits_a_launch || part.is_about_to_change(cause) || self.uses_unsettled_offering(machine) {
             return Some(Keep::AwaitsTurn { cause });
         }
         None
     }
 
-    fn uses_unsettled_pool(&mut self, machine: MachineIx) -> bool {
-        let own = self.sim.machine(machine).pool;
+    fn uses_unsettled_offering(&mut self, machine: MachineIx) -> bool {
+        let own = self.sim.machine(machine).offering;
         let specs: Vec<u32> = self.sim.specs_on(machine).collect();
-        self.unsettled.iter().any(|&pool| {
-            own == Some(pool) || specs.iter().any(|&spec| self.market.probes.suits(self.sim, spec).has(pool))
+        self.unsettled.iter().any(|&offering| {
+            own == Some(offering)
+                || specs.iter().any(|&spec| self.market.probes.suits(self.sim, spec).has(offering))
         })
     }
 
@@ -187,10 +188,10 @@ impl Search<'_, '_> {
         })
     }
 
-    /// A pool at its maximum swaps a machine for one that also holds a pending pod.
+    /// An offering at its maximum swaps a machine for one that also holds a pending pod.
     fn for_pending(&mut self, free: &[MachineIx], decision: &Decision) -> Option<Offer> {
         let is_sound = |sim: &Simulation<'_>, offer: &Offer| {
-            offer.change.add.iter().all(|&(pool, _)| !sim.problem.pools[pool].recently_failed)
+            offer.change.add.iter().all(|&(offering, _)| !sim.problem.offerings[offering].recently_failed)
         };
         let pairs =
             decision.unplaced.iter().flat_map(|left| free.iter().map(|&machine| (machine, left.spec)));
@@ -218,12 +219,14 @@ impl Search<'_, '_> {
     /// May the machine go before its replacement comes? Its pods wait meanwhile, so their PodDisruptionBudgets must allow that.
     fn may_drain_first(&self, machine: MachineIx) -> bool {
         let (sim, supply) = (&*self.sim, &self.sim.supply);
-        let is_full = |pool: usize| {
-            supply.left(pool) == 0 && supply.exceeded(pool).is_none() && !supply.is_overdrawn(pool)
+        let is_full = |offering: OfferingIx| {
+            supply.left(offering) == 0
+                && supply.exceeded(offering).is_none()
+                && !supply.is_overdrawn(offering)
         };
         sim.problem.rules(machine).is_some_and(|rules| rules.drain_first)
             && self.review.machines[machine].blocker.is_none()
-            && sim.machine(machine).pool.is_some_and(is_full)
+            && sim.machine(machine).offering.is_some_and(is_full)
             && sim.problem.machines.iter().all(|machine| machine.stage != Stage::Ending)
             && spread::leaves_at_once(sim, machine)
     }
@@ -261,8 +264,8 @@ fn gets_new_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
 
 /// With the expander `priority`, what was preferred is not given up for what is not, however cheap.
 fn preferred(sim: &Simulation<'_>, old: &[MachineIx]) -> Terms {
-    let pools = old.iter().filter_map(|&machine| sim.machine(machine).pool);
-    let priority = pools.map(|pool| sim.problem.pools[pool].priority).max();
+    let offerings = old.iter().filter_map(|&machine| sim.machine(machine).offering);
+    let priority = offerings.map(|offering| sim.problem.offerings[offering].pool.priority).max();
     Terms {
         priority: priority.filter(|_| sim.problem.policy.expander == Expander::Priority),
         ..Terms::default()

@@ -221,7 +221,13 @@ impl Search<'_, '_> {
     /// If there are too many, half are those that yield the least, and the others take turns.
     fn singles(&mut self, order: &[MachineIx]) -> Vec<MachineIx> {
         let (sim, from) = (&*self.sim, &self.sim.problem.turn.replace);
-        let cheapest = sim.problem.pools.iter().filter(|pool| !pool.gone).map(|pool| pool.price).min();
+        let cheapest = sim
+            .problem
+            .offerings
+            .iter()
+            .filter(|offering| !offering.gone)
+            .map(|offering| offering.price)
+            .min();
         let mut singles = order.to_vec();
         singles.retain(|&machine| Some(sim.machine(machine).price) > cheapest);
         if singles.len() > SINGLES {

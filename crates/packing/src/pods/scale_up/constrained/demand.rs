@@ -9,8 +9,8 @@ use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::LaunchCause;
 use ostler_model::kube::{Expander, HOSTNAME};
+use ostler_model::{LaunchCause, OfferingIx};
 
 /// A lower tier is used up before the next: sound pools first, then by priority.
 pub(super) type Tier = (bool, Reverse<i32>);
@@ -20,16 +20,16 @@ pub(super) type Tier = (bool, Reverse<i32>);
 pub(super) struct Site {
     pub(super) tier: Tier,
     /// The cheapest first.
-    pub(super) pools: Vec<usize>,
+    pub(super) offerings: Vec<OfferingIx>,
 }
 
 /// Equal pods. It has the same place as its [`PendingGroup`].
 pub(super) struct App {
     pub(super) spec: u32,
     pub(super) count: u64,
-    /// The pools whose new machine would take one.
-    pub(super) pools: Bits,
-    /// The pools of its mix.
+    /// The offerings whose new machine would take one.
+    pub(super) offerings: Bits,
+    /// The offerings of its mix.
     pub(super) among: Option<Bits>,
     /// The nodes that exist or come, and had room for one.
     pub(super) nodes: Vec<NodeIx>,
@@ -48,15 +48,15 @@ pub(super) struct App {
 pub(super) struct Demand {
     pub(super) apps: Vec<App>,
     pub(super) sites: Vec<Site>,
-    /// By pool: its price, or its size where prices do not decide.
+    /// By offering: its price, or its size where prices do not decide.
     pub(super) cost: Vec<u64>,
-    /// By pool.
+    /// By offering.
     pub(super) free: Vec<Vec<i64>>,
 }
 
 impl Site {
-    pub(super) fn cheapest_for(&self, app: &App) -> Option<usize> {
-        self.pools.iter().copied().find(|&pool| app.pools.has(pool))
+    pub(super) fn cheapest_for(&self, app: &App) -> Option<OfferingIx> {
+        self.offerings.iter().copied().find(|&offering| app.offerings.has(offering))
     }
 }
 
@@ -66,13 +66,13 @@ impl App {
         let holding = probes.holds(sim, spec);
         let may_take = |&node: &NodeIx| {
             has_room(sim.ledger.request(spec), sim.ledger.free(node))
-                && sim.is_of(sim.pool_of(node), group.only)
+                && sim.is_of(sim.offering_of(node), group.only)
                 && sim.ledger.static_fit(spec, node)
         };
         Self {
             spec,
             count: group.left(),
-            pools: holding.iter().filter(|&pool| sim.is_of(Some(pool), group.only)).collect(),
+            offerings: holding.iter().filter(|&offering| sim.is_of(Some(offering), group.only)).collect(),
             among: group.among.clone(),
             nodes: nodes.iter().copied().filter(may_take).collect(),
             followers: Vec::new(),
@@ -115,21 +115,21 @@ impl Demand {
             sim.ledger.spec(app.spec).is_some_and(|spec| !spec.volumes.is_empty() || !spec.ports.is_empty())
         };
         let mut checked: Vec<_> =
-            self.apps.iter_mut().filter(has_any).map(|app| (app, Bits::default())).collect();
+            self.apps.iter_mut().filter(has_any).map(|app| (app, <Bits>::default())).collect();
         if checked.is_empty() {
             return;
         }
 
         let mark = sim.ledger.mark();
-        for (pool, option) in sim.problem.pools.iter().enumerate() {
+        for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
             let node = sim.ledger.add_node(&option.template);
             for (_, fitting) in checked.iter_mut().filter(|(app, _)| sim.ledger.fits_alone(app.spec, node)) {
-                fitting.set(pool);
+                fitting.set(offering);
             }
             sim.ledger.back_to(mark);
         }
         for (app, fitting) in checked {
-            app.pools.intersect(&fitting);
+            app.offerings.intersect(&fitting);
         }
     }
 
@@ -151,7 +151,7 @@ impl Demand {
         }
     }
 
-    /// The scheduler knows only the domains with a node. A purchase also counts those in which a sound pool offers one.
+    /// The scheduler knows only the domains with a node. A purchase also counts those in which a sound offering offers one.
     fn count_domains(&mut self, sim: &mut Simulation<'_>, cause: LaunchCause) {
         // A replacement keeps the domains that its pods have, and adds none.
         let sites = if cause == LaunchCause::Replacement { &[] } else { &self.sites[..] };
@@ -161,7 +161,9 @@ impl Demand {
                 continue;
             };
             let firsts = sites.iter().filter_map(|site| site.cheapest_for(app));
-            for option in firsts.map(|pool| &sim.problem.pools[pool]).filter(|option| !option.recently_failed)
+            for option in firsts
+                .map(|offering| &sim.problem.offerings[offering])
+                .filter(|option| !option.recently_failed)
             {
                 sim.ledger.add_node(&option.template);
             }
@@ -180,35 +182,39 @@ impl Demand {
             let app = &self.apps[n];
             let priority = sim.ledger.spec(app.spec).map_or(0, |spec| spec.priority);
             let sites = self.sites.iter().filter_map(|site| site.cheapest_for(app));
-            let choice = (!app.is_spread_over_hosts(), sites.count(), app.is_plain, app.pools.len());
+            let choice = (!app.is_spread_over_hosts(), sites.count(), app.is_plain, app.offerings.len());
             (Reverse(priority), choice, Reverse(sim.ledger.request(app.spec)), sim.rank[app.spec as usize])
         });
         order
     }
 }
 
-pub(super) fn tier(sim: &Simulation<'_>, pool: usize) -> Tier {
-    let option = &sim.problem.pools[pool];
-    let priority = if sim.problem.policy.expander == Expander::Priority { option.priority } else { 0 };
+pub(super) fn tier(sim: &Simulation<'_>, offering: OfferingIx) -> Tier {
+    let option = &sim.problem.offerings[offering];
+    let priority = if sim.problem.policy.expander == Expander::Priority { option.pool.priority } else { 0 };
     (option.recently_failed, Reverse(priority))
 }
 
 fn sites(sim: &Simulation<'_>, probes: &Probes, cost: &[u64]) -> Vec<Site> {
-    let can_launch = |&pool: &usize| !sim.problem.pools[pool].unavailable && sim.supply.left(pool) > 0;
-    let mut pools: Vec<usize> = (0..cost.len()).filter(can_launch).collect();
-    pools.sort_by_key(|&pool| cost[pool]);
+    let can_launch = |&offering: &OfferingIx| {
+        !sim.problem.offerings[offering].unavailable && sim.supply.left(offering) > 0
+    };
+    let mut offerings: Vec<OfferingIx> = sim.problem.each_offering().filter(can_launch).collect();
+    offerings.sort_by_key(|&offering| cost[offering]);
 
-    let mut sites: BTreeMap<(Tier, usize), Vec<usize>> = BTreeMap::new();
-    for pool in pools {
-        sites.entry((tier(sim, pool), probes.topology[pool])).or_default().push(pool);
+    let mut sites: BTreeMap<(Tier, OfferingIx), Vec<OfferingIx>> = BTreeMap::new();
+    for offering in offerings {
+        sites.entry((tier(sim, offering), probes.topology[offering])).or_default().push(offering);
     }
-    sites.into_iter().map(|((tier, _), pools)| Site { tier, pools }).collect()
+    sites.into_iter().map(|((tier, _), offerings)| Site { tier, offerings }).collect()
 }
 
 fn costs(sim: &Simulation<'_>, probes: &Probes) -> Vec<u64> {
-    let pools = &sim.problem.pools;
-    if sim.problem.policy.expander != Expander::LeastWaste && pools.iter().any(|pool| !pool.price.is_zero()) {
-        return pools.iter().map(|pool| pool.price.0).collect();
+    let offerings = &sim.problem.offerings;
+    if sim.problem.policy.expander != Expander::LeastWaste
+        && offerings.iter().any(|offering| !offering.price.is_zero())
+    {
+        return offerings.iter().map(|offering| offering.price.0).collect();
     }
 
     // A core counts like 4 GiB.

@@ -9,13 +9,13 @@ use crate::pods::scale_up::pending::PendingGroup;
 use crate::pods::simulation::Simulation;
 use crate::supply::Supply;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
 #[derive(Clone)]
 pub(super) struct Planned {
     pub(super) site: usize,
     /// The offerings that all of its pods accept, large enough or not.
-    pub(super) pools: Bits,
+    pub(super) offerings: Bits,
     /// The place in its site of the cheapest one that holds them.
     pub(super) size: usize,
     /// What stands for it in the ledger, for spreads, affinities and ports.
@@ -61,7 +61,10 @@ pub(super) struct Draft<'d> {
 
 impl<'d> Draft<'d> {
     pub(super) fn new(sim: &Simulation<'_>, demand: &'d Demand) -> Self {
-        let crowds = demand.sites.iter().map(|site| site.pools.iter().map(|&pool| sim.size_of(pool)).sum());
+        let crowds = demand
+            .sites
+            .iter()
+            .map(|site| site.offerings.iter().map(|&offering| sim.size_of(offering)).sum());
         Self {
             demand,
             nodes: Vec::new(),
@@ -73,21 +76,21 @@ impl<'d> Draft<'d> {
         }
     }
 
-    pub(super) fn pool_of(&self, node: &Planned) -> usize {
-        self.demand.sites[node.site].pools[node.size]
+    pub(super) fn offering_of(&self, node: &Planned) -> OfferingIx {
+        self.demand.sites[node.site].offerings[node.size]
     }
 
     /// The size that a planned node would have with one more pod, at this cost at most.
     pub(super) fn size_with(&mut self, at: usize, app: usize, request: &[i64], most: u64) -> Option<usize> {
         let node = &self.nodes[at];
-        let own = self.pool_of(node);
-        let larger = self.demand.sites[node.site].pools.iter().enumerate().skip(node.size);
-        for (size, &pool) in larger.take_while(|&(_, &pool)| self.demand.cost[pool] <= most) {
-            let mut amounts = node.load.iter().zip(request).zip(&self.demand.free[pool]);
-            let will_do = self.demand.apps[app].pools.has(pool)
-                && node.pools.has(pool)
+        let own = self.offering_of(node);
+        let larger = self.demand.sites[node.site].offerings.iter().enumerate().skip(node.size);
+        for (size, &offering) in larger.take_while(|&(_, &offering)| self.demand.cost[offering] <= most) {
+            let mut amounts = node.load.iter().zip(request).zip(&self.demand.free[offering]);
+            let will_do = self.demand.apps[app].offerings.has(offering)
+                && node.offerings.has(offering)
                 && amounts.all(|((load, more), &free)| load + more <= free.max(0));
-            if will_do && (pool == own || can_swap(&mut self.supply, own, pool)) {
+            if will_do && (offering == own || can_swap(&mut self.supply, own, offering)) {
                 return Some(size);
             }
         }
@@ -100,18 +103,18 @@ impl<'d> Draft<'d> {
         sim: &mut Simulation<'_>,
         site: usize,
         size: usize,
-        pools: Bits,
+        offerings: Bits,
     ) -> usize {
-        let pool = self.demand.sites[site].pools[size];
-        let node = sim.ledger.add_node(&sim.problem.pools[pool].template);
-        self.supply.take(pool, 1);
+        let offering = self.demand.sites[site].offerings[size];
+        let node = sim.ledger.add_node(&sim.problem.offerings[offering].template);
+        self.supply.take(offering, 1);
         self.crowds[site] += 1;
         self.nodes.push(Planned {
             site,
-            pools,
+            offerings,
             size,
             node,
-            load: alloc::vec![0; self.demand.free[pool].len()],
+            load: alloc::vec![0; self.demand.free[offering].len()],
         });
         self.nodes.len() - 1
     }
@@ -127,15 +130,15 @@ impl<'d> Draft<'d> {
                 (before.node, Some((at, Some(before))))
             }
             Spot::New { site, size, keeps_to_mix } => {
-                let pools = own.among.as_ref().filter(|_| keeps_to_mix).unwrap_or(&own.pools);
-                let at = self.add_node(sim, site, size, pools.clone());
+                let offerings = own.among.as_ref().filter(|_| keeps_to_mix).unwrap_or(&own.offerings);
+                let at = self.add_node(sim, site, size, offerings.clone());
                 (self.nodes[at].node, Some((at, None)))
             }
         };
 
         if let Some((at, _)) = changed {
             let planned = &mut self.nodes[at];
-            planned.pools.intersect(&own.pools);
+            planned.offerings.intersect(&own.offerings);
             planned.load.iter_mut().zip(sim.ledger.request(own.spec)).for_each(|(load, more)| *load += more);
         }
         sim.ledger.place(own.spec, node);
@@ -144,9 +147,9 @@ impl<'d> Draft<'d> {
     }
 
     fn resize(&mut self, at: usize, size: usize) {
-        self.supply.give_back(self.pool_of(&self.nodes[at]), 1);
+        self.supply.give_back(self.offering_of(&self.nodes[at]), 1);
         self.nodes[at].size = size;
-        self.supply.take(self.pool_of(&self.nodes[at]), 1);
+        self.supply.take(self.offering_of(&self.nodes[at]), 1);
     }
 
     pub(super) fn placed(&self) -> usize {
@@ -165,7 +168,7 @@ impl<'d> Draft<'d> {
                 }
                 Some((at, None)) => {
                     let node = self.nodes.remove(at);
-                    self.supply.give_back(self.pool_of(&node), 1);
+                    self.supply.give_back(self.offering_of(&node), 1);
                     self.crowds[node.site] -= 1;
                 }
                 None => {}
@@ -183,14 +186,14 @@ impl<'d> Draft<'d> {
         }
         sim.ledger.back_to(self.start);
 
-        let mut sizes: Vec<u64> = (0..self.demand.cost.len()).map(|pool| sim.size_of(pool)).collect();
+        let mut sizes: Vec<u64> = sim.problem.each_offering().map(|offering| sim.size_of(offering)).collect();
         let mut nodes = Vec::new();
         for (at, pods) in pods.iter().enumerate().filter(|(_, pods)| !pods.is_empty()) {
             let size = self.best_size(sim, at, pods, &sizes);
             self.resize(at, size);
-            let pool = self.pool_of(&self.nodes[at]);
-            sizes[pool] += 1;
-            nodes.push((pool, self.nodes[at].clone()));
+            let offering = self.offering_of(&self.nodes[at]);
+            sizes[offering] += 1;
+            nodes.push((offering, self.nodes[at].clone()));
         }
         Plan { nodes, pods: self.steps.iter().map(|step| (step.app, step.node)).collect() }
     }
@@ -198,21 +201,24 @@ impl<'d> Draft<'d> {
     /// Among offerings of one price, the preferences of the pods choose, and then the balance of the pools.
     fn best_size(&mut self, sim: &Simulation<'_>, at: usize, pods: &[(u32, u64)], sizes: &[u64]) -> usize {
         let node = &self.nodes[at];
-        let own = self.pool_of(node);
+        let own = self.offering_of(node);
         let Demand { cost, free, sites, .. } = self.demand;
 
         let mut best = None;
-        for (size, &pool) in
-            sites[node.site].pools.iter().enumerate().take_while(|&(_, &pool)| cost[pool] <= cost[own])
+        for (size, &offering) in sites[node.site]
+            .offerings
+            .iter()
+            .enumerate()
+            .take_while(|&(_, &offering)| cost[offering] <= cost[own])
         {
-            if node.pools.has(pool)
-                && has_room(&node.load, &free[pool])
-                && can_swap(&mut self.supply, own, pool)
+            if node.offerings.has(offering)
+                && has_room(&node.load, &free[offering])
+                && can_swap(&mut self.supply, own, offering)
             {
                 let rank = (
-                    cost[pool],
-                    sim.ledger.dislike(pods, &sim.problem.pools[pool].template),
-                    sizes[pool],
+                    cost[offering],
+                    sim.ledger.dislike(pods, &sim.problem.offerings[offering].template),
+                    sizes[offering],
                     size,
                 );
                 best = Some(best.map_or(rank, |best| rank.min(best)));
@@ -222,7 +228,7 @@ impl<'d> Draft<'d> {
     }
 }
 
-fn can_swap(supply: &mut Supply, old: usize, new: usize) -> bool {
+fn can_swap(supply: &mut Supply, old: OfferingIx, new: OfferingIx) -> bool {
     supply.give_back(old, 1);
     let has_room = supply.left(new) > 0;
     supply.take(old, 1);
@@ -231,8 +237,8 @@ fn can_swap(supply: &mut Supply, old: usize, new: usize) -> bool {
 
 /// A finished draft.
 pub(super) struct Plan {
-    /// Each with its pool.
-    pub(super) nodes: Vec<(usize, Planned)>,
+    /// Each with its offering.
+    pub(super) nodes: Vec<(OfferingIx, Planned)>,
     /// The app of each pod and its node, in the order in which they were placed.
     pub(super) pods: Vec<(usize, NodeIx)>,
 }
@@ -246,7 +252,7 @@ impl Plan {
         pending: &mut [PendingGroup],
         cause: LaunchCause,
     ) -> Vec<(u32, NodeIx)> {
-        let opened: Vec<NodeIx> = self.nodes.iter().map(|&(pool, _)| sim.open(pool, cause)).collect();
+        let opened: Vec<NodeIx> = self.nodes.iter().map(|&(offering, _)| sim.open(offering, cause)).collect();
         let real = |node: NodeIx| {
             self.nodes.binary_search_by_key(&node, |(_, planned)| planned.node).map_or(node, |at| opened[at])
         };

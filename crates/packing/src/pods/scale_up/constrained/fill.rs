@@ -7,6 +7,7 @@ use crate::pods::ledger::NodeIx;
 use crate::pods::scale_up::existing_nodes::{chooses_its_place, how_many_fit};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// A pod that others must follow tries so many existing nodes, and as many planned ones.
 const TRIES: usize = 3;
@@ -86,7 +87,7 @@ impl<'f, 'a> Fill<'f, 'a> {
     /// The nodes of an earlier plan are there from the start, so that spreads see them all.
     pub(super) fn plan(mut self, earlier: Option<Plan>) -> Plan {
         for (_, node) in earlier.into_iter().flat_map(|plan| plan.nodes) {
-            self.draft.add_node(self.sim, node.site, node.size, node.pools);
+            self.draft.add_node(self.sim, node.site, node.size, node.offerings);
         }
 
         let apps = &self.demand.apps;
@@ -179,7 +180,7 @@ impl<'f, 'a> Fill<'f, 'a> {
         spots.extend(
             self.new_spots(app, false)
                 .into_iter()
-                .filter_map(|(pool, spot)| self.fits_new(app, pool).then_some(spot)),
+                .filter_map(|(offering, spot)| self.fits_new(app, offering).then_some(spot)),
         );
         spots
     }
@@ -192,7 +193,7 @@ impl<'f, 'a> Fill<'f, 'a> {
         }
 
         let mut new = self.new_spots(app, self.recipe.keeps_to_mix).into_iter();
-        let Some((_, spot)) = new.find(|&(pool, _)| self.fits_new(app, pool)) else {
+        let Some((_, spot)) = new.find(|&(offering, _)| self.fits_new(app, offering)) else {
             return self.on_planned(app, &mut Cursor::default(), u64::MAX);
         };
         cursor.planned = self.draft.nodes.len();
@@ -222,7 +223,7 @@ impl<'f, 'a> Fill<'f, 'a> {
         let mut best = None;
         let mut highest_rise = u64::MAX;
         for at in (cursor.planned..self.draft.nodes.len()).chain(cursor.first..cursor.planned) {
-            let cost = self.demand.cost[self.draft.pool_of(&self.draft.nodes[at])];
+            let cost = self.demand.cost[self.draft.offering_of(&self.draft.nodes[at])];
             let most = cap.clamp(cost, cost.saturating_add(highest_rise));
             let Some((grown, spot)) = self.planned_spot(app, at, most) else { continue };
             if grown == cost {
@@ -245,41 +246,46 @@ impl<'f, 'a> Fill<'f, 'a> {
         let size =
             self.draft.size_with(at, app, self.sim.ledger.request(self.demand.apps[app].spec), most)?;
         let node = &self.draft.nodes[at];
-        let cost = self.demand.cost[self.demand.sites[node.site].pools[size]];
+        let cost = self.demand.cost[self.demand.sites[node.site].offerings[size]];
         self.is_allowed(app, node.node).then_some((cost, Spot::Planned { at, size }))
     }
 
-    /// A new node in each site, with its first pool. The site comes first in which such pods cost the least.
-    fn new_spots(&mut self, app: usize, wants_mix: bool) -> Vec<(usize, Spot)> {
+    /// A new node in each site, with its first offering. The site comes first in which such pods cost the least.
+    fn new_spots(&mut self, app: usize, wants_mix: bool) -> Vec<(OfferingIx, Spot)> {
         *self.work = self.work.saturating_sub(self.demand.cost.len() as u64);
         let own = &self.demand.apps[app];
         let request = self.sim.ledger.request(own.spec);
         let pods: u64 = self.draft.left.iter().sum();
-        let cost_of_a_pod = |pool: usize| {
-            let may_fill = self.demand.cost[pool] <= self.recipe.cap;
-            let held = how_many_fit(request, &self.demand.free[pool])
+        let cost_of_a_pod = |offering: OfferingIx| {
+            let may_fill = self.demand.cost[offering] <= self.recipe.cap;
+            let held = how_many_fit(request, &self.demand.free[offering])
                 .filter(|_| may_fill)
                 .unwrap_or(1)
                 .clamp(1, pods);
-            (u128::from(self.demand.cost[pool]) << 16) / u128::from(held)
+            (u128::from(self.demand.cost[offering]) << 16) / u128::from(held)
         };
-        let is_open = |pool: usize| own.pools.has(pool) && self.draft.supply.left(pool) > 0;
-        let is_of_mix = |pool: usize| wants_mix && own.among.as_ref().is_some_and(|mix| mix.has(pool));
+        let is_open =
+            |offering: OfferingIx| own.offerings.has(offering) && self.draft.supply.left(offering) > 0;
+        let is_of_mix =
+            |offering: OfferingIx| wants_mix && own.among.as_ref().is_some_and(|mix| mix.has(offering));
 
         let mut spots = Vec::new();
         for (n, site) in self.demand.sites.iter().enumerate() {
-            let keeps_to_mix = site.pools.iter().any(|&pool| is_of_mix(pool) && is_open(pool));
+            let keeps_to_mix =
+                site.offerings.iter().any(|&offering| is_of_mix(offering) && is_open(offering));
             let mut sizes = site
-                .pools
+                .offerings
                 .iter()
                 .enumerate()
-                .filter(|&(_, &pool)| is_open(pool) && is_of_mix(pool) == keeps_to_mix);
+                .filter(|&(_, &offering)| is_open(offering) && is_of_mix(offering) == keeps_to_mix);
             let Some((size, &first)) = sizes.next() else { continue };
 
-            let larger =
-                sizes.map(|(_, &pool)| pool).take_while(|&pool| self.demand.cost[pool] <= self.recipe.cap);
+            let larger = sizes
+                .map(|(_, &offering)| offering)
+                .take_while(|&offering| self.demand.cost[offering] <= self.recipe.cap);
             let lowest = larger.map(cost_of_a_pod).fold(cost_of_a_pod(first), u128::min);
-            let dislike = self.sim.ledger.dislike(&[(own.spec, 1)], &self.sim.problem.pools[first].template);
+            let dislike =
+                self.sim.ledger.dislike(&[(own.spec, 1)], &self.sim.problem.offerings[first].template);
             let rank = (!keeps_to_mix, site.tier, lowest, dislike, self.draft.crowds[n]);
             spots.push((rank, first, Spot::New { site: n, size, keeps_to_mix }));
         }
@@ -296,9 +302,9 @@ impl<'f, 'a> Fill<'f, 'a> {
         self.sim.ledger.fits(self.demand.apps[app].spec, node) && self.is_allowed(app, node)
     }
 
-    fn fits_new(&mut self, app: usize, pool: usize) -> bool {
+    fn fits_new(&mut self, app: usize, offering: OfferingIx) -> bool {
         let mark = self.sim.ledger.mark();
-        let node = self.sim.ledger.add_node(&self.sim.problem.pools[pool].template);
+        let node = self.sim.ledger.add_node(&self.sim.problem.offerings[offering].template);
         let fits = self.is_allowed(app, node);
         self.sim.ledger.back_to(mark);
         fits

@@ -20,7 +20,7 @@ use demand::{Demand, Tier};
 use draft::Plan;
 use fill::{Fill, Hosts, Recipe};
 use ostler_model::kube::Expander;
-use ostler_model::{LaunchCause, Millis};
+use ostler_model::{LaunchCause, Millis, OfferingIx};
 
 /// No further draft begins once so many nodes have been looked at.
 const WORK: u64 = 2_000_000;
@@ -81,8 +81,8 @@ struct Outcome {
     plan: Plan,
     /// By app.
     left: Vec<u64>,
-    /// The pool of each new machine, also of those for plain pods.
-    pools: Vec<usize>,
+    /// The offering of each new machine, also of those for plain pods.
+    offerings: Vec<OfferingIx>,
     score: Score,
 }
 
@@ -136,7 +136,7 @@ impl Search<'_, '_> {
         let apps = &self.demand.apps;
         for first in (0..apps.len()).filter(|&app| apps[app].count > 0) {
             let best = found.iter().min_by_key(|one| &one.score);
-            let Some(best) = best.filter(|best| self.work > 0 && best.pools.len() > 1) else { return };
+            let Some(best) = best.filter(|best| self.work > 0 && best.offerings.len() > 1) else { return };
 
             let mut recipe = best.recipe.clone();
             recipe.order.sort_by_key(|&app| app != first);
@@ -146,12 +146,12 @@ impl Search<'_, '_> {
         }
     }
 
-    fn variants(&self, Outcome { recipe, pools, .. }: &Outcome) -> Vec<Recipe> {
+    fn variants(&self, Outcome { recipe, offerings, .. }: &Outcome) -> Vec<Recipe> {
         let mut variants = Vec::new();
-        if !pools.is_empty() && self.demand.apps.iter().any(|app| app.is_plain && app.count > 0) {
+        if !offerings.is_empty() && self.demand.apps.iter().any(|app| app.is_plain && app.count > 0) {
             variants.push(Recipe { takes_plain: false, ..recipe.clone() });
         }
-        if self.cause == LaunchCause::Replacement || pools.is_empty() {
+        if self.cause == LaunchCause::Replacement || offerings.is_empty() {
             return variants;
         }
 
@@ -174,7 +174,7 @@ impl Search<'_, '_> {
 
     /// The plan that costs the least once the scheduler has had its way. A replacement is checked move by move instead.
     fn choose(&mut self, mut found: Vec<Outcome>) -> Outcome {
-        found.sort_by(|a, b| (&a.score, &a.pools).cmp(&(&b.score, &b.pools)));
+        found.sort_by(|a, b| (&a.score, &a.offerings).cmp(&(&b.score, &b.offerings)));
         found.dedup_by(|a, b| a.score == b.score);
         let cheapest = &found[0].score;
         let rivals =
@@ -193,7 +193,7 @@ impl Search<'_, '_> {
 
             let placed: Vec<u64> =
                 self.demand.apps.iter().zip(&one.left).map(|(app, left)| app.count - left).collect();
-            let left = rehearse::leftovers(self.sim, self.demand, &one.pools, &placed);
+            let left = rehearse::leftovers(self.sim, self.demand, &one.offerings, &placed);
             if !(is_dear && left.any_is_stranded) {
                 best = best.min((left.any_is_stranded, one.score.cost() + left.cost, n));
             }
@@ -201,7 +201,7 @@ impl Search<'_, '_> {
         found.swap_remove(best.2)
     }
 
-    /// Apps that were left out choose first, and then do without more and more of the domains that pools offer.
+    /// Apps that were left out choose first, and then do without more and more of the domains that offerings offer.
     fn serve_more(&mut self, mut best: Outcome) -> Outcome {
         for forgone in [0, 1, self.demand.sites.len() as u32] {
             if best.score.missing == 0 {
@@ -232,9 +232,9 @@ impl Search<'_, '_> {
         }
 
         let cost = &self.demand.cost;
-        let could_shrink = plan.nodes.iter().filter_map(|(pool, node)| {
-            let reached = cost[*pool].min(recipe.cap);
-            node.pools.iter().any(|other| cost[other] < reached).then_some(reached)
+        let could_shrink = plan.nodes.iter().filter_map(|(offering, node)| {
+            let reached = cost[*offering].min(recipe.cap);
+            node.offerings.iter().any(|other| cost[other] < reached).then_some(reached)
         });
         could_shrink.max().map(|dearest| dearest / 4 * 3)
     }
@@ -263,23 +263,25 @@ impl Search<'_, '_> {
             |&(spec, node): &_| spreads(self.sim, spec) && !self.sim.ledger.still_fits(spec, node);
         let is_refused = seated.len() < plan.pods.len() || seated.iter().any(is_uneven);
         let left: Vec<u64> = pending.iter().map(PendingGroup::left).collect();
-        let mut pools: Vec<usize> = self.sim.opened[start.opened..].iter().map(|one| one.pool).collect();
-        pools.sort_unstable();
+        let mut offerings: Vec<OfferingIx> =
+            self.sim.opened[start.opened..].iter().map(|one| one.offering).collect();
+        offerings.sort_unstable();
         self.sim.back_to(&start);
 
         let score = Score {
             is_refused,
             missing: left.iter().sum(),
-            costs: self.costs(&pools),
-            machines: pools.len(),
+            costs: self.costs(&offerings),
+            machines: offerings.len(),
         };
-        Outcome { recipe, plan, left, pools, score }
+        Outcome { recipe, plan, left, offerings, score }
     }
 
-    fn costs(&self, pools: &[usize]) -> Vec<(Tier, u128)> {
+    fn costs(&self, offerings: &[OfferingIx]) -> Vec<(Tier, u128)> {
         let mut costs: BTreeMap<Tier, u128> = BTreeMap::new();
-        for &pool in pools {
-            *costs.entry(demand::tier(self.sim, pool)).or_default() += u128::from(self.demand.cost[pool]);
+        for &offering in offerings {
+            *costs.entry(demand::tier(self.sim, offering)).or_default() +=
+                u128::from(self.demand.cost[offering]);
         }
         costs.into_iter().rev().collect()
     }

@@ -6,6 +6,7 @@ use crate::pods::ledger::NodeIx;
 use crate::pods::scale_down::score;
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
+use ostler_model::OfferingIx;
 
 /// What the scheduler leaves over.
 #[derive(Default)]
@@ -16,17 +17,19 @@ pub(super) struct Leftovers {
     pub(super) any_is_stranded: bool,
 }
 
-/// Lets a model of the scheduler place so many pods of each app on empty machines of these pools. It takes the apps one after the
+/// Lets a model of the scheduler place so many pods of each app on empty machines of these offerings. It takes the apps one after the
 /// other, then from the last to the first, and then in turns.
 pub(super) fn leftovers(
     sim: &mut Simulation<'_>,
     demand: &Demand,
-    pools: &[usize],
+    offerings: &[OfferingIx],
     counts: &[u64],
 ) -> Leftovers {
     let start = sim.ledger.mark();
-    let nodes: Vec<NodeIx> =
-        pools.iter().map(|&pool| sim.ledger.add_node(&sim.problem.pools[pool].template)).collect();
+    let nodes: Vec<NodeIx> = offerings
+        .iter()
+        .map(|&offering| sim.ledger.add_node(&sim.problem.offerings[offering].template))
+        .collect();
     let empty = sim.ledger.mark();
 
     let forward: Vec<(u64, usize)> =
@@ -73,16 +76,17 @@ fn schedule(sim: &mut Simulation<'_>, demand: &Demand, new: &[NodeIx], mut queue
 
 fn cheapest_machine(sim: &mut Simulation<'_>, demand: &Demand, app: usize) -> Option<u64> {
     let app = &demand.apps[app];
-    let mut pools: Vec<usize> = demand.sites.iter().filter_map(|site| site.cheapest_for(app)).collect();
-    pools.sort_by_key(|&pool| demand.cost[pool]);
+    let mut offerings: Vec<OfferingIx> =
+        demand.sites.iter().filter_map(|site| site.cheapest_for(app)).collect();
+    offerings.sort_by_key(|&offering| demand.cost[offering]);
 
     let mark = sim.ledger.mark();
-    for pool in pools {
-        let node = sim.ledger.add_node(&sim.problem.pools[pool].template);
+    for offering in offerings {
+        let node = sim.ledger.add_node(&sim.problem.offerings[offering].template);
         let fits = sim.ledger.fits(app.spec, node);
         sim.ledger.back_to(mark);
         if fits {
-            return Some(demand.cost[pool]);
+            return Some(demand.cost[offering]);
         }
     }
     None

@@ -9,7 +9,7 @@ use crate::steps::scale::carry_out::{launch, remove};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
-use ostler_model::{EndCause, LaunchCause, NodeId, Timestamp};
+use ostler_model::{EndCause, LaunchCause, NodeId, OfferingIx, Timestamp};
 use ostler_packing::decision::Launch;
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::pods::problem::{Decision, Place};
@@ -31,13 +31,13 @@ pub(super) fn carry_out(
             draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
         }
     }
-    let mut launched: BTreeMap<usize, Vec<Serial>> = BTreeMap::new();
+    let mut launched: BTreeMap<OfferingIx, Vec<Serial>> = BTreeMap::new();
     for one in &decision.launches {
-        launched.entry(one.pool).or_default().extend(launch(draft, one));
+        launched.entry(one.offering).or_default().extend(launch(draft, one));
     }
     let record_at = |place: Place| match place {
         Place::Machine(machine) => question.serials[machine],
-        Place::New(pool, nth) => launched.get(&pool)?.get(nth).copied(),
+        Place::New(offering, nth) => launched.get(&offering)?.get(nth).copied(),
     };
     remember_places(draft, question, decision, record_at);
     draft.behind_a_probe = together::behind_a_probe(draft, question, decision, record_at);
@@ -67,8 +67,8 @@ pub(super) fn carry_out(
         };
         let old: BTreeSet<NodeId> = replacement.remove.iter().filter_map(node).collect();
         let mut new = BTreeSet::new();
-        for &(pool, count) in &replacement.add {
-            let serials = launch(draft, &Launch { pool, count, cause: LaunchCause::Replacement });
+        for &(offering, count) in &replacement.add {
+            let serials = launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
             new.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
         }
         draft.memory.kube.replacing.push(Replacing { old, new, since: draft.snapshot.now });

@@ -1,16 +1,16 @@
-//! Doubts what was learned about the nodes of a pool, since they may have been odd ones.
+//! Doubts what was learned about the nodes of an offering, since they may have been odd ones.
 
-use super::pools;
+use super::offerings;
 use crate::draft::Draft;
 use crate::memory::Learned;
 use crate::steps::scale::trials;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
-use ostler_model::{LaunchCause, Pool, Resources};
+use ostler_model::{LaunchCause, Offering, Resources};
 use ostler_packing::pods::ledger::Ledger;
 use ostler_packing::pods::problem::{Decision, Problem};
 
-/// Tries a pool if a pod without a place would fit on one of its nodes, were they as declared.
+/// Tries an offering if a pod without a place would fit on one of its nodes, were they as declared.
 pub(super) fn try_a_pool(draft: &mut Draft<'_>, problem: &Problem<'_>, decision: &Decision) {
     let (cluster, policy) = (problem.cluster, problem.policy);
     if decision.unplaced.is_empty() || draft.memory.kube.partition.is_some() {
@@ -23,7 +23,9 @@ pub(super) fn try_a_pool(draft: &mut Draft<'_>, problem: &Problem<'_>, decision:
     specs.extend(decision.unplaced.iter().filter_map(|left| spec(left.spec)));
     let waiting = Waiting { policy, zones: ZoneLabels::of(cluster), specs, daemons };
 
-    trials::launch_one(draft, LaunchCause::Demand, |draft, pool| waiting.fits_only_as_declared(draft, pool));
+    trials::launch_one(draft, LaunchCause::Demand, |draft, offering| {
+        waiting.fits_only_as_declared(draft, offering)
+    });
 }
 
 /// The pods without a place.
@@ -36,14 +38,14 @@ struct Waiting<'a> {
 }
 
 impl Waiting<'_> {
-    fn fits_only_as_declared(&self, draft: &Draft<'_>, pool: &Pool) -> bool {
-        let Some(learned) = draft.memory.kube.learned.get(&pool.id) else { return false };
+    fn fits_only_as_declared(&self, draft: &Draft<'_>, offering: &Offering) -> bool {
+        let Some(learned) = draft.memory.kube.learned.get(&offering.id) else { return false };
         let fitting = |learned: Option<&Learned>| {
-            self.fitting(&pools::template_from(draft, &pool.id, Some(pool), learned, &self.zones))
+            self.fitting(&offerings::template_from(draft, &offering.id, Some(offering), learned, &self.zones))
         };
 
         // A pod may need a label that was learned, or be kept away by one.
-        let hopes = [fitting(Some(&at_its_best(learned, pool))), fitting(None)];
+        let hopes = [fitting(Some(&at_its_best(learned, offering))), fitting(None)];
         let as_learned = fitting(Some(learned));
         hopes.iter().flatten().any(|spec| !as_learned.contains(spec))
     }
@@ -67,27 +69,27 @@ impl Waiting<'_> {
     }
 }
 
-/// What was learned, without anything in which the nodes fell short of their pool.
-fn at_its_best(learned: &Learned, pool: &Pool) -> Learned {
+/// What was learned, without anything in which the nodes fell short of their offering.
+fn at_its_best(learned: &Learned, offering: &Offering) -> Learned {
     let mut best = Learned { taints: Vec::new(), lacks: Default::default(), ..learned.clone() };
-    best.allocatable.0.retain(|name, amount| *amount >= pool.resources.get(name));
+    best.allocatable.0.retain(|name, amount| *amount >= offering.resources.get(name));
     best
 }
 
 /// Forgets the faults of nodes that have long been gone. Less CPU or memory is no fault: the kubelet reserves a part.
 pub(super) fn forget_faults(draft: &mut Draft<'_>) {
-    for pool in &draft.snapshot.pools {
-        let Some(learned) = draft.memory.kube.learned.get(&pool.id) else { continue };
-        if !learned.vacant_since.is_some_and(|since| trials::is_stale(draft, pool, since)) {
+    for offering in &draft.snapshot.offerings {
+        let Some(learned) = draft.memory.kube.learned.get(&offering.id) else { continue };
+        if !learned.vacant_since.is_some_and(|since| trials::is_stale(draft, offering, since)) {
             continue;
         }
 
-        let mut sound = at_its_best(learned, pool);
+        let mut sound = at_its_best(learned, offering);
         let reserved = learned.allocatable.iter().filter(|(name, _)| !super::repair::is_device(name));
         sound.allocatable.0.extend(reserved.map(|(name, amount)| (name.clone(), amount)));
         if sound != *learned {
-            draft.memory.kube.learned.insert(pool.id.clone(), sound);
-            trials::count(draft, pool);
+            draft.memory.kube.learned.insert(offering.id.clone(), sound);
+            trials::count(draft, offering);
         }
     }
 }

@@ -69,7 +69,8 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
         if draft.snapshot.now.since(draft.instances[&serial].since()).0
             < draft.snapshot.policy.drain_grace.0 / 2
         {
-            outcome::forget_pool(&mut draft.memory.kube, draft.instances[&serial].pool());
+            let pool = draft.pool_name(draft.instances[&serial].offering()).into();
+            outcome::forget_pool(&mut draft.memory.kube, &pool);
         }
     }
 }

@@ -9,9 +9,9 @@ mod doubts;
 mod drains;
 mod failed_drains;
 mod not_taken;
+mod offerings;
 mod outcome;
 mod overhead;
-mod pools;
 mod problem;
 mod promise;
 mod repair;
@@ -22,7 +22,7 @@ mod waste;
 mod words;
 
 pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain};
-pub(crate) use pools::could_take_pods_of;
+pub(crate) use offerings::could_take_pods_of;
 pub(crate) use promise::Promises;
 
 use crate::draft::{Draft, Serial};
@@ -31,7 +31,7 @@ use crate::headroom;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use crate::steps::overrides::hold_if_paused;
-use crate::supply::{limit_of, minimum};
+use crate::supply::minimum;
 use alloc::vec::Vec;
 use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, KubePolicy};
@@ -46,7 +46,7 @@ use ostler_packing::supply::Supply;
 /// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
     let broken = repair::watch(draft, policy, cluster);
-    pools::learn(draft, policy, cluster);
+    offerings::learn(draft, policy, cluster);
     failed_drains::review(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
@@ -115,28 +115,31 @@ fn kept_for_a_minimum(question: &problem::Question<'_>, decision: &Decision) -> 
     kept.filter_map(|&(machine, _)| question.serials[machine]).collect()
 }
 
-/// Withdraws launches in a pool that has filled up since, for example with adopted machines. Returns whether there were any.
+/// Withdraws launches in an offering that has filled up since, for example with adopted machines. Returns whether there were any.
 fn withdraw_surplus(draft: &mut Draft<'_>, question: &problem::Question<'_>) -> bool {
-    let pools = &draft.snapshot.pools;
+    let offerings = &draft.snapshot.offerings;
     let machines = || question.problem.machines.iter().zip(&question.serials);
     if machines().all(|(machine, _)| machine.stage != Stage::Queued) {
         return false;
     }
 
-    let mut supply = Supply::new(pools.iter().map(limit_of), None);
+    let mut supply =
+        Supply::new(offerings.iter().map(|offering| offering.max.into()), None).in_pools(&draft.pools);
     let mut queued = Vec::new();
     for (machine, serial) in machines() {
-        let Some(pool) = machine.pool.filter(|&pool| pool < pools.len()) else { continue };
+        let Some(offering) = machine.offering.filter(|&offering| offering.0 < offerings.len()) else {
+            continue;
+        };
         let is_ready = machine.stage == Stage::Up && machine.unready_since.is_none();
         match serial {
-            Some(serial) if machine.stage == Stage::Queued => queued.push((pool, *serial)),
-            _ => supply.take(pool, (is_ready || machine.stage.is_coming()).into()),
+            Some(serial) if machine.stage == Stage::Queued => queued.push((offering, *serial)),
+            _ => supply.take(offering, (is_ready || machine.stage.is_coming()).into()),
         }
     }
 
     let mut any = false;
-    for (pool, serial) in queued {
-        if supply.take_up_to(pool, 1) == 0 {
+    for (offering, serial) in queued {
+        if supply.take_up_to(offering, 1) == 0 {
             let cause = EndCause::MaxPerPool;
             draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
             any = true;

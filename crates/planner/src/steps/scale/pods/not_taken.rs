@@ -1,6 +1,6 @@
 //! Pods that the scheduler does not place although they should fit, for example because of a plug-in of its own. Ostler
-//! stops counting on the nodes that did not take them, and launches no more nodes of that pool for them. Otherwise one
-//! pod could fill the pool with nodes.
+//! stops counting on the nodes that did not take them, and launches no more nodes of that offering for them. Otherwise one
+//! pod could fill the offering with nodes.
 
 use super::problem::Question;
 use super::together::{Tie, tie};
@@ -17,7 +17,7 @@ use ostler_model::kube::{
     Cluster, Field, KubeNode, KubePolicy, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, Pod,
     PodSpec,
 };
-use ostler_model::{NodeId, Pool, PoolId, Timestamp};
+use ostler_model::{NodeId, Offering, OfferingId, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Decision, Place};
 
@@ -31,9 +31,9 @@ pub(super) fn avoided<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Cow<'c, Cl
         return Cow::Borrowed(cluster);
     }
     let mut cluster = cluster.clone();
-    let pools = pools(draft);
+    let offerings = offerings(draft);
     for node in &mut cluster.nodes {
-        node.labels.insert(TAKES.into(), place(&pools, &node.id));
+        node.labels.insert(TAKES.into(), place(&offerings, &node.id));
     }
     for spec in &mut cluster.specs {
         let by: Vec<Arc<str>> =
@@ -45,7 +45,7 @@ pub(super) fn avoided<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Cow<'c, Cl
     Cow::Owned(cluster)
 }
 
-/// A new node of the pool is no better.
+/// A new node of the offering is no better.
 pub(super) fn mark(draft: &Draft<'_>, template: &mut KubeNode) {
     if !draft.memory.kube.not_taken.is_empty() {
         template.labels.insert(TAKES.into(), template.id.as_str().into());
@@ -68,43 +68,45 @@ fn avoid(spec: &mut PodSpec, by: Vec<Arc<str>>) {
     }
 }
 
-/// The pool of each node of ours.
-fn pools(draft: &Draft<'_>) -> BTreeMap<NodeId, PoolId> {
-    let of = |i: &ostler_lifecycle::Instance| Some((i.state().node()?.clone(), i.pool().clone()));
+/// The offering of each node of ours.
+fn offerings(draft: &Draft<'_>) -> BTreeMap<NodeId, OfferingId> {
+    let of = |i: &ostler_lifecycle::Instance| Some((i.state().node()?.clone(), i.offering().clone()));
     draft.instances.values().filter_map(of).collect()
 }
 
-fn place(pools: &BTreeMap<NodeId, PoolId>, node: &NodeId) -> Arc<str> {
-    pools.get(node).map_or_else(|| node.as_str().into(), |pool| pool.as_str().into())
+fn place(offerings: &BTreeMap<NodeId, OfferingId>, node: &NodeId) -> Arc<str> {
+    offerings.get(node).map_or_else(|| node.as_str().into(), |offering| offering.as_str().into())
 }
 
-/// Forgets entries if the pool has changed, if more such pods run there now, or after `not_taken_retry`.
+/// Forgets entries if the offering has changed, if more such pods run there now, or after `not_taken_retry`.
 pub(super) fn forget(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
     if draft.memory.kube.not_taken.is_empty() {
         return;
     }
-    let (now, pools) = (draft.snapshot.now, pools(draft));
+    let (now, offerings) = (draft.snapshot.now, offerings(draft));
     let mut known = core::mem::take(&mut draft.memory.kube.not_taken);
     known.retain(|one| {
-        let as_before =
-            one.pool.as_ref().is_none_or(|pool| draft.pool(&pool.id).is_some_and(|now| is_like(now, pool)));
-        let taken = running(cluster, &pools, &one.spec, &one.by) > one.running;
+        let as_before = one
+            .offering
+            .as_ref()
+            .is_none_or(|offering| draft.offering(&offering.id).is_some_and(|now| is_like(now, offering)));
+        let taken = running(cluster, &offerings, &one.spec, &one.by) > one.running;
         as_before && !taken && now.since(one.at) < policy.not_taken_retry
     });
     draft.memory.kube.not_taken = known;
 }
 
-fn is_like(pool: &Pool, before: &Pool) -> bool {
-    pool.resources == before.resources
-        && pool.labels == before.labels
-        && pool.launch_hash == before.launch_hash
-        && pool.node.as_ref().map(|node| &node.taints) == before.node.as_ref().map(|node| &node.taints)
+fn is_like(offering: &Offering, before: &Offering) -> bool {
+    offering.resources == before.resources
+        && offering.labels == before.labels
+        && offering.launch_hash == before.launch_hash
+        && offering.node.as_ref().map(|node| &node.taints) == before.node.as_ref().map(|node| &node.taints)
 }
 
-fn running(cluster: &Cluster, pools: &BTreeMap<NodeId, PoolId>, spec: &PodSpec, by: &str) -> u32 {
+fn running(cluster: &Cluster, offerings: &BTreeMap<NodeId, OfferingId>, spec: &PodSpec, by: &str) -> u32 {
     let is_it = |pod: &&Pod| {
         cluster.specs.get(pod.spec as usize) == Some(spec)
-            && pod.node.as_ref().is_some_and(|node| &*place(pools, node) == by)
+            && pod.node.as_ref().is_some_and(|node| &*place(offerings, node) == by)
     };
     u32::try_from(cluster.pods.iter().filter(is_it).count()).unwrap_or(u32::MAX)
 }
@@ -118,7 +120,7 @@ pub(super) fn notice(
     decision: &Decision,
 ) -> bool {
     let (problem, now) = (&question.problem, draft.snapshot.now);
-    let (mut pools, mut found) = (None, Vec::new());
+    let (mut offerings, mut found) = (None, Vec::new());
     let complete_since = complete_since(cluster, question, decision);
     for &(pod, at) in &decision.placed {
         let (Some(pod), Place::Machine(machine)) = (cluster.pods.get(pod), at) else { continue };
@@ -131,14 +133,14 @@ pub(super) fn notice(
             && pod.nominated.is_none()
             && now.since(possible_since) >= problem.policy.pending_hold;
         let Some(spec) = cluster.specs.get(pod.spec as usize).filter(|_| waits) else { continue };
-        let pools = pools.get_or_insert_with(|| self::pools(draft));
-        let by = place(pools, &node.id);
+        let offerings = offerings.get_or_insert_with(|| self::offerings(draft));
+        let by = place(offerings, &node.id);
         if draft.memory.kube.not_taken.iter().any(|one| one.spec == *spec && one.by == by) {
             continue;
         }
-        let running = running(cluster, pools, spec, &by);
-        let pool = pools.get(&node.id).and_then(|pool| draft.pool(pool)).cloned();
-        found.push(NotTaken { spec: spec.clone(), by, node: node.id.clone(), at: now, pool, running });
+        let running = running(cluster, offerings, spec, &by);
+        let offering = offerings.get(&node.id).and_then(|offering| draft.offering(offering)).cloned();
+        found.push(NotTaken { spec: spec.clone(), by, node: node.id.clone(), at: now, offering, running });
     }
     // The order of pods means nothing.
     found.sort_by(|a, b| (&a.spec, &a.by, &a.node).cmp(&(&b.spec, &b.by, &b.node)));

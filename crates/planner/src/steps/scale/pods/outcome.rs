@@ -5,12 +5,11 @@
 use crate::draft::Draft;
 use crate::memory::{Consolidation, KubeMemory};
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
-use ostler_model::{Millis, PoolId, Price, Quantity, fingerprint};
+use ostler_model::{Millis, OfferingIx, PoolName, Price, Quantity, fingerprint};
 use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::pods::problem::{Decision, Machine, PoolOption, Problem};
+use ostler_packing::pods::problem::{Decision, Machine, OfferingOption, Problem};
 
 /// The load counts as the same until its CPU or its memory has changed by one part in so many.
 const PARTS: u64 = 50;
@@ -18,7 +17,7 @@ const PARTS: u64 = 50;
 /// What has failed is tried again after this time, because its cause may be one that Ostler cannot see.
 const RETRY: Millis = Millis::secs(24 * 3600);
 
-/// Tells the policy of the last consolidations, where the load and the pools are the same as then.
+/// Tells the policy of the last consolidations, where the load and the offerings are the same as then.
 pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
     let mut bounced = BTreeSet::new();
     let mut steady_since = BTreeMap::new();
@@ -38,7 +37,10 @@ pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
         }
         if !part.is_moving() {
             steady_since.extend(
-                (0..problem.pools.len()).filter(|&pool| part.has[pool]).map(|pool| (pool, last.since)),
+                problem
+                    .each_offering()
+                    .filter(|&offering| part.has[offering])
+                    .map(|offering| (offering, last.since)),
             );
         }
     }
@@ -54,17 +56,21 @@ pub(super) fn begin(
     decision: &Decision,
     machines: &[MachineIx],
 ) {
-    let mut by_part: BTreeMap<usize, (usize, BTreeSet<&str>)> = BTreeMap::new();
+    let mut by_part: BTreeMap<usize, (OfferingIx, BTreeSet<&str>)> = BTreeMap::new();
     for machine in machines.iter().map(|&machine| &problem.machines[machine]) {
-        let Some(pool) = machine.pool else { continue };
-        by_part.entry(decision.parts[pool]).or_insert((pool, BTreeSet::new())).1.insert(&machine.name);
+        let Some(offering) = machine.offering else { continue };
+        by_part
+            .entry(decision.parts[offering])
+            .or_insert((offering, BTreeSet::new()))
+            .1
+            .insert(&machine.name);
     }
 
     let kube = &mut draft.memory.kube;
-    for (pool, nodes) in by_part.into_values() {
-        let known = take(kube, |last| !last.unrelated.contains(problem.pools[pool].id.group()));
+    for (offering, nodes) in by_part.into_values() {
+        let known = take(kube, |last| !last.unrelated.contains(&problem.offerings[offering].pool.name));
         let known = known.into_iter().find(|last| Part::of(problem, last).is_the_same());
-        let mut last = known.unwrap_or_else(|| first(problem, decision, pool));
+        let mut last = known.unwrap_or_else(|| first(problem, decision, offering));
 
         let part = Part::of(problem, &last);
         if part.has_improved() {
@@ -81,12 +87,12 @@ pub(super) fn begin(
 pub(super) fn forget(draft: &mut Draft<'_>, problem: &Problem<'_>) {
     take(&mut draft.memory.kube, |last| {
         let part = Part::of(problem, last);
-        if part.is_moving() { last.pools != part.pools() } else { !part.is_the_same() }
+        if part.is_moving() { last.offerings != part.offerings() } else { !part.is_the_same() }
     });
 }
 
-pub(super) fn forget_pool(kube: &mut KubeMemory, pool: &PoolId) {
-    take(kube, |last| !last.unrelated.contains(pool.group()));
+pub(super) fn forget_pool(kube: &mut KubeMemory, pool: &PoolName) {
+    take(kube, |last| !last.unrelated.contains(pool));
 }
 
 fn take(kube: &mut KubeMemory, is_taken: impl Fn(&Consolidation) -> bool) -> Vec<Consolidation> {
@@ -94,12 +100,13 @@ fn take(kube: &mut KubeMemory, is_taken: impl Fn(&Consolidation) -> bool) -> Vec
     latest.into_iter().chain(kube.other_consolidations.extract_if(.., |last| is_taken(last))).collect()
 }
 
-fn first(problem: &Problem<'_>, decision: &Decision, pool: usize) -> Consolidation {
-    let mut unrelated: BTreeSet<Arc<str>> = problem.pools.iter().map(|pool| pool.id.group().into()).collect();
+fn first(problem: &Problem<'_>, decision: &Decision, offering: OfferingIx) -> Consolidation {
+    let mut unrelated: BTreeSet<PoolName> =
+        problem.offerings.iter().map(|offering| offering.pool.name.clone()).collect();
     for (related, _) in
-        problem.pools.iter().zip(&decision.parts).filter(|(_, part)| **part == decision.parts[pool])
+        problem.offerings.iter().zip(&decision.parts).filter(|(_, part)| **part == decision.parts[offering])
     {
-        unrelated.remove(related.id.group());
+        unrelated.remove(&related.pool.name);
     }
 
     let since = problem.now;
@@ -108,7 +115,7 @@ fn first(problem: &Problem<'_>, decision: &Decision, pool: usize) -> Consolidati
         since,
         bill: Price::ZERO,
         followers: 0,
-        pools: 0,
+        offerings: 0,
         load: [0; 2],
         pods: 0,
         moved: BTreeSet::new(),
@@ -116,7 +123,7 @@ fn first(problem: &Problem<'_>, decision: &Decision, pool: usize) -> Consolidati
     let part = Part::of(problem, &blank);
     let load = part.load();
     let (bill, followers) = (part.bill(), part.followers());
-    Consolidation { bill, followers, pools: part.pools(), load, pods: fingerprint(&load), ..blank }
+    Consolidation { bill, followers, offerings: part.offerings(), load, pods: fingerprint(&load), ..blank }
 }
 
 fn kinds_on(problem: &Problem<'_>, nodes: &BTreeSet<&str>) -> Vec<u64> {
@@ -135,28 +142,32 @@ fn kind(spec: &PodSpec) -> u64 {
 struct Part<'p> {
     problem: &'p Problem<'p>,
     last: &'p Consolidation,
-    /// By pool.
+    /// By offering.
     has: Vec<bool>,
 }
 
 impl<'p> Part<'p> {
     fn of(problem: &'p Problem<'p>, last: &'p Consolidation) -> Self {
-        let has = problem.pools.iter().map(|pool| !last.unrelated.contains(pool.id.group())).collect();
+        let has =
+            problem.offerings.iter().map(|offering| !last.unrelated.contains(&offering.pool.name)).collect();
         Self { problem, last, has }
     }
 
-    fn options(&self) -> impl Iterator<Item = &PoolOption> {
-        self.problem.pools.iter().zip(&self.has).filter(|(_, has)| **has).map(|(pool, _)| pool)
+    fn options(&self) -> impl Iterator<Item = &OfferingOption> {
+        self.problem.offerings.iter().zip(&self.has).filter(|(_, has)| **has).map(|(offering, _)| offering)
     }
 
     fn machines(&self) -> impl Iterator<Item = &Machine> {
-        self.problem.machines.iter().filter(|machine| machine.pool.is_none_or(|pool| self.has[pool]))
+        self.problem
+            .machines
+            .iter()
+            .filter(|machine| machine.offering.is_none_or(|offering| self.has[offering]))
     }
 
     fn is_the_same(&self) -> bool {
         let is_close = |(before, now): (&u64, u64)| before.abs_diff(now) <= before / PARTS;
         self.problem.now.since(self.last.since) < RETRY
-            && self.last.pools == self.pools()
+            && self.last.offerings == self.offerings()
             && self.last.load.iter().zip(self.load()).all(is_close)
     }
 
@@ -173,19 +184,19 @@ impl<'p> Part<'p> {
         let cluster = self.problem.cluster;
         let waiting = cluster.pods.iter().filter(|pod| pod.waits());
         let specs = waiting.filter_map(|pod| cluster.specs.get(pod.spec as usize));
-        let is_related = |spec: &&PodSpec| self.options().any(|pool| pool.suits(spec));
+        let is_related = |spec: &&PodSpec| self.options().any(|offering| offering.suits(spec));
         specs.filter(|spec| !spec.affinity.is_empty()).filter(is_related).count() as u64
     }
 
     /// Of the machines that stay or come. One without a price counts too.
     fn bill(&self) -> Price {
         let stays = |one: &&Machine| {
-            one.pool.is_some() && !one.replaced && (one.stage == Stage::Up || one.stage.is_coming())
+            one.offering.is_some() && !one.replaced && (one.stage == Stage::Up || one.stage.is_coming())
         };
         self.machines().filter(stays).map(|one| one.price.max(Price(1))).sum()
     }
 
-    /// The pods that a consolidation could move, wherever they are. Those that only unrelated pools suit are left out.
+    /// The pods that a consolidation could move, wherever they are. Those that only unrelated offerings suit are left out.
     fn pods_by_spec(&self) -> Vec<u64> {
         let cluster = self.problem.cluster;
         let mut counts = alloc::vec![0_u64; cluster.specs.len()];
@@ -197,7 +208,7 @@ impl<'p> Part<'p> {
         }
 
         for (count, spec) in counts.iter_mut().zip(&cluster.specs) {
-            if !self.options().any(|pool| pool.suits(spec)) {
+            if !self.options().any(|offering| offering.suits(spec)) {
                 *count = 0;
             }
         }
@@ -218,21 +229,14 @@ impl<'p> Part<'p> {
 
     /// The offerings of a pool count as one, because their prices move, and other ones are of use from plan to plan. One that has
     /// failed counts by itself, since a replacement that it has refused has moved no pod.
-    fn pools(&self) -> u64 {
-        let has_failed = |one: &PoolOption| one.unavailable || one.recently_failed;
-        let plain = self.options().filter(|one| one.group.is_none());
+    fn offerings(&self) -> u64 {
+        let has_failed = |one: &OfferingOption| one.unavailable || one.recently_failed;
+        let plain = self.options().filter(|one| one.pool.is_plain());
         let plain = plain.map(|one| (one.id.as_str(), one.price.0, one.min, one.max, has_failed(one)));
-        let offerings = self.options().filter_map(|one| {
-            let group = one.group.as_deref()?;
-            Some((
-                if has_failed(one) { one.id.as_str() } else { group },
-                0,
-                one.min,
-                one.max,
-                has_failed(one),
-            ))
+        let others = self.options().filter(|one| !one.pool.is_plain()).map(|one| {
+            let name = if has_failed(one) { one.id.as_str() } else { one.pool.name.as_str() };
+            (name, 0, one.min, one.max, has_failed(one))
         });
-        let pools = plain.chain(offerings.collect::<BTreeSet<_>>());
-        fingerprint(&pools.collect::<Vec<_>>())
+        fingerprint(&plain.chain(others.collect::<BTreeSet<_>>()).collect::<Vec<_>>())
     }
 }

@@ -1,6 +1,6 @@
-//! Describes records, nodes and pools as a question for `packing::pods`.
+//! Describes records, nodes and offerings as a question for `packing::pods`.
 
-use super::{failed_drains, outcome, pools, rules};
+use super::{failed_drains, offerings, outcome, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::{KubeMemory, TakenTurn};
@@ -11,9 +11,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
-use ostler_model::{EndCause, InstanceId, LaunchCause, NodeId, PoolId, Price, Timestamp};
+use ostler_model::{EndCause, InstanceId, LaunchCause, NodeId, OfferingId, OfferingIx, Price, Timestamp};
 use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::pods::problem::{Decision, Keep, Machine, PoolOption, Problem, Turn};
+use ostler_packing::pods::problem::{Decision, Keep, Machine, OfferingOption, Problem, Turn};
 
 /// The question, and which record each of its machines is.
 pub(super) struct Question<'a> {
@@ -25,16 +25,17 @@ pub(super) struct Question<'a> {
 /// Asks what should be.
 pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &'q Cluster) -> Question<'q> {
     let snapshot = draft.snapshot;
-    let mut pools = pools::options(draft, cluster);
-    markets::level_prices(&snapshot.pools, &mut pools);
+    let mut offerings = offerings::options(draft, cluster);
+    markets::level_prices(&snapshot.offerings, &mut offerings);
     if cluster.pods.iter().any(|pod| pod.waits()) {
-        for pool in places::too_small(draft) {
-            pools[pool].recently_failed = true;
+        for offering in places::too_small(draft) {
+            offerings[offering].recently_failed = true;
         }
     }
 
-    let (machines, serials) = machines(draft, policy, cluster, &pools);
-    let ours = machines.iter().filter(|machine| machine.pool.is_some()).filter_map(|machine| machine.node);
+    let (machines, serials) = machines(draft, policy, cluster, &offerings);
+    let ours =
+        machines.iter().filter(|machine| machine.offering.is_some()).filter_map(|machine| machine.node);
     let newest = ours.filter_map(|node| cluster.nodes.get(node)).map(|node| node.created_at).max();
     let is_recent = |i: &Instance| {
         let age = i.history().first().map(|born| snapshot.now.since(born.at));
@@ -50,7 +51,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         is_growing,
         disruptions: draft.memory.kube.disruptions.clone(),
         turn: turn(draft),
-        ..Problem::new(snapshot.now, cluster, policy, pools, machines)
+        ..Problem::new(snapshot.now, cluster, policy, offerings, machines)
     };
     rules::apply(&mut problem);
     outcome::recall(draft, &mut problem);
@@ -61,12 +62,13 @@ fn machines(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     cluster: &Cluster,
-    pools: &[PoolOption],
+    offerings: &[OfferingOption],
 ) -> (Vec<Machine>, Vec<Option<Serial>>) {
     let places: BTreeMap<&NodeId, usize> =
         cluster.nodes.iter().enumerate().map(|(n, x)| (&x.id, n)).collect();
     let by_cloud = nodes_by_cloud(draft, &places);
-    let pool_places: BTreeMap<&PoolId, usize> = pools.iter().enumerate().map(|(n, x)| (&x.id, n)).collect();
+    let offering_places: BTreeMap<&OfferingId, OfferingIx> =
+        OfferingIx::enumerate(offerings).map(|(n, x)| (&x.id, n)).collect();
     let replacing = replacing(draft);
     let under_way = &draft.memory.kube.replacing;
     let replaced: BTreeSet<&NodeId> = under_way.iter().flat_map(|replacing| &replacing.old).collect();
@@ -75,23 +77,35 @@ fn machines(
     let mut known: BTreeSet<usize> = BTreeSet::new();
     let (mut machines, mut serials) = (Vec::new(), Vec::new());
     for instance in draft.instances.values().filter(|i| !i.state().name().is_final()) {
-        let cloud = instance.state().cloud().map(|cloud| (instance.pool(), cloud.as_str()));
+        let cloud = instance.state().cloud().map(|cloud| (instance.offering(), cloud.as_str()));
         let node = match instance.state().node() {
             Some(node) => places.get(node).copied(),
             None => cloud.and_then(|(_, cloud)| by_cloud.get(cloud)).copied(),
         };
         known.extend(node);
-        let pool = pool_places.get(instance.pool()).copied();
-        let price = pool.and_then(|pool| pools.get(pool)).map_or(Price::ZERO, |pool| pool.price);
+        let offering = offering_places.get(instance.offering()).copied();
+        let price = offering
+            .and_then(|offering| offerings.get(offering.0))
+            .map_or(Price::ZERO, |offering| offering.price);
         machines.push(Machine {
             name: node.map_or_else(
                 || Arc::from(instance.id().as_str()),
                 |node| Arc::from(cluster.nodes[node].id.as_str()),
             ),
-            pool,
-            stage: match (stage(draft, instance, node), pool.and_then(|pool| pools.get(pool)), node) {
-                (Stage::Up, Some(pool), Some(node))
-                    if pools::may_settle(draft, policy, cluster, &cluster.nodes[node], &pool.template) =>
+            offering,
+            stage: match (
+                stage(draft, instance, node),
+                offering.and_then(|offering| offerings.get(offering.0)),
+                node,
+            ) {
+                (Stage::Up, Some(offering), Some(node))
+                    if offerings::may_settle(
+                        draft,
+                        policy,
+                        cluster,
+                        &cluster.nodes[node],
+                        &offering.template,
+                    ) =>
                 {
                     Stage::Installing
                 }
@@ -103,7 +117,7 @@ fn machines(
             broken: false,
             keep: keep(draft, policy, instance, node.map(|node| &cluster.nodes[node])),
             unneeded_since: node.and_then(|node| {
-                let usual = policy.unneeded_for(instance.pool(), false);
+                let usual = policy.unneeded_for(instance.offering(), false);
                 draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now, usual)
             }),
             unready_since: node
@@ -137,22 +151,24 @@ fn replacing(draft: &Draft<'_>) -> BTreeSet<InstanceId> {
 }
 
 fn stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
-    let configured = draft.pool(instance.pool()).is_some();
+    let configured = draft.offering(instance.offering()).is_some();
     let stage = draft.stage(instance);
     let counts = match stage {
         Stage::Queued => configured,
-        // Of a pool that was gone before anything was known of it we do not know what it will be like.
-        _ if stage.is_coming() => configured || draft.memory.known_pools.contains_key(instance.pool()),
+        // Of an offering that was gone before anything was known of it we do not know what it will be like.
+        _ if stage.is_coming() => {
+            configured || draft.memory.known_offerings.contains_key(instance.offering())
+        }
         _ => node.is_some(),
     };
     if counts { stage } else { Stage::Ending }
 }
 
-/// Machines of a pool that is no longer configured are always outdated.
+/// Machines of an offering that is no longer configured are always outdated.
 fn is_outdated(draft: &Draft<'_>, instance: &Instance) -> bool {
-    draft
-        .pool(instance.pool())
-        .is_none_or(|pool| draft.snapshot.policy.replace_outdated && fleet::is_outdated(instance, pool))
+    draft.offering(instance.offering()).is_none_or(|offering| {
+        draft.snapshot.policy.replace_outdated && fleet::is_outdated(instance, offering)
+    })
 }
 
 fn keep(
@@ -168,7 +184,7 @@ fn keep(
         (is_recent || failed_drains::must_wait(draft, policy, node)).then_some(Keep::DrainFailed)
     };
     let held = |node: &KubeNode| node.held.as_ref().map(|_| Keep::Held);
-    if !draft.is_seen(instance.pool()) || !draft.has_provider(instance.pool()) {
+    if !draft.is_seen(instance.offering()) || !draft.has_provider(instance.offering()) {
         return Some(Keep::Unseen);
     }
     if draft.memory.overrides.protected.contains(instance.id()) {

@@ -1,11 +1,11 @@
-//! A new node counts as up once it has everything that its pool declares.
+//! A new node counts as up once it has everything that its offering declares.
 //!
-//! Nodes are matched to pools by their machine, not by labels, because only the provider knows how it labels nodes.
+//! Nodes are matched to offerings by their machine, not by labels, because only the provider knows how it labels nodes.
 
 use crate::draft::{Draft, Serial};
 use alloc::collections::BTreeMap;
 use ostler_model::kube::{KubeNode, NEURON_CORE, POD_ENI, PODS};
-use ostler_model::{Node, NodeId, Pool, WorkloadState};
+use ostler_model::{Node, NodeId, Offering, WorkloadState};
 
 /// The nodes of a Kubernetes cluster; empty for other workloads.
 pub(crate) struct Promises<'a>(BTreeMap<&'a NodeId, &'a KubeNode>);
@@ -21,11 +21,11 @@ impl<'a> Promises<'a> {
         self.0.get(&node.id).is_some_and(|node| node.is_lost())
     }
 
-    /// Does the node of this record have everything that its pool declares?
+    /// Does the node of this record have everything that its offering declares?
     pub(crate) fn are_kept(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
-        let pool = draft.instances.get(&serial).and_then(|instance| draft.pool(instance.pool()));
-        let (Some(pool), Some(node)) = (pool, self.0.get(&node.id)) else { return true };
-        is_complete(pool, node, |name| !pool.is_from_catalogue() || is_awaited(draft, name))
+        let offering = draft.instances.get(&serial).and_then(|instance| draft.offering(instance.offering()));
+        let (Some(offering), Some(node)) = (offering, self.0.get(&node.id)) else { return true };
+        is_complete(offering, node, |name| !offering.is_from_catalogue() || is_awaited(draft, name))
     }
 }
 
@@ -38,9 +38,10 @@ fn is_awaited(draft: &Draft<'_>, resource: &str) -> bool {
 }
 
 /// Amounts do not matter, since the kubelet reserves a part. This is about devices that appear later than the rest.
-fn is_complete(pool: &Pool, node: &KubeNode, is_awaited: impl Fn(&str) -> bool) -> bool {
-    let mut promised = pool.resources.iter().filter(|(name, amount)| &***name != PODS && !amount.is_zero());
-    let starts = pool.node.as_deref().map_or(&[][..], |template| &template.startup_taints);
+fn is_complete(offering: &Offering, node: &KubeNode, is_awaited: impl Fn(&str) -> bool) -> bool {
+    let mut promised =
+        offering.resources.iter().filter(|(name, amount)| &***name != PODS && !amount.is_zero());
+    let starts = offering.node.as_deref().map_or(&[][..], |template| &template.startup_taints);
     promised.all(|(name, _)| !node.allocatable.get(name).is_zero() || !is_awaited(name))
         && !node.taints.iter().any(|taint| starts.contains(taint))
 }

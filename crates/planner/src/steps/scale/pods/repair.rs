@@ -9,7 +9,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
-use ostler_model::{EndCause, NodeId, Pool, Resources};
+use ostler_model::{EndCause, NodeId, Offering, PoolName, Resources};
 use ostler_packing::pods::problem::{Closed, Problem};
 
 /// The broken nodes, without those that have broken together with too many others.
@@ -18,8 +18,7 @@ pub(super) struct Broken(BTreeSet<NodeId>);
 /// One of Ostler's nodes.
 struct Examined<'c> {
     node: &'c NodeId,
-    /// Its pool as the configuration calls it: the same for all of its offerings.
-    group: &'c str,
+    pool: &'c PoolName,
     fault: Option<Reason>,
 }
 
@@ -28,23 +27,23 @@ pub(super) fn watch(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     let nodes = examine(draft, policy, cluster);
     let broken = || nodes.iter().filter(|one| one.fault.is_some());
     draft.memory.kube.broken_since.observe(broken().map(|one| one.node.clone()), draft.snapshot.now);
-    let count = |group: Option<&str>| {
-        let is_in = |one: &&Examined<'_>| group.is_none_or(|group| one.group == group);
+    let count = |pool: Option<&PoolName>| {
+        let is_in = |one: &&Examined<'_>| pool.is_none_or(|pool| one.pool == pool);
         (broken().filter(is_in).count(), nodes.iter().filter(is_in).count())
     };
     // A bad driver breaks all nodes of a pool, which may be a small part of the cluster.
-    let groups: BTreeSet<Option<&str>> = broken().map(|one| Some(one.group)).chain([None]).collect();
+    let pools: BTreeSet<Option<&PoolName>> = broken().map(|one| Some(one.pool)).chain([None]).collect();
     let mut stopped = BTreeSet::new();
-    for group in groups {
-        let (broken, nodes) = count(group);
+    for pool in pools {
+        let (broken, nodes) = count(pool);
         if policy.repair.is_too_many(broken, nodes) && !stopped.contains(&None) {
-            let subject = group.map_or(Subject::Workload, |group| Subject::Pool(group.into()));
+            let subject = pool.map_or(Subject::Workload, |pool| Subject::Pool(pool.into()));
             draft.warn(subject, Reason::TooManyBroken { broken: broken as u32, nodes: nodes as u32 });
-            stopped.insert(group);
+            stopped.insert(pool);
         }
     }
     let mut found = BTreeSet::new();
-    for one in broken().filter(|one| !stopped.contains(&None) && !stopped.contains(&Some(one.group))) {
+    for one in broken().filter(|one| !stopped.contains(&None) && !stopped.contains(&Some(one.pool))) {
         one.fault.iter().for_each(|fault| draft.warn(Subject::Node(one.node.clone()), fault.clone()));
         found.insert(one.node.clone());
     }
@@ -58,12 +57,13 @@ fn examine<'c, 'd: 'c>(
 ) -> Vec<Examined<'c>> {
     let (snapshot, before) = (draft.snapshot, core::mem::take(&mut draft.memory.kube.devices));
     let watches_devices =
-        policy.repair.devices && snapshot.pools.iter().any(|pool| has_devices(&pool.resources));
+        policy.repair.devices && snapshot.offerings.iter().any(|offering| has_devices(&offering.resources));
     if !watches_devices && cluster.conditions.is_empty() {
         return Vec::new();
     }
     let by_id: BTreeMap<&NodeId, &KubeNode> = cluster.nodes.iter().map(|node| (&node.id, node)).collect();
-    let pools: BTreeMap<_, &Pool> = snapshot.pools.iter().map(|pool| (&pool.id, pool)).collect();
+    let offerings: BTreeMap<_, &Offering> =
+        snapshot.offerings.iter().map(|offering| (&offering.id, offering)).collect();
     let is_up = |i: &&Instance| {
         use StateName::{DrainRequested, Draining, Running, UndrainRequested};
         matches!(i.state().name(), Running | DrainRequested | Draining | UndrainRequested)
@@ -71,15 +71,15 @@ fn examine<'c, 'd: 'c>(
     let mut examined = Vec::new();
     for instance in draft.instances.values().filter(is_up) {
         let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
-        let (Some(node), Some(&pool)) = (node, pools.get(instance.pool())) else { continue };
+        let (Some(node), Some(&offering)) = (node, offerings.get(instance.offering())) else { continue };
         let had = if watches_devices {
-            most_devices(pool, node, before.get(&node.id))
+            most_devices(offering, node, before.get(&node.id))
         } else {
             Resources::default()
         };
         let fault = node.ready.then(|| fault(cluster, node, &had)).flatten();
         draft.memory.kube.devices.extend(has_devices(&had).then(|| (node.id.clone(), had)));
-        examined.push(Examined { node: &node.id, group: pool.group(), fault });
+        examined.push(Examined { node: &node.id, pool: &offering.pool.name, fault });
     }
     examined
 }
@@ -93,10 +93,10 @@ fn has_devices(resources: &Resources) -> bool {
     resources.iter().any(|(name, amount)| is_device(name) && !amount.is_zero())
 }
 
-/// The most that the node has offered of each device that its pool declares. A node that has always had fewer than that has lost
+/// The most that the node has offered of each device that its offering declares. A node that has always had fewer than that has lost
 /// nothing, and a new one would be no better.
-fn most_devices(pool: &Pool, node: &KubeNode, before: Option<&Resources>) -> Resources {
-    let declared = pool.resources.iter().filter(|(name, _)| is_device(name));
+fn most_devices(offering: &Offering, node: &KubeNode, before: Option<&Resources>) -> Resources {
+    let declared = offering.resources.iter().filter(|(name, _)| is_device(name));
     let most = declared.map(|(name, declared)| {
         let before = before.map(|before| before.get(name)).unwrap_or_default();
         (name.clone(), node.allocatable.get(name).max(before).min(declared))

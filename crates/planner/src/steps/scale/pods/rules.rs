@@ -6,8 +6,8 @@ use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
-use ostler_model::EndCause;
 use ostler_model::kube::Disruption;
+use ostler_model::{EndCause, PoolName};
 use ostler_packing::decision::Removal;
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::pods::problem::{Decision, Keep, Problem};
@@ -20,7 +20,7 @@ pub(super) fn apply(problem: &mut Problem<'_>) {
     let rollouts: BTreeMap<_, _> = machines.clone().filter_map(|machine| rollout(problem, machine)).collect();
     for n in machines {
         let Some(rules) = problem.rules(n) else { continue };
-        let rollout = group(problem, n).and_then(|group| rollouts.get(group)).cloned();
+        let rollout = pool_of(problem, n).and_then(|pool| rollouts.get(pool)).cloned();
         let expired = problem.is_expired(n);
         let machine = &mut problem.machines[n];
         machine.outdated |= expired;
@@ -28,18 +28,16 @@ pub(super) fn apply(problem: &mut Problem<'_>) {
     }
 }
 
-/// The machine's pool as the configuration calls it: the same for all of its offerings.
-fn group<'p>(problem: &'p Problem<'_>, machine: MachineIx) -> Option<&'p str> {
-    let pool = problem.pools.get(problem.machines[machine].pool?)?;
-    Some(pool.group.as_deref().unwrap_or(pool.id.as_str()))
+fn pool_of<'p>(problem: &'p Problem<'_>, machine: MachineIx) -> Option<&'p PoolName> {
+    Some(&problem.offerings[problem.machines[machine].offering?].pool.name)
 }
 
 /// The pool that this machine shows to be in a rollout.
-fn rollout(problem: &Problem<'_>, machine: MachineIx) -> Option<(Arc<str>, Keep)> {
+fn rollout(problem: &Problem<'_>, machine: MachineIx) -> Option<(PoolName, Keep)> {
     let (keys, record) = (&problem.rules(machine)?.rollout_taints, &problem.machines[machine]);
     let taints = &problem.cluster.nodes.get(record.node?)?.taints;
     let taint = keys.iter().find(|key| taints.iter().any(|taint| taint.key == **key))?.clone();
-    Some((group(problem, machine)?.into(), Keep::Rollout { node: record.name.clone(), taint }))
+    Some((pool_of(problem, machine)?.clone(), Keep::Rollout { node: record.name.clone(), taint }))
 }
 
 /// Remembers a drain that has just begun, if a budget counts it.

@@ -22,7 +22,7 @@ pub(super) fn tie(cluster: &Cluster, spec: u32) -> Option<Tie<'_>> {
     group.or((!pod.spread.is_empty() || !pod.affinity.is_empty()).then_some(Tie::Spec(spec)))
 }
 
-/// The launches that are only for pods which also need a machine from a pool that was refused. They wait until that pool
+/// The launches that are only for pods which also need a machine from an offering that was refused. They wait until that offering
 /// has given one, or each retry would buy them again.
 pub(super) fn behind_a_probe(
     draft: &Draft<'_>,
@@ -41,8 +41,8 @@ pub(super) fn behind_a_probe(
     }
     let is_probe = |serial: &Serial| {
         draft
-            .pool(draft.instances[serial].pool())
-            .is_some_and(|pool| draft.health(pool).refusals().next().is_some())
+            .offering(draft.instances[serial].offering())
+            .is_some_and(|offering| draft.health(offering).refusals().next().is_some())
     };
     let probed = ties.iter().filter(|(serial, _)| is_probe(serial)).flat_map(|(_, ties)| ties);
     let probed: BTreeSet<Option<Tie<'_>>> = probed.copied().filter(Option::is_some).collect();

@@ -11,7 +11,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, Pod};
-use ostler_model::{LaunchCause, NodeId, Pool};
+use ostler_model::{LaunchCause, NodeId, Offering};
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::pods::problem::{Decision, Keep, Overdue, Place, Problem, Unplaced};
@@ -34,10 +34,13 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     for &(machine, waste) in &decision.waste {
         question.serials[machine].into_iter().for_each(|serial| draft.wastes(serial, waste));
     }
-    for pool in question.problem.pools.iter().filter(|pool| pool.gone) {
-        draft.note(Subject::Pool(pool.id.clone()), Severity::Warning, Reason::PoolGone);
-        let known =
-            draft.memory.known_pools.get(&pool.id).map(|known| Pool { min: 0, max: 0, ..known.clone() });
+    for offering in question.problem.offerings.iter().filter(|offering| offering.gone) {
+        draft.note(Subject::Pool((&offering.id).into()), Severity::Warning, Reason::PoolGone);
+        let known = draft.memory.known_offerings.get(&offering.id).map(|known| Offering {
+            min: 0,
+            max: 0,
+            ..known.clone()
+        });
         draft.report.pools.extend(known.as_ref().map(PoolReport::new));
     }
     let cluster = question.problem.cluster;
@@ -81,15 +84,15 @@ fn pods(question: &Question<'_>, decision: &Decision) -> PodsReport {
     let waiting = problem.cluster.pods.iter().filter(waits);
     let ignored = |pod: &Pod| Some((pod_name(problem.cluster, pod), why_ignored(problem, pod)?));
     let comes_for = decision.placed.iter().filter_map(|&(pod, place)| {
-        let pool = match place {
-            Place::New(pool, _) => pool,
+        let offering = match place {
+            Place::New(offering, _) => offering,
             Place::Machine(machine) => {
                 let machine = &problem.machines[machine];
-                machine.pool.filter(|_| machine.stage.is_coming())?
+                machine.offering.filter(|_| machine.stage.is_coming())?
             }
         };
-        let (pod, pool) = (problem.cluster.pods.get(pod)?, problem.pools.get(pool)?);
-        Some((pod.uid.to_string(), pool.id.clone()))
+        let (pod, offering) = (problem.cluster.pods.get(pod)?, problem.offerings.get(offering.0)?);
+        Some((pod.uid.to_string(), offering.id.clone()))
     });
     let requests = problem.cluster.requests.iter().map(|request| request.uid.to_string());
     PodsReport {
@@ -155,10 +158,10 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
         count_shadow(report, &question.problem, decision);
     }
     for launch in &decision.launches {
-        let Some(pool) = question.problem.pools.get(launch.pool) else { continue };
+        let Some(offering) = question.problem.offerings.get(launch.offering.0) else { continue };
         let nodes = Vocabulary::Kubernetes.nodes(launch.count);
         let what = format!("would launch {nodes} {}", Vocabulary::Kubernetes.launch_cause(launch.cause));
-        draft.would(Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
+        draft.would(Subject::Pool((&offering.id).into()), &format!("pool {}", offering.id), what);
     }
     for removal in &decision.removals {
         let machine = &question.problem.machines[removal.machine];
@@ -170,26 +173,27 @@ pub(super) fn shadow(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     for replacement in &decision.replacements {
         let name = |&machine: &MachineIx| question.problem.machines[machine].name.to_string();
         let old: Vec<String> = replacement.remove.iter().map(name).collect();
-        for (pool, count) in &replacement.add {
-            let Some(pool) = question.problem.pools.get(*pool) else { continue };
+        for (offering, count) in &replacement.add {
+            let Some(offering) = question.problem.offerings.get(offering.0) else { continue };
             let nodes = Vocabulary::Kubernetes.nodes(*count);
             let what = format!("would launch {nodes} to replace {}", old.join(", "));
-            draft.would(Subject::Pool(pool.id.clone()), &format!("pool {}", pool.id), what);
+            draft.would(Subject::Pool((&offering.id).into()), &format!("pool {}", offering.id), what);
         }
     }
 }
 
 fn count_shadow(report: &mut PodsReport, problem: &Problem<'_>, decision: &Decision) {
-    let launches = decision.launches.iter().map(|launch| (launch.pool, launch.count));
-    for (pool, count) in launches.chain(decision.replacements.iter().flat_map(|one| one.add.iter().copied()))
+    let launches = decision.launches.iter().map(|launch| (launch.offering, launch.count));
+    for (offering, count) in
+        launches.chain(decision.replacements.iter().flat_map(|one| one.add.iter().copied()))
     {
-        *report.would_launch.entry(problem.pools[pool].id.clone()).or_default() += count;
+        *report.would_launch.entry(problem.offerings[offering].id.clone()).or_default() += count;
     }
     let removed = decision.removals.iter().map(|removal| &removal.machine);
     let gone = removed.chain(decision.replacements.iter().flat_map(|one| &one.remove));
     let named = |&machine: &MachineIx| {
         let machine = &problem.machines[machine];
-        Some((NodeId::new(&*machine.name), problem.pools[machine.pool?].id.clone()))
+        Some((NodeId::new(&*machine.name), problem.offerings[machine.offering?].id.clone()))
     };
     report.would_remove = gone.filter_map(named).collect();
 }

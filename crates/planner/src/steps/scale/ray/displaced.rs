@@ -10,9 +10,9 @@ pub(super) fn displaced(draft: &Draft<'_>) -> Vec<Task> {
     let request = |instance: &Instance| {
         draft.notices.get(instance)?;
         let node = draft.node_of(instance).filter(|node| node.status != NodeStatus::Dead)?;
-        let pool = draft.pool(instance.pool())?;
+        let offering = draft.offering(instance.offering())?;
         // Placement groups and Ray itself add resources that no new node has.
-        let used = pool.resources.iter().map(|(name, most)| {
+        let used = offering.resources.iter().map(|(name, most)| {
             let used = node.total.get(name).saturating_sub(node.available.get(name));
             (name.clone(), used.min(most))
         });

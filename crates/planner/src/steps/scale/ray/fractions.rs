@@ -43,7 +43,7 @@ fn add_shares(problem: &mut Problem, accelerator: &str, k: i128) {
     };
     let has = |amount: i128| amount * k / ONE;
     let takes = |amount: i128| if amount < ONE { (amount * (k + 1) - 1) / ONE } else { has(amount) };
-    problem.pools.iter_mut().for_each(|option| add(&mut option.pool.resources, &has));
+    problem.offerings.iter_mut().for_each(|option| add(&mut option.offering.resources, &has));
     for up in problem.machines.iter_mut().filter_map(|machine| machine.up.as_mut()) {
         // A node with one accelerator has nothing to add up, so a share must not refuse what fits there.
         let single = up.total.get(accelerator) == Quantity::ONE;

@@ -13,7 +13,7 @@ pub(super) struct Hosts<'a>(Vec<(&'a Resources, &'a Labels)>);
 
 impl<'a> Hosts<'a> {
     pub(super) fn of(snapshot: &'a Snapshot, state: &'a WorkloadState) -> Self {
-        let types = snapshot.pools.iter().map(|pool| (&pool.resources, &pool.labels));
+        let types = snapshot.offerings.iter().map(|offering| (&offering.resources, &offering.labels));
         let up = state.nodes.iter().filter(|node| node.status.is_up());
         Self(types.chain(up.map(|node| (&node.total, &node.labels))).collect())
     }

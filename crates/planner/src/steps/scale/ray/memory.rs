@@ -12,12 +12,12 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
-    LaunchCause, Millis, Node, NodeId, Pool, PoolId, RayPolicy, Resources, Want, WorkloadState,
+    LaunchCause, Millis, Node, NodeId, Offering, OfferingId, RayPolicy, Resources, Want, WorkloadState,
 };
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::ray::problem::{Decision, Keep};
 
-/// After a day, a pool whose nodes were too small is trusted again: it may have been repaired.
+/// After a day, an offering whose nodes were too small is trusted again: it may have been repaired.
 const TRY_AGAIN: Millis = Millis::secs(24 * 3600);
 
 /// For how long nothing has needed the node. Ray counts from the last task, but a pending placement group may have
@@ -59,44 +59,44 @@ pub(super) fn remember_needed(
     memory.needed_until.retain(|node, _| idle.contains(node) && !needed.contains(node));
 }
 
-/// Compares nodes with what their pools declare. Otherwise a task that fits on no real node would launch one after the
+/// Compares nodes with what their offerings declare. Otherwise a task that fits on no real node would launch one after the
 /// other.
 pub(super) fn learn_sizes(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
-    for pool in &snapshot.pools {
+    for offering in &snapshot.offerings {
         // Adopted machines may be of an older configuration.
         let is_current = |i: &&Instance| {
-            *i.pool() == pool.id
+            *i.offering() == offering.id
                 && i.state().name() == StateName::Running
-                && i.launch_hash() == pool.launch_hash
+                && i.launch_hash() == offering.launch_hash
         };
         let nodes = draft.instances.values().filter(is_current).filter_map(|i| draft.node_of(i));
-        if let Some(has) = shortfall(pool, &nodes.filter(|node| node.status.is_up())) {
+        if let Some(has) = shortfall(offering, &nodes.filter(|node| node.status.is_up())) {
             let smaller = (!has.0.is_empty()).then(|| Smaller {
                 has,
-                declared: pool.resources.clone(),
-                launch_hash: pool.launch_hash.clone(),
+                declared: offering.resources.clone(),
+                launch_hash: offering.launch_hash.clone(),
                 // The same as long as the nodes are there.
-                at: instance_time(draft, &pool.id),
+                at: instance_time(draft, &offering.id),
             });
-            if smaller.is_some() || draft.memory.pools.contains_key(&pool.id) {
-                draft.memory.pools.entry(pool.id.clone()).or_default().smaller = smaller;
+            if smaller.is_some() || draft.memory.offerings.contains_key(&offering.id) {
+                draft.memory.offerings.entry(offering.id.clone()).or_default().smaller = smaller;
             }
         }
-        if let Some(smaller) = smaller(draft, pool) {
+        if let Some(smaller) = smaller(draft, offering) {
             let words = |name: &str| {
-                alloc::format!("{name} {} of {}", smaller.has.get(name), pool.resources.get(name))
+                alloc::format!("{name} {} of {}", smaller.has.get(name), offering.resources.get(name))
             };
             let what: Vec<_> = smaller.has.0.keys().map(|name| words(name)).collect();
-            draft.warn(Subject::Pool(pool.id.clone()), Reason::NodesSmaller { what: what.join(", ") });
+            draft.warn(Subject::Pool((&offering.id).into()), Reason::NodesSmaller { what: what.join(", ") });
         }
     }
 }
 
-/// The largest amounts on these nodes, where none has as much as the pool declares. `None` without nodes.
-fn shortfall<'n>(pool: &Pool, nodes: &(impl Iterator<Item = &'n Node> + Clone)) -> Option<Resources> {
+/// The largest amounts on these nodes, where none has as much as the offering declares. `None` without nodes.
+fn shortfall<'n>(offering: &Offering, nodes: &(impl Iterator<Item = &'n Node> + Clone)) -> Option<Resources> {
     nodes.clone().next()?;
-    let short = pool
+    let short = offering
         .resources
         .iter()
         .filter(|(name, declared)| nodes.clone().all(|node| node.total.get(name) < *declared));
@@ -105,33 +105,35 @@ fn shortfall<'n>(pool: &Pool, nodes: &(impl Iterator<Item = &'n Node> + Clone)) 
         .collect()
 }
 
-/// When the newest node of the pool came up.
-fn instance_time(draft: &Draft<'_>, pool: &PoolId) -> ostler_model::Timestamp {
-    let running =
-        draft.instances.values().filter(|i| i.pool() == pool && i.state().name() == StateName::Running);
+/// When the newest node of the offering came up.
+fn instance_time(draft: &Draft<'_>, offering: &OfferingId) -> ostler_model::Timestamp {
+    let running = draft
+        .instances
+        .values()
+        .filter(|i| i.offering() == offering && i.state().name() == StateName::Running);
     running.map(Instance::since).max().unwrap_or(draft.snapshot.now)
 }
 
-fn smaller(draft: &Draft<'_>, pool: &Pool) -> Option<Smaller> {
-    let smaller = draft.memory.pools.get(&pool.id)?.smaller.as_ref()?;
-    let up = |i: &Instance| i.pool() == &pool.id && i.state().name() == StateName::Running;
+fn smaller(draft: &Draft<'_>, offering: &Offering) -> Option<Smaller> {
+    let smaller = draft.memory.offerings.get(&offering.id)?.smaller.as_ref()?;
+    let up = |i: &Instance| i.offering() == &offering.id && i.state().name() == StateName::Running;
     let has_nodes = draft.instances.values().any(up);
-    let holds = smaller.declared == pool.resources
-        && smaller.launch_hash == pool.launch_hash
+    let holds = smaller.declared == offering.resources
+        && smaller.launch_hash == offering.launch_hash
         && (has_nodes || draft.snapshot.now.since(smaller.at) < TRY_AGAIN);
     holds.then(|| smaller.clone())
 }
 
-/// What a new node of the pool will have.
-pub(super) fn real_resources(draft: &Draft<'_>, pool: &Pool) -> Resources {
-    let mut resources = pool.resources.clone();
-    if let Some(smaller) = smaller(draft, pool) {
+/// What a new node of the offering will have.
+pub(super) fn real_resources(draft: &Draft<'_>, offering: &Offering) -> Resources {
+    let mut resources = offering.resources.clone();
+    if let Some(smaller) = smaller(draft, offering) {
         resources.overwrite(&smaller.has);
     }
     resources
 }
 
-/// Tries a pool if work without a place would fit on one of its nodes, were they as declared.
+/// Tries an offering if work without a place would fit on one of its nodes, were they as declared.
 pub(super) fn try_a_pool(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,
@@ -146,18 +148,25 @@ pub(super) fn try_a_pool(
     for (cause, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
         let wants: Vec<Want<'_>> = question.problem.wants().filter(|want| want.cause == cause).collect();
         let waiting: Vec<Want<'_>> = list.iter().filter_map(|left| wants.get(left.index)).copied().collect();
-        trials::launch_one(draft, cause, |draft, pool| fits_only_as_declared(draft, policy, pool, &waiting));
+        trials::launch_one(draft, cause, |draft, offering| {
+            fits_only_as_declared(draft, policy, offering, &waiting)
+        });
     }
 }
 
-fn fits_only_as_declared(draft: &Draft<'_>, policy: &RayPolicy, pool: &Pool, waiting: &[Want<'_>]) -> bool {
-    let Some(mut hoped) = smaller(draft, pool).map(|_| pool.resources.clone()) else { return false };
-    let real = real_resources(draft, pool);
+fn fits_only_as_declared(
+    draft: &Draft<'_>,
+    policy: &RayPolicy,
+    offering: &Offering,
+    waiting: &[Want<'_>],
+) -> bool {
+    let Some(mut hoped) = smaller(draft, offering).map(|_| offering.resources.clone()) else { return false };
+    let real = real_resources(draft, offering);
     // Work that only needs more CPUs or memory has no claim on a reserved pool.
-    if policy.is_reserved(&pool.id) {
+    if policy.reserved.contains(&offering.pool.name) {
         hoped.0.extend(["CPU", "memory"].map(|name| (name.into(), real.get(name))));
     }
 
-    let fits = |resources, want| Hosts::one(resources, &pool.labels).can_run(want);
+    let fits = |resources, want| Hosts::one(resources, &offering.labels).can_run(want);
     waiting.iter().any(|&want| fits(&hoped, want) && !fits(&real, want))
 }

@@ -25,7 +25,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use impossible::Hosts;
 use ostler_model::{
-    LaunchCause, OtherAutoscaler, PoolId, RayPolicy, Scoring, Timestamp, Want, WorkloadState,
+    LaunchCause, OfferingId, OtherAutoscaler, RayPolicy, Scoring, Timestamp, Want, WorkloadState,
 };
 use ostler_packing::decision::Unfit;
 use ostler_packing::ray;
@@ -115,14 +115,14 @@ fn held(policy: &RayPolicy, state: &WorkloadState) -> Option<HoldReason> {
 /// A raylet reports at most this many shapes of demand (`RAY_max_resource_shapes_per_load_report`).
 const SHAPES_MAX: usize = 100;
 
-/// Since when nothing has needed the machines on their way, pool by pool.
+/// Since when nothing has needed the machines on their way, offering by offering.
 fn remember_unneeded(draft: &mut Draft<'_>, decision: &Decision) {
     let now = draft.snapshot.now;
-    for pool in &draft.snapshot.pools {
-        let unneeded = decision.pending_unneeded.contains(&pool.id);
-        let known = draft.memory.pools.contains_key(&pool.id);
+    for offering in &draft.snapshot.offerings {
+        let unneeded = decision.pending_unneeded.contains(&offering.id);
+        let known = draft.memory.offerings.contains_key(&offering.id);
         if unneeded || known {
-            let memory = draft.memory.pools.entry(pool.id.clone()).or_default();
+            let memory = draft.memory.offerings.entry(offering.id.clone()).or_default();
             let since = memory.pending_unneeded_since.unwrap_or(now);
             memory.pending_unneeded_since = unneeded.then_some(since);
         }
@@ -190,7 +190,7 @@ fn faults(
     faults
 }
 
-/// What is no fault of a machine: a node that is not ours may well have no pool of ours, and a node with a status
+/// What is no fault of a machine: a node that is not ours may well have no offering of ours, and a node with a status
 /// that we do not know is there.
 fn excuse(draft: &Draft<'_>, serial: Option<Serial>) -> Option<FaultKind> {
     let Some(serial) = serial else { return Some(FaultKind::UnknownPool) };
@@ -199,10 +199,10 @@ fn excuse(draft: &Draft<'_>, serial: Option<Serial>) -> Option<FaultKind> {
 }
 
 /// Policies count the head too, `max_workers` does not.
-fn as_configured(draft: &Draft<'_>, (pool, why): &(PoolId, Unfit)) -> (PoolId, Unfit) {
+fn as_configured(draft: &Draft<'_>, (offering, why): &(OfferingId, Unfit)) -> (OfferingId, Unfit) {
     let why = match (why, draft.snapshot.policy.max_workers) {
         (Unfit::TotalAtMax { .. }, Some(max)) => Unfit::TotalAtMax { max: max.into() },
         _ => why.clone(),
     };
-    (pool.clone(), why)
+    (offering.clone(), why)
 }

@@ -5,7 +5,7 @@ use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
-use ostler_model::{EndCause, PoolId};
+use ostler_model::{EndCause, OfferingId};
 use ostler_packing::fleet::Stage;
 
 /// Runs after the removals, so that only what is still too much counts.
@@ -17,9 +17,9 @@ pub(super) fn warn(draft: &mut Draft<'_>, question: &Question) {
         return;
     }
 
-    let mut staying: BTreeMap<PoolId, u32> = BTreeMap::new();
+    let mut staying: BTreeMap<OfferingId, u32> = BTreeMap::new();
     for record in draft.instances.values().filter(|record| draft.stage(record) == Stage::Up) {
-        *staying.entry(record.pool().clone()).or_default() += 1;
+        *staying.entry(record.offering().clone()).or_default() += 1;
     }
     let mut total: u32 = staying.values().sum();
 
@@ -28,10 +28,12 @@ pub(super) fn warn(draft: &mut Draft<'_>, question: &Question) {
         let Some(serial) = serial.filter(|serial| draft.stage(&draft.instances[serial]) == Stage::Up) else {
             continue;
         };
-        let Some(in_pool) = staying.get_mut(&machine.pool).filter(|_| !machine.keep) else { continue };
+        let Some(in_offering) = staying.get_mut(&machine.offering).filter(|_| !machine.keep) else {
+            continue;
+        };
         let cause = if machine.outdated && policy.replace_outdated {
             EndCause::Outdated
-        } else if draft.pool(&machine.pool).is_some_and(|pool| *in_pool > pool.max) {
+        } else if draft.offering(&machine.offering).is_some_and(|offering| *in_offering > offering.max) {
             EndCause::MaxPerPool
         } else if policy.max_workers.is_some_and(|max| total > max) {
             EndCause::MaxTotal
@@ -39,7 +41,7 @@ pub(super) fn warn(draft: &mut Draft<'_>, question: &Question) {
             continue;
         };
 
-        *in_pool -= 1;
+        *in_offering -= 1;
         total -= 1;
         let instance = draft.instances[&serial].id().clone();
         draft.warn(Subject::Instance(instance), Reason::OverdueStateful { cause });

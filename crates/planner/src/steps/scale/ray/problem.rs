@@ -4,7 +4,7 @@ use super::not_taken::NotTaken;
 use super::{displaced::displaced, fractions, give_up, memory, slices::Slices};
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
-use crate::former_pools::{self, FormerPool};
+use crate::former_offerings::{self, FormerOffering};
 use crate::steps::nodes::awaits_setup;
 use crate::steps::scale::trials;
 use crate::supply::{minimum, places};
@@ -13,11 +13,11 @@ use alloc::vec::Vec;
 use core::cell::LazyCell;
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{
-    CloudId, Demand, InstanceId, LaunchCause, Millis, Node, NodeKind, NodeStatus, Pool, PoolId, Quantity,
-    RayPolicy, Resources, Scoring, Task, WorkloadState,
+    CloudId, Demand, InstanceId, LaunchCause, Millis, Node, NodeKind, NodeStatus, Offering, OfferingId,
+    OfferingIx, Pool, Quantity, RayPolicy, Resources, Scoring, Task, WorkloadState,
 };
 use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Headroom, Machine, PoolOption, Problem, Up};
+use ostler_packing::ray::problem::{Headroom, Machine, OfferingOption, Problem, Up};
 
 /// The question, and what its numbers mean to us.
 pub(crate) struct Question {
@@ -95,33 +95,35 @@ pub(crate) fn problem(
                 || minimum::is_coming_for(draft, record)
         });
     }
-    let with_head = |pool: &Pool| {
-        let mut option = option(draft, policy, pool);
-        if policy.scoring == Scoring::Ray && pool.min > 0 {
+    let with_head = |offering: &Offering| {
+        let mut option = option(draft, policy, offering);
+        if policy.scoring == Scoring::Ray && offering.min > 0 {
             // The minimum is one of workers, and the policy counts the head too.
-            let heads = machines.iter().filter(|one| one.pool == pool.id && one.kind == NodeKind::Head);
-            option.pool.min = pool.min.saturating_add(heads.count() as u32);
+            let heads =
+                machines.iter().filter(|one| one.offering == offering.id && one.kind == NodeKind::Head);
+            option.offering.min = offering.min.saturating_add(heads.count() as u32);
         }
         option
     };
-    let pools = || draft.snapshot.pools.iter().enumerate();
-    let shortage = |(n, pool): (usize, &Pool)| {
-        let here = draft.instances.values().filter(|i| *i.pool() == pool.id && stays(i.state().name()));
-        Some((n, draft.health(pool).shortage(|| here.count())?))
+    let offerings = || OfferingIx::enumerate(&draft.snapshot.offerings);
+    let shortage = |(n, offering): (OfferingIx, &Offering)| {
+        let here =
+            draft.instances.values().filter(|i| *i.offering() == offering.id && stays(i.state().name()));
+        Some((n, draft.health(offering).shortage(|| here.count())?))
     };
-    let refused = pools().filter(|(_, pool)| draft.health(pool).refusals().next().is_some());
-    let scarce = pools().filter(|(_, pool)| draft.health(pool).is_scarce());
+    let refused = offerings().filter(|(_, offering)| draft.health(offering).refusals().next().is_some());
+    let scarce = offerings().filter(|(_, offering)| draft.health(offering).is_scarce());
     let too_small = if tasks.is_empty() { BTreeSet::new() } else { places::too_small(draft) };
     // Ray's own policy knows only the node types of the configuration.
-    let former = if policy.scoring == Scoring::Ray { draft.former_pools() } else { Vec::new() };
+    let former = if policy.scoring == Scoring::Ray { draft.former_offerings() } else { Vec::new() };
     let problem = Problem {
-        former_pools: former.len(),
-        pools: pools()
-            .map(|(_, pool)| with_head(pool))
+        former_offerings: former.len(),
+        offerings: offerings()
+            .map(|(_, offering)| with_head(offering))
             .chain(former.into_iter().map(|former| former_option(draft, policy, former)))
             .collect(),
         allowances: draft.allowances(|_| true),
-        shortages: pools().filter_map(shortage).collect(),
+        shortages: offerings().filter_map(shortage).collect(),
         probed: refused.map(|(n, _)| n).collect(),
         last_resort: scarce.map(|(n, _)| n).chain(too_small).collect(),
         reserved: policy.reserved.clone(),
@@ -167,51 +169,49 @@ fn heads(policy: &RayPolicy, state: &WorkloadState) -> u64 {
     up.max(u64::from(policy.head_pool.is_some()))
 }
 
-fn option(draft: &Draft<'_>, policy: &RayPolicy, pool: &Pool) -> PoolOption {
+fn option(draft: &Draft<'_>, policy: &RayPolicy, offering: &Offering) -> OfferingOption {
     let now = draft.snapshot.now;
-    let unneeded = draft.memory.pools.get(&pool.id).and_then(|memory| memory.pending_unneeded_since);
+    let unneeded = draft.memory.offerings.get(&offering.id).and_then(|memory| memory.pending_unneeded_since);
     let resources = match policy.scoring {
-        Scoring::RayExact => pool.resources.clone(),
-        Scoring::Ray => memory::real_resources(draft, pool),
+        Scoring::RayExact => offering.resources.clone(),
+        Scoring::Ray => memory::real_resources(draft, offering),
     };
-    PoolOption {
-        pool: Pool { resources, ..pool.clone() },
-        availability: availability(draft, pool),
-        recoverable: recoverable(draft, pool),
+    OfferingOption {
+        offering: Offering { resources, ..offering.clone() },
+        availability: availability(draft, offering),
+        recoverable: recoverable(draft, offering),
         // Ray knows no such hold, its score alone leads the demand elsewhere.
         backing_off: policy.scoring == Scoring::Ray
-            && (draft.unavailable(&pool.id).is_some() || !draft.is_seen(&pool.id)),
+            && (draft.unavailable(&offering.id).is_some() || !draft.is_seen(&offering.id)),
         pending_unneeded: unneeded.map(|since| now.since(since)),
     }
 }
 
-/// A former pool launches nothing, and no bound of its own removes its machines.
-fn former_option(draft: &Draft<'_>, policy: &RayPolicy, former: FormerPool) -> PoolOption {
-    let FormerPool { pool, is_unknown } = former;
+/// A former offering launches nothing, and no bound of its own removes its machines.
+fn former_option(draft: &Draft<'_>, policy: &RayPolicy, former: FormerOffering) -> OfferingOption {
+    let FormerOffering { offering, is_unknown } = former;
     // Work must not wait for a starting machine that may be too small for it.
-    let resources = if is_unknown { Resources::default() } else { pool.resources };
-    let idle_timeout = former_pools::idle_timeout_of(None, policy);
-    let mut pool = Pool { resources, min: 0, max: u32::MAX, idle_timeout, ..pool };
-    if let Some(node) = &mut pool.node {
-        node.group_min = 0;
-    }
-    PoolOption { backing_off: true, ..option(draft, policy, &pool) }
+    let resources = if is_unknown { Resources::default() } else { offering.resources };
+    let idle_timeout = former_offerings::idle_timeout_of(None, policy);
+    let pool = Pool { idle_timeout, ..offering.pool.without_bounds() }.into();
+    let offering = Offering { pool, resources, min: 0, max: u32::MAX, ..offering };
+    OfferingOption { backing_off: true, ..option(draft, policy, &offering) }
 }
 
-/// 1 for a pool that never timed out; below that, the longer ago the better: newest 0, one ten-thousandth more
+/// 1 for an offering that never timed out; below that, the longer ago the better: newest 0, one ten-thousandth more
 /// for each older one. Only the order matters (Ray: `1 - t/t_newest` of Unix seconds).
-fn availability(draft: &Draft<'_>, pool: &Pool) -> Quantity {
-    let Some(age) = draft.health(pool).since_timeout() else { return Quantity::ONE };
-    let others = draft.snapshot.pools.iter().filter_map(|other| draft.health(other).since_timeout());
+fn availability(draft: &Draft<'_>, offering: &Offering) -> Quantity {
+    let Some(age) = draft.health(offering).since_timeout() else { return Quantity::ONE };
+    let others = draft.snapshot.offerings.iter().filter_map(|other| draft.health(other).since_timeout());
     let newer: BTreeSet<Millis> = others.filter(|&other| other < age).collect();
     Quantity::ten_thousandths(newer.len().min(9_999) as i128)
 }
 
 /// None for the first tenth of a minute's rest, then growing in step with time to 1 (Ray: 0 for
 /// `min(10, 10 %)` seconds, then `age / recovery`).
-fn recoverable(draft: &Draft<'_>, pool: &Pool) -> Quantity {
+fn recoverable(draft: &Draft<'_>, offering: &Offering) -> Quantity {
     let recovery = draft.snapshot.policy.availability_recovery;
-    let Some(age) = draft.health(pool).since_timeout() else { return Quantity::ONE };
+    let Some(age) = draft.health(offering).since_timeout() else { return Quantity::ONE };
     let dead_time = Millis::secs(10).min(Millis(recovery.0 / 10));
     if age < dead_time {
         return Quantity::ZERO;
@@ -250,10 +250,12 @@ fn without_early<'n>(draft: &Draft<'_>, mut nodes: Vec<&'n Node>) -> Vec<&'n Nod
             && i.state().node().is_none()
             && i.history().iter().all(|entered| entered.state != StateName::Running)
     };
-    let mut starting: Vec<&PoolId> = draft.instances.values().filter(starts).map(Instance::pool).collect();
+    let mut starting: Vec<&OfferingId> =
+        draft.instances.values().filter(starts).map(Instance::offering).collect();
     nodes.retain(|node| {
-        let record =
-            starting.iter().position(|&pool| node.cloud.is_some() && node.pool.as_ref() == Some(pool));
+        let record = starting
+            .iter()
+            .position(|&offering| node.cloud.is_some() && node.pool.as_ref() == Some(offering));
         record.map(|n| starting.swap_remove(n)).is_none()
     });
     nodes
@@ -284,7 +286,7 @@ fn share_use(
             (whole.0 || up.busy, whole.1.min(up.idle), whole.2.min(up.unused))
         });
         for n in slice.iter().filter_map(place) {
-            let timeout = former_pools::idle_timeout_of(draft.pool(&machines[n].pool), policy);
+            let timeout = former_offerings::idle_timeout_of(draft.offering(&machines[n].offering), policy);
             // A slice goes only as a whole, so none of its machines may make room before the timeout.
             let once_over =
                 |time| if timeout.is_some_and(|timeout| time > timeout) { time } else { Millis(0) };
@@ -332,12 +334,12 @@ fn machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machin
     let awaits_setup = awaits_setup(draft, instance);
     Machine {
         instance: instance.id().clone(),
-        pool: instance.pool().clone(),
+        offering: instance.offering().clone(),
         kind: instance.kind(),
         stage: if awaits_setup { Stage::Installing } else { draft.stage(instance) },
-        outdated: draft.pool(instance.pool()).is_some_and(|pool| is_outdated(instance, pool)),
+        outdated: draft.offering(instance.offering()).is_some_and(|offering| is_outdated(instance, offering)),
         keep: awaits_setup
-            || !draft.is_seen(instance.pool())
+            || !draft.is_seen(instance.offering())
             || draft.notices.cannot_end(instance)
             || draft.memory.overrides.protected.contains(instance.id()),
         up: node.map(|node| Up {
@@ -353,7 +355,7 @@ fn not_ours(policy: &RayPolicy, node: &Node) -> Machine {
     let head_pool = if node.head { policy.head_pool.clone() } else { None };
     Machine {
         instance: InstanceId::new(alloc::format!("node:{}", node.id)),
-        pool: node.pool.clone().or(head_pool).unwrap_or_else(|| PoolId::new("")),
+        offering: node.pool.clone().or(head_pool).unwrap_or_else(|| OfferingId::new("")),
         kind: if node.head { NodeKind::Head } else { NodeKind::Worker },
         stage: Stage::Up,
         outdated: false,

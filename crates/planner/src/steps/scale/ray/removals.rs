@@ -5,13 +5,13 @@ use super::problem::Question;
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
 use crate::fleet::stays;
-use crate::former_pools::idle_timeout_of;
+use crate::former_offerings::idle_timeout_of;
 use crate::steps::scale::carry_out::remove;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, Pool, PoolId, Timestamp};
+use ostler_model::{EndCause, Offering, OfferingId, Pool, PoolName, Timestamp};
 use ostler_packing::decision::{Removal, Unfit};
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::problem::{Decision, Keep, Machine};
@@ -39,10 +39,10 @@ pub(crate) fn removals(
     let needed = slices.split_by(&go.collect::<BTreeSet<_>>());
     let mut spare = Spare::of(draft, question);
     let mut shared = above_shared_minimums(draft, question, decision);
-    // The cheapest machines of such a pool are the ones that stay.
+    // The cheapest machines of such an offering are the ones that stay.
     idle.sort_by_cached_key(|removal| {
-        let pool = draft.pool(&question.problem.machines[removal.machine].pool);
-        Reverse(pool.filter(|pool| pool.group_min() > 0).map(|pool| pool.price))
+        let offering = draft.offering(&question.problem.machines[removal.machine].offering);
+        Reverse(offering.filter(|offering| offering.pool.min > 0).map(|offering| offering.price))
     });
 
     let for_room = limit_in_the_way(draft, decision);
@@ -53,7 +53,8 @@ pub(crate) fn removals(
             continue;
         }
 
-        let above = shared.get_mut(machine.pool.group()).filter(|_| serves_a_minimum(draft, machine));
+        let above =
+            shared.get_mut(draft.pool_name(&machine.offering)).filter(|_| serves_a_minimum(draft, machine));
         if above.as_deref() == Some(&0) {
             draft.explain(serial, Some(Keep::Min), None);
             kept.push(serial);
@@ -84,16 +85,16 @@ fn goes_before_its_timeout(draft: &Draft<'_>, machine: &Machine) -> bool {
         return false;
     };
 
-    let timeout = idle_timeout_of(draft.pool(&machine.pool), ray);
+    let timeout = idle_timeout_of(draft.offering(&machine.offering), ray);
     machine.up.as_ref().is_some_and(|up| timeout.is_none_or(|timeout| up.idle <= timeout))
 }
 
 /// Which limit the launches would exceed if all idle nodes stayed.
 fn limit_in_the_way(draft: &Draft<'_>, decision: &Decision) -> EndCause {
     let mut supply = draft.supply(|record| stays(record.state().name()));
-    let short = decision.launches.iter().find(|one| supply.take_up_to(one.pool, one.count) < one.count);
+    let short = decision.launches.iter().find(|one| supply.take_up_to(one.offering, one.count) < one.count);
 
-    match short.and_then(|launch| supply.blocker(launch.pool)) {
+    match short.and_then(|launch| supply.blocker(launch.offering)) {
         Some(Unfit::AtLimit { .. }) => EndCause::RoomInLimits,
         Some(Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }) => EndCause::RoomInPool,
         _ if draft.snapshot.policy.max_workers.is_some() => EndCause::RoomInCluster,
@@ -102,36 +103,33 @@ fn limit_in_the_way(draft: &Draft<'_>, decision: &Decision) -> EndCause {
 }
 
 /// How many of their nodes the pools with `requirements` can spare, by name.
-fn above_shared_minimums<'a>(
-    draft: &Draft<'a>,
+fn above_shared_minimums(
+    draft: &Draft<'_>,
     question: &Question,
     decision: &Decision,
-) -> BTreeMap<&'a str, u64> {
+) -> BTreeMap<PoolName, u64> {
     let mut above = BTreeMap::new();
-    for pool in draft.snapshot.pools.iter().filter(|pool| pool.group_min() > 0) {
-        above.entry(pool.group()).or_insert_with(|| {
-            let machines = question.problem.machines.iter().zip(&question.serials);
-            let up = machines.filter(|(machine, serial)| {
-                machine.pool.group() == pool.group()
-                    && serves_a_minimum(draft, machine)
-                    && serial.is_some_and(|serial| stays(draft.instances[&serial].state().name()))
-            });
-            (up.count() as u64 + u64::from(must_make_way(draft, pool, decision)))
-                .saturating_sub(pool.group_min().into())
+    for (pool, _) in draft.pools.iter().filter(|(pool, _)| pool.min > 0) {
+        let machines = question.problem.machines.iter().zip(&question.serials);
+        let up = machines.filter(|(machine, serial)| {
+            draft.pool_name(&machine.offering) == pool.name.as_str()
+                && serves_a_minimum(draft, machine)
+                && serial.is_some_and(|serial| stays(draft.instances[&serial].state().name()))
         });
+        let count = up.count() as u64 + u64::from(must_make_way(draft, pool, decision));
+        above.insert(pool.name.clone(), count.saturating_sub(pool.min.into()));
     }
     above
 }
 
 fn serves_a_minimum(draft: &Draft<'_>, machine: &Machine) -> bool {
-    machine.stage == Stage::Up && !machine.takes_no_work() && draft.pool(&machine.pool).is_some()
+    machine.stage == Stage::Up && !machine.takes_no_work() && draft.offering(&machine.offering).is_some()
 }
 
 /// Does the minimum fill the pool, while a launch needs the room?
 fn must_make_way(draft: &Draft<'_>, pool: &Pool, decision: &Decision) -> bool {
-    let launches = decision.launches.iter().map(|launch| (launch.pool, launch.count));
-    pool.group_max() == Some(pool.group_min())
-        && !draft.supply(|record| stays(record.state().name())).allows(launches)
+    let launches = decision.launches.iter().map(|launch| (launch.offering, launch.count));
+    pool.has_fixed_size() && !draft.supply(|record| stays(record.state().name())).allows(launches)
 }
 
 /// The machine, if it may go. Ray's own policy does not know protected machines, nor that a busy node is not idle.
@@ -143,30 +141,30 @@ fn candidate<'q>(question: &'q Question, removal: &Removal) -> Option<(Serial, &
     may_go.then_some((serial, machine))
 }
 
-/// How many machines each pool has above its minimum. The policies count a machine until it is gone, so without this
+/// How many machines each offering has above its minimum. The policies count a machine until it is gone, so without this
 /// another one could follow it below the minimum. A node that is up goes only if enough other nodes are up: a launch
 /// may still fail.
 struct Spare {
-    all: BTreeMap<PoolId, u64>,
-    up: BTreeMap<PoolId, u64>,
+    all: BTreeMap<OfferingId, u64>,
+    up: BTreeMap<OfferingId, u64>,
 }
 
 impl Spare {
     fn of(draft: &Draft<'_>, question: &Question) -> Self {
         let foreign = question.problem.machines.iter().zip(&question.serials);
-        let foreign: Vec<&PoolId> =
-            foreign.filter(|(_, serial)| serial.is_none()).map(|(machine, _)| &machine.pool).collect();
+        let foreign: Vec<&OfferingId> =
+            foreign.filter(|(_, serial)| serial.is_none()).map(|(machine, _)| &machine.offering).collect();
         let above_min = |counts: fn(&Instance) -> bool| {
-            let mut staying: BTreeMap<&PoolId, u64> = BTreeMap::new();
-            let ours = draft.instances.values().filter(|i| counts(i)).map(Instance::pool);
-            for pool in ours.chain(foreign.iter().copied()) {
-                *staying.entry(pool).or_insert(0) += 1;
+            let mut staying: BTreeMap<&OfferingId, u64> = BTreeMap::new();
+            let ours = draft.instances.values().filter(|i| counts(i)).map(Instance::offering);
+            for offering in ours.chain(foreign.iter().copied()) {
+                *staying.entry(offering).or_insert(0) += 1;
             }
-            let above = |pool: &Pool| {
-                let here = staying.get(&pool.id).copied().unwrap_or(0);
-                (pool.id.clone(), here.saturating_sub(u64::from(pool.min.min(pool.max))))
+            let above = |offering: &Offering| {
+                let here = staying.get(&offering.id).copied().unwrap_or(0);
+                (offering.id.clone(), here.saturating_sub(u64::from(offering.min.min(offering.max))))
             };
-            draft.snapshot.pools.iter().map(above).collect()
+            draft.snapshot.offerings.iter().map(above).collect()
         };
         Self {
             all: above_min(|i| stays(i.state().name())),
@@ -174,15 +172,15 @@ impl Spare {
         }
     }
 
-    /// A pool that the configuration no longer has needs none of its machines, and none needs a node that takes no work.
+    /// An offering that the configuration no longer has needs none of its machines, and none needs a node that takes no work.
     fn has(&self, machine: &Machine) -> bool {
         let spare = if machine.stage == Stage::Up { &self.up } else { &self.all };
-        machine.takes_no_work() || spare.get(&machine.pool).is_none_or(|spare| *spare > 0)
+        machine.takes_no_work() || spare.get(&machine.offering).is_none_or(|spare| *spare > 0)
     }
 
     fn take(&mut self, machine: &Machine) {
-        let take = |spare: &mut BTreeMap<PoolId, u64>| {
-            if let Some(spare) = spare.get_mut(&machine.pool) {
+        let take = |spare: &mut BTreeMap<OfferingId, u64>| {
+            if let Some(spare) = spare.get_mut(&machine.offering) {
                 *spare = spare.saturating_sub(1);
             }
         };

@@ -4,7 +4,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet::stays;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{CloudId, PoolId};
+use ostler_model::{CloudId, OfferingId};
 
 /// The records of the machines that stay, slice by slice.
 pub(super) struct Slices(Vec<Vec<Serial>>);
@@ -13,14 +13,14 @@ impl Slices {
     pub(super) fn of(draft: &Draft<'_>) -> Self {
         let machines =
             draft.snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-        let slices: BTreeMap<(&CloudId, &PoolId), &str> =
+        let slices: BTreeMap<(&CloudId, &OfferingId), &str> =
             machines.filter_map(|one| Some(((&one.id, &one.pool), one.slice.as_deref()?))).collect();
-        let mut records: BTreeMap<(&PoolId, &str), Vec<Serial>> = BTreeMap::new();
+        let mut records: BTreeMap<(&OfferingId, &str), Vec<Serial>> = BTreeMap::new();
         let staying = draft.instances.values().filter(|i| !slices.is_empty() && stays(i.state().name()));
         for instance in staying {
-            let slice = instance.state().cloud().and_then(|cloud| slices.get(&(cloud, instance.pool())));
+            let slice = instance.state().cloud().and_then(|cloud| slices.get(&(cloud, instance.offering())));
             if let Some(slice) = slice {
-                records.entry((instance.pool(), slice)).or_default().push(instance.serial());
+                records.entry((instance.offering(), slice)).or_default().push(instance.serial());
             }
         }
         Self(records.into_values().collect())

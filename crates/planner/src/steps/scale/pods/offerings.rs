@@ -1,4 +1,4 @@
-//! Pools as options for placement: as configured, corrected by what their nodes are really like.
+//! Offerings as options for placement: as configured, corrected by what their nodes are really like.
 
 use super::overhead::Overhead;
 use super::{doubts, not_taken};
@@ -13,26 +13,29 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, PodSpec, Taint, ZoneLabels, node_labels};
-use ostler_model::{Labels, Millis, NodeId, Pool, PoolId, Price, Quantity, Resources};
+use ostler_model::{
+    Labels, Millis, NodeId, Offering, OfferingId, Pool, PoolName, Price, Quantity, Resources,
+};
 use ostler_packing::pods::ledger::Ledger;
-use ostler_packing::pods::problem::PoolOption;
+use ostler_packing::pods::problem::OfferingOption;
 
-/// Pools of the configuration, in its order, then those that have left it and still have machines.
-pub(super) fn options(draft: &Draft<'_>, cluster: &Cluster) -> Vec<PoolOption> {
+/// Offerings of the configuration, in its order, then those that have left it and still have machines.
+pub(super) fn options(draft: &Draft<'_>, cluster: &Cluster) -> Vec<OfferingOption> {
     let (offerings, zones) = (Offerings::of(draft), ZoneLabels::of(cluster));
-    let configured = draft.snapshot.pools.iter().map(|pool| option(draft, pool, &offerings, &zones));
+    let configured =
+        draft.snapshot.offerings.iter().map(|offering| option(draft, offering, &offerings, &zones));
     configured
-        .chain(draft.former_pools().iter().map(|former| gone_option(draft, &former.pool.id, &zones)))
+        .chain(draft.former_offerings().iter().map(|former| gone_option(draft, &former.offering.id, &zones)))
         .collect()
 }
 
-/// The pools of which a new node would take one of the pods on this node.
+/// The offerings of which a new node would take one of the pods on this node.
 pub(crate) fn could_take_pods_of(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     cluster: &Cluster,
     node: &NodeId,
-) -> BTreeSet<PoolId> {
+) -> BTreeSet<OfferingId> {
     let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == Some(node));
     let specs: Vec<PodSpec> = pods.filter_map(|pod| cluster.specs.get(pod.spec as usize)).cloned().collect();
     let (options, alone) = (options(draft, cluster), Cluster::default());
@@ -40,7 +43,7 @@ pub(crate) fn could_take_pods_of(
     let nodes: Vec<_> =
         options.iter().map(|option| (ledger.add_node(&option.template), &option.id)).collect();
     let takes_one = |node| (0..specs.len() as u32).any(|spec| ledger.static_fit(spec, node));
-    nodes.into_iter().filter(|&(node, _)| takes_one(node)).map(|(_, pool)| pool.clone()).collect()
+    nodes.into_iter().filter(|&(node, _)| takes_one(node)).map(|(_, offering)| offering.clone()).collect()
 }
 
 /// Once this many offerings of a pool were refused recently, the others are used last instead of being tried one by
@@ -49,105 +52,103 @@ const SOLD_OUT: usize = 3;
 
 /// Recently refused offerings of pools with many of them.
 struct Offerings {
-    /// How many there are of each group, and how many of them were refused recently.
-    groups: BTreeMap<Arc<str>, (usize, usize)>,
+    /// How many there are of each pool, and how many of them were refused recently.
+    pools: BTreeMap<PoolName, (usize, usize)>,
 }
 
 impl Offerings {
     fn of(draft: &Draft<'_>) -> Self {
-        let mut groups: BTreeMap<Arc<str>, (usize, usize)> = BTreeMap::new();
+        let mut pools: BTreeMap<PoolName, (usize, usize)> = BTreeMap::new();
         let recovery = draft.snapshot.policy.availability_recovery;
-        for pool in &draft.snapshot.pools {
-            let Some(group) = pool.node.as_ref().and_then(|node| node.group.clone()) else { continue };
-            let (all, refused) = groups.entry(group).or_default();
+        for offering in &draft.snapshot.offerings {
+            let (all, refused) = pools.entry(offering.pool.name.clone()).or_default();
             *all += 1;
             // One refusal may cover half of the catalogue, and says nothing about the other half.
-            let was_asked = !pool.is_from_catalogue()
-                || draft.memory.pools.get(&pool.id).is_some_and(|memory| memory.refusal.is_some());
-            *refused +=
-                usize::from(was_asked && since_refused(draft, pool).is_some_and(|since| since < recovery));
+            let was_asked = !offering.is_from_catalogue()
+                || draft.memory.offerings.get(&offering.id).is_some_and(|memory| memory.refusal.is_some());
+            *refused += usize::from(
+                was_asked && since_refused(draft, offering).is_some_and(|since| since < recovery),
+            );
         }
-        groups.retain(|_, (all, _)| *all > SOLD_OUT);
-        Self { groups }
+        pools.retain(|_, (all, _)| *all > SOLD_OUT);
+        Self { pools }
     }
 
-    /// Should others be tried first? Yes if several of its group were refused recently, or if it was refused itself and
+    /// Should others be tried first? Yes if several of its pool were refused recently, or if it was refused itself and
     /// the others have not had their turn yet.
-    fn is_doubtful(&self, draft: &Draft<'_>, pool: &Pool) -> bool {
-        let group = pool.node.as_ref().and_then(|node| node.group.as_ref());
-        let Some(&(all, refused)) = group.and_then(|group| self.groups.get(group)) else { return false };
+    fn is_doubtful(&self, draft: &Draft<'_>, offering: &Offering) -> bool {
+        let Some(&(all, refused)) = self.pools.get(&offering.pool.name) else { return false };
         // The catalogue has too many offerings for each to have its turn.
-        let turns = if pool.is_from_catalogue() { 1 } else { all.div_ceil(SOLD_OUT) as u64 };
+        let turns = if offering.is_from_catalogue() { 1 } else { all.div_ceil(SOLD_OUT) as u64 };
         let aside = Millis(draft.snapshot.policy.availability_recovery.0.saturating_mul(turns));
-        refused >= SOLD_OUT || since_refused(draft, pool).is_some_and(|since| since < aside)
+        refused >= SOLD_OUT || since_refused(draft, offering).is_some_and(|since| since < aside)
     }
 }
 
-/// How long ago the provider refused the pool, if no machine of it has come since.
-fn since_refused(draft: &Draft<'_>, pool: &Pool) -> Option<Millis> {
-    let last = draft.health(pool).refusals().map(|refusal| refusal.at).max()?;
+/// How long ago the provider refused the offering, if no machine of it has come since.
+fn since_refused(draft: &Draft<'_>, offering: &Offering) -> Option<Millis> {
+    let last = draft.health(offering).refusals().map(|refusal| refusal.at).max()?;
     Some(draft.snapshot.now.since(last))
 }
 
-fn option(draft: &Draft<'_>, pool: &Pool, offerings: &Offerings, zones: &ZoneLabels) -> PoolOption {
-    let node = pool.node.as_deref().cloned().unwrap_or_default();
-    PoolOption {
-        id: pool.id.clone(),
-        template: template(draft, &pool.id, Some(pool), zones),
-        price: cost(draft, pool),
-        min: pool.min,
-        max: pool.max,
-        priority: pool.priority,
-        group: node.group,
-        group_max: node.group_max,
-        group_min: node.group_min,
-        unavailable: draft.unavailable(&pool.id).is_some() || !draft.is_seen(&pool.id),
-        recently_failed: draft.health(pool).is_last_resort() || offerings.is_doubtful(draft, pool),
+fn option(
+    draft: &Draft<'_>,
+    offering: &Offering,
+    offerings: &Offerings,
+    zones: &ZoneLabels,
+) -> OfferingOption {
+    OfferingOption {
+        id: offering.id.clone(),
+        template: template(draft, &offering.id, Some(offering), zones),
+        price: cost(draft, offering),
+        min: offering.min,
+        max: offering.max,
+        pool: offering.pool.clone(),
+        unavailable: draft.unavailable(&offering.id).is_some() || !draft.is_seen(&offering.id),
+        recently_failed: draft.health(offering).is_last_resort() || offerings.is_doubtful(draft, offering),
         gone: false,
     }
 }
 
-fn cost(draft: &Draft<'_>, pool: &Pool) -> Price {
-    draft.snapshot.policy.kubernetes().map_or(pool.price, |policy| policy.cost.of_node(pool))
+fn cost(draft: &Draft<'_>, offering: &Offering) -> Price {
+    draft.snapshot.policy.kubernetes().map_or(offering.price, |policy| policy.cost.of_node(offering))
 }
 
-/// A pool that is no longer configured: its nodes go, and none are launched.
-fn gone_option(draft: &Draft<'_>, id: &PoolId, zones: &ZoneLabels) -> PoolOption {
-    let known = draft.memory.known_pools.get(id);
-    PoolOption {
+/// An offering that is no longer configured: its nodes go, and none are launched.
+fn gone_option(draft: &Draft<'_>, id: &OfferingId, zones: &ZoneLabels) -> OfferingOption {
+    let known = draft.memory.known_offerings.get(id);
+    OfferingOption {
         id: id.clone(),
         template: template(draft, id, known, zones),
-        price: known.map_or(Price::ZERO, |pool| cost(draft, pool)),
+        price: known.map_or(Price::ZERO, |offering| cost(draft, offering)),
         min: 0,
         max: 0,
-        priority: known.map_or(0, |pool| pool.priority),
-        group: known.and_then(|pool| pool.node.as_deref()?.group.clone()),
-        // What the others of its group may be is for them to say.
-        group_max: None,
-        group_min: 0,
+        pool: Arc::new(
+            known.map_or_else(|| Pool::named(id.presumed_pool()), |known| known.pool.without_bounds()),
+        ),
         unavailable: true,
         recently_failed: false,
         gone: true,
     }
 }
 
-/// A node of the pool once it takes pods: as its nodes turned out to be, else as it is declared. What is declared
+/// A node of the offering once it takes pods: as its nodes turned out to be, else as it is declared. What is declared
 /// and never seen counts too: a device that a node shows later than the rest is waited for, not forgotten.
-fn template(draft: &Draft<'_>, id: &PoolId, pool: Option<&Pool>, zones: &ZoneLabels) -> KubeNode {
-    template_from(draft, id, pool, draft.memory.kube.learned.get(id), zones)
+fn template(draft: &Draft<'_>, id: &OfferingId, offering: Option<&Offering>, zones: &ZoneLabels) -> KubeNode {
+    template_from(draft, id, offering, draft.memory.kube.learned.get(id), zones)
 }
 
 /// The same if this had been learned.
 pub(super) fn template_from(
     draft: &Draft<'_>,
-    id: &PoolId,
-    pool: Option<&Pool>,
+    id: &OfferingId,
+    offering: Option<&Offering>,
     learned: Option<&Learned>,
     zones: &ZoneLabels,
 ) -> KubeNode {
-    let mut allocatable = pool.map(|pool| pool.resources.clone()).unwrap_or_default();
-    let mut labels = pool.map(|pool| pool.labels.clone()).unwrap_or_default();
-    let node = pool.and_then(|pool| pool.node.as_deref());
+    let mut allocatable = offering.map(|offering| offering.resources.clone()).unwrap_or_default();
+    let mut labels = offering.map(|offering| offering.labels.clone()).unwrap_or_default();
+    let node = offering.and_then(|offering| offering.node.as_deref());
     let mut taints = node.map(|node| node.taints.clone()).unwrap_or_default();
     if let Some(learned) = learned {
         allocatable.overwrite(&learned.allocatable);
@@ -161,8 +162,8 @@ pub(super) fn template_from(
         for (key, value) in learned.labels.iter().chain(node.iter().flat_map(|node| &node.provider_labels)) {
             labels.entry(key.clone()).or_insert_with(|| value.clone());
         }
-    } else if let Some(pool) = pool {
-        labels = node_labels(pool);
+    } else if let Some(offering) = offering {
+        labels = node_labels(offering);
     }
     // A storage driver labels a node only some time after it is ready, so its label counts until settled nodes lack it.
     let mut assumed = zones.missing(&labels);
@@ -186,36 +187,42 @@ pub(super) fn template_from(
     template
 }
 
-/// Takes in what ready nodes of each pool are like, of those that were made as its nodes are made now. A pool without
+/// Takes in what ready nodes of each offering are like, of those that were made as its nodes are made now. An offering without
 /// one keeps what was learned before, until it is configured otherwise or [`doubts`] says so.
 pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
     let by_id: BTreeMap<&NodeId, &KubeNode> = cluster.nodes.iter().map(|node| (&node.id, node)).collect();
-    let mut ready: BTreeMap<&PoolId, (&Pool, Vec<&KubeNode>)> = BTreeMap::new();
+    let mut ready: BTreeMap<&OfferingId, (&Offering, Vec<&KubeNode>)> = BTreeMap::new();
     for instance in draft.instances.values().filter(|i| i.state().name() == StateName::Running) {
         let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
         let is_sound =
             |node: &&KubeNode| node.ready && !draft.memory.kube.broken_since.contains_key(&node.id);
         let Some(node) = node.filter(is_sound) else { continue };
-        let pool = draft.pool(instance.pool()).filter(|pool| !is_outdated(instance, pool));
-        if let Some(pool) = pool {
-            ready.entry(&pool.id).or_insert((pool, Vec::new())).1.push(node);
+        let offering =
+            draft.offering(instance.offering()).filter(|offering| !is_outdated(instance, offering));
+        if let Some(offering) = offering {
+            ready.entry(&offering.id).or_insert((offering, Vec::new())).1.push(node);
         }
     }
     let (overhead, zones) = (Overhead::of(cluster), ZoneLabels::of(cluster));
-    let look = |(id, (pool, nodes)): (&PoolId, (&Pool, Vec<&KubeNode>))| {
-        let mut learned = learned(pool, &nodes, &overhead);
-        learn_nature(draft, policy, pool, &nodes, &zones, &mut learned);
+    let look = |(id, (offering, nodes)): (&OfferingId, (&Offering, Vec<&KubeNode>))| {
+        let mut learned = learned(offering, &nodes, &overhead);
+        learn_nature(draft, policy, offering, &nodes, &zones, &mut learned);
         (id.clone(), learned)
     };
-    let seen: BTreeMap<PoolId, Learned> = ready.into_iter().map(look).collect();
-    let configured = draft.snapshot.pools.iter();
-    let configured: BTreeMap<&PoolId, &Pool> = configured.rev().map(|pool| (&pool.id, pool)).collect();
-    let (memory, pools) = (&mut draft.memory.kube, &draft.memory.known_pools);
+    let seen: BTreeMap<OfferingId, Learned> = ready.into_iter().map(look).collect();
+    let configured = draft.snapshot.offerings.iter();
+    let configured: BTreeMap<&OfferingId, &Offering> =
+        configured.rev().map(|offering| (&offering.id, offering)).collect();
+    let (memory, offerings) = (&mut draft.memory.kube, &draft.memory.known_offerings);
     memory.learned.retain(|id, learned| {
-        configured.get(id).copied().or_else(|| pools.get(id)).is_some_and(|pool| is_of(learned, pool))
+        configured
+            .get(id)
+            .copied()
+            .or_else(|| offerings.get(id))
+            .is_some_and(|offering| is_of(learned, offering))
     });
     let with_machines = draft.instances.values().filter(|record| record.state().cloud().is_some());
-    let occupied: BTreeSet<&PoolId> = with_machines.map(|record| record.pool()).collect();
+    let occupied: BTreeSet<&OfferingId> = with_machines.map(|record| record.offering()).collect();
     for (_, learned) in memory.learned.iter_mut().filter(|(id, _)| !occupied.contains(id)) {
         learned.vacant_since.get_or_insert(draft.snapshot.now);
     }
@@ -228,7 +235,7 @@ pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
 fn learn_nature(
     draft: &Draft<'_>,
     policy: &KubePolicy,
-    pool: &Pool,
+    offering: &Offering,
     nodes: &[&KubeNode],
     zones: &ZoneLabels,
     learned: &mut Learned,
@@ -242,13 +249,15 @@ fn learn_nature(
     };
     let nodes: Vec<&KubeNode> = nodes.iter().filter(tells).copied().collect();
     let Some(first) = nodes.first() else {
-        if let Some(before) = draft.memory.kube.learned.get(&pool.id).filter(|before| is_of(before, pool)) {
+        if let Some(before) =
+            draft.memory.kube.learned.get(&offering.id).filter(|before| is_of(before, offering))
+        {
             (learned.taints, learned.lacks) = (before.taints.clone(), before.lacks.clone());
         }
         return;
     };
-    let declared = pool.node.as_deref().cloned().unwrap_or_default();
-    let rules = pool.id.setting_in(&policy.pools);
+    let declared = offering.node.as_deref().cloned().unwrap_or_default();
+    let rules = policy.rules(&offering.id);
     let is_new = |taint: &&Taint| {
         !is_temporary(taint)
             && !rules.is_some_and(|rules| rules.rollout_taints.contains(&taint.key))
@@ -261,7 +270,7 @@ fn learn_nature(
         nodes.iter().all(|node| node.labels.get(*key) != Some(*value))
     };
     let mut expected = zones.missing(&first.labels);
-    expected.extend(pool.labels.clone());
+    expected.extend(offering.labels.clone());
     learned.lacks = expected.iter().filter(lacks).map(|(key, _)| key.clone()).collect();
 }
 
@@ -273,18 +282,18 @@ fn is_temporary(taint: &Taint) -> bool {
 
 fn warn(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
-    for pool in &snapshot.pools {
-        let Some(learned) = draft.memory.kube.learned.get(&pool.id) else { continue };
+    for offering in &snapshot.offerings {
+        let Some(learned) = draft.memory.kube.learned.get(&offering.id) else { continue };
         let taints: Vec<String> = learned.taints.iter().map(ToString::to_string).collect();
-        let declared = learned.lacks.iter().filter(|key| pool.labels.contains_key(*key));
+        let declared = learned.lacks.iter().filter(|key| offering.labels.contains_key(*key));
         let labels: Vec<String> = declared.map(ToString::to_string).collect();
         if !(taints.is_empty() && labels.is_empty()) {
-            draft.warn(Subject::Pool(pool.id.clone()), Reason::NodesDiffer { taints, labels });
+            draft.warn(Subject::Pool((&offering.id).into()), Reason::NodesDiffer { taints, labels });
         }
     }
 }
 
-/// Is this a new node that may yet become what its pool declares? Until then it is taken for that, so that no other is
+/// Is this a new node that may yet become what its offering declares? Until then it is taken for that, so that no other is
 /// launched for the same pods.
 pub(super) fn may_settle(
     draft: &Draft<'_>,
@@ -297,7 +306,7 @@ pub(super) fn may_settle(
         return false;
     }
     // The provider's labels are there from the start, or never.
-    let declared = draft.pool(&template.id.as_str().into()).and_then(|pool| pool.node.as_deref());
+    let declared = draft.offering(&template.id.as_str().into()).and_then(|offering| offering.node.as_deref());
     let may_come =
         |key: &str| key != HOSTNAME && declared.is_none_or(|node| !node.provider_labels.contains_key(key));
     let lacks = |(key, value): (&Arc<str>, &Arc<str>)| may_come(key) && node.labels.get(key) != Some(value);
@@ -306,17 +315,17 @@ pub(super) fn may_settle(
     differs && !cluster.pods.iter().any(|pod| pod.node.as_ref() == Some(&node.id) && !pod.is_of_node())
 }
 
-fn is_of(learned: &Learned, pool: &Pool) -> bool {
-    learned.launch_hash == pool.launch_hash && learned.declared == pool.resources
+fn is_of(learned: &Learned, offering: &Offering) -> bool {
+    learned.launch_hash == offering.launch_hash && learned.declared == offering.resources
 }
 
-fn learned(pool: &Pool, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
+fn learned(offering: &Offering, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
     let mut sizes: BTreeMap<(&Resources, Resources), usize> = BTreeMap::new();
     nodes.iter().for_each(|node| *sizes.entry((&node.allocatable, overhead.on(&node.id))).or_default() += 1);
     let names: BTreeSet<&Arc<str>> = sizes.keys().flat_map(|(allocatable, _)| allocatable.0.keys()).collect();
     let usual = |name: &Arc<str>| {
         // If the newest node has all that is declared, older ones with less say nothing about the next one.
-        let declared = pool.resources.get(name);
+        let declared = offering.resources.get(name);
         let is_whole = |allocatable: &Resources| allocatable.get(name) >= declared;
         let is_mended = nodes.last().is_some_and(|newest| is_whole(&newest.allocatable));
         let telling = sizes.iter().filter(|((allocatable, _), _)| !is_mended || is_whole(allocatable));
@@ -332,7 +341,7 @@ fn learned(pool: &Pool, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
     for node in nodes {
         labels.retain(|key, value| node.labels.get(key) == Some(value));
     }
-    let (launch_hash, declared) = (pool.launch_hash.clone(), pool.resources.clone());
+    let (launch_hash, declared) = (offering.launch_hash.clone(), offering.resources.clone());
     Learned { allocatable, labels, launch_hash, declared, ..Learned::default() }
 }
 
