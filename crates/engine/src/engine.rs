@@ -59,7 +59,7 @@ impl Engine {
         session.setup.policy.polars()?;
         let status = session.target_status(now, &session.memory, &self.listings);
         let scale = status.scale();
-        if session.reconciled || session.memory.serial > 0 || session.memory.target.is_some() {
+        if session.reconciled || session.memory.serial > 0 || session.memory.polars.target.is_some() {
             return Some(scale);
         }
         // With a new store, only the providers know how many workers there are. A scheduler keeps the first number it reads.

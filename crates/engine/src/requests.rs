@@ -82,7 +82,7 @@ impl WorkloadSession {
 
     /// Does the plan terminate a worker, while a waiting request keeps one that the last request did not?
     fn may_end_a_kept_worker(&self, plan: &Plan) -> bool {
-        let kept = self.memory.target.as_ref().map(|target| &target.request.keep);
+        let kept = self.memory.polars.target.as_ref().map(|target| &target.request.keep);
         let keeps_more = |request: &Request| match &request.ask {
             Ask::ScaleTo(new) => new.keep.iter().any(|name| kept.is_none_or(|kept| !kept.contains(name))),
             Ask::Action(_) => false,

@@ -169,7 +169,7 @@ impl WorkloadSession {
     pub(crate) fn was_deaf(&mut self, now: Timestamp) {
         self.deaf_until = now;
         self.memory.missed_requests(now);
-        if self.memory.target.is_some() && matches!(self.stage, Stage::Planning(_)) {
+        if self.memory.polars.target.is_some() && matches!(self.stage, Stage::Planning(_)) {
             (self.stage, self.dirty) = (Stage::Idle, true);
         }
     }
@@ -361,7 +361,7 @@ impl WorkloadSession {
 
         // A request from before that time may have been stored and yet answered with an error. Then the scheduler puts the
         // workers back to use without another request.
-        if self.memory.target.as_ref().is_some_and(|target| target.accepted_at <= self.deaf_until) {
+        if self.memory.polars.target.as_ref().is_some_and(|target| target.accepted_at <= self.deaf_until) {
             snapshot.memory.missed_requests(now);
         }
         crate::joined::name_machines(&mut snapshot);

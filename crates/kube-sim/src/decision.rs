@@ -2,7 +2,7 @@
 
 use crate::nodes;
 use ostler_model::kube::Cluster;
-use ostler_model::{NodeId, OfferingIx};
+use ostler_model::{ChangeIx, NodeId, OfferingIx};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Decision, Machine, Place, Problem};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,11 +22,11 @@ pub fn apply(
         let new = (0..launch.count).map(|_| next.launch(launch.offering, name(launch.offering)));
         launched.entry(launch.offering).or_default().extend(new);
     }
-    for change in &decision.replacements {
-        change.remove.iter().for_each(|&old| next.machines[old].replaced = true);
+    for (index, change) in ChangeIx::enumerate(&decision.replacements) {
+        change.remove.iter().for_each(|&old| next.machines[old].old_in = Some(index));
         for offering in change.add.iter().flat_map(|&(offering, count)| (0..count).map(move |_| offering)) {
             let new = next.launch(offering, name(offering));
-            next.machines[new].replaces = true;
+            next.machines[new].new_in = Some(index);
         }
     }
     next.boot();
@@ -65,11 +65,11 @@ impl Next<'_> {
         }
         // As in the planner, a replacement is over when its new machines are up and no old one is still waiting to go.
         let goes_on = |one: &Machine| {
-            one.replaces && one.stage.is_coming()
-                || one.replaced && one.stage == Stage::Up && one.unneeded_since.is_some()
+            one.replaces_others() && one.stage.is_coming()
+                || one.is_being_replaced() && one.stage == Stage::Up && one.unneeded_since.is_some()
         };
         if !self.machines.iter().any(goes_on) {
-            self.machines.iter_mut().for_each(|one| (one.replaces, one.replaced) = (false, false));
+            self.machines.iter_mut().for_each(|one| (one.new_in, one.old_in) = (None, None));
         }
     }
 

@@ -69,6 +69,8 @@ indices! {
     OfferingIx;
     /// The position of a pool in [`Pools`](crate::Pools).
     PoolIx;
+    /// The position of a disruption among those in progress.
+    ChangeIx;
 }
 
 /// Like [`Enumerate`](core::iter::Enumerate), with a typed position.

@@ -39,8 +39,7 @@ pub enum Action {
 }
 
 /// The actions that are in force.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Overrides {
     /// Nothing is launched or removed.
     pub paused: bool,
@@ -51,7 +50,6 @@ pub struct Overrides {
     /// Lowered maximums.
     pub caps: BTreeMap<PoolRef, u32>,
     /// Adopted machines that have no record yet, or whose workload is still held.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub adopted: BTreeSet<CloudId>,
 }
 

@@ -37,8 +37,9 @@ mod worker_stays;
 pub use action::{Action, Overrides};
 pub use headroom::{Growth, HeadroomReport, Places};
 pub use memory::{
-    Identity, Idle, KubeMemory, LastLaunch, Learned, Memory, NotTaken, OfferingMemory, PassedOver,
-    RefusedRequest, Replacing, Smaller, TakenTurn, Timers,
+    ActiveChange, Identity, Idle, KubeMemory, LastLaunch, Learned, Memory, NodeMemory, Nodes, NotTaken,
+    OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest, Smaller, TakenTurn, Timers,
+    UnneededTimer,
 };
 pub use ostler_packing::pods::problem::{Keep as NodeStays, Waste};
 pub use ownership::UnownedMachine;

@@ -110,7 +110,7 @@ impl<'a> TargetStatus<'a> {
     /// The names of our records, and those in the lists of the Polars scheduler. Final records count too, because a
     /// machine that one listing left out may come back.
     fn proven_names(&self) -> BTreeSet<&'a InstanceId> {
-        let requests = self.memory.target.iter().map(|target| &target.request);
+        let requests = self.memory.polars.target.iter().map(|target| &target.request);
         let listed = requests.flat_map(|request| request.keep.iter().chain(&request.delete));
         self.instances.iter().map(|instance| instance.name()).chain(listed).collect()
     }

@@ -150,8 +150,8 @@ pub struct TargetReport {
 impl TargetReport {
     pub(crate) fn new(target_status: &TargetStatus<'_>, answer: &Answer) -> Self {
         Self {
-            target: target_status.memory.target.clone(),
-            refused: target_status.memory.refused.clone(),
+            target: target_status.memory.polars.target.clone(),
+            refused: target_status.memory.polars.refused.clone(),
             scale: target_status.scale(),
             short: answer.short,
             held: answer.held,

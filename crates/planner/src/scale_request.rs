@@ -2,6 +2,7 @@
 //! launches and removes workers.
 
 use crate::fleet::stays;
+use crate::memory::PolarsMemory;
 use crate::memory::RefusedRequest;
 use crate::plan::{Note, Plan, Severity, Subject};
 use crate::reason::Reason;
@@ -64,27 +65,30 @@ impl TargetStatus<'_> {
 
     fn take(&self, request: &ScaleRequest) -> Verdict {
         let (request, unknown) = self.known(request);
-        let last = self.memory.target.as_ref();
+        let last = self.memory.polars.target.as_ref();
         let is_retry = last.is_some_and(|last| !last.fewer && self.is_retry(&request, last));
         let silent = last.is_some_and(|last| self.fell_silent(&request, last.accepted_at, is_retry));
         let grows = self.may_grow(&request);
         let surplus = self.workers() > request.keep.len().max(request.amount as usize);
         let fewer = !grows && (silent || surplus && !is_retry);
         let again = last.is_some_and(|last| last.request == request && !last.is_in_doubt);
-        if again && self.memory.refused.is_none() && !fewer {
+        if again && self.memory.polars.refused.is_none() && !fewer {
             return Verdict { answer: Ok(()), plan: None };
         }
         let seq = last.map_or(1, |last| last.seq + 1);
         let mut notes = self.notes(&request, seq, unknown);
         notes.sort_by_key(|note| note.severity);
         let target = Some(Target { request, seq, accepted_at: self.now, fewer, is_in_doubt: false });
-        let memory = crate::Memory { target, found: None, refused: None, ..self.memory.clone() };
+        let memory = crate::Memory {
+            polars: PolarsMemory { target, found: None, refused: None },
+            ..self.memory.clone()
+        };
         Verdict { answer: Ok(()), plan: Some(self.plan(memory, notes)) }
     }
 
     /// A number above the scheduler's own size means that a query is about to start, on any worker that is free.
     fn may_grow(&self, request: &ScaleRequest) -> bool {
-        let Some(last) = &self.memory.target else { return request.amount > self.inherited() };
+        let Some(last) = &self.memory.polars.target else { return request.amount > self.inherited() };
         let wants_free_workers = request.delete.is_empty() && request.amount as usize > request.keep.len();
         request.amount > last.request.amount || last.is_in_doubt && wants_free_workers
     }
@@ -133,7 +137,7 @@ impl TargetStatus<'_> {
             offering: offering.clone(),
             unknown: unknown.clone(),
         };
-        let again = self.memory.refused.as_ref().is_some_and(|last| last.is_like(&refused));
+        let again = self.memory.polars.refused.as_ref().is_some_and(|last| last.is_like(&refused));
         let (why, reason) = match unknown {
             Some(name) => {
                 (Refusal::UnknownWorker { name: name.clone() }, Reason::TargetNameUnknown { amount, name })
@@ -143,7 +147,8 @@ impl TargetStatus<'_> {
                 Reason::TargetRefused { amount, pool: offering },
             ),
         };
-        let memory = crate::Memory { refused: Some(refused), ..self.memory.clone() };
+        let mut memory = self.memory.clone();
+        memory.polars.refused = Some(refused);
         let plan = (!again).then(|| self.plan(memory, alloc::vec![note(Severity::Warning, reason)]));
         Verdict { answer: Err(why), plan }
     }

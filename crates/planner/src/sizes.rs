@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 const MEMORY: &str = "memory";
 
 /// The size of a pool's last nodes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Measured {
     /// The largest amount of each resource.
     pub resources: Resources,
@@ -52,7 +52,7 @@ impl Sizes {
 
         let workers = workers_by_offering(snapshot);
         for offering in snapshot.offerings.iter().filter(|offering| offering.max > 0) {
-            let remembered = snapshot.memory.measured.get(&offering.id);
+            let remembered = snapshot.memory.ray.measured.get(&offering.id);
             let totals = workers.get(&offering.id).into_iter().flatten().copied();
             if offering.resources.0.is_empty() {
                 let remembered = remembered.filter(|size| size.launch_hash == offering.launch_hash);
@@ -103,7 +103,7 @@ impl Sizes {
         }
 
         let known = self.whole.into_iter().filter_map(|(offering, size)| Some((offering, size?)));
-        draft.memory.measured = known.chain(self.memory).collect();
+        draft.memory.ray.measured = known.chain(self.memory).collect();
     }
 }
 
@@ -112,7 +112,7 @@ impl Snapshot {
     pub fn offerings_with_measured_memory(&self) -> Vec<Offering> {
         let mut offerings = self.offerings.clone();
         for offering in offerings.iter_mut().filter(|offering| offering.resources.get(MEMORY).is_zero()) {
-            let measured = self.memory.measured.get(&offering.id).map(|size| &size.resources);
+            let measured = self.memory.ray.measured.get(&offering.id).map(|size| &size.resources);
             if let Some(size) = most_memory(offering, measured.into_iter()) {
                 offering.resources.overwrite(&size.resources);
             }

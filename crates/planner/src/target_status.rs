@@ -65,7 +65,7 @@ impl TargetStatus<'_> {
     /// The question, and which record each of its workers is.
     pub(crate) fn question(&self) -> (Question, Vec<&Instance>) {
         let (names, notices) = (self.names(), self.notices());
-        let request = self.memory.target.as_ref().map(|target| &target.request);
+        let request = self.memory.polars.target.as_ref().map(|target| &target.request);
         let (mut workers, mut records) = (Vec::new(), Vec::new());
         for instance in &self.instances {
             let stage = match notices.stage(instance) {
@@ -99,13 +99,13 @@ impl TargetStatus<'_> {
         let allowances = allowances(self.policy, self.offerings, &former, self.memory, self.now, instances());
         let offerings =
             OfferingIx::all(self.offerings.len()).map(|n| self.offering(n, &allowances)).collect();
-        let amount = request.map(|request| request.amount).or(self.memory.found);
+        let amount = request.map(|request| request.amount).or(self.memory.polars.found);
         (Question { amount, max_total: self.policy.max_workers, allowances, offerings, workers }, records)
     }
 
     /// Had the worker stopped answering before the last request? Then another takes its place, even if it cannot go yet.
     fn is_written_off(&self, instance: &Instance) -> bool {
-        let since = self.memory.missing_since.get(instance.id()).zip(self.memory.target.as_ref());
+        let since = self.memory.missing_since.get(instance.id()).zip(self.memory.polars.target.as_ref());
         since.is_some_and(|(&since, target)| {
             since + self.policy.timeouts.node_missing < target.accepted_at
                 && !target.request.keep.contains(instance.name())

@@ -28,7 +28,7 @@ impl Memory {
         since: Option<Timestamp>,
         now: Timestamp,
     ) -> Option<WorkerStays> {
-        let Some(target) = &self.target else { return Some(WorkerStays::MayBeBusy) };
+        let Some(target) = &self.polars.target else { return Some(WorkerStays::MayBeBusy) };
         if target.request.keep.contains(name) {
             return Some(WorkerStays::Kept);
         }
@@ -54,13 +54,15 @@ impl Draft<'_> {
     pub(crate) fn is_released(&self, serial: Serial) -> bool {
         let names = Names::of_listings(&self.snapshot.listings, &self.snapshot.workload);
         let name = names.of(&self.instances[&serial]);
-        self.memory.target.as_ref().is_some_and(|target| target.request.delete.contains(name))
+        self.memory.polars.target.as_ref().is_some_and(|target| target.request.delete.contains(name))
             || self.memory.why_worker_stays(name, None, self.snapshot.now).is_none()
     }
 
     /// Has a request come since this worker's termination began, which does not give it up?
     pub(crate) fn is_wanted_again(&self, serial: Serial) -> bool {
-        let (instance, Some(target)) = (&self.instances[&serial], &self.memory.target) else { return false };
+        let (instance, Some(target)) = (&self.instances[&serial], &self.memory.polars.target) else {
+            return false;
+        };
         let began = instance.history().iter().find(|entered| entered.state == StateName::Terminating);
         began.is_some_and(|began| began.at < target.accepted_at) && !target.fewer && !self.is_released(serial)
     }

@@ -265,7 +265,8 @@ impl Simulation {
             |site: &Site| site.records.values().any(|one| one.state().name() == StateName::Allocated);
         // The wait after failed drains grows beyond every setting. A node with pods may stay for good.
         let rests = |site: &Site| {
-            let mut nodes = site.memory.kube.failed_drains.keys();
+            let mut nodes =
+                site.memory.kube.nodes.iter().filter_map(|(id, node)| node.failed_drains.map(|_| id));
             let is_kept = |node: &NodeId| {
                 let mut reports =
                     self.plans.get(&site.setup.workload).into_iter().flat_map(|plan| &plan.report.instances);

@@ -33,7 +33,7 @@ pub fn record_from_text(text: &str) -> Result<Instance, WireError> {
 
 /// The planner's memory as text.
 pub fn memory_to_text(memory: &Memory) -> String {
-    if memory.target.is_none() {
+    if memory.polars.target.is_none() {
         return to_text(memory);
     }
     // Someone may go back to a release that refuses a request under both of its names.
@@ -167,7 +167,8 @@ mod tests {
             fewer: false,
             is_in_doubt: false,
         };
-        let memory = Memory { target: Some(target), ..Memory::default() };
+        let mut memory = Memory::default();
+        memory.polars.target = Some(target);
         let text = memory_to_text(&memory);
         assert!(text.contains("\"request\"") && !text.contains("\"wish\""), "{text}");
         assert_eq!(memory_from_text(&text).ok(), Some(memory));

@@ -27,12 +27,18 @@ fn recording(workload: &str) -> Recording {
 fn recordings_open_with_what_is_particular_to_each_kind_of_workload() {
     let snapshot = recording("kubernetes").snapshot;
     assert!(snapshot.policy.kubernetes().is_some_and(|kube| kube.unneeded == Millis::secs(60)));
-    assert_eq!((snapshot.memory.kube.replacing.len(), snapshot.memory.kube.drain_failed.len()), (1, 1));
+    assert_eq!(
+        (
+            snapshot.memory.kube.changes.len(),
+            snapshot.memory.kube.nodes.iter().filter_map(|(_, node)| node.drain_failed_at).count()
+        ),
+        (1, 1)
+    );
 
     let snapshot = recording("polars").snapshot;
-    let target = snapshot.memory.target.expect("a target").request;
+    let target = snapshot.memory.polars.target.expect("a target").request;
     assert_eq!((target.amount, target.keep.len(), target.delete.len()), (5, 1, 1));
-    assert!(snapshot.memory.refused.is_some());
+    assert!(snapshot.memory.polars.refused.is_some());
     assert!(snapshot.policy.polars().is_some_and(|polars| polars.blind_pools.len() == 1));
 
     let snapshot = recording("ray").snapshot;

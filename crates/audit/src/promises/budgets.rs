@@ -35,7 +35,8 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
             count[0] += 1;
             count[1] += u64::from(goes_on && budget.within.is_none() && budget.covers(DrainReason::Empty));
         }
-        for drain in world.snapshot.memory.kube.disruptions.iter().filter(|drain| budget.counts(drain, now)) {
+        for drain in world.snapshot.memory.kube.recent_drains.iter().filter(|drain| budget.counts(drain, now))
+        {
             counts.entry(domain(&drain.labels)).or_default()[1] += 1;
         }
         let covered = begun.iter().filter(|(_, reason)| budget.covers(*reason));

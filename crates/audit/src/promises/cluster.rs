@@ -95,7 +95,8 @@ fn has_restarted(world: &World<'_>, state: &WorkloadState) -> bool {
 fn is_unclaimed_copy(world: &World<'_>) -> bool {
     let (policy, memory) = (&world.snapshot.policy, &world.snapshot.memory);
     let (Some(then), Some(now)) = (&memory.identity.vantage, &policy.ownership.vantage) else { return false };
-    let names = memory.target.iter().flat_map(|target| target.request.keep.union(&target.request.delete));
+    let names =
+        memory.polars.target.iter().flat_map(|target| target.request.keep.union(&target.request.delete));
     let is_claimed = memory.identity.disputed
         && names.into_iter().any(|name| world.before.values().any(|one| one.name() == name));
     let is_copy = then.store.is_some() && now.store.is_some() && then.store != now.store;

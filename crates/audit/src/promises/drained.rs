@@ -50,7 +50,7 @@ fn loaded<'c>(cluster: &'c Cluster, policy: &KubePolicy) -> BTreeSet<&'c NodeId>
 /// Has the node been seen not to be ready for so long that nothing on it is waited for?
 fn is_given_up(world: &World<'_>, cluster: &Cluster, policy: &KubePolicy, node: &NodeId) -> bool {
     let unready = cluster.nodes.iter().any(|kube| kube.id == *node && !kube.ready);
-    let since = world.snapshot.memory.kube.unready_since.get(node).copied();
+    let since = world.snapshot.memory.kube.nodes.get(node).unready_since;
     let now = world.snapshot.now;
     unready && now.since(since.unwrap_or(now)) >= policy.unready
 }

@@ -10,7 +10,7 @@ use ostler_model::{EndCause, InstanceId};
 /// Workers that the scheduler's last request wants to keep, and that the plan would end. That a machine is gone is a
 /// fact and no decision, and a queued launch has no machine.
 pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
-    let Some(target) = &world.snapshot.memory.target else { return Vec::new() };
+    let Some(target) = &world.snapshot.memory.polars.target else { return Vec::new() };
     if world.shutdown_is_due() {
         return Vec::new();
     }

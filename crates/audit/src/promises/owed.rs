@@ -50,7 +50,7 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
                 let has_min =
                     world.snapshot.offerings.iter().any(|offering| offering.min.max(offering.pool.min) > 0);
                 let memory = &world.snapshot.memory;
-                has_min || memory.target.is_some() || memory.found.is_some()
+                has_min || memory.polars.target.is_some() || memory.polars.found.is_some()
             }
         };
         if !owed {

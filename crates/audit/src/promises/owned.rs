@@ -54,7 +54,7 @@ pub(super) fn is_our_name(world: &World<'_>, name: &InstanceId) -> bool {
     let session = world.state.map_or(&memory.session, |state| &state.session);
     let of_session = (!session.is_empty()).then(|| ClusterMark::of(session));
     let mark = world.snapshot.policy.ownership.mark.or(of_session);
-    let request = memory.target.as_ref().map(|target| &target.request);
+    let request = memory.polars.target.as_ref().map(|target| &target.request);
     name.as_str().starts_with(&format!("i-{:08x}-", memory.seed as u32))
         || mark.is_some_and(|mark| name.as_str().ends_with(&format!("-{mark}")))
         || request.is_some_and(|request| request.keep.contains(name) || request.delete.contains(name))

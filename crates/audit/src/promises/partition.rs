@@ -19,7 +19,9 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let mut found = Vec::new();
     for (step, event, from) in world.moves() {
         let lost_at = match (event, from.node()) {
-            (Event::NodeGone { cause: EndCause::Unready }, Some(node)) => memory.kube.unready_since.get(node),
+            (Event::NodeGone { cause: EndCause::Unready }, Some(node)) => {
+                memory.kube.nodes.get(node).unready_since.as_ref()
+            }
             (Event::NodeGone { cause: EndCause::NodeLost }, _) if from.name() == StateName::Running => {
                 memory.missing_since.get(&step.instance)
             }

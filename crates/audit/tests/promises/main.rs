@@ -331,7 +331,7 @@ fn a_number_that_was_given_before_is_found() {
 fn the_end_of_a_worker_that_must_stay_is_found() {
     let kept = |world: &mut Snapshot| {
         let request = ScaleRequest { amount: 0, keep: ["i1".into()].into(), ..ScaleRequest::default() };
-        world.memory.target =
+        world.memory.polars.target =
             Some(Target { request, seq: 1, accepted_at: NOW, fewer: false, is_in_doubt: false });
     };
     check(

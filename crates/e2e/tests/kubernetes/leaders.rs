@@ -107,7 +107,7 @@ fn unneeded_since(world: &World, node: &NodeId) -> Option<Timestamp> {
     let connection = Connection::read_write(world.lab.kubeconfig());
     let store = KubernetesStore::open(&connection, &world.namespace, "ostler", 1000).expect("it opens");
     let text = store.load(&"prod".into()).expect("it can be read").memory?;
-    ostler_wire::memory_from_text(&text).expect("a memory").kube.unneeded_since.get(node).copied()
+    ostler_wire::memory_from_text(&text).expect("a memory").kube.nodes.get(node).unneeded?.running_since()
 }
 
 /// What the leader knew is not lost with it: how long a node has been unneeded, and that a pool is refused.

@@ -12,7 +12,7 @@ use ostler_model::kube::{
     CLOSED_TAINTS, Cluster, Disruption, DrainRules, EvictionBlocker, KubeNode, KubePolicy, Pod, PodSpec,
     PoolRules, Provisioning,
 };
-use ostler_model::{EndCause, Millis, Motive, OfferingId, OfferingIx, Pool, Price, Timestamp};
+use ostler_model::{ChangeIx, EndCause, Millis, Motive, OfferingId, OfferingIx, Pool, Price, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Which nodes should exist for these pods, given those that do?
@@ -227,10 +227,10 @@ pub struct Machine {
     pub launched_at: Option<Timestamp>,
     /// It was launched as a replacement, whatever came of that.
     pub is_replacement: bool,
-    /// It replaces others that are still there, and counts as needed until they are gone.
-    pub replaces: bool,
-    /// Others were launched to replace it. It goes first, and only its pods may move to them.
-    pub replaced: bool,
+    /// The replacement in progress that has launched this machine. It counts as needed until the old ones are gone.
+    pub new_in: Option<ChangeIx>,
+    /// The replacement in progress that removes this machine. Only the pods of such machines may move to new ones.
+    pub old_in: Option<ChangeIx>,
     /// Its drain has begun for this reason, and can still be cancelled.
     pub leaving_for: Option<EndCause>,
     /// The pods that the last plan placed on it, from [`Decision::seats`].
@@ -238,6 +238,14 @@ pub struct Machine {
 }
 
 impl Machine {
+    pub const fn replaces_others(&self) -> bool {
+        self.new_in.is_some()
+    }
+
+    pub const fn is_being_replaced(&self) -> bool {
+        self.old_in.is_some()
+    }
+
     /// A machine of which nothing else is known.
     pub const fn new(
         name: Arc<str>,
@@ -259,8 +267,8 @@ impl Machine {
             unready_since: None,
             launched_at: None,
             is_replacement: false,
-            replaces: false,
-            replaced: false,
+            new_in: None,
+            old_in: None,
             leaving_for: None,
             seats: Vec::new(),
         }

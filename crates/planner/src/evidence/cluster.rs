@@ -139,7 +139,8 @@ fn is_foreign_copy(snapshot: &Snapshot) -> bool {
     let has_moved = before.host != now.host || before.endpoint != now.endpoint;
     let is_copy = before.store.zip(now.store).is_some_and(|(before, now)| before != now);
     // The request that was copied with the store is dropped when the dispute begins.
-    let request = snapshot.memory.target.as_ref().filter(|_| identity.disputed).map(|target| &target.request);
+    let request =
+        snapshot.memory.polars.target.as_ref().filter(|_| identity.disputed).map(|target| &target.request);
     let is_named = |record: &Instance| {
         request.is_some_and(|request| {
             request.keep.contains(record.name()) || request.delete.contains(record.name())

@@ -9,10 +9,9 @@ use crate::memory::KubeMemory;
 use ostler_lifecycle::Instance;
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{CloudPhase, EndCause, Motive, Timestamp};
-use serde::{Deserialize, Serialize};
 
 /// Too many nodes are out of touch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Partition {
     /// How many are.
     pub lost: u32,

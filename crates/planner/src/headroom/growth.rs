@@ -18,31 +18,40 @@ const MOST_SHAPES: usize = 64;
 /// Further shapes are ignored, so that one period cannot displace all the others.
 const MOST_SHAPES_OF_A_PERIOD: usize = 16;
 
-/// How demand has grown recently. It is empty without `headroom: auto`.
+/// How demand has grown recently. It is empty without `headroom: auto`. Its stored names are released.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Growth<R> {
     /// How long machines take to boot. The records of machines are forgotten sooner than this is outdated.
+    #[serde(rename = "boot")]
     boot: Option<Millis>,
     /// When the demand was last seen to change, and what it was then.
+    #[serde(rename = "sample")]
     sample: Option<(Timestamp, Resources)>,
     /// The demand that has lasted.
+    #[serde(rename = "level")]
     level: Resources,
     /// The level at which the last period began.
+    #[serde(rename = "base")]
     base: Resources,
     /// The shapes that the periods refer to.
+    #[serde(rename = "shapes")]
     pub(super) shapes: Vec<R>,
     /// Oldest first.
+    #[serde(rename = "periods")]
     pub(super) periods: Vec<Period>,
 }
 
 /// The time of one boot from a change of demand on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Period {
+    #[serde(rename = "since")]
     pub(super) since: Timestamp,
     /// What demand grew by: a place in [`Growth::shapes`], and how many.
+    #[serde(rename = "arrived")]
     pub(super) arrived: Vec<(usize, u64)>,
     /// The highest demand in it.
     #[serde(default)]
+    #[serde(rename = "top")]
     top: Resources,
 }
 

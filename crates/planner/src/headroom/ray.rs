@@ -32,7 +32,7 @@ pub(crate) fn wanted(
     seen_at: Timestamp,
 ) -> Vec<Headroom> {
     if policy.scoring == Scoring::RayExact {
-        draft.memory.growth = Growth::default();
+        draft.memory.ray.growth = Growth::default();
         return Vec::new();
     }
     let found = follow(draft, state, seen_at);
@@ -57,7 +57,7 @@ pub(crate) fn warn(draft: &mut Draft<'_>, decision: &Decision) {
 fn follow(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) -> Vec<(Shape, u64)> {
     let snapshot = draft.snapshot;
     let Some(auto) = snapshot.policy.auto_headroom else {
-        draft.memory.growth = Growth::default();
+        draft.memory.ray.growth = Growth::default();
         return Vec::new();
     };
     let offerings: Vec<&Offering> = snapshot.offerings.iter().filter(|offering| offering.max > 0).collect();
@@ -65,8 +65,8 @@ fn follow(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) -> V
     let mut demand = in_use(state, &offerings);
     waiting.iter().for_each(|(shape, &count)| demand.add(&times(&shape.resources, count)));
     let boot = boot_time(draft);
-    draft.memory.growth.observe(seen_at, demand, boot, |rise| explain(&rise, &waiting, &offerings));
-    draft.memory.growth.places(auto, &snapshot.offerings, snapshot.now)
+    draft.memory.ray.growth.observe(seen_at, demand, boot, |rise| explain(&rise, &waiting, &offerings));
+    draft.memory.ray.growth.places(auto, &snapshot.offerings, snapshot.now)
 }
 
 /// Tasks and bundles that a new machine could hold.

@@ -3,39 +3,28 @@
 use alloc::collections::BTreeSet;
 use ostler_model::whereabouts::{Head, Vantage};
 use ostler_model::{CloudId, InstanceId};
-use serde::{Deserialize, Serialize};
 
 /// Which cluster the machines on record belong to, and for which of them that is not known.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Identity {
     /// From where their cluster was last seen. Stores of release 0.2.0 and earlier do not say.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub vantage: Option<Vantage>,
     /// Where its head was. Ray only.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub head: Option<Head>,
     /// The last observation showed a cluster that may be another one.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub disputed: bool,
     /// The serial number of the newest record when the session last changed.
-    #[serde(skip_serializing_if = "super::is_zero")]
     pub session_since: u64,
     /// Ostler has moved on to what may be another cluster, and none of its machines has had a node there yet.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub awaits_a_node: bool,
     /// The seed of the machines that were launched for the former cluster. A listing may have missed one that is still there.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub former_seed: Option<u32>,
     /// Records of machines that have no node, and that nothing ties to this cluster.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unconfirmed: BTreeSet<InstanceId>,
     /// Machines on record that an operator has adopted.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub adopted: BTreeSet<CloudId>,
     /// Records whose machines were waiting for an operator in the last plan. `ostler adopt` reads this while Ostler is
     /// stopped.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub held: BTreeSet<InstanceId>,
 }
 

@@ -1,6 +1,7 @@
 //! Every "since" and "until" of the memory, and the only code of the planner that knows about clock jumps.
 
-use super::{KubeMemory, Memory, OfferingMemory};
+use super::unneeded::Clock;
+use super::{KubeMemory, Memory, NodeMemory, OfferingMemory, PolarsMemory, RayMemory};
 use alloc::collections::BTreeMap;
 use core::ops::{Deref, DerefMut};
 use ostler_model::{Millis, Policy, Timestamp};
@@ -61,55 +62,31 @@ enum Counts {
 }
 
 impl Memory {
-    /// Visits every timestamp of the past. The patterns name every field, so a new one does not compile until it is classified.
+    /// Visits every timestamp of the past. The patterns name every field, so a new one does not compile until it is
+    /// classified.
     #[rustfmt::skip]
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
-            offerings, needed_until, passed_over, fragmented_since, missing_since, spending, idle, announced, target,
-            refused, kube, growth, trials, unneeded_since: never_needed,
-            seed: _, serial: _, session: _, needed: _, reported: _, overrides: _, found: _, last_launch: _,
-            mark: _, sites: _, identity: _, measured: _, known_offerings: _, on_trial: _, task_retries: _,
+            offerings, missing_since, spending, announced, trials, ray, kube,
+            polars: PolarsMemory { target, refused, found: _ },
+            seed: _, serial: _, session: _, reported: _, overrides: _, last_launch: _, mark: _, sites: _,
+            identity: _, known_offerings: _, on_trial: _,
         } = self;
-        let KubeMemory {
-            // These times are in the future, so `not_after` would erase them. `wastes_since` caps them instead.
-            waste_fades_at: _, long_waits: _,
-            unneeded_since, unready_since, drain_failed, disruptions, not_taken, replacing, turn, consolidation, other_consolidations,
-            broken_since, growth: pod_growth, devices: _, used: _, moves: _, seats: _,
-            failed_drains, learned, healed_at, partition: _,
-        } = kube;
-        [unneeded_since, unready_since, broken_since, fragmented_since].into_iter().flat_map(|timers| timers.values_mut())
-            .chain([missing_since, announced, never_needed].into_iter().flat_map(|timers| timers.values_mut()))
-            .chain(healed_at.as_mut())
-            .chain(passed_over.values_mut().map(|one| &mut one.since))
-            .chain(replacing.iter_mut().map(|one| &mut one.since))
-            .chain(consolidation.iter_mut().chain(other_consolidations).map(|one| &mut one.since))
-            .for_each(|time| visit(Counts::Observed, time));
-        let offerings = offerings.values_mut().flat_map(|offering| {
-            let OfferingMemory { refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, reclaimed_at, late: _ } = offering;
-            timed_out_at.iter_mut().chain(pending_unneeded_since).chain(reclaimed_at)
-                .chain(refusal.as_mut().map(|one| &mut one.at))
-                .chain(shortage.as_mut().map(|one| &mut one.at))
-                .chain(losses.as_mut().map(|one| &mut one.at))
-                .chain(smaller.as_mut().map(|one| &mut one.at))
-        });
-        offerings.chain([needed_until, drain_failed].into_iter().flat_map(|timers| timers.values_mut()))
+        ray.each_time(&mut visit);
+        kube.each_time(&mut visit);
+
+        missing_since.values_mut().chain(announced.values_mut()).for_each(|time| visit(Counts::Observed, time));
+        offerings.values_mut().flat_map(OfferingMemory::times_mut)
             .chain(target.as_mut().map(|one| &mut one.accepted_at))
             .chain(refused.as_mut().map(|one| &mut one.at))
             .chain(spending.as_mut().map(|one| &mut one.since))
-            .chain(idle.iter_mut().flat_map(|one| one.warned_at.iter_mut().chain([&mut one.since])))
             .chain(trials.values_mut().map(|one| &mut one.at))
-            .chain(failed_drains.values_mut().map(|one| &mut one.at))
-            .chain(learned.values_mut().filter_map(|one| one.vacant_since.as_mut()))
-            .chain(not_taken.iter_mut().map(|one| &mut one.at))
-            .chain(disruptions.iter_mut().map(|one| &mut one.at))
-            .chain(growth.times_mut().chain(pod_growth.times_mut()))
-            .chain(turn.as_mut().map(|one| &mut one.at))
             .for_each(|time| visit(Counts::Always, time));
     }
 
     /// Takes times after `now` for now, see [`Instance::not_after`](ostler_lifecycle::Instance::not_after).
     pub fn not_after(&mut self, now: Timestamp) {
-        if self.target.as_ref().is_some_and(|target| target.accepted_at > now) {
+        if self.polars.target.as_ref().is_some_and(|target| target.accepted_at > now) {
             self.expire_request();
         }
         self.each_time(|_, time| *time = now.min(*time));
@@ -117,7 +94,7 @@ impl Memory {
 
     /// Leaves out a span in which nothing was observed: whatever must be seen for long enough was not seen in it.
     pub fn skip(&mut self, span: Millis, now: Timestamp) {
-        self.idle = None;
+        self.ray.idle = None;
         self.expire_request();
         self.each_time(|counts, time| {
             if counts == Counts::Observed {
@@ -129,11 +106,83 @@ impl Memory {
     /// After a restart, timers that can end running work start again. The clock may just have been set forward.
     pub fn restart_timeouts(&mut self, policy: &Policy, now: Timestamp) {
         if let Some(policy) = policy.kubernetes() {
-            self.kube.unready_since.retain(|_, since| now.since(*since) < policy.unready);
+            self.kube.nodes.update_each(|_, node| {
+                node.unready_since.take_if(|since| now.since(*since) >= policy.unready);
+            });
             self.missing_since.retain(|_, since| now.since(*since) < policy.unready);
         }
         if policy.polars().is_some() {
             self.announced.values_mut().for_each(|since| *since = now);
+        }
+    }
+}
+
+impl OfferingMemory {
+    #[rustfmt::skip]
+    fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
+        let Self {
+            refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, reclaimed_at, late: _,
+        } = self;
+        timed_out_at.iter_mut().chain(pending_unneeded_since).chain(reclaimed_at)
+            .chain(refusal.as_mut().map(|one| &mut one.at))
+            .chain(shortage.as_mut().map(|one| &mut one.at))
+            .chain(losses.as_mut().map(|one| &mut one.at))
+            .chain(smaller.as_mut().map(|one| &mut one.at))
+    }
+}
+
+impl RayMemory {
+    #[rustfmt::skip]
+    fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
+        let Self {
+            needed_until, unneeded_since, passed_over, fragmented_since, growth, idle,
+            measured: _, needed: _, task_retries: _,
+        } = self;
+        fragmented_since.values_mut().chain(unneeded_since.values_mut())
+            .chain(passed_over.values_mut().map(|one| &mut one.since))
+            .for_each(|time| visit(Counts::Observed, time));
+        needed_until.values_mut().chain(growth.times_mut())
+            .chain(idle.iter_mut().flat_map(|one| one.warned_at.iter_mut().chain([&mut one.since])))
+            .for_each(|time| visit(Counts::Always, time));
+    }
+}
+
+impl KubeMemory {
+    #[rustfmt::skip]
+    fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
+        let Self {
+            nodes, changes, consolidations, healed_at, recent_drains, learned, not_taken, growth, turn,
+            partition: _, moves: _, seats: _, has_only_earlier_consolidations: _,
+        } = self;
+        nodes.update_each(|_, node| node.each_time(visit));
+
+        healed_at.iter_mut()
+            .chain(changes.iter_mut().map(|one| &mut one.progress_at))
+            .chain(consolidations.iter_mut().map(|one| &mut one.since))
+            .for_each(|time| visit(Counts::Observed, time));
+        growth.times_mut()
+            .chain(learned.values_mut().filter_map(|one| one.vacant_since.as_mut()))
+            .chain(not_taken.iter_mut().map(|one| &mut one.at))
+            .chain(recent_drains.iter_mut().map(|one| &mut one.at))
+            .chain(turn.as_mut().map(|one| &mut one.at))
+            .for_each(|time| visit(Counts::Always, time));
+    }
+}
+
+impl NodeMemory {
+    fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
+        let Self { unneeded, unready_since, broken_since, drain_failed_at, failed_drains, most_devices: _ } =
+            self;
+
+        // A timer that runs down ends in the future, so `not_after` would erase it. It caps its time itself.
+        if let Some(Clock::Runs { since }) = unneeded.as_mut().map(|timer| &mut timer.clock) {
+            visit(Counts::Observed, since);
+        }
+        for time in unready_since.iter_mut().chain(broken_since) {
+            visit(Counts::Observed, time);
+        }
+        for time in drain_failed_at.iter_mut().chain(failed_drains.as_mut().map(|failed| &mut failed.at)) {
+            visit(Counts::Always, time);
         }
     }
 }

@@ -8,7 +8,7 @@ use ostler_model::{Millis, Node, NodeStatus, Timestamp, WorkloadState};
 
 /// The warning always has its full time, also if Ostler was not running when it was due.
 pub(crate) fn idle_stop(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
-    let (now, known) = (draft.snapshot.now, draft.memory.idle.take());
+    let (now, known) = (draft.snapshot.now, draft.memory.ray.idle.take());
     let Some(stop) = draft.snapshot.policy.ray().and_then(|ray| ray.idle_stop) else { return };
     let may_stop = draft.report.hold.is_none() && draft.memory.overrides.protected.is_empty();
     let Some(span) = idle_for(state).filter(|_| may_stop) else { return };
@@ -17,7 +17,7 @@ pub(crate) fn idle_stop(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: T
     let since = known.map_or(now, |known| known.since);
     let warns = now + stop.warning >= since + stop.after;
     let warned_at = warns.then(|| known.and_then(|known| known.warned_at).unwrap_or(now));
-    draft.memory.idle = Some(Idle { since, warned_at });
+    draft.memory.ray.idle = Some(Idle { since, warned_at });
     if let Some(warned_at) = warned_at {
         let at = (warned_at + stop.warning).max(since + stop.after);
         let reason =

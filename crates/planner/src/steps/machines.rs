@@ -80,7 +80,7 @@ fn listed<'a>(draft: &Draft<'a>) -> Vec<&'a CloudInstance> {
 fn catch_up(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -> bool {
     let owners = draft.owners();
     let records: BTreeSet<&InstanceId> = draft.instances.values().map(Instance::id).collect();
-    let asked_at = draft.memory.target.as_ref().map(|target| target.accepted_at);
+    let asked_at = draft.memory.polars.target.as_ref().map(|target| target.accepted_at);
     let (mut newest, mut asked_since, mut undated) = (draft.memory.serial, false, false);
     for machine in machines.iter().filter(|machine| owners.of(&machine.id, &machine.pool).is_none()) {
         let Some((record, _)) = machine.launched_for.as_ref().filter(|(id, _)| !records.contains(id)) else {
@@ -97,7 +97,7 @@ fn catch_up(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -> bool {
         draft.memory.serial = newest;
         // A request that is newer than all of these machines came after the store was restored.
         if asked_since || undated {
-            (draft.memory.target, draft.memory.refused) = (None, None);
+            (draft.memory.polars.target, draft.memory.polars.refused) = (None, None);
         }
         draft.announce(Subject::Workload, Severity::Warning, Reason::StoreOutdated);
     }

@@ -90,7 +90,7 @@ fn has_only_workers(draft: &Draft<'_>, serial: Serial) -> bool {
         cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == Some(node)).peekable();
     pods.peek().is_some()
         && pods.all(|pod| pod.eviction.worker.is_some())
-        && !draft.memory.kube.drain_failed.contains_key(node)
+        && draft.memory.kube.nodes.get(node).drain_failed_at.is_none()
 }
 
 /// Evicted pods have nowhere to run until the replacement is up, so a short notice is spent on waiting for it.
@@ -126,7 +126,7 @@ fn is_replaced(draft: &Draft<'_>, serial: Serial, since: Timestamp) -> bool {
             && i.history().first().is_some_and(|born| born.at >= since)
             && !draft.waits_for_room(i.serial())
     };
-    let failed = |node: &NodeId| draft.memory.kube.drain_failed.contains_key(node);
+    let failed = |node: &NodeId| draft.memory.kube.nodes.get(node).drain_failed_at.is_some();
     !draft.may_be_busy(serial, since)
         && !draft.displaced
         && draft.unavailable(instance.offering()).is_none()

@@ -2,6 +2,7 @@
 
 use crate::draft::Draft;
 use crate::evidence::cluster::View;
+use crate::memory::PolarsMemory;
 use crate::ownership;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
@@ -14,7 +15,7 @@ pub(crate) fn session(draft: &mut Draft<'_>, state: &WorkloadState, view: &View)
         core::mem::replace(&mut draft.memory.identity.disputed, matches!(view, View::Disputed(_)));
     if let View::Disputed(dispute) = view {
         if dispute.why == HoldReason::StoreCopied && !was_disputed {
-            (draft.memory.target, draft.memory.found, draft.memory.refused) = (None, None, None);
+            draft.memory.polars = PolarsMemory::default();
         }
         // The nodes have had no chance to be listed.
         draft.memory.missing_since.clear();

@@ -2,6 +2,7 @@
 
 use crate::draft::Draft;
 use crate::memory::Memory;
+use crate::memory::RayMemory;
 use crate::plan::{Plan, Severity, Step, Subject};
 use crate::reason::{HoldReason, Reason, Vocabulary};
 use crate::report::WouldChange;
@@ -83,13 +84,11 @@ fn removal(step: &Step) -> Option<(&InstanceId, EndCause)> {
 pub(crate) fn only_say(plan: Plan, before: &Memory) -> Plan {
     let observed = |after: Memory| Memory {
         known_offerings: after.known_offerings,
-        measured: after.measured,
-        needed: after.needed,
-        needed_until: after.needed_until,
-        passed_over: after.passed_over,
-        task_retries: after.task_retries,
-        fragmented_since: after.fragmented_since,
-        growth: after.growth,
+        ray: RayMemory {
+            unneeded_since: before.ray.unneeded_since.clone(),
+            idle: before.ray.idle,
+            ..after.ray
+        },
         reported: after.reported,
         kube: after.kube,
         ..before.clone()

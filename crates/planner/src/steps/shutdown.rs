@@ -2,6 +2,7 @@
 
 use crate::draft::{Draft, Serial};
 use crate::evidence::cluster::may_be_another;
+use crate::memory::PolarsMemory;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
@@ -39,7 +40,7 @@ pub(crate) fn shutdown(draft: &mut Draft<'_>, due: bool) {
     let is_left =
         |one: &Instance| !one.state().name().is_final() && one.state().name() != StateName::Terminating;
     if !draft.instances.values().any(|one| is_left(one) && is_ours(one, &launched)) {
-        (draft.memory.target, draft.memory.found, draft.memory.refused) = (None, None, None);
+        draft.memory.polars = PolarsMemory::default();
     }
 }
 

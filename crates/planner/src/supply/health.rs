@@ -8,7 +8,6 @@ use crate::memory::{Memory, OfferingMemory};
 use ostler_lifecycle::Instance;
 use ostler_model::{Backoff, Failure, Millis, Offering, Policy, ProviderId, Timestamp};
 use ostler_packing::ray::problem::Shortage as ForGroups;
-use serde::{Deserialize, Serialize};
 
 /// The longest wait for trouble that does not pass soon, and that costs money each time it is tried.
 const LONG_WAIT: Millis = Millis::secs(2 * 3600);
@@ -17,7 +16,7 @@ const LONG_WAIT: Millis = Millis::secs(2 * 3600);
 const LONGEST: Millis = Millis::secs(24 * 3600);
 
 /// A provider's refusal to launch.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub at: Timestamp,
     /// How many in a row.
@@ -25,7 +24,6 @@ pub struct Refusal {
     /// What it said, and what else that concerns.
     pub failure: Failure,
     /// Who refused.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<ProviderId>,
 }
 
@@ -47,7 +45,7 @@ impl Refusal {
 }
 
 /// The most machines that a pool could be had of. Placement groups that need more are not begun anew for a while.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shortage {
     /// Machines that it had when it was refused more.
     pub had: u32,
@@ -73,7 +71,7 @@ impl Shortage {
 }
 
 /// Machines of a pool were taken away soon after their launch, and so were those that replaced them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Losses {
     /// When the last loss was noticed.
     pub at: Timestamp,

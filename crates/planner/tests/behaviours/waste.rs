@@ -135,7 +135,7 @@ fn such_tasks_are_tried_again_after_a_wait_that_grows() {
         let memory = format!("passed_over=n1:-{}:1 passed_over=n2:-{seconds}:1", seconds + 350);
         crate::scenario::changed(&format!("pool a CPU=1\ntask 1 CPU=1\nmemory {memory}"), |snapshot| {
             if let Some(memory) = earlier.and_then(|plan| plan.memory.clone()) {
-                snapshot.memory.task_retries = memory.task_retries;
+                snapshot.memory.ray.task_retries = memory.ray.task_retries;
             }
         })
     };

@@ -277,7 +277,7 @@ impl Builder {
         let amount = words.at(0).parse().expect("a number of workers");
         let request = ScaleRequest { amount, keep: names("keep"), delete: names("delete") };
         let accepted_at = words.get("at").map_or(NOW, time);
-        self.snapshot.memory.target =
+        self.snapshot.memory.polars.target =
             Some(Target { request, seq: 1, accepted_at, fewer: true, is_in_doubt: false });
     }
 
@@ -437,7 +437,7 @@ impl Builder {
                     let shape = self.state.demand.tasks.last().expect("a task").shape.clone();
                     let count = parts[2].parse().expect("how many");
                     let one = PassedOver { shape, count, since: time(parts[1]) };
-                    memory.passed_over.insert(parts[0].into(), one);
+                    memory.ray.passed_over.insert(parts[0].into(), one);
                 }
                 "timed_out" => {
                     memory.offerings.entry(of_pool()).or_default().timed_out_at = Some(time(parts[1]))

@@ -67,7 +67,7 @@ impl Differ {
         frame.members = Delta::update(&mut self.members, members.collect::<BTreeMap<_, _>>());
 
         if snapshot.policy.polars().is_some() {
-            let amount = snapshot.memory.target.as_ref().map_or(0, |target| target.request.amount);
+            let amount = snapshot.memory.polars.target.as_ref().map_or(0, |target| target.request.amount);
             frame.target = changed(&mut self.target, amount);
         }
         Some(frame)

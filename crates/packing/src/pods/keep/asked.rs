@@ -9,7 +9,7 @@ pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
     if let Some(keep) = &record.keep {
         return Some(keep.clone());
     }
-    if record.replaces {
+    if record.replaces_others() {
         return Some(Keep::Replacing);
     }
     facts.sim.problem.node(machine).is_some_and(|node| node.held.is_some()).then_some(Keep::Held)

@@ -47,7 +47,7 @@ fn is_passing(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, keep: &Keep) 
     match keep {
         Keep::Blocked { by: EvictionBlocker::MustComplete, .. } => true,
         // The other machines of its replacement use the budget up, one after the other.
-        Keep::Blocked { by: EvictionBlocker::Budget, .. } if sim.machine(machine).replaced => true,
+        Keep::Blocked { by: EvictionBlocker::Budget, .. } if sim.machine(machine).is_being_replaced() => true,
         Keep::Blocked { .. } => is_new(sim, pod),
         _ => false,
     }

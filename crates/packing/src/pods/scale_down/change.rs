@@ -349,7 +349,7 @@ impl Mover {
         node: NodeIx,
         vanish: bool,
     ) -> Result<Vec<(u32, NodeIx)>, Stuck> {
-        let is_replaced = sim.machine(machine).replaced;
+        let is_replaced = sim.machine(machine).is_being_replaced();
         let pods = sim.movable(machine).filter(|pod| !(is_replaced && pod.must_complete())).collect();
         let [first, later] = self.in_waves(sim, pods);
         let (mark, spread_out) = (sim.ledger.mark(), SpreadOut::of(sim, &[machine]));
@@ -449,5 +449,10 @@ fn eviction_turns(sim: &Simulation<'_>) -> Vec<usize> {
 }
 
 fn seeker(sim: &Simulation<'_>, from: MachineIx, (spec, only): Room) -> Seeker {
-    Seeker { spec, only, is_replaced: sim.machine(from).replaced, takes_any_node: spread::must_go(sim, from) }
+    Seeker {
+        spec,
+        only,
+        is_replaced: sim.machine(from).is_being_replaced(),
+        takes_any_node: spread::must_go(sim, from),
+    }
 }

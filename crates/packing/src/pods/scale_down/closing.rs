@@ -79,7 +79,7 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
     let ends = [standing.waste.map(|waste| waste.until), record.unneeded_since.map(|since| since + unneeded)];
     let goes_soon = ends.into_iter().flatten().any(|until| until.since(problem.now).0 <= unneeded.0 / 4);
     // Changes are tried with all unneeded nodes closed.
-    (goes_soon || is_unneeded && (pods_move || record.replaced)).then_some(Closed::Unneeded)
+    (goes_soon || is_unneeded && (pods_move || record.is_being_replaced())).then_some(Closed::Unneeded)
 }
 
 /// The node that yields the least in each zone, among those with a mix of small pods that Ostler may consolidate.

@@ -18,7 +18,7 @@ pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, review: &m
         let Some(node) = sim.nodes[machine] else { continue };
         let needed =
             sim.ledger.pods_on(node).count() > sim.base[machine] || sim.foreign(machine).next().is_some();
-        if record.replaces || record.keep.is_some() || needed || grows || sim.too_many_unready {
+        if record.replaces_others() || record.keep.is_some() || needed || grows || sim.too_many_unready {
             continue;
         }
         if let Some(keep) = review.sizes.keep_coming(offering) {

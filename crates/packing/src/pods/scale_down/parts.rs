@@ -139,9 +139,9 @@ impl Parts {
             let part = &mut self.parts[number];
             part.is_settling |=
                 is_marked || record.stage == Stage::DrainRequested || decision.stays.contains(&machine);
-            part.is_replacing |= record.replaces && record.stage.is_coming();
+            part.is_replacing |= record.replaces_others() && record.stage.is_coming();
             part.awaits_a_launch |=
-                record.replaces && matches!(record.stage, Stage::Queued | Stage::Requested);
+                record.replaces_others() && matches!(record.stage, Stage::Queued | Stage::Requested);
         }
     }
 

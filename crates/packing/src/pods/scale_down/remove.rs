@@ -69,7 +69,7 @@ impl Search<'_, '_> {
         match self.mover.try_change(self.sim, &Change::removal(machine)) {
             Ok(trial) => drop(self.mover.keep(self.sim, trial)),
             // Its replacement was chosen for the scheduler's placement, so only that counts.
-            Err(_) if self.sim.machine(machine).replaced => {}
+            Err(_) if self.sim.machine(machine).is_being_replaced() => {}
             Err((_, stuck)) => {
                 self.review.mark_stuck(self.sim, machine, stuck);
                 return false;
@@ -155,7 +155,8 @@ impl Search<'_, '_> {
         // If the last plan could not examine them all, they take turns after those whose time is already running.
         if let Some(from) = &self.sim.problem.turn.empty {
             let is_known = |machine: MachineIx| {
-                self.sim.machine(machine).replaced || self.sim.machine(machine).unneeded_since.is_some()
+                self.sim.machine(machine).is_being_replaced()
+                    || self.sim.machine(machine).unneeded_since.is_some()
             };
             let in_turn = |machine: MachineIx| {
                 (self.sim.machine(machine).name < *from, self.sim.machine(machine).name.clone())
@@ -184,7 +185,7 @@ impl Search<'_, '_> {
         if let Some(minimum) = self.review.sizes.keep(offering).filter(|_| !sim.lost[machine]) {
             return Some(Verdict::Needed(minimum));
         }
-        let is_optional = cause != EndCause::Unready && !record.replaced;
+        let is_optional = cause != EndCause::Unready && !record.is_being_replaced();
         let moves = sim.problem.policy.cost.of_moves(sim.movable(machine).count());
         let keep = match () {
             () if is_optional && !record.price.is_zero() && moves >= record.price => Keep::MovesCostMore,

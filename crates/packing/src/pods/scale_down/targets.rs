@@ -77,12 +77,12 @@ impl Targets {
         for &machine in &sim.order {
             let (record, standing) = (sim.machine(machine), &review.machines[machine]);
             let is_replaced =
-                record.replaced || standing.verdict == Verdict::Unneeded(Keep::ReplacementComing);
-            let is_there = record.replaces || !(record.stage.is_coming() || is_replaced);
+                record.is_being_replaced() || standing.verdict == Verdict::Unneeded(Keep::ReplacementComing);
+            let is_there = record.replaces_others() || !(record.stage.is_coming() || is_replaced);
             let Some(node) = sim.nodes[machine].filter(|_| sim.takes[machine] && is_there) else { continue };
             let is_fixed = matches!(standing.verdict, Verdict::Fixed(_));
             takes[node.0 as usize] = match () {
-                () if record.replaces => Takes::Replaced,
+                () if record.replaces_others() => Takes::Replaced,
                 () if standing.costs_more_than_spares || !is_fixed && is_passing(sim, machine) => {
                     Takes::Passing
                 }
@@ -91,7 +91,7 @@ impl Targets {
             // What was bought for this comes first, what is to go itself last. Those that stay whatever happens cost
             // nothing more.
             order.push((
-                (!record.replaces, record.outdated, !is_fixed, Reverse(review.rank(sim, machine))),
+                (!record.replaces_others(), record.outdated, !is_fixed, Reverse(review.rank(sim, machine))),
                 node,
             ));
         }

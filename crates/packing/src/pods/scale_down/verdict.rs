@@ -149,7 +149,7 @@ impl<'a> Review<'a> {
         // Otherwise similar nodes would take turns at being unneeded, and none would be so for long enough.
         let yields = if is_waiting { yields / 2 } else { yields };
         let loss = sim.problem.node(machine).map(|node| sim.ledger.loss(sim.specs_on(machine), node));
-        (!record.replaced, is_held, yields, since, loss, &*record.name)
+        (!record.is_being_replaced(), is_held, yields, since, loss, &*record.name)
     }
 
     /// The machine could go and its pods move like this. It goes now, or its verdict says what it waits for.
@@ -185,7 +185,7 @@ impl<'a> Review<'a> {
         let standing = &self.machines[machine];
         let part = self.parts.around(sim, machine);
 
-        let is_early = record.replaced && part.is_replacing;
+        let is_early = record.is_being_replaced() && part.is_replacing;
         if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
             return Some(Keep::ReplacementComing);
         }
@@ -194,13 +194,13 @@ impl<'a> Review<'a> {
         }
 
         // A replaced machine had waited before its replacement was launched, and that is the node which was just added.
-        let gate = self.gate.as_ref().filter(|&keep| !(record.replaced && *keep == Keep::Quiet));
+        let gate = self.gate.as_ref().filter(|&keep| !(record.is_being_replaced() && *keep == Keep::Quiet));
         if let Some(keep) = gate.or(standing.wanted.as_ref()) {
             return Some(keep.clone());
         }
 
         // A node that is not ready goes without a drain, so it gets its full time even if it has a replacement.
-        let has_waited = is_ripe || record.replaced && cause != EndCause::Unready;
+        let has_waited = is_ripe || record.is_being_replaced() && cause != EndCause::Unready;
         if !has_waited {
             return Some(Keep::NotLongEnough);
         }

@@ -126,7 +126,9 @@ pub(in crate::pods) fn explain_headroom(sim: &mut Simulation<'_>, short: &[(usiz
 /// The nodes on which room is looked for. Those that replace others come last: their room is for the pods of these.
 pub(super) fn nodes_up(sim: &Simulation<'_>) -> Vec<NodeIx> {
     let mut up = existing_nodes::up(sim);
-    up.sort_by_key(|&node| matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces));
+    up.sort_by_key(
+        |&node| matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces_others()),
+    );
     up
 }
 

@@ -15,7 +15,7 @@ use ostler_model::kube::{
     Budget, Cluster, Daemon, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME, Headroom, KubePolicy,
     Owner, Pod, PoolHeadroom, ProvisioningRequest, Share, WhilePending,
 };
-use ostler_model::{Millis, Pool, PoolKind, Price, Timestamp};
+use ostler_model::{ChangeIx, Millis, Pool, PoolKind, Price, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Keep, Machine, OfferingOption, Problem, Turn, WORK};
 use std::collections::BTreeSet;
@@ -116,8 +116,8 @@ impl World {
         let mut machine = Machine::new(name.into(), Some(place.into()), stage, None, option.price);
         machine.leaving_for = words.text("leaving").map(cause);
         machine.outdated = words.has("outdated") || option.gone;
-        machine.replaces = words.has("replaces");
-        machine.replaced = words.has("replaced");
+        machine.new_in = words.has("replaces").then_some(ChangeIx(0));
+        machine.old_in = words.has("replaced").then_some(ChangeIx(0));
         machine.keep = words.has("failed").then_some(Keep::DrainFailed);
         machine.unneeded_since = words.number("unneeded").map(ago);
         // One that is booting has a node already, which is not ready.

@@ -25,10 +25,11 @@ pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {
         let report = TargetReport::new(&target_status, &answer);
         (answer, question, serials, report)
     };
-    if draft.memory.target.is_none() {
+    if draft.memory.polars.target.is_none() {
         // A scheduler that was told how many workers there are does not ask for them. Those that end by themselves are
         // replaced.
-        draft.memory.found = Some(answer.goal.saturating_add(answer.held)).filter(|workers| *workers > 0);
+        draft.memory.polars.found =
+            Some(answer.goal.saturating_add(answer.held)).filter(|workers| *workers > 0);
     }
     draft.report.target = Some(report);
     draft.displaced = answer.short > 0;

@@ -75,7 +75,7 @@ pub(super) fn machines<'a>(
 fn unsettled(sim: &Simulation<'_>, review: &Review<'_>) -> BTreeSet<OfferingIx> {
     let is_unsettled = |&machine: &MachineIx| {
         let (record, standing) = (sim.machine(machine), &review.machines[machine]);
-        let is_moving = record.replaces || record.stage.is_coming() || record.stage.is_leaving();
+        let is_moving = record.replaces_others() || record.stage.is_coming() || record.stage.is_leaving();
         is_moving || standing.verdict == Verdict::Drain || standing.wanted.is_some()
     };
     let machines =

@@ -84,7 +84,8 @@ impl Search<'_, '_> {
     /// machine is a candidate, or each of these would interrupt its wait.
     pub(super) fn is_candidate(&self, machine: MachineIx) -> bool {
         let (sim, standing) = (&*self.sim, &self.review.machines[machine]);
-        let is_taken = standing.due.is_some() || standing.expects_pods || sim.machine(machine).replaced;
+        let is_taken =
+            standing.due.is_some() || standing.expects_pods || sim.machine(machine).is_being_replaced();
         !is_taken
             && sim.problem.consolidates(machine)
             && !sim.has_bounced(machine)

@@ -3,7 +3,7 @@
 use super::problem::Question;
 use super::{outcome, rules, together};
 use crate::draft::{Draft, Serial};
-use crate::memory::Replacing;
+use crate::memory::ActiveChange;
 use crate::reason::Reason;
 use crate::steps::scale::carry_out::{launch, remove};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -51,11 +51,12 @@ pub(super) fn carry_out(
             if ran && !runs(draft) {
                 rules::count_drain(draft, &question.problem, removal);
                 let machine = &question.problem.machines[removal.machine];
-                if matches!(removal.cause, EndCause::Underused | EndCause::Consolidated) && !machine.replaced
+                if matches!(removal.cause, EndCause::Underused | EndCause::Consolidated)
+                    && !machine.is_being_replaced()
                 {
                     consolidated.push(removal.machine);
                 }
-                draft.memory.kube.forget_waste(&NodeId::new(&*machine.name));
+                draft.memory.kube.nodes.update(&NodeId::new(&*machine.name), |node| node.unneeded = None);
             }
         }
     }
@@ -71,7 +72,7 @@ pub(super) fn carry_out(
             let serials = launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
             new.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
         }
-        draft.memory.kube.replacing.push(Replacing { old, new, since: draft.snapshot.now });
+        draft.memory.kube.changes.push(ActiveChange { old, new, progress_at: draft.snapshot.now });
     }
 }
 

@@ -63,7 +63,7 @@ fn must_stay(draft: &Draft<'_>, instance: &Instance) -> bool {
 pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
     let node = draft.instances[&serial].state().node().cloned();
     if let (Some(node), Some(_)) = (node, draft.snapshot.policy.kubernetes()) {
-        draft.memory.kube.drain_failed.insert(node, draft.snapshot.now);
+        draft.memory.kube.nodes.update(&node, |node| node.drain_failed_at = Some(draft.snapshot.now));
         failed_drains::count(draft, serial);
         // A drain that was cut short says nothing about whether the pods can be moved. One that ran out of time does.
         if draft.snapshot.now.since(draft.instances[&serial].since()).0

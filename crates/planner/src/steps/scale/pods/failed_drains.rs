@@ -6,6 +6,7 @@ use crate::memory::FailedDrains;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{Backoff, Millis, NodeId, Timestamp};
 
@@ -26,7 +27,7 @@ pub(super) fn count(draft: &mut Draft<'_>, serial: Serial) {
     let (snapshot, record) = (draft.snapshot, &draft.instances[&serial]);
     let (Some(node), Some((_, cluster))) = (record.state().node(), snapshot.kubernetes()) else { return };
 
-    let before = draft.memory.kube.failed_drains.get(node).map_or(0, |failed| failed.in_a_row);
+    let before = draft.memory.kube.nodes.get(node).failed_drains.map_or(0, |failed| failed.in_a_row);
     let failed = FailedDrains {
         at: snapshot.now,
         in_a_row: before.saturating_add(1),
@@ -35,26 +36,27 @@ pub(super) fn count(draft: &mut Draft<'_>, serial: Serial) {
         timeout: snapshot.policy.drain_grace,
         had_pods: occupied(cluster).any(|other| other == node),
     };
-    draft.memory.kube.failed_drains.insert(node.clone(), failed);
+    draft.memory.kube.nodes.update(node, |node| node.failed_drains = Some(failed));
 }
 
 /// Forgets failures whose cause has probably gone, and reports the nodes that wait.
 pub(super) fn review(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
-    if draft.memory.kube.failed_drains.is_empty() {
+    let remembered = draft.memory.kube.nodes.iter();
+    let failures: Vec<_> =
+        remembered.filter_map(|(id, node)| node.failed_drains.map(|failed| (id.clone(), failed))).collect();
+    if failures.is_empty() {
         return;
     }
 
     let (now, timeout) = (draft.snapshot.now, draft.snapshot.policy.drain_grace);
     let nodes: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
     let occupied: BTreeSet<&NodeId> = occupied(cluster).collect();
-    draft.memory.kube.failed_drains.retain(|node, failed| {
-        let has_emptied = failed.had_pods && !occupied.contains(node);
-        nodes.contains(node) && !has_emptied && timeout <= failed.timeout && now < failed.until(policy) + DAY
-    });
-
-    for (node, failed) in draft.memory.kube.failed_drains.clone() {
+    for (node, failed) in failures {
         let until = failed.until(policy);
-        if failed.in_a_row > 1 && now < until {
+        let has_emptied = failed.had_pods && !occupied.contains(&node);
+        if !nodes.contains(&node) || has_emptied || timeout > failed.timeout || now >= until + DAY {
+            draft.memory.kube.nodes.update(&node, |node| node.failed_drains = None);
+        } else if failed.in_a_row > 1 && now < until {
             draft.warn(Subject::Node(node), Reason::DrainsKeepFailing { times: failed.in_a_row, until });
         }
     }
@@ -66,8 +68,8 @@ fn occupied(cluster: &Cluster) -> impl Iterator<Item = &NodeId> {
 
 /// Must the node be left alone? One that has broken since does not wait, because its pods are better off elsewhere.
 pub(super) fn must_wait(draft: &Draft<'_>, policy: &KubePolicy, node: &KubeNode) -> bool {
-    let kube = &draft.memory.kube;
-    let Some(failed) = kube.failed_drains.get(&node.id) else { return false };
-    let has_broken = !node.ready || kube.broken_since.get(&node.id).is_some_and(|&since| since > failed.at);
+    let memory = draft.memory.kube.nodes.get(&node.id);
+    let Some(failed) = memory.failed_drains else { return false };
+    let has_broken = !node.ready || memory.broken_since.is_some_and(|since| since > failed.at);
     !has_broken && draft.snapshot.now < failed.until(policy)
 }

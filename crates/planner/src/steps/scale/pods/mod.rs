@@ -5,6 +5,7 @@
 //! why.
 
 mod answer;
+mod changes;
 mod doubts;
 mod drains;
 mod failed_drains;
@@ -15,10 +16,8 @@ mod overhead;
 mod problem;
 mod promise;
 mod repair;
-mod replacements;
 mod rules;
 mod together;
-mod waste;
 mod words;
 
 pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain};
@@ -52,7 +51,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
-    replacements::follow(draft, cluster, policy);
+    changes::advance(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);
     let auto_headroom = headroom::pods::wanted(draft, policy, cluster, seen_at);
     // Pods that a node has not taken for long are placed anew, until each has a place that it may really get.
@@ -65,7 +64,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
             continue;
         }
         let decision = pods::decide(&question.problem);
-        if replacements::end_void(draft, &question, &decision) {
+        if changes::abandon_needed(draft, &question, &decision) {
             continue;
         }
         if !not_taken::notice(draft, cluster, &question, &decision) {

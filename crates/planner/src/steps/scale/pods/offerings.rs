@@ -195,7 +195,7 @@ pub(super) fn learn(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     for instance in draft.instances.values().filter(|i| i.state().name() == StateName::Running) {
         let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
         let is_sound =
-            |node: &&KubeNode| node.ready && !draft.memory.kube.broken_since.contains_key(&node.id);
+            |node: &&KubeNode| node.ready && draft.memory.kube.nodes.get(&node.id).broken_since.is_none();
         let Some(node) = node.filter(is_sound) else { continue };
         let offering =
             draft.offering(instance.offering()).filter(|offering| !is_outdated(instance, offering));

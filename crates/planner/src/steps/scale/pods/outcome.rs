@@ -21,7 +21,7 @@ const RETRY: Millis = Millis::secs(24 * 3600);
 pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
     let mut bounced = BTreeSet::new();
     let mut steady_since = BTreeMap::new();
-    for last in draft.memory.kube.consolidation.iter().chain(&draft.memory.kube.other_consolidations) {
+    for last in draft.memory.kube.consolidations.iter().rev() {
         let part = Part::of(problem, last);
         if !part.is_the_same() {
             continue;
@@ -69,7 +69,7 @@ pub(super) fn begin(
     let kube = &mut draft.memory.kube;
     for (offering, nodes) in by_part.into_values() {
         let known = take(kube, |last| !last.unrelated.contains(&problem.offerings[offering].pool.name));
-        let known = known.into_iter().find(|last| Part::of(problem, last).is_the_same());
+        let known = known.into_iter().rfind(|last| Part::of(problem, last).is_the_same());
         let mut last = known.unwrap_or_else(|| first(problem, decision, offering));
 
         let part = Part::of(problem, &last);
@@ -78,7 +78,8 @@ pub(super) fn begin(
             last.moved.clear();
         }
         last.moved.extend(kinds_on(problem, &nodes));
-        kube.other_consolidations.extend(kube.consolidation.replace(last));
+        kube.consolidations.push(last);
+        kube.has_only_earlier_consolidations = false;
     }
 }
 
@@ -96,8 +97,11 @@ pub(super) fn forget_pool(kube: &mut KubeMemory, pool: &PoolName) {
 }
 
 fn take(kube: &mut KubeMemory, is_taken: impl Fn(&Consolidation) -> bool) -> Vec<Consolidation> {
-    let latest = kube.consolidation.take_if(|last| is_taken(last));
-    latest.into_iter().chain(kube.other_consolidations.extract_if(.., |last| is_taken(last))).collect()
+    let takes_the_latest = kube.consolidations.last().is_some_and(&is_taken);
+    let taken = kube.consolidations.extract_if(.., |last| is_taken(last)).collect();
+    kube.has_only_earlier_consolidations =
+        (kube.has_only_earlier_consolidations || takes_the_latest) && !kube.consolidations.is_empty();
+    taken
 }
 
 fn first(problem: &Problem<'_>, decision: &Decision, offering: OfferingIx) -> Consolidation {
@@ -117,13 +121,20 @@ fn first(problem: &Problem<'_>, decision: &Decision, offering: OfferingIx) -> Co
         followers: 0,
         offerings: 0,
         load: [0; 2],
-        pods: 0,
+        load_hash: 0,
         moved: BTreeSet::new(),
     };
     let part = Part::of(problem, &blank);
     let load = part.load();
     let (bill, followers) = (part.bill(), part.followers());
-    Consolidation { bill, followers, offerings: part.offerings(), load, pods: fingerprint(&load), ..blank }
+    Consolidation {
+        bill,
+        followers,
+        offerings: part.offerings(),
+        load,
+        load_hash: fingerprint(&load),
+        ..blank
+    }
 }
 
 fn kinds_on(problem: &Problem<'_>, nodes: &BTreeSet<&str>) -> Vec<u64> {
@@ -191,7 +202,9 @@ impl<'p> Part<'p> {
     /// Of the machines that stay or come. One without a price counts too.
     fn bill(&self) -> Price {
         let stays = |one: &&Machine| {
-            one.offering.is_some() && !one.replaced && (one.stage == Stage::Up || one.stage.is_coming())
+            one.offering.is_some()
+                && !one.is_being_replaced()
+                && (one.stage == Stage::Up || one.stage.is_coming())
         };
         self.machines().filter(stays).map(|one| one.price.max(Price(1))).sum()
     }

@@ -3,6 +3,7 @@
 use super::{failed_drains, offerings, outcome, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
+use crate::memory::UnneededTimer;
 use crate::memory::{KubeMemory, TakenTurn};
 use crate::steps::scale::trials;
 use crate::supply::{markets, minimum, places};
@@ -11,7 +12,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
-use ostler_model::{EndCause, InstanceId, LaunchCause, NodeId, OfferingId, OfferingIx, Price, Timestamp};
+use ostler_model::{
+    ChangeIx, EndCause, InstanceId, LaunchCause, NodeId, OfferingId, OfferingIx, Price, Timestamp,
+};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Decision, Keep, Machine, OfferingOption, Problem, Turn};
 
@@ -49,7 +52,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         too_many_unready: draft.memory.kube.partition.is_some(),
         moves: draft.memory.kube.moves.clone(),
         is_growing,
-        disruptions: draft.memory.kube.disruptions.clone(),
+        disruptions: draft.memory.kube.recent_drains.clone(),
         turn: turn(draft),
         ..Problem::new(snapshot.now, cluster, policy, offerings, machines)
     };
@@ -69,9 +72,13 @@ fn machines(
     let by_cloud = nodes_by_cloud(draft, &places);
     let offering_places: BTreeMap<&OfferingId, OfferingIx> =
         OfferingIx::enumerate(offerings).map(|(n, x)| (&x.id, n)).collect();
-    let replacing = replacing(draft);
-    let under_way = &draft.memory.kube.replacing;
-    let replaced: BTreeSet<&NodeId> = under_way.iter().flat_map(|replacing| &replacing.old).collect();
+
+    let (mut old_in, mut new_in) = (BTreeMap::new(), BTreeMap::new());
+    for (index, change) in ChangeIx::enumerate(&draft.memory.kube.changes) {
+        old_in.extend(change.old.iter().map(|node| (node, index)));
+        new_in.extend(change.new.iter().map(|record| (record, index)));
+    }
+
     // A node may have recovered since it was observed, so that time does not count against it.
     let unobserved = draft.snapshot.seen().map(|(_, at)| draft.snapshot.now.since(at)).unwrap_or_default();
     let mut known: BTreeSet<usize> = BTreeSet::new();
@@ -83,6 +90,7 @@ fn machines(
             None => cloud.and_then(|(_, cloud)| by_cloud.get(cloud)).copied(),
         };
         known.extend(node);
+        let memory = node.map(|node| draft.memory.kube.nodes.get(&cluster.nodes[node].id));
         let offering = offering_places.get(instance.offering()).copied();
         let price = offering
             .and_then(|offering| offerings.get(offering.0))
@@ -116,17 +124,18 @@ fn machines(
             outdated: is_outdated(draft, instance),
             broken: false,
             keep: keep(draft, policy, instance, node.map(|node| &cluster.nodes[node])),
-            unneeded_since: node.and_then(|node| {
-                let usual = policy.unneeded_for(instance.offering(), false);
-                draft.memory.kube.wastes_since(&cluster.nodes[node].id, draft.snapshot.now, usual)
+            unneeded_since: memory.and_then(|memory| {
+                memory
+                    .unneeded?
+                    .counts_from(draft.snapshot.now, policy.unneeded_for(instance.offering(), false))
             }),
-            unready_since: node
-                .and_then(|node| draft.memory.kube.unready_since.get(&cluster.nodes[node].id))
-                .map(|&since| draft.memory.kube.wait_began(since) + unobserved),
+            unready_since: memory
+                .and_then(|memory| memory.unready_since)
+                .map(|since| draft.memory.kube.wait_began(since) + unobserved),
             launched_at: instance.launched_for().and(instance.history().first()).map(|first| first.at),
             is_replacement: instance.launched_for() == Some(LaunchCause::Replacement),
-            replaces: replacing.contains(instance.id()),
-            replaced: instance.state().node().is_some_and(|node| replaced.contains(node)),
+            new_in: new_in.get(instance.id()).copied(),
+            old_in: instance.state().node().and_then(|node| old_in.get(node)).copied(),
             leaving_for: leaving_for(instance).filter(|_| draft.notices.get(instance).is_none()),
             seats: draft.memory.kube.seats.get(instance.id()).cloned().unwrap_or_default(),
         });
@@ -144,10 +153,6 @@ fn nodes_by_cloud<'a>(draft: &Draft<'a>, places: &BTreeMap<&NodeId, usize>) -> B
     let nodes = draft.snapshot.seen().map(|(state, _)| state.nodes.as_slice()).unwrap_or_default();
     let found = nodes.iter().filter_map(|node| Some((node.cloud.as_ref()?.as_str(), *places.get(&node.id)?)));
     found.collect()
-}
-
-fn replacing(draft: &Draft<'_>) -> BTreeSet<InstanceId> {
-    draft.memory.kube.replacing.iter().flat_map(|replacing| replacing.new.iter().cloned()).collect()
 }
 
 fn stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
@@ -179,7 +184,7 @@ fn keep(
 ) -> Option<Keep> {
     let now: Timestamp = draft.snapshot.now;
     let failed = |node: &KubeNode| {
-        let since = draft.memory.kube.drain_failed.elapsed(&node.id, now);
+        let since = draft.memory.kube.nodes.get(&node.id).drain_failed_at.map(|at| now.since(at));
         let is_recent = since.is_some_and(|since| since < policy.delay_after_failure);
         (is_recent || failed_drains::must_wait(draft, policy, node)).then_some(Keep::DrainFailed)
     };
@@ -227,13 +232,18 @@ fn not_ours(n: usize, node: &KubeNode) -> Machine {
 /// with a new store.
 pub(super) fn watch_readiness(draft: &mut Draft<'_>, cluster: &Cluster) {
     let now = draft.snapshot.now;
-    let (timers, unready) =
-        (&mut draft.memory.kube.unready_since, cluster.nodes.iter().filter(|node| !node.ready));
-    timers.observe(unready.clone().map(|node| node.id.clone()), now);
-    // It may have been ready in between.
-    for node in unready.filter(|node| node.ready_since <= now) {
-        timers.entry(node.id.clone()).and_modify(|since| *since = node.ready_since.max(*since));
+    let nodes = &mut draft.memory.kube.nodes;
+
+    let mut timers = Vec::new();
+    for node in cluster.nodes.iter().filter(|node| !node.ready) {
+        let mut since = nodes.get(&node.id).unready_since.unwrap_or(now);
+        // The node may have been ready between two observations.
+        if node.ready_since <= now {
+            since = since.max(node.ready_since);
+        }
+        timers.push((node.id.clone(), since));
     }
+    nodes.set_all(|node| &mut node.unready_since, timers);
 }
 
 /// Where this plan begins.
@@ -245,33 +255,45 @@ fn turn(draft: &Draft<'_>) -> Turn {
 /// Updates the memory: for how long nodes have been unneeded, and what is over.
 pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) {
     let now = draft.snapshot.now;
-    remember_waste(&mut draft.memory.kube, &question.problem, decision);
+    update_unneeded_timers(&mut draft.memory.kube, &question.problem, decision);
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
-    draft.memory.kube.drain_failed.retain(|node, at| nodes.contains(node) && now.since(*at) < wait);
+    draft.memory.kube.nodes.update_each(|id, node| {
+        node.drain_failed_at.take_if(|at| !nodes.contains(id) || now.since(*at) >= wait);
+    });
     let budgets = &question.problem.policy.budgets;
-    draft.memory.kube.disruptions.retain(|drain| budgets.iter().any(|budget| budget.counts(drain, now)));
+    draft.memory.kube.recent_drains.retain(|drain| budgets.iter().any(|budget| budget.counts(drain, now)));
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());
     let all_seen = from == Turn::default() && next == Turn::default();
     draft.memory.kube.turn = (!all_seen).then_some(TakenTurn { at: now, from, next });
 }
 
-fn remember_waste(kube: &mut KubeMemory, problem: &Problem<'_>, decision: &Decision) {
+fn update_unneeded_timers(kube: &mut KubeMemory, problem: &Problem<'_>, decision: &Decision) {
     let node_of = |machine: MachineIx| Some(&problem.cluster.nodes.get(problem.machines[machine].node?)?.id);
-    let nodes = |machines: &[MachineIx]| machines.iter().filter_map(|&n| node_of(n).cloned()).collect();
+    let is_timed = |&machine: &MachineIx| problem.machines[machine].unneeded_since.is_some();
+    let timed = (0..problem.machines.len()).map(MachineIx).filter(is_timed);
+    let usual_waits: BTreeMap<_, _> =
+        timed.filter_map(|n| Some((node_of(n)?, problem.unneeded_for(n, false)))).collect();
+    let usual_wait = |id: &NodeId| usual_waits.get(id).copied().unwrap_or_default();
 
-    let waiting =
-        (0..problem.machines.len()).map(MachineIx).filter(|&n| problem.machines[n].unneeded_since.is_some());
-    let usual: BTreeMap<_, _> =
-        waiting.filter_map(|n| Some((node_of(n)?, problem.unneeded_for(n, false)))).collect();
-    kube.add_up_waste(&nodes(&decision.unneeded), problem.now, |node| {
-        usual.get(node).copied().unwrap_or_default()
-    });
-    kube.used = nodes(&decision.used);
-
+    let mut running = BTreeMap::new();
+    for &machine in &decision.unneeded {
+        let Some(id) = node_of(machine) else { continue };
+        let mut timer = UnneededTimer::run(kube.nodes.get(id).unneeded, problem.now, usual_wait(id));
+        timer.is_above_threshold = decision.used.binary_search(&machine).is_ok();
+        running.insert(id, timer);
+    }
     for &(machine, waste) in &decision.waste {
-        if let Some(node) = node_of(machine).filter(|node| kube.unneeded_since.contains_key(*node)) {
-            kube.note_wait(node, waste.until.since(waste.since), problem.unneeded_for(machine, false));
+        if let Some(timer) = node_of(machine).and_then(|id| running.get_mut(id)) {
+            let wait = waste.until.since(waste.since);
+            timer.long_wait = (wait > problem.unneeded_for(machine, false)).then_some(wait);
         }
+    }
+
+    kube.nodes.update_each(|id, node| {
+        node.unneeded = node.unneeded.and_then(|timer| timer.run_down(problem.now, usual_wait(id)));
+    });
+    for (id, timer) in running {
+        kube.nodes.update(id, |node| node.unneeded = Some(timer));
     }
 }

@@ -20,13 +20,22 @@ struct Examined<'c> {
     node: &'c NodeId,
     pool: &'c PoolName,
     fault: Option<Reason>,
+    most_devices: Option<Resources>,
 }
 
 /// Finds the broken nodes, remembers since when they are, and reports them.
 pub(super) fn watch(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) -> Broken {
     let nodes = examine(draft, policy, cluster);
     let broken = || nodes.iter().filter(|one| one.fault.is_some());
-    draft.memory.kube.broken_since.observe(broken().map(|one| one.node.clone()), draft.snapshot.now);
+    let memory = &mut draft.memory.kube.nodes;
+    let since = |id: &NodeId| memory.get(id).broken_since.unwrap_or(draft.snapshot.now);
+    let timers: Vec<_> = broken().map(|one| (one.node.clone(), since(one.node))).collect();
+    memory.set_all(|node| &mut node.broken_since, timers);
+    memory.set_all(
+        |node| &mut node.most_devices,
+        nodes.iter().filter_map(|one| Some((one.node.clone(), one.most_devices.clone()?))),
+    );
+
     let count = |pool: Option<&PoolName>| {
         let is_in = |one: &&Examined<'_>| pool.is_none_or(|pool| one.pool == pool);
         (broken().filter(is_in).count(), nodes.iter().filter(is_in).count())
@@ -50,12 +59,8 @@ pub(super) fn watch(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     Broken(found)
 }
 
-fn examine<'c, 'd: 'c>(
-    draft: &mut Draft<'d>,
-    policy: &KubePolicy,
-    cluster: &'c Cluster,
-) -> Vec<Examined<'c>> {
-    let (snapshot, before) = (draft.snapshot, core::mem::take(&mut draft.memory.kube.devices));
+fn examine<'c, 'd: 'c>(draft: &Draft<'d>, policy: &KubePolicy, cluster: &'c Cluster) -> Vec<Examined<'c>> {
+    let snapshot = draft.snapshot;
     let watches_devices =
         policy.repair.devices && snapshot.offerings.iter().any(|offering| has_devices(&offering.resources));
     if !watches_devices && cluster.conditions.is_empty() {
@@ -73,13 +78,13 @@ fn examine<'c, 'd: 'c>(
         let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
         let (Some(node), Some(&offering)) = (node, offerings.get(instance.offering())) else { continue };
         let had = if watches_devices {
-            most_devices(offering, node, before.get(&node.id))
+            most_devices(offering, node, draft.memory.kube.nodes.get(&node.id).most_devices.as_ref())
         } else {
             Resources::default()
         };
         let fault = node.ready.then(|| fault(cluster, node, &had)).flatten();
-        draft.memory.kube.devices.extend(has_devices(&had).then(|| (node.id.clone(), had)));
-        examined.push(Examined { node: &node.id, pool: &offering.pool.name, fault });
+        let most_devices = Some(had).filter(has_devices);
+        examined.push(Examined { node: &node.id, pool: &offering.pool.name, fault, most_devices });
     }
     examined
 }
@@ -118,8 +123,8 @@ impl Broken {
         let (cluster, now, after) = (problem.cluster, problem.now, problem.policy.repair.after);
         for machine in problem.machines.iter_mut().filter(|_| !self.0.is_empty()) {
             let node = machine.node.map(|node| &cluster.nodes[node].id).filter(|node| self.0.contains(*node));
-            let since = node.and_then(|node| draft.memory.kube.broken_since.elapsed(node, now));
-            machine.broken = since.is_some_and(|since| since >= after);
+            let since = node.and_then(|node| draft.memory.kube.nodes.get(node).broken_since);
+            machine.broken = since.is_some_and(|since| now.since(since) >= after);
             machine.outdated |= machine.broken;
         }
     }

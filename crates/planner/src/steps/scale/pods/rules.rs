@@ -49,7 +49,7 @@ pub(super) fn count_drain(draft: &mut Draft<'_>, problem: &Problem<'_>, removal:
     let labels = keys.filter_map(label).collect();
     let drain = Disruption { at: problem.now, reason: removal.cause.into(), labels };
     if budgets.iter().any(|budget| budget.counts(&drain, problem.now)) {
-        let drains = &mut draft.memory.kube.disruptions;
+        let drains = &mut draft.memory.kube.recent_drains;
         drains.push(drain);
         drains.drain(..drains.len().saturating_sub(DISRUPTIONS_MAX));
     }

@@ -72,7 +72,7 @@ fn seem_to_fit(bundles: &[&Bundle], node: &Node) -> bool {
 
 /// Forgets the nodes on which nothing that is pending seems to fit any longer.
 pub(super) fn review(draft: &mut Draft<'_>, state: &WorkloadState) {
-    let (timers, pending) = (&mut draft.memory.fragmented_since, state.demand.pending(|_| true));
+    let (timers, pending) = (&mut draft.memory.ray.fragmented_since, state.demand.pending(|_| true));
     let nodes =
         state.nodes.iter().filter(|node| timers.contains_key(&node.id) && seem_to_fit(&pending, node));
     timers.observe(nodes.map(|node| node.id.clone()).collect::<BTreeSet<_>>(), draft.snapshot.now);
@@ -82,11 +82,11 @@ pub(super) fn review(draft: &mut Draft<'_>, state: &WorkloadState) {
 pub(super) fn notice(draft: &mut Draft<'_>, state: &WorkloadState, startable: &[&Bundle]) {
     let nodes = state.nodes.iter().filter(|node| is_overdue(draft, &node.id) || seem_to_fit(startable, node));
     let nodes: BTreeSet<NodeId> = nodes.map(|node| node.id.clone()).collect();
-    draft.memory.fragmented_since.observe(nodes, draft.snapshot.now);
+    draft.memory.ray.fragmented_since.observe(nodes, draft.snapshot.now);
 }
 
 fn is_overdue(draft: &Draft<'_>, node: &NodeId) -> bool {
-    draft.memory.fragmented_since.elapsed(node, draft.snapshot.now) >= Some(PATIENCE)
+    draft.memory.ray.fragmented_since.elapsed(node, draft.snapshot.now) >= Some(PATIENCE)
 }
 
 /// Accelerators on which pending work has not started for too long are no capacity.

@@ -21,18 +21,18 @@ pub(super) fn remember(draft: &mut Draft<'_>, policy: &RayPolicy, question: &Que
         let record = &draft.instances[&serial];
         let holds = match keep {
             Some(Keep::Coming) => record.state().cloud().is_some() && record.launched_for().is_some(),
-            Some(Keep::NotIdleLongEnough) | None => draft.memory.unneeded_since.contains_key(record.id()),
+            Some(Keep::NotIdleLongEnough) | None => draft.memory.ray.unneeded_since.contains_key(record.id()),
             Some(_) => false,
         };
         if holds {
             unneeded.insert(record.id().clone());
         }
     }
-    draft.memory.unneeded_since.observe(unneeded, draft.snapshot.now);
+    draft.memory.ray.unneeded_since.observe(unneeded, draft.snapshot.now);
 }
 
 pub(super) fn is_due(draft: &Draft<'_>, record: &Instance) -> bool {
-    let Some(&since) = draft.memory.unneeded_since.get(record.id()) else { return false };
+    let Some(&since) = draft.memory.ray.unneeded_since.get(record.id()) else { return false };
     let Some((queued, joined)) = entered(record, StateName::Queued).zip(entered(record, StateName::Running))
     else {
         return false;

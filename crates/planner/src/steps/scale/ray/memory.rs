@@ -24,10 +24,14 @@ const TRY_AGAIN: Millis = Millis::secs(24 * 3600);
 /// needed it since.
 pub(super) fn idle(draft: &Draft<'_>, node: &Node) -> Millis {
     let memory = &draft.memory;
-    if memory.needed.contains(&node.id) {
+    if memory.ray.needed.contains(&node.id) {
         return Millis(0);
     }
-    memory.needed_until.elapsed(&node.id, draft.snapshot.now).map_or(node.idle, |since| since.min(node.idle))
+    memory
+        .ray
+        .needed_until
+        .elapsed(&node.id, draft.snapshot.now)
+        .map_or(node.idle, |since| since.min(node.idle))
 }
 
 /// Remembers which nodes pending demand or headroom needs.
@@ -47,16 +51,16 @@ pub(super) fn remember_needed(
     let needed: BTreeSet<NodeId> = needed.filter_map(node).collect();
     let now = draft.snapshot.now;
     let memory = &mut draft.memory;
-    let before = core::mem::replace(&mut memory.needed, needed);
+    let before = core::mem::replace(&mut memory.ray.needed, needed);
     for node in before {
-        if !memory.needed.contains(&node) {
-            memory.needed_until.insert(node, now);
+        if !memory.ray.needed.contains(&node) {
+            memory.ray.needed_until.insert(node, now);
         }
     }
     let idle: BTreeSet<&NodeId> =
         state.nodes.iter().filter(|node| node.idle > Millis(0)).map(|node| &node.id).collect();
-    let needed = &memory.needed;
-    memory.needed_until.retain(|node, _| idle.contains(node) && !needed.contains(node));
+    let needed = &memory.ray.needed;
+    memory.ray.needed_until.retain(|node, _| idle.contains(node) && !needed.contains(node));
 }
 
 /// Compares nodes with what their offerings declare. Otherwise a task that fits on no real node would launch one after the

@@ -5,7 +5,7 @@
 //! tasks either, the tasks are to blame, and nothing more is launched for them.
 
 use crate::draft::Draft;
-use crate::memory::{Memory, PassedOver};
+use crate::memory::{Memory, PassedOver, RayMemory};
 use crate::plan::Subject;
 use crate::reason::{Reason, Vocabulary};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ const TOLERANCE: Millis = Millis::secs(10);
 
 /// Forgets nodes that have taken something, and tasks that are no longer pending.
 pub(super) fn review(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadState) {
-    let Memory { passed_over, task_retries, .. } = &mut draft.memory;
+    let RayMemory { passed_over, task_retries, .. } = &mut draft.memory.ray;
     if passed_over.is_empty() && task_retries.is_empty() {
         return;
     }
@@ -55,15 +55,15 @@ pub(super) fn notice(
 ) {
     let (memory, now) = (&mut draft.memory, draft.snapshot.now);
     // A node is not to blame while a placement group waits for others.
-    memory.passed_over.retain(|_, one| is_over(policy, one, now) || count(startable, &one.shape) > 0);
+    memory.ray.passed_over.retain(|_, one| is_over(policy, one, now) || count(startable, &one.shape) > 0);
     for node in state.nodes.iter().filter(|node| node.status == NodeStatus::Idle) {
-        if !memory.needed.contains(&node.id) || memory.passed_over.contains_key(&node.id) {
+        if !memory.ray.needed.contains(&node.id) || memory.ray.passed_over.contains_key(&node.id) {
             continue;
         }
         // The smallest, so that the order in which Ray lists them means nothing.
         if let Some(shape) = startable.iter().map(|one| &one.shape).filter(|shape| fits(shape, node)).min() {
             let one = PassedOver { shape: shape.clone(), count: count(startable, shape), since: now };
-            memory.passed_over.insert(node.id.clone(), one);
+            memory.ray.passed_over.insert(node.id.clone(), one);
         }
     }
 }
@@ -92,7 +92,7 @@ pub(super) struct NotTaken<'a> {
 
 impl<'a> NotTaken<'a> {
     pub(super) fn of(memory: &'a Memory, policy: &RayPolicy, now: Timestamp) -> Self {
-        let over = memory.passed_over.iter().filter(|(_, one)| is_over(policy, one, now));
+        let over = memory.ray.passed_over.iter().filter(|(_, one)| is_over(policy, one, now));
         let mut by_shape: BTreeMap<&Shape, Vec<(&NodeId, &PassedOver)>> = BTreeMap::new();
         over.for_each(|(node, one)| by_shape.entry(&one.shape).or_default().push((node, one)));
         let mut found = Self { by: BTreeMap::new(), tasks: BTreeMap::new() };

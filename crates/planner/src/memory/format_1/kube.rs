@@ -1,0 +1,130 @@
+//! The stored memory of a Kubernetes cluster. It has one collection for each fact about nodes.
+
+use crate::evidence::partition::Partition;
+use crate::headroom::Growth;
+use crate::memory::unneeded::Clock;
+use crate::memory::{
+    ActiveChange, Consolidation, FailedDrains, KubeMemory, Learned, NodeMemory, Nodes, NotTaken, TakenTurn,
+    UnneededTimer,
+};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use ostler_model::kube::{Disruption, PodSpec};
+use ostler_model::{InstanceId, Millis, NodeId, OfferingId, Resources, Timestamp};
+use ostler_packing::pods::problem::Seats;
+use serde::{Deserialize, Serialize};
+
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub(in crate::memory) struct StoredKube {
+    unneeded_since: BTreeMap<NodeId, Timestamp>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    used: BTreeSet<NodeId>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    waste_fades_at: BTreeMap<NodeId, Timestamp>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    long_waits: BTreeMap<NodeId, Millis>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unready_since: BTreeMap<NodeId, Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    partition: Option<Partition>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    healed_at: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    broken_since: BTreeMap<NodeId, Timestamp>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    devices: BTreeMap<NodeId, Resources>,
+    drain_failed: BTreeMap<NodeId, Timestamp>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    failed_drains: BTreeMap<NodeId, FailedDrains>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    disruptions: Vec<Disruption>,
+    learned: BTreeMap<OfferingId, Learned>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    not_taken: Vec<NotTaken>,
+    replacing: Vec<ActiveChange>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    consolidation: Option<Consolidation>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    other_consolidations: Vec<Consolidation>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    moves: BTreeMap<Arc<str>, Arc<str>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    seats: BTreeMap<InstanceId, Seats>,
+    #[serde(default, skip_serializing_if = "Growth::is_empty")]
+    growth: Growth<PodSpec>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    turn: Option<TakenTurn>,
+}
+
+impl From<KubeMemory> for StoredKube {
+    fn from(mut kube: KubeMemory) -> Self {
+        let nodes = &kube.nodes;
+        Self {
+            unneeded_since: column(nodes, |node| node.unneeded?.running_since()),
+            used: column(nodes, |node| node.unneeded.filter(|timer| timer.is_above_threshold))
+                .into_keys()
+                .collect(),
+            waste_fades_at: column(nodes, |node| node.unneeded?.runs_out_at()),
+            long_waits: column(nodes, |node| node.unneeded?.long_wait),
+            unready_since: column(nodes, |node| node.unready_since),
+            broken_since: column(nodes, |node| node.broken_since),
+            devices: column(nodes, |node| node.most_devices.clone()),
+            drain_failed: column(nodes, |node| node.drain_failed_at),
+            failed_drains: column(nodes, |node| node.failed_drains),
+            consolidation: kube.consolidations.pop_if(|_| !kube.has_only_earlier_consolidations),
+            other_consolidations: kube.consolidations,
+            partition: kube.partition,
+            healed_at: kube.healed_at,
+            disruptions: kube.recent_drains,
+            learned: kube.learned,
+            not_taken: kube.not_taken,
+            replacing: kube.changes,
+            moves: kube.moves,
+            seats: kube.seats,
+            growth: kube.growth,
+            turn: kube.turn,
+        }
+    }
+}
+
+fn column<T>(nodes: &Nodes, fact: impl Fn(&NodeMemory) -> Option<T>) -> BTreeMap<NodeId, T> {
+    nodes.iter().filter_map(|(id, node)| fact(node).map(|fact| (id.clone(), fact))).collect()
+}
+
+impl From<StoredKube> for KubeMemory {
+    fn from(stored: StoredKube) -> Self {
+        let fading = stored.waste_fades_at.into_iter().map(|(id, until)| (id, Clock::RunsDown { until }));
+        let running = stored.unneeded_since.into_iter().map(|(id, since)| (id, Clock::Runs { since }));
+        let timers = fading.chain(running).map(|(id, clock)| {
+            let long_wait = stored.long_waits.get(&id).copied();
+            let is_above_threshold = stored.used.contains(&id);
+            (id, UnneededTimer { clock, long_wait, is_above_threshold })
+        });
+
+        let mut nodes = Nodes::default();
+        nodes.set_all(|node| &mut node.unneeded, timers);
+        nodes.set_all(|node| &mut node.unready_since, stored.unready_since);
+        nodes.set_all(|node| &mut node.broken_since, stored.broken_since);
+        nodes.set_all(|node| &mut node.most_devices, stored.devices);
+        nodes.set_all(|node| &mut node.drain_failed_at, stored.drain_failed);
+        nodes.set_all(|node| &mut node.failed_drains, stored.failed_drains);
+
+        Self {
+            nodes,
+            has_only_earlier_consolidations: stored.consolidation.is_none()
+                && !stored.other_consolidations.is_empty(),
+            consolidations: stored.other_consolidations.into_iter().chain(stored.consolidation).collect(),
+            partition: stored.partition,
+            healed_at: stored.healed_at,
+            recent_drains: stored.disruptions,
+            learned: stored.learned,
+            not_taken: stored.not_taken,
+            changes: stored.replacing,
+            moves: stored.moves,
+            seats: stored.seats,
+            growth: stored.growth,
+            turn: stored.turn,
+        }
+    }
+}

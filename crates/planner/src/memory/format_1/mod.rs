@@ -1,0 +1,153 @@
+//! The memory as stores, recordings and plans have it. The names and the order of these fields are released.
+//!
+//! A field may be added if earlier releases can ignore it. Any other change needs a new format (ADR 2).
+
+mod kube;
+mod parts;
+
+pub(super) use kube::StoredKube;
+
+use super::{
+    Identity, Idle, LastLaunch, Memory, OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest,
+    Retries, Timers, Trials,
+};
+use crate::action::Overrides;
+use crate::headroom::Growth;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use ostler_model::{
+    ClusterMark, InstanceId, NodeId, Offering, OfferingId, PoolName, PoolRef, Shape, Spending, Target,
+};
+use serde::{Deserialize, Serialize};
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredMemory {
+    seed: u64,
+    serial: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mark: Option<ClusterMark>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    sites: BTreeMap<PoolRef, String>,
+    session: String,
+    #[serde(default, skip_serializing_if = "Identity::is_empty")]
+    identity: Identity,
+    pools: BTreeMap<OfferingId, OfferingMemory>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    trials: BTreeMap<PoolName, Trials>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    on_trial: Option<InstanceId>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    known_pools: BTreeMap<OfferingId, Offering>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    measured: BTreeMap<OfferingId, crate::sizes::Measured>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    needed: BTreeSet<NodeId>,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    needed_until: Timers<NodeId>,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    unneeded_since: Timers<InstanceId>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    passed_over: BTreeMap<NodeId, PassedOver>,
+    #[serde(default, skip_serializing_if = "Retries::is_empty")]
+    task_retries: Retries,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    fragmented_since: Timers<NodeId>,
+    #[serde(default, skip_serializing_if = "Growth::is_empty")]
+    growth: Growth<Shape>,
+    missing_since: Timers<InstanceId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    spending: Option<Spending>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    idle: Option<Idle>,
+    #[serde(default, skip_serializing_if = "Timers::is_empty")]
+    announced: Timers<InstanceId>,
+    reported: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    overrides: Overrides,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    target: Option<Target>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    found: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    refused: Option<RefusedRequest>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_launch: Option<LastLaunch>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    kube: StoredKube,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+impl From<Memory> for StoredMemory {
+    fn from(memory: Memory) -> Self {
+        Self {
+            seed: memory.seed,
+            serial: memory.serial,
+            mark: memory.mark,
+            sites: memory.sites,
+            session: memory.session,
+            identity: memory.identity,
+            pools: memory.offerings,
+            trials: memory.trials,
+            on_trial: memory.on_trial,
+            known_pools: memory.known_offerings,
+            measured: memory.ray.measured,
+            needed: memory.ray.needed,
+            needed_until: memory.ray.needed_until,
+            unneeded_since: memory.ray.unneeded_since,
+            passed_over: memory.ray.passed_over,
+            task_retries: memory.ray.task_retries,
+            fragmented_since: memory.ray.fragmented_since,
+            growth: memory.ray.growth,
+            missing_since: memory.missing_since,
+            spending: memory.spending,
+            idle: memory.ray.idle,
+            announced: memory.announced,
+            reported: memory.reported,
+            overrides: memory.overrides,
+            target: memory.polars.target,
+            found: memory.polars.found,
+            refused: memory.polars.refused,
+            last_launch: memory.last_launch,
+            kube: memory.kube.into(),
+        }
+    }
+}
+
+impl From<StoredMemory> for Memory {
+    fn from(stored: StoredMemory) -> Self {
+        Self {
+            seed: stored.seed,
+            serial: stored.serial,
+            mark: stored.mark,
+            sites: stored.sites,
+            session: stored.session,
+            identity: stored.identity,
+            offerings: stored.pools,
+            trials: stored.trials,
+            on_trial: stored.on_trial,
+            known_offerings: stored.known_pools,
+            missing_since: stored.missing_since,
+            spending: stored.spending,
+            announced: stored.announced,
+            reported: stored.reported,
+            overrides: stored.overrides,
+            last_launch: stored.last_launch,
+            ray: RayMemory {
+                measured: stored.measured,
+                needed: stored.needed,
+                needed_until: stored.needed_until,
+                unneeded_since: stored.unneeded_since,
+                passed_over: stored.passed_over,
+                task_retries: stored.task_retries,
+                fragmented_since: stored.fragmented_since,
+                growth: stored.growth,
+                idle: stored.idle,
+            },
+            polars: PolarsMemory { target: stored.target, found: stored.found, refused: stored.refused },
+            kube: stored.kube.into(),
+        }
+    }
+}

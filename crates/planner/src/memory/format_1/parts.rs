@@ -1,0 +1,230 @@
+//! The stored form of the parts of the memory that have the same shape in the planner.
+
+use super::is_default;
+use crate::action::Overrides;
+use crate::evidence::partition::Partition;
+use crate::memory::{
+    ActiveChange, Consolidation, FailedDrains, Identity, Idle, LastLaunch, Learned, NotTaken, OfferingMemory,
+    PassedOver, RefusedRequest, Smaller, TakenTurn, Trials,
+};
+use crate::sizes::Measured;
+use crate::supply::health::{Losses, Refusal, Shortage};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use ostler_model::kube::{PodSpec, Taint};
+use ostler_model::whereabouts::{Head, Vantage};
+use ostler_model::{
+    CloudId, Failure, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef, Price,
+    ProviderId, Resources, Shape, Timestamp,
+};
+use ostler_packing::pods::problem::Turn;
+use ostler_packing::quote::Quote;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// Serializes each of the planner's types through a struct of its own. A line reads
+/// `stored_name: Type = name_in_the_planner`, and only its right side may change.
+macro_rules! stored_as {
+    ($($(#[$outer:meta])* $name:ident {
+        $($(#[$inner:meta])* $stored:ident: $type:ty = $field:ident,)*
+    })*) => {$(
+        const _: () = {
+            #[derive(Serialize, Deserialize)]
+            $(#[$outer])*
+            struct Stored {
+                $($(#[$inner])* $stored: $type,)*
+            }
+
+            impl Serialize for $name {
+                fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                    Stored { $($stored: Clone::clone(&self.$field),)* }.serialize(serializer)
+                }
+            }
+
+            impl<'de> Deserialize<'de> for $name {
+                fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                    Stored::deserialize(deserializer).map(|stored| Self { $($field: stored.$stored,)* })
+                }
+            }
+        };
+    )*};
+}
+
+stored_as! {
+    Trials {
+        at: Timestamp = at,
+        in_a_row: u32 = in_a_row,
+    }
+
+    FailedDrains {
+        at: Timestamp = at,
+        in_a_row: u32 = in_a_row,
+        lasted: Millis = lasted,
+        timeout: Millis = timeout,
+        had_pods: bool = had_pods,
+    }
+
+    LastLaunch {
+        at: Timestamp = at,
+        quote: Quote = quote,
+    }
+
+    Consolidation {
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        unrelated: BTreeSet<PoolName> = unrelated,
+        since: Timestamp = since,
+        bill: Price = bill,
+        #[serde(default, skip_serializing_if = "is_default")]
+        followers: u64 = followers,
+        #[serde(default)]
+        moved: BTreeSet<u64> = moved,
+        #[serde(default)]
+        load: [u64; 2] = load,
+        pods: u64 = load_hash,
+        pools: u64 = offerings,
+    }
+
+    Idle {
+        since: Timestamp = since,
+        warned_at: Option<Timestamp> = warned_at,
+    }
+
+    PassedOver {
+        shape: Shape = shape,
+        count: u64 = count,
+        since: Timestamp = since,
+    }
+
+    TakenTurn {
+        at: Timestamp = at,
+        from: Turn = from,
+        next: Turn = next,
+    }
+
+    Learned {
+        allocatable: Resources = allocatable,
+        labels: Labels = labels,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        taints: Vec<Taint> = taints,
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        lacks: BTreeSet<Arc<str>> = lacks,
+        #[serde(default)]
+        launch_hash: String = launch_hash,
+        #[serde(default)]
+        declared: Resources = declared,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        vacant_since: Option<Timestamp> = vacant_since,
+    }
+
+    NotTaken {
+        spec: PodSpec = spec,
+        by: Arc<str> = by,
+        node: NodeId = node,
+        at: Timestamp = at,
+        pool: Option<Offering> = offering,
+        running: u32 = running,
+    }
+
+    ActiveChange {
+        old: BTreeSet<NodeId> = old,
+        new: BTreeSet<InstanceId> = new,
+        since: Timestamp = progress_at,
+    }
+
+    RefusedRequest {
+        at: Timestamp = at,
+        amount: u32 = amount,
+        kept: usize = kept,
+        pool: OfferingId = offering,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unknown: Option<InstanceId> = unknown,
+    }
+
+    OfferingMemory {
+        refusal: Option<Refusal> = refusal,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        shortage: Option<Shortage> = shortage,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        losses: Option<Losses> = losses,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reclaimed_at: Option<Timestamp> = reclaimed_at,
+        #[serde(default, skip_serializing_if = "is_default")]
+        late: u32 = late,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        smaller: Option<Smaller> = smaller,
+        timed_out_at: Option<Timestamp> = timed_out_at,
+        pending_unneeded_since: Option<Timestamp> = pending_unneeded_since,
+    }
+
+    Smaller {
+        has: Resources = has,
+        declared: Resources = declared,
+        launch_hash: String = launch_hash,
+        at: Timestamp = at,
+    }
+
+    Refusal {
+        at: Timestamp = at,
+        in_a_row: u32 = in_a_row,
+        failure: Failure = failure,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        provider: Option<ProviderId> = provider,
+    }
+
+    Shortage {
+        had: u32 = had,
+        at: Timestamp = at,
+        attempts: u32 = attempts,
+    }
+
+    Losses {
+        at: Timestamp = at,
+        in_a_row: u32 = in_a_row,
+        serial: u64 = serial,
+    }
+
+    Partition {
+        lost: u32 = lost,
+        nodes: u32 = nodes,
+    }
+
+    Measured {
+        resources: Resources = resources,
+        launch_hash: String = launch_hash,
+    }
+
+    #[derive(Default)]
+    #[serde(default)]
+    Identity {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        vantage: Option<Vantage> = vantage,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        head: Option<Head> = head,
+        #[serde(skip_serializing_if = "is_default")]
+        disputed: bool = disputed,
+        #[serde(skip_serializing_if = "is_default")]
+        session_since: u64 = session_since,
+        #[serde(skip_serializing_if = "is_default")]
+        awaits_a_node: bool = awaits_a_node,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        former_seed: Option<u32> = former_seed,
+        #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+        unconfirmed: BTreeSet<InstanceId> = unconfirmed,
+        #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+        adopted: BTreeSet<CloudId> = adopted,
+        #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+        held: BTreeSet<InstanceId> = held,
+    }
+
+    #[derive(Default)]
+    #[serde(default)]
+    Overrides {
+        paused: bool = paused,
+        to_drain: BTreeSet<InstanceId> = to_drain,
+        protected: BTreeSet<InstanceId> = protected,
+        caps: BTreeMap<PoolRef, u32> = caps,
+        #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+        adopted: BTreeSet<CloudId> = adopted,
+    }
+}

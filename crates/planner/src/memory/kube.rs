@@ -1,0 +1,122 @@
+//! What the planner remembers about a Kubernetes cluster.
+
+use super::Nodes;
+use crate::evidence::partition::Partition;
+use crate::headroom::Growth;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use ostler_model::kube::{Disruption, PodSpec, Taint};
+use ostler_model::{InstanceId, Labels, NodeId, Offering, OfferingId, PoolName, Price, Resources, Timestamp};
+use ostler_packing::pods::problem::{Seats, Turn};
+use serde::Serialize;
+
+/// What the planner remembers about the nodes of a Kubernetes cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
+#[serde(into = "super::format_1::StoredKube")]
+pub struct KubeMemory {
+    pub nodes: Nodes,
+    /// The disruptions in progress.
+    pub changes: Vec<ActiveChange>,
+    /// What came of the last consolidations in each part of the cluster, the latest last.
+    pub consolidations: Vec<Consolidation>,
+    /// The latest consolidation has been forgotten, and those that are left are of other parts.
+    pub(crate) has_only_earlier_consolidations: bool,
+    /// Set while too many nodes are not ready or missing.
+    pub partition: Option<Partition>,
+    /// When that ended, until `unready` has passed.
+    pub healed_at: Option<Timestamp>,
+    /// Recent drains that budgets still count, oldest first.
+    pub recent_drains: Vec<Disruption>,
+    /// What nodes of each offering are really like.
+    pub learned: BTreeMap<OfferingId, Learned>,
+    /// Pods that the scheduler does not place where they should fit.
+    pub not_taken: Vec<NotTaken>,
+    /// The node that each pod of a draining node is expected to go to, by the pod's unique id.
+    pub moves: BTreeMap<Arc<str>, Arc<str>>,
+    /// The pending pods that each new machine is for.
+    pub seats: BTreeMap<InstanceId, Seats>,
+    /// How demand has grown recently.
+    pub growth: Growth<PodSpec>,
+    /// Where the next plan begins if there are too many nodes to examine at once.
+    pub turn: Option<TakenTurn>,
+}
+
+/// One disruption, from the plan that chooses it until its nodes are gone or it has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ActiveChange {
+    /// The nodes that are still to be removed.
+    pub old: BTreeSet<NodeId>,
+    /// The records of the machines that replace them.
+    pub new: BTreeSet<InstanceId>,
+    /// When the change was chosen, or when one of its nodes was last removed.
+    pub progress_at: Timestamp,
+}
+
+/// Consolidations that began while the load and the offerings were the same.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Consolidation {
+    /// The offerings that had no pods in common with these consolidations. Nothing below counts them.
+    pub unrelated: BTreeSet<PoolName>,
+    /// When the first one began.
+    pub since: Timestamp,
+    /// The lowest hourly price of the nodes from which one began.
+    pub bill: Price,
+    /// How many pods with a required pod affinity were pending then. Fewer of them outweigh a higher price.
+    pub followers: u64,
+    /// A hash for each kind of pods that was moved from that price or a higher one.
+    pub moved: BTreeSet<u64>,
+    /// The CPU and the memory that the pods request, in thousandths.
+    pub load: [u64; 2],
+    /// A hash of that load. No decision rests on this, but plans show it.
+    pub load_hash: u64,
+    /// A hash of the prices, limits and health of its offerings.
+    pub offerings: u64,
+}
+
+/// Where a plan began and ended. Planning the same moment again must give the same plan, so it begins there again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TakenTurn {
+    pub at: Timestamp,
+    /// Where it began.
+    pub from: Turn,
+    /// Where a later one begins.
+    pub next: Turn,
+}
+
+/// What nodes of an offering are really like.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Learned {
+    /// Their usual allocatable, without what DaemonSet and static pods take beyond their template.
+    pub allocatable: Resources,
+    /// Labels that all of them have, beside their own names.
+    pub labels: Labels,
+    /// Taints that all of them have.
+    pub taints: Vec<Taint>,
+    /// Labels that are declared and that none of them has.
+    pub lacks: BTreeSet<Arc<str>>,
+    /// The launch hash of their offering at that time.
+    pub launch_hash: String,
+    /// The resources that their offering declared at that time.
+    pub declared: Resources,
+    /// Since when the offering has had no machine.
+    pub vacant_since: Option<Timestamp>,
+}
+
+/// Pods that the scheduler did not place on a node of an offering although they should fit. Until this is forgotten, no node
+/// of the offering is launched for them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NotTaken {
+    /// What the pods ask for.
+    pub spec: PodSpec,
+    /// The offering, or the node if it is of none.
+    pub by: Arc<str>,
+    pub node: NodeId,
+    /// When this was noticed.
+    pub at: Timestamp,
+    /// How the offering was configured.
+    pub offering: Option<Offering>,
+    /// Such pods that ran there all the same.
+    pub running: u32,
+}

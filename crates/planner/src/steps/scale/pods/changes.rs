@@ -1,0 +1,132 @@
+//! Follows each disruption in progress, and ends its record when it is done or has failed.
+
+use super::problem::Question;
+use crate::draft::Draft;
+use crate::memory::ActiveChange;
+use alloc::collections::{BTreeMap, BTreeSet};
+use ostler_model::ChangeIx;
+use ostler_model::kube::{Cluster, KubePolicy};
+use ostler_model::{InstanceId, Millis, NodeId, Timestamp};
+use ostler_packing::fleet::Stage;
+use ostler_packing::pods::problem::{Decision, Keep};
+
+/// How far a change is. It follows from the records, and is not stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// A new machine is not up yet.
+    Launching,
+    /// The new machines are up, and the next drain waits for a budget or a pod.
+    Waiting,
+    Draining,
+    /// All old nodes are gone.
+    Done,
+    /// All new machines have ended, so the old nodes stay.
+    Failed,
+    /// It has waited for too long.
+    Stalled,
+}
+
+/// The machines that changes can speak of.
+struct Machines<'d> {
+    /// How far each record is that is not final, and since when.
+    records: BTreeMap<&'d InstanceId, (Stage, Timestamp)>,
+    /// The nodes that the cluster lists, unless their machines are ending.
+    nodes: BTreeMap<&'d NodeId, Stage>,
+}
+
+impl<'d> Machines<'d> {
+    fn of(draft: &'d Draft<'_>, cluster: &Cluster) -> Self {
+        let listed: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
+        let mut machines = Self { records: BTreeMap::new(), nodes: BTreeMap::new() };
+        for record in draft.instances.values().filter(|record| !record.state().name().is_final()) {
+            let stage = draft.notices.stage(record);
+            machines.records.insert(record.id(), (stage, record.since()));
+            if let Some(node) = record.state().node()
+                && listed.contains(node)
+                && stage != Stage::Ending
+            {
+                machines.nodes.insert(node, stage);
+            }
+        }
+        machines
+    }
+}
+
+impl ActiveChange {
+    fn forget_ended_machines(&mut self, machines: &Machines<'_>, now: Timestamp) {
+        let before = self.old.len();
+        self.old.retain(|node| machines.nodes.contains_key(node));
+        self.new.retain(|id| machines.records.contains_key(id));
+        if self.old.len() < before {
+            self.progress_at = now;
+        }
+    }
+
+    fn phase(&self, machines: &Machines<'_>, now: Timestamp, longest_wait: Millis) -> Phase {
+        if self.old.is_empty() {
+            return Phase::Done;
+        }
+        if self.new.is_empty() {
+            return Phase::Failed;
+        }
+
+        let new = self.new.iter().map(|id| machines.records[id]);
+        if new.clone().any(|(stage, _)| stage.is_coming()) {
+            return Phase::Launching;
+        }
+        if self.old.iter().any(|node| machines.nodes[node].is_leaving()) {
+            return Phase::Draining;
+        }
+
+        let last_progress = new.map(|(_, since)| since).fold(self.progress_at, Ord::max);
+        if now.since(last_progress) < longest_wait { Phase::Waiting } else { Phase::Stalled }
+    }
+}
+
+/// Brings each change up to date with the records, and ends those that are over.
+pub(super) fn advance(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePolicy) {
+    if draft.memory.kube.changes.is_empty() {
+        return;
+    }
+
+    let now = draft.snapshot.now;
+    let longest_wait = Millis(draft.snapshot.policy.drain_grace.0.saturating_add(policy.unneeded.0));
+    let mut changes = core::mem::take(&mut draft.memory.kube.changes);
+    let machines = Machines::of(draft, cluster);
+
+    let mut stalled_nodes = BTreeSet::new();
+    changes.retain_mut(|change| {
+        change.forget_ended_machines(&machines, now);
+        let phase = change.phase(&machines, now, longest_wait);
+        if phase == Phase::Stalled {
+            stalled_nodes.append(&mut change.old);
+        }
+        matches!(phase, Phase::Launching | Phase::Waiting | Phase::Draining)
+    });
+    draft.memory.kube.changes = changes;
+
+    // These nodes wait anew, or the same replacement would be launched again at once.
+    for id in &stalled_nodes {
+        draft.memory.kube.nodes.update(id, |node| node.unneeded = None);
+    }
+}
+
+/// Ends the replacements whose old nodes are needed after all: for a minimum, or because their pods have no other
+/// place any more. Returns whether there were any.
+pub(super) fn abandon_needed(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) -> bool {
+    let machines = &question.problem.machines;
+    let leaving = decision.kept.iter().filter(|(_, keep)| *keep == Keep::Leaving).map(|(machine, _)| machine);
+    let can_remove = decision.unneeded.iter().chain(leaving).filter_map(|&machine| machines[machine].old_in);
+    let launching =
+        machines.iter().filter(|machine| machine.stage.is_coming()).filter_map(|machine| machine.new_in);
+    let viable: BTreeSet<ChangeIx> = can_remove.chain(launching).collect();
+
+    let changes = &mut draft.memory.kube.changes;
+    let before = changes.len();
+    for (index, change) in ChangeIx::enumerate(core::mem::take(changes)) {
+        if viable.contains(&index) {
+            changes.push(change);
+        }
+    }
+    changes.len() < before
+}
