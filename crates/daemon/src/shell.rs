@@ -360,8 +360,7 @@ impl Shell {
         let records: BTreeMap<_, _> = self.engine.records(workload).map(|i| (i.id(), i)).collect();
         let wording = self.connections.wording(workload, plan);
         let snapshot = self.snapshots.get(workload);
-        let cluster = snapshot.and_then(|snapshot| snapshot.seen()?.0.cluster.clone());
-        self.status.in_force(workload, plan, cluster, &wording, |id| records.get(id).copied());
+        self.status.in_force(workload, plan, &wording, |id| records.get(id).copied());
         let events = words::events(plan, wording.terms);
         words::log(workload, plan, &wording, &events);
         let config = self.connections.config();

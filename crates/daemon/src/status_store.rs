@@ -10,9 +10,9 @@ use ostler_config::WorkloadConfig;
 use ostler_console::{Counters, JournalLine, ReadModel, Wording, left_alone};
 use ostler_engine::Input;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::kube::{Cluster, PodSpec};
+use ostler_model::kube::Cluster;
 use ostler_model::{CloudInstance, EndCause, InstanceId, Node, ProviderId, Timestamp, WorkloadId, counted};
-use ostler_planner::{DemandReport, InstanceReport, Plan, Reason, Report, Step};
+use ostler_planner::{InstanceReport, Plan, Reason, Report, Step};
 use ostler_savings::{Question, Savings};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use parking_lot::Mutex;
@@ -61,8 +61,6 @@ struct Known {
     cluster: Option<Arc<Cluster>>,
     /// What is in force.
     plan: Option<Arc<Plan>>,
-    /// The cluster as that plan saw it.
-    planned_for: Option<Arc<Cluster>>,
 }
 
 /// Lines of the journal that the page shows.
@@ -146,13 +144,12 @@ impl StatusStore {
         &self,
         workload: &WorkloadId,
         plan: &Arc<Plan>,
-        planned_for: Option<Arc<Cluster>>,
         wording: &Wording,
         record: impl Fn(&ostler_model::InstanceId) -> Option<&'i Instance>,
     ) {
         let mut state = self.learn();
         let known = state.workload(&self.connections, workload);
-        (known.plan, known.planned_for) = (Some(plan.clone()), planned_for);
+        known.plan = Some(plan.clone());
         let State { shadows, counters, .. } = &mut *state;
         shadows.entry(workload.clone()).or_default().count(counters, workload, &plan.report);
         let at = now();
@@ -321,25 +318,9 @@ impl State {
             details: BTreeMap::new(),
             report: None,
         };
-        let new = || Known {
-            status: status(),
-            nodes: Arc::default(),
-            cluster: None,
-            plan: None,
-            planned_for: None,
-        };
+        let new = || Known { status: status(), nodes: Arc::default(), cluster: None, plan: None };
         self.workloads.entry(id.clone()).or_insert_with(new)
     }
-}
-
-/// A report names pods by the place of their spec, which changes when other pods come and go.
-fn renumber(unplaced: &mut Vec<DemandReport>, then: &[PodSpec], now: &[PodSpec]) {
-    unplaced.retain_mut(|left| {
-        let Some(spec) = then.get(left.index).filter(|&spec| now.get(left.index) != Some(spec)) else {
-            return true;
-        };
-        now.iter().position(|other| other == spec).inspect(|&place| left.index = place).is_some()
-    });
 }
 
 /// Counts what one step of a plan does.
@@ -423,11 +404,9 @@ impl ReadModel for StatusStore {
         drop(state);
         notices.extend(self.unread_scales());
         notices.extend(self.connections.warnings());
-        let whole = |Known { status, nodes, cluster, plan, planned_for }: Known| {
-            let mut report = plan.map(|plan| plan.report.clone());
-            if let (Some(report), Some(then), Some(now)) = (&mut report, &planned_for, &cluster) {
-                renumber(&mut report.unplaced, &then.specs, &now.specs);
-            }
+        let whole = |Known { status, nodes, cluster, plan }: Known| {
+            let specs = cluster.as_ref().map_or(&[][..], |cluster| &cluster.specs);
+            let mut report = plan.map(|plan| plan.report.published_with(&status.demand, specs));
             if let Some((report, lines)) = report.as_mut().zip(savings.get(&status.workload)) {
                 report.would.splice(..0, lines.iter().cloned());
             }
@@ -508,25 +487,6 @@ impl ReadModel for StatusStore {
 mod tests {
     use super::*;
     use ostler_model::{Failure, FailureClass, NodeKind};
-
-    #[test]
-    fn pods_without_a_node_keep_their_reason_when_others_come_and_go() {
-        let specs = |namespaces: &[&str]| -> Vec<PodSpec> {
-            namespaces.iter().map(|&name| PodSpec { namespace: name.into(), ..PodSpec::default() }).collect()
-        };
-        let left = |index, demand: &str| DemandReport {
-            kind: ostler_model::LaunchCause::Demand,
-            index,
-            demand: demand.to_owned(),
-            count: 1,
-            impossible: true,
-            why: Vec::new(),
-        };
-
-        let mut unplaced = vec![left(0, "moves"), left(1, "goes"), left(2, "stays")];
-        renumber(&mut unplaced, &specs(&["moves", "goes", "stays"]), &specs(&["new", "moves", "stays"]));
-        assert_eq!(unplaced, [left(1, "moves"), left(2, "stays")]);
-    }
 
     /// The removals that these events count for a running node.
     fn removals(events: &[Event]) -> usize {

@@ -11,6 +11,7 @@ extern crate std;
 mod action;
 mod addresses;
 mod assumed;
+mod demand_key;
 mod draft;
 mod evidence;
 mod fleet;
@@ -35,11 +36,12 @@ mod target_status;
 mod worker_stays;
 
 pub use action::{Action, Overrides};
+pub use demand_key::DemandKey;
 pub use headroom::{Growth, HeadroomReport, Places};
 pub use memory::{
-    ActiveChange, Identity, Idle, KubeMemory, LastLaunch, Learned, Memory, NodeMemory, Nodes, NotTaken,
-    OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest, Smaller, TakenTurn, Timers,
-    UnneededTimer,
+    ActiveChange, Consolidation, FailedDrains, Identity, Idle, KubeMemory, LastLaunch, Learned, Memory,
+    NodeMemory, Nodes, NotTaken, OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest,
+    Smaller, TakenTurn, Timers, UnneededTimer,
 };
 pub use ostler_packing::pods::problem::{Keep as NodeStays, Waste};
 pub use ownership::UnownedMachine;

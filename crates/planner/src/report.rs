@@ -1,6 +1,7 @@
 //! The complete state after a plan, for `status`, `explain` and the workload.
 
 use crate::action::Overrides;
+use crate::demand_key::DemandKey;
 use crate::draft::{Explained, Serial};
 use crate::goes_at::GoesAt;
 use crate::headroom::HeadroomReport;
@@ -218,7 +219,10 @@ pub struct InstanceReport {
 pub struct DemandReport {
     /// Which list of the workload's demand it is from.
     pub kind: LaunchCause,
-    /// Index into that list.
+    /// Names the demand for as long as it lasts. A report that was read from JSON has only `index`.
+    #[serde(skip)]
+    pub key: DemandKey,
+    /// The position in that list, in the observation that the report was planned from or is published with.
     pub index: usize,
     /// What it asks for, in words.
     pub demand: String,

@@ -2,6 +2,7 @@
 //! size is measured on their nodes. So is the memory of a type that declares all but that, since Ray Data asks for memory
 //! by itself.
 
+use crate::demand_key::DemandKey;
 use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
@@ -11,8 +12,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Resources, Want};
-use serde::{Deserialize, Serialize};
+use ostler_model::{Offering, OfferingId, OfferingIx, Resources, Want};
 
 const MEMORY: &str = "memory";
 
@@ -38,9 +38,9 @@ pub(crate) struct Sizes {
     whole: BTreeMap<OfferingId, Option<Measured>>,
     /// Those that declare no memory, and have had a node.
     memory: BTreeMap<OfferingId, Measured>,
-    /// The requests that ask for memory, by kind and place. Without prices, memory makes a type look larger than those that
+    /// The requests that ask for memory. Without prices, memory makes a type look larger than those that
     /// were never launched. So it counts only while there are any.
-    wants_of_memory: BTreeSet<(LaunchCause, usize)>,
+    wants_of_memory: BTreeSet<DemandKey>,
 }
 
 impl Sizes {
@@ -92,7 +92,7 @@ impl Sizes {
     /// machine of a measured offering may be large enough for any task.
     pub(crate) fn review(self, draft: &mut Draft<'_>) {
         for demand in &mut draft.report.unplaced {
-            let asks_for_memory = self.wants_of_memory.contains(&(demand.kind, demand.index));
+            let asks_for_memory = self.wants_of_memory.contains(&demand.key);
             demand.impossible &= self.whole.is_empty() && !asks_for_memory;
         }
         for (offering, _) in self.whole.iter().filter(|(_, size)| size.is_none()) {
@@ -121,14 +121,14 @@ impl Snapshot {
     }
 }
 
-fn wants_of_memory(snapshot: &Snapshot) -> BTreeSet<(LaunchCause, usize)> {
+fn wants_of_memory(snapshot: &Snapshot) -> BTreeSet<DemandKey> {
     let Some((state, _)) = snapshot.seen() else { return BTreeSet::new() };
     let asks_for_memory = |want: &Want<'_>| {
         want.versions().flatten().any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
     };
 
     let wants = Want::all(&state.demand.tasks, &state.demand.gangs, &state.demand.floors);
-    wants.filter(asks_for_memory).map(|want| (want.cause, want.index)).collect()
+    wants.filter(asks_for_memory).map(DemandKey::of_want).collect()
 }
 
 /// The resources of each worker that is up.

@@ -2,6 +2,7 @@
 
 use super::not_taken::is_not_taken;
 use super::problem::Question;
+use crate::demand_key::DemandKey;
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{Reason, Vocabulary};
@@ -45,12 +46,15 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     }
     let cluster = question.problem.cluster;
     let owners = first_pods(cluster);
+    // The problem's own specs may have constraints that only placement knows.
+    let observed_specs = draft.snapshot.kubernetes().map_or(&[][..], |(_, observed)| &observed.specs);
     for left in decision.unplaced.iter().cloned().map(in_our_words) {
         let demand = demand_words(cluster, left.spec, &owners);
         let reason = Reason::Infeasible { why: left.why.clone() };
         draft.note(Subject::Demand(demand.clone()), Severity::Warning, reason);
         draft.report.unplaced.push(DemandReport {
             kind: LaunchCause::Demand,
+            key: observed_specs.get(left.spec as usize).map(DemandKey::of_pods).unwrap_or_default(),
             index: left.spec as usize,
             demand,
             count: left.count,

@@ -14,6 +14,7 @@ mod removals;
 mod slices;
 
 use super::carry_out;
+use crate::demand_key::DemandKey;
 use crate::draft::{Draft, Serial};
 use crate::headroom;
 use crate::plan::{Severity, Subject};
@@ -153,6 +154,7 @@ fn report(draft: &mut Draft<'_>, state: &WorkloadState, question: &Question, dec
             let want = *wants.get(left.index)?;
             Some(DemandReport {
                 kind,
+                key: DemandKey::of_want(want),
                 index: order.index(kind, left.index),
                 demand: Vocabulary::Ray.want(want),
                 count: left.count,
