@@ -4,6 +4,9 @@
 //! fits the pending ones exactly strands its cores or its memory later. And each node loses room to its DaemonSets and to
 //! a gap that no pod fills, while the last node of each zone is partly empty. So a machine is judged by what all of these
 //! pods together would cost on machines like it.
+//!
+//! For example, 50 pods of 1 CPU and 6 GiB run, and 50 of 1 CPU and 2 GiB are pending. Machines with 2 GiB per CPU fit
+//! the pending ones exactly, but run out of memory after the next rollout. The mix is machines with 4 GiB per CPU.
 
 use super::binpack::Bits;
 use super::scale_up::has_room;
@@ -21,16 +24,16 @@ const FEWEST_PODS: u128 = 8;
 const FEWEST_NODES: u128 = 2;
 
 /// An offering suits the mix if the same pods cost at most so many percent more on its full machines than on the best ones.
-const TOLERANCE: u128 = 2;
+const TOLERANCE_PERCENT: u128 = 2;
 
 /// Pending pods that fill so many nodes are a burst. The scheduler then has enough empty nodes to sort them a little.
 const BURST_NODES: u128 = 16;
 
 /// Such sorting strands room, so a second shape for a burst has to be so many percent cheaper for its pods.
-const BURST_SAVING: u128 = 10;
+const BURST_SAVING_PERCENT: u128 = 10;
 
 /// Numbers of nodes are fractions, in so many parts.
-const PARTS: u128 = 1 << 10;
+const WHOLE_NODE: u128 = 1 << 10;
 
 /// The machines to buy for pods that the scheduler mixes.
 #[derive(Clone, Default)]
@@ -119,16 +122,16 @@ impl Load {
 
     /// How many machines with this room the scheduler needs for it.
     pub(super) fn whole_nodes(&self, room: &[i64]) -> u128 {
-        self.nodes(room, true).div_ceil(PARTS)
+        self.nodes(room, true).div_ceil(WHOLE_NODE)
     }
 
-    /// The same in [`PARTS`]. The gap on each machine is half a pod.
+    /// The same in [`WHOLE_NODE`]. The gap on each machine is half a pod.
     fn nodes(&self, room: &[i64], with_gap: bool) -> u128 {
         let nodes = |(&sum, &has): (&u128, &i64)| {
             let gap = if with_gap { sum / self.pods.max(1) / 2 } else { 0 };
-            (sum * PARTS).div_ceil(u128::from(has.max(0).unsigned_abs()).saturating_sub(gap).max(1))
+            (sum * WHOLE_NODE).div_ceil(u128::from(has.max(0).unsigned_abs()).saturating_sub(gap).max(1))
         };
-        self.sum.iter().zip(room).map(nodes).max().unwrap_or(0).min(self.pods * PARTS)
+        self.sum.iter().zip(room).map(nodes).max().unwrap_or(0).min(self.pods * WHOLE_NODE)
     }
 }
 
@@ -143,14 +146,14 @@ impl Class<'_, '_> {
                 .push(offering);
         }
         // What the last machines have to spare. The share is from simulated days, in which zones lend each other room.
-        let unfilled = (2 + zones.len() as u128) * PARTS / 10;
+        let unfilled = (2 + zones.len() as u128) * WHOLE_NODE / 10;
         let alone: BTreeMap<u32, u128> =
             self.pods.iter().map(|&(spec, _)| (spec, self.alone(spec))).collect();
         let bill = |class: &Class<'_, '_>, offering: OfferingIx| {
             let nodes = class.load(offering).nodes(&self.probes.free[offering], true) + unfilled;
             let too_large = class.pods.iter().filter(|(spec, _)| !self.fits(*spec, offering));
             nodes * self.price(offering)
-                + too_large.map(|(spec, count)| count * alone[spec] * PARTS).sum::<u128>()
+                + too_large.map(|(spec, count)| count * alone[spec] * WHOLE_NODE).sum::<u128>()
         };
         let (mut mix, mut cheapest) = (Mix::default(), Vec::new());
         for offerings in zones.into_values() {
@@ -160,7 +163,7 @@ impl Class<'_, '_> {
                 let part = Class { pods: &pods, ..*self };
                 let (lower, second) =
                     offerings.iter().map(|&offering| (bill(&part, offering), offering)).min()?;
-                if lower * 100 <= bill(&part, best) * (100 - BURST_SAVING) {
+                if lower * 100 <= bill(&part, best) * (100 - BURST_SAVING_PERCENT) {
                     part.add_like(second, &offerings, &mut mix);
                 }
             }
@@ -169,7 +172,7 @@ impl Class<'_, '_> {
         let (_, best) = cheapest.into_iter().min()?;
         let load = self.load(best);
         let nodes = load.nodes(&self.probes.free[best], true);
-        let is_mixed = nodes >= FEWEST_NODES * PARTS && load.pods * PARTS >= FEWEST_PODS * nodes;
+        let is_mixed = nodes >= FEWEST_NODES * WHOLE_NODE && load.pods * WHOLE_NODE >= FEWEST_PODS * nodes;
         (is_mixed && self.price(best) > 0).then_some((mix, best))
     }
 
@@ -177,7 +180,7 @@ impl Class<'_, '_> {
     /// machines of a second shape.
     fn lopsided_part_of_a_burst(&self, offering: OfferingIx) -> Option<Vec<(u32, u128)>> {
         let (load, room) = (self.load(offering), &self.probes.free[offering]);
-        if load.nodes(room, true) < BURST_NODES * PARTS {
+        if load.nodes(room, true) < BURST_NODES * WHOLE_NODE {
             return None;
         }
         // Compares the ratios of cores to memory.
@@ -197,7 +200,7 @@ impl Class<'_, '_> {
         let when_full =
             |offering: OfferingIx| load.nodes(&self.probes.free[offering], false) * self.price(offering);
         let suits = |&&offering: &&OfferingIx| {
-            when_full(offering) * 100 <= when_full(best) * (100 + TOLERANCE)
+            when_full(offering) * 100 <= when_full(best) * (100 + TOLERANCE_PERCENT)
                 && self.price(offering) <= self.price(best) * 3 / 2
         };
         for &offering in offerings.iter().filter(suits) {

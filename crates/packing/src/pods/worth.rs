@@ -1,5 +1,8 @@
 //! What pods are worth: their share of the cheapest new machines that Ostler would buy for them. A node wastes what it
 //! costs beyond the worth of its pods.
+//!
+//! For example, the cheapest machine has 4 CPUs for 0.20 an hour, and memory is plentiful. A pod of 1 CPU is then worth
+//! 0.05. A node that costs 0.80 and runs six such pods wastes 0.50 an hour.
 
 use super::binpack::{self, Ask, Choice, Group};
 use super::scale_up::{new_nodes, probe::Probes};
@@ -9,7 +12,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// A node whose pods cannot be moved is overpriced if they are worth less than this percentage of its price.
-const OVERPRICED: u64 = 60;
+const OVERPRICED_BELOW_PERCENT: u64 = 60;
 
 /// The hourly worth of one pod of each spec that runs on a machine of ours. Constraints between pods are left out.
 pub(super) struct Worth(BTreeMap<u32, u64>);
@@ -46,7 +49,7 @@ impl Worth {
 
     /// The pods of a machine together, if they are worth so little that a machine which they keep is overpriced.
     pub(super) fn of_overpriced(&self, sim: &Simulation<'_>, machine: MachineIx) -> Option<u64> {
-        let limit = sim.machine(machine).price.0.saturating_mul(OVERPRICED);
+        let limit = sim.machine(machine).price.0.saturating_mul(OVERPRICED_BELOW_PERCENT);
         let worth = self.of_machine(sim, machine).filter(|_| sim.problem.consolidates(machine));
         worth.filter(|worth| worth.saturating_mul(100) < limit)
     }

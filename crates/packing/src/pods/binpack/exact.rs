@@ -15,7 +15,7 @@ const STEPS: u32 = 60_000;
 
 /// One machine while it is filled.
 #[derive(Clone)]
-struct Machine {
+struct OpenMachine {
     kind: OfferingIx,
     free: Vec<i64>,
     holds: Vec<usize>,
@@ -27,10 +27,10 @@ struct Search<'s, 'a> {
     requests: Vec<usize>,
     /// By request: the kinds that take part and would take it, the cheapest first.
     kinds: Vec<Vec<OfferingIx>>,
-    open: Vec<Machine>,
+    open: Vec<OpenMachine>,
     steps: u32,
     /// How many are left over, the price, and the machines.
-    best: Option<(usize, u128, Vec<Machine>)>,
+    best: Option<(usize, u128, Vec<OpenMachine>)>,
 }
 
 /// The best packing of what is left, and whether every way was tried; nothing if that is more than a handful.
@@ -98,7 +98,7 @@ impl Search<'_, '_> {
                 continue;
             }
 
-            self.open.push(Machine { kind, free: sort.fills.clone(), holds: Vec::new() });
+            self.open.push(OpenMachine { kind, free: sort.fills.clone(), holds: Vec::new() });
             let n = self.open.len() - 1;
             supply.take(kind, 1);
             self.put(g, n, -1);

@@ -18,7 +18,7 @@ pub(super) const WAYS: [Way; 5] = [
 /// For when not all can have a place.
 const MANY: Way = Way { rules: &[Rule::Least], coarse: 40, large: false };
 /// Of a hundred machines, how many are done again in each round.
-const PARTS: [u64; 6] = [50, 30, 20, 10, 5, 2];
+const REPACKED_PERCENT: [u64; 6] = [50, 30, 20, 10, 5, 2];
 
 /// Adds machines to `packed` for what it has left.
 pub(super) fn best(scene: &Scene<'_>, supply: &mut Supply, packed: Packed) -> Packed {
@@ -56,7 +56,7 @@ pub(super) fn best(scene: &Scene<'_>, supply: &mut Supply, packed: Packed) -> Pa
         return next.0;
     }
     let Some((mut best, mut room, way)) = found else { return packed };
-    for part in PARTS {
+    for part in REPACKED_PERCENT {
         let (mut next, mut free) = (best.clone(), room.clone());
         give_up(scene, &scene.worth, &mut free, &mut next, part);
         complete(scene, &mut free, &mut next, way);

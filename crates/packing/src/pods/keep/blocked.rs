@@ -39,7 +39,7 @@ pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
 }
 
 /// A pod that is likely to end or to be free soon. Until then its node stays, though it may be unneeded for everything else.
-pub(super) fn waits(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
+pub(super) fn passing_blocker(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
     blockers(facts, machine).next().map(|(_, keep)| keep)
 }
 

@@ -46,7 +46,7 @@ impl<'w, 'a> Facts<'w, 'a> {
     }
 
     /// What the machine waits for although nothing needs it.
-    pub(super) fn waits(&self, machine: MachineIx) -> Option<Keep> {
-        blocked::waits(self, machine)
+    pub(super) fn passing_blocker(&self, machine: MachineIx) -> Option<Keep> {
+        blocked::passing_blocker(self, machine)
     }
 }

@@ -185,7 +185,7 @@ impl Mover {
 
     /// Takes the pods and the headroom off these machines, and packs them tightly onto the others. Returns what has no
     /// room there, with so many `pending` pods of a spec. With `vanish`, the nodes are no domains of a topology spread any more.
-    pub(super) fn rest(
+    pub(super) fn pods_without_room(
         &mut self,
         sim: &mut Simulation<'_>,
         machines: &[MachineIx],

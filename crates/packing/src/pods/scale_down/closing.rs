@@ -12,11 +12,11 @@ use alloc::vec::Vec;
 use ostler_model::kube::{CLOSED_TAINTS, ZONE};
 
 /// New nodes get different ranks if one costs less than this percentage of the other.
-const STEP: u64 = 80;
+const RANK_STEP_PERCENT: u64 = 80;
 /// With fewer nodes, closing the emptiest ones would gather new replicas on the rest.
 const FEWEST_NODES: usize = 4;
 /// A node that yields this much has no room that is worth keeping in one piece.
-const FULL: u64 = 95_000;
+const FULL_YIELD_MILLIPERCENT: u64 = 95_000;
 
 pub(super) fn machines(
     sim: &mut Simulation<'_>,
@@ -110,7 +110,9 @@ pub(super) fn emptiest(
     let large =
         clusters.into_values().filter(|zones| zones.values().map(Vec::len).sum::<usize>() >= FEWEST_NODES);
     let zones = large.flat_map(BTreeMap::into_values).filter(|nodes| nodes.len() > 1);
-    let last = zones.filter_map(|nodes| nodes.into_iter().min()).filter(|&(yields, ..)| yields < FULL);
+    let last = zones
+        .filter_map(|nodes| nodes.into_iter().min())
+        .filter(|&(yields, ..)| yields < FULL_YIELD_MILLIPERCENT);
     last.map(|(.., machine)| (machine, Closed::Emptiest)).collect()
 }
 
@@ -141,7 +143,8 @@ fn reserved(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Cl
     }
     let prices = Vec::from_iter(new.clone().map(|(_, price)| price).collect::<BTreeSet<u64>>());
     let step = |pair: &[u64]| (pair[0].saturating_mul(100) / pair[1], pair[1]);
-    let mut steps: Vec<_> = prices.windows(2).map(step).filter(|&(percent, _)| percent < STEP).collect();
+    let mut steps: Vec<_> =
+        prices.windows(2).map(step).filter(|&(percent, _)| percent < RANK_STEP_PERCENT).collect();
     steps.sort_unstable();
     steps.truncate(CLOSED_TAINTS.len());
     let rank_of = |price: u64| steps.iter().filter(|&&(_, from)| from <= price).count();

@@ -68,7 +68,8 @@ impl Market<'_> {
     ) -> Option<Offer> {
         let keeps_zones =
             old.iter().any(|&one| spread::holds_a_zone(sim, one) || !spread::may_vanish(sim, one));
-        let (trial, rest) = self.mover.rest(sim, old, terms.vanish || !keeps_zones, terms.pending)?;
+        let (trial, rest) =
+            self.mover.pods_without_room(sim, old, terms.vanish || !keeps_zones, terms.pending)?;
         let opened = sim.opened.len();
         let taking: Vec<MachineIx> = old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
         for &machine in old {

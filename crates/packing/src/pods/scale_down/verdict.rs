@@ -15,7 +15,7 @@ use ostler_model::kube::EvictionBlocker;
 use ostler_model::{EndCause, Millis, Price};
 
 /// Of machines that yield about the same, the one with fewer pods goes first. Each pod counts like so much more yield.
-const PER_POD: u64 = 400;
+const YIELD_PER_POD_MILLIPERCENT: u64 = 400;
 
 /// What becomes of a machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +114,7 @@ impl<'a> Review<'a> {
             let stays = decision.stays.binary_search(&machine).is_ok().then_some(Keep::NeededByPending);
             let fixed = stays.or_else(|| facts.keep(machine));
             Standing {
-                blocker: fixed.is_none().then(|| facts.waits(machine)).flatten(),
+                blocker: fixed.is_none().then(|| facts.passing_blocker(machine)).flatten(),
                 verdict: fixed.map_or(Verdict::Open, Verdict::Fixed),
                 due: None,
                 pinned_above: None,
@@ -145,7 +145,8 @@ impl<'a> Review<'a> {
         let since = record.unneeded_since.filter(|&since| since < sim.problem.now);
         let is_waiting = since.is_some();
         let is_held = standing.blocker.is_some() && !(is_waiting && keep::blockers_are_new(sim, machine));
-        let yields = standing.yields.saturating_add(PER_POD * sim.movable(machine).count() as u64);
+        let yields =
+            standing.yields.saturating_add(YIELD_PER_POD_MILLIPERCENT * sim.movable(machine).count() as u64);
         // Otherwise similar nodes would take turns at being unneeded, and none would be so for long enough.
         let yields = if is_waiting { yields / 2 } else { yields };
         let loss = sim.problem.node(machine).map(|node| sim.ledger.loss(sim.specs_on(machine), node));

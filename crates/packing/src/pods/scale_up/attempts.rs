@@ -1,5 +1,9 @@
-//! Growth as a whole: all pending at once, in turn where bounds do not let everybody in, and once more with all machines
-//! there.
+//! Chooses the new machines for all pending pods. The first attempt packs them all at once. Further attempts begin at
+//! the same checkpoint, and the one with the best [`Score`] is kept.
+//!
+//! For example, eight pods of 2 CPUs wait, and their pool has `max: 2`. The first attempt opens two nodes of 4 CPUs,
+//! which are the cheapest per CPU, and leaves four pods over. `try_larger_machines` then rules out that size, and the
+//! next attempt places all eight pods on two nodes of 8 CPUs.
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
@@ -15,14 +19,14 @@ use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
 
 /// Times that pods are placed anew so that all of them lie evenly over the machines that are there in the end. Once is
 /// nearly always enough.
-const ROUNDS: usize = 4;
+const SPREAD_ROUNDS: usize = 4;
 /// Times that offerings are capped for `max_share`. Each time, the demand moves on to the next cheapest ones.
 const SHARE_ROUNDS: usize = 24;
 
 /// Opens machines for these groups, given by priority. All at once is the cheapest; only if bounds do not let
 /// everybody in do the higher priorities choose first, or those that missed their place before others of their
 /// priority. Gives back what found no place.
-pub(super) fn bring(
+pub(super) fn launch_for_pending(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     levels: &[Vec<PendingGroup>],
@@ -52,11 +56,11 @@ pub(super) fn bring(
         }
         best = attempts.run(sim, probes, best.steps);
     }
-    best = attempts.settle(sim, probes, best);
+    best = attempts.settle_spreads(sim, probes, best);
     if sim.opened.len() > attempts.start.opened {
-        best = attempts.enlarge(sim, probes, best);
-        best = attempts.diversify(sim, probes, best);
-        best = attempts.improve(sim, probes, best);
+        best = attempts.try_larger_machines(sim, probes, best);
+        best = attempts.enforce_max_share(sim, probes, best);
+        best = attempts.search_cheaper(sim, probes, best);
     }
     best.left
 }
@@ -75,8 +79,8 @@ struct Attempts {
 }
 
 /// One way to serve all groups.
-struct Outcome {
-    /// groups that are served together, one step after the other.
+struct Attempt {
+    /// Groups that are served together, one step after the other.
     steps: Vec<Vec<PendingGroup>>,
     left: Vec<PendingGroup>,
     score: Score,
@@ -94,18 +98,23 @@ struct Score {
 }
 
 impl Attempts {
-    fn run(&self, sim: &mut Simulation<'_>, probes: &mut Probes, steps: Vec<Vec<PendingGroup>>) -> Outcome {
+    fn run(&self, sim: &mut Simulation<'_>, probes: &mut Probes, steps: Vec<Vec<PendingGroup>>) -> Attempt {
         self.run_onto(sim, probes, steps, &[])
     }
 
-    fn repeat(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Outcome) -> Outcome {
+    fn repeat(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Attempt) -> Attempt {
         let again = self.run(sim, probes, outcome.steps.clone());
-        self.settle(sim, probes, again)
+        self.settle_spreads(sim, probes, again)
     }
 
     /// Cheap small machines may use up a maximum within which larger ones would hold all pods. Then the smallest size that
     /// may be bought doubles, until the bounds are no obstacle any more.
-    fn enlarge(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Outcome) -> Outcome {
+    fn try_larger_machines(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        probes: &mut Probes,
+        first: Attempt,
+    ) -> Attempt {
         if !first.score.is_tight && !self.is_contested(sim, probes, &first) {
             return first;
         }
@@ -129,7 +138,12 @@ impl Attempts {
     }
 
     /// Caps the offerings that exceed `max_share`, until none does or nothing changes.
-    fn diversify(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Outcome) -> Outcome {
+    fn enforce_max_share(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        probes: &mut Probes,
+        first: Attempt,
+    ) -> Attempt {
         let mut best = (first.score.clone(), BTreeMap::new());
         for _ in 0..SHARE_ROUNDS {
             let before = self.caps.clone();
@@ -147,7 +161,7 @@ impl Attempts {
     }
 
     /// Only the best way is given time to search for cheaper machines.
-    fn improve(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Outcome) -> Outcome {
+    fn search_cheaper(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Attempt) -> Attempt {
         let plain = self.levels.iter().flatten().filter(|group| sim.is_plain(group.spec));
         let pods = plain.map(PendingGroup::left).sum();
         self.search = Millis(purchase::search(sim.problem).0 / first.steps.len() as u64);
@@ -156,7 +170,7 @@ impl Attempts {
         }
         let found = self.run(sim, probes, first.steps.clone());
         self.search = Millis(0);
-        let found = self.settle(sim, probes, found);
+        let found = self.settle_spreads(sim, probes, found);
         if found.score <= first.score { found } else { self.repeat(sim, probes, &first) }
     }
 
@@ -167,7 +181,7 @@ impl Attempts {
         probes: &mut Probes,
         steps: Vec<Vec<PendingGroup>>,
         offerings: &[OfferingIx],
-    ) -> Outcome {
+    ) -> Attempt {
         sim.back_to(&self.start);
         let maximums: Vec<_> =
             self.caps.iter().map(|(&offering, &cap)| (offering, sim.supply.cap(offering, cap))).collect();
@@ -185,14 +199,18 @@ impl Attempts {
             maximums.into_iter().for_each(|(offering, max)| sim.supply.uncap(offering, max));
             new_nodes::open(sim, probes, &mut left, self.cause, Some(Millis(0)));
         }
-        self.follow(sim, probes, &mut left);
+        self.retry_dependent_pods(sim, probes, &mut left);
         let score = self.score(sim, probes, &left);
-        Outcome { steps, left, score }
+        Attempt { steps, left, score }
     }
 
-    /// Some can go only where others are, or as far as others lie elsewhere, and those may have found their place after
-    /// their turn.
-    fn follow(&self, sim: &mut Simulation<'_>, probes: &mut Probes, left: &mut Vec<PendingGroup>) {
+    /// Retries pods whose affinity or spread depends on pods that were placed after them.
+    fn retry_dependent_pods(
+        &self,
+        sim: &mut Simulation<'_>,
+        probes: &mut Probes,
+        left: &mut Vec<PendingGroup>,
+    ) {
         let count = |left: &[PendingGroup]| left.iter().map(PendingGroup::left).sum::<u64>();
         loop {
             let before = count(left);
@@ -220,7 +238,7 @@ impl Attempts {
     }
 
     /// Did others take the last machine that something without a place could have had?
-    fn is_contested(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Outcome) -> bool {
+    fn is_contested(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Attempt) -> bool {
         let machines = sim.problem.machines.iter().filter(|machine| machine.stage.is_coming());
         let minimums = sim.opened[..self.start.opened].iter().map(|one| one.offering);
         let not_up: BTreeSet<OfferingIx> =
@@ -236,7 +254,7 @@ impl Attempts {
     }
 
     /// Each level in two steps, what has no place first.
-    fn missed_first(&self, outcome: &Outcome) -> Vec<Vec<PendingGroup>> {
+    fn missed_first(&self, outcome: &Attempt) -> Vec<Vec<PendingGroup>> {
         let missed: BTreeSet<u32> = outcome.left.iter().map(|group| group.spec).collect();
         let halves = self.levels.iter().flat_map(|pending| {
             let (first, then): (Vec<PendingGroup>, Vec<PendingGroup>) =
@@ -256,12 +274,12 @@ impl Attempts {
 
     /// Pods that must lie evenly were placed before the last machine was opened, and the scheduler will see them all. So
     /// everything is placed anew with those machines there, until no other is wanted.
-    fn settle(&self, sim: &mut Simulation<'_>, probes: &mut Probes, mut outcome: Outcome) -> Outcome {
+    fn settle_spreads(&self, sim: &mut Simulation<'_>, probes: &mut Probes, mut outcome: Attempt) -> Attempt {
         if !self.has_spread(sim) {
             return outcome;
         }
         let mut needless = BTreeMap::new();
-        for _ in 0..ROUNDS {
+        for _ in 0..SPREAD_ROUNDS {
             let opened = sim.opened[self.start.opened..].iter();
             let (used, unused): (Vec<&Opened>, Vec<_>) =
                 opened.partition(|one| sim.ledger.free(one.node) != probes.free[one.offering]);
@@ -289,14 +307,14 @@ impl Attempts {
         probes: &mut Probes,
         steps: Vec<Vec<PendingGroup>>,
         caps: BTreeMap<OfferingIx, u64>,
-    ) -> Outcome {
+    ) -> Attempt {
         let outcome = Self { caps, ..self.clone() }.run(sim, probes, steps);
         if lies_evenly(sim, self.start.placed) {
             return outcome;
         }
         let (spread, others) = outcome.steps.concat().into_iter().partition(|group| spreads(sim, group.spec));
         let mut outcome = self.run(sim, probes, alloc::vec![others, spread]);
-        for _ in 0..ROUNDS {
+        for _ in 0..SPREAD_ROUNDS {
             if lies_evenly(sim, self.start.placed) {
                 break;
             }

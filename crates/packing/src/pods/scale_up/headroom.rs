@@ -85,7 +85,7 @@ pub(super) fn keep(
         existing_nodes::place(sim, &mut list, &up);
         seats.take(sim, &mut list);
         let [group] = list;
-        let left = attempts::bring(sim, probes, &[alloc::vec![group]], LaunchCause::Headroom);
+        let left = attempts::launch_for_pending(sim, probes, &[alloc::vec![group]], LaunchCause::Headroom);
         let left: u64 = left.iter().map(PendingGroup::left).sum();
         if let Some(place) = place.filter(|_| left > 0) {
             short.push((place, u32::try_from(left).unwrap_or(u32::MAX)));

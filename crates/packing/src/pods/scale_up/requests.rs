@@ -55,7 +55,7 @@ fn answer(
     }
     seats.take(sim, &mut pending);
     if stage == RequestStage::ScaleUp
-        && attempts::bring(sim, probes, &[pending], LaunchCause::Headroom).is_empty()
+        && attempts::launch_for_pending(sim, probes, &[pending], LaunchCause::Headroom).is_empty()
     {
         return Provisioning::Launching;
     }

@@ -28,7 +28,8 @@ pub(super) fn dearer_machines(
     let worth = Worth::of(sim, probes);
     let (facts, sizes) = (Facts::of(sim, BTreeSet::new()), Sizes::of(sim));
     let is_dearer = |&machine: &MachineIx| {
-        let (record, keep) = (sim.machine(machine), facts.keep(machine).or_else(|| facts.waits(machine)));
+        let (record, keep) =
+            (sim.machine(machine), facts.keep(machine).or_else(|| facts.passing_blocker(machine)));
         let is_above_minimum = record.offering.is_some_and(|offering| sizes.keep_coming(offering).is_none());
         matches!(keep, Some(Keep::Blocked { .. }))
             && is_above_minimum

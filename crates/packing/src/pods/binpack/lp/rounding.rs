@@ -8,9 +8,9 @@ use crate::supply::Supply;
 use alloc::vec::Vec;
 
 /// The percentage of the plan that is given up in each round.
-const PARTS: [u64; 8] = [100, 10, 30, 5, 60, 20, 100, 10];
+const GIVEN_UP_PERCENT: [u64; 8] = [100, 10, 30, 5, 60, 20, 100, 10];
 /// Each machine counts this share of an average one more, so that a trifle is not saved with many small machines.
-const FEE: f64 = 0.002;
+const FEE_PER_MACHINE: f64 = 0.002;
 
 /// Replaces the machines of this tier with cheaper ones, if it finds any.
 pub(in crate::pods::binpack) fn improve(
@@ -27,11 +27,11 @@ pub(in crate::pods::binpack) fn improve(
         ours.map(|batch| (scene.kinds[batch.kind].price as f64 + fee) * batch.count as f64).sum()
     };
     let first = best.price(scene.ask.kinds);
-    let fee = with_fee(best, 0.0) * FEE / best.machines().max(1) as f64;
+    let fee = with_fee(best, 0.0) * FEE_PER_MACHINE / best.machines().max(1) as f64;
     let price = |plan: &Packed| with_fee(plan, fee);
     let (mut bound, mut worth) = (0.0, scene.worth.clone());
     // In a small plan, further rounds would give up the same machines.
-    for part in PARTS.into_iter().take(best.batches.len()) {
+    for part in GIVEN_UP_PERCENT.into_iter().take(best.batches.len()) {
         if steps.left() == 0 || price(best) <= bound * (1.0 + 2.0 * GAP) {
             return;
         }

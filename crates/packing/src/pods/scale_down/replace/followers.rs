@@ -1,7 +1,7 @@
 //! Replacements for pending pods that must run beside others. A new node is of no use to such a follower, unless its leader
 //! moves there too.
 
-use super::{SINGLES, Search, preferred};
+use super::{SINGLE_NODES_MAX, Search, preferred};
 use crate::decision::Unfit;
 use crate::fleet::MachineIx;
 use crate::pods::problem::{Change, Unplaced};
@@ -13,7 +13,7 @@ use core::cmp::Reverse;
 use ostler_model::EndCause;
 
 /// So many of the leaders' machines are tried on their own.
-const LEADERS: usize = 8;
+const LEADERS_MAX: usize = 8;
 
 /// A pod that a new node would take is only kept out by a limit.
 pub(super) fn is_stranded(left: &Unplaced) -> bool {
@@ -27,7 +27,7 @@ impl Search<'_, '_> {
         let old = self.too_full_for(left.spec);
 
         // One node may do for all. Followers that avoid each other need one each.
-        let several = &old[..old.len().min(count).min(SINGLES)];
+        let several = &old[..old.len().min(count).min(SINGLE_NODES_MAX)];
         let mut together = alloc::vec![(old.get(..1)?, count), (several, count), (several, several.len())];
         together.dedup();
         let mut offers = Vec::new();
@@ -37,7 +37,7 @@ impl Search<'_, '_> {
         }
 
         // The scheduler does not know the offer. A larger machine than the pods need may be what draws the leader.
-        for &machine in old.iter().take(LEADERS) {
+        for &machine in old.iter().take(LEADERS_MAX) {
             offers.extend(self.swaps(machine, left.spec));
         }
 

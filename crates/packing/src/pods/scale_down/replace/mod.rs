@@ -21,7 +21,7 @@ use ostler_model::kube::Expander;
 use ostler_model::{EndCause, Millis, OfferingIx};
 
 /// How many machines are tried on their own.
-const SINGLES: usize = 200;
+const SINGLE_NODES_MAX: usize = 200;
 
 /// Begins at most one replacement for pods that must run beside others. It comes before all removals, since these would
 /// count on the same nodes.
@@ -40,7 +40,9 @@ pub(super) fn for_followers<'a>(
     let mover = &mut Mover::of(sim, grown, review);
     let mut search =
         Search { unsettled: unsettled(sim, review), market: Market { mover, probes }, sim, review };
-    if let Some(offer) = stranded.into_iter().take(SINGLES).find_map(|left| search.for_followers(left)) {
+    if let Some(offer) =
+        stranded.into_iter().take(SINGLE_NODES_MAX).find_map(|left| search.for_followers(left))
+    {
         search.begin(offer, decision);
     }
 }
@@ -173,7 +175,7 @@ impl Search<'_, '_> {
                 None => ready.push((machine, cause)),
             }
         }
-        ready.into_iter().take(SINGLES).find_map(|(machine, cause)| {
+        ready.into_iter().take(SINGLE_NODES_MAX).find_map(|(machine, cause)| {
             let is_renewal = matches!(cause, EndCause::Outdated | EndCause::Expired | EndCause::Broken);
             let terms = if is_renewal { preferred(self.sim, &[machine]) } else { Terms::default() };
             let terms = Terms { search: Some(Millis(0)), ..terms };
@@ -197,7 +199,7 @@ impl Search<'_, '_> {
             decision.unplaced.iter().flat_map(|left| free.iter().map(|&machine| (machine, left.spec)));
         let mut pairs: Vec<_> = pairs.filter(|&(machine, _)| self.may_swap(machine)).collect();
         pairs.retain(|&(machine, _)| self.waits_for(machine, EndCause::Consolidated).is_none());
-        pairs.into_iter().take(SINGLES).find_map(|(machine, spec)| {
+        pairs.into_iter().take(SINGLE_NODES_MAX).find_map(|(machine, spec)| {
             let terms = Terms {
                 old_first: true,
                 pending: Some((spec, 1)),

@@ -1,7 +1,7 @@
 //! Replacements that save money. The machines that yield the least are tried together: one, two, four and so on. The set
 //! that saves the most wins, if it saves enough and the scheduler would find a place for every pod.
 
-use super::{SINGLES, Search, preferred};
+use super::{SINGLE_NODES_MAX, Search, preferred};
 use crate::fleet::MachineIx;
 use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_down::change::{Room, Stuck};
@@ -22,7 +22,7 @@ const FINALISTS: usize = 20;
 /// The most machines that are added to an offer which the scheduler would not fill as planned.
 const MOST_ADDED: usize = 8;
 /// Moving a pod to a new machine costs as much as running it for so many percent of `unneeded`.
-const MOVE: u64 = 200;
+const MOVE_COST_PERCENT: u64 = 200;
 
 impl Search<'_, '_> {
     /// The offer that saves the most, once its machines have wasted what moving their pods costs.
@@ -127,7 +127,7 @@ impl Search<'_, '_> {
         let (price, saving) = (change.price(sim), change.saving(sim));
         let worth = change.remove.iter().filter_map(|&old| self.review.worth.of_machine(sim, old));
         let moved = worth.fold(0, u64::saturating_add).min((price - saving).0);
-        (moved.saturating_mul(MOVE) / saving.0.max(1)).max(100)
+        (moved.saturating_mul(MOVE_COST_PERCENT) / saving.0.max(1)).max(100)
     }
 
     /// With the cheapest mix of pools and with a single one, as far as they pay.
@@ -231,14 +231,14 @@ impl Search<'_, '_> {
             .min();
         let mut singles = order.to_vec();
         singles.retain(|&machine| Some(sim.machine(machine).price) > cheapest);
-        if singles.len() > SINGLES {
-            let others = &mut singles[SINGLES / 2..];
+        if singles.len() > SINGLE_NODES_MAX {
+            let others = &mut singles[SINGLE_NODES_MAX / 2..];
             let name = |machine: MachineIx| &sim.machine(machine).name;
             others.sort_by_key(|&machine| {
                 (from.as_ref().is_some_and(|from| name(machine) < from), name(machine))
             });
-            self.review.turn.replace.get_or_insert_with(|| name(others[SINGLES / 2]).clone());
-            singles.truncate(SINGLES);
+            self.review.turn.replace.get_or_insert_with(|| name(others[SINGLE_NODES_MAX / 2]).clone());
+            singles.truncate(SINGLE_NODES_MAX);
         }
         singles
     }

@@ -25,7 +25,7 @@ use ostler_model::{LaunchCause, Millis, OfferingIx};
 /// No further draft begins once so many nodes have been looked at.
 const WORK: u64 = 2_000_000;
 /// The same for an estimate, of which one plan makes hundreds.
-const ESTIMATE: u64 = 5_000;
+const ESTIMATE_WORK: u64 = 5_000;
 
 /// A new node is a new domain, which can spoil the spreads that were placed before it. So a draft that the filters refuse is
 /// filled again, with its nodes there from the start.
@@ -34,9 +34,9 @@ const ROUNDS: [Hosts; 4] = [Hosts::Later, Hosts::AsTheyAre, Hosts::AsTheyAre, Ho
 /// So many of the cheapest plans are rehearsed.
 const FINALISTS: usize = 12;
 /// A plan may cost so many percent more than the cheapest, if the scheduler would then need fewer further machines.
-const PREMIUM: u128 = 3;
+const PREMIUM_PERCENT: u128 = 3;
 /// The same if it keeps a follower from being stranded. Beyond that, replacing the leader's node later is cheaper.
-const FOLLOWERS_PREMIUM: u128 = 20;
+const FOLLOWERS_PREMIUM_PERCENT: u128 = 20;
 
 /// Opens machines for the groups that are not plain. Plain ones are placed too if that is cheaper than packing them afterwards.
 pub(super) fn open(
@@ -60,7 +60,7 @@ pub(super) fn open(
         grows_in_turn: false,
     };
 
-    let work = if search.is_some() { WORK } else { ESTIMATE };
+    let work = if search.is_some() { WORK } else { ESTIMATE_WORK };
     let mut search = Search { sim, probes, pending, demand, cause, work };
     let found = search.all(recipe);
     let best = search.choose(found);
@@ -76,7 +76,7 @@ struct Search<'s, 'a> {
     work: u64,
 }
 
-struct Outcome {
+struct Candidate {
     recipe: Recipe,
     plan: Plan,
     /// By app.
@@ -112,7 +112,7 @@ impl Score {
 
 impl Search<'_, '_> {
     /// The outcomes of as many recipes as the work allows.
-    fn all(&mut self, recipe: Recipe) -> Vec<Outcome> {
+    fn all(&mut self, recipe: Recipe) -> Vec<Candidate> {
         let first = self.attempt(recipe);
         let first = self.serve_more(first);
         let variants = self.variants(&first);
@@ -132,7 +132,7 @@ impl Search<'_, '_> {
     }
 
     /// The first app decides where nodes are, and the others may have no use for them. So each one goes first in the best plan so far.
-    fn reorder(&mut self, found: &mut Vec<Outcome>) {
+    fn reorder(&mut self, found: &mut Vec<Candidate>) {
         let apps = &self.demand.apps;
         for first in (0..apps.len()).filter(|&app| apps[app].count > 0) {
             let best = found.iter().min_by_key(|one| &one.score);
@@ -146,7 +146,7 @@ impl Search<'_, '_> {
         }
     }
 
-    fn variants(&self, Outcome { recipe, offerings, .. }: &Outcome) -> Vec<Recipe> {
+    fn variants(&self, Candidate { recipe, offerings, .. }: &Candidate) -> Vec<Recipe> {
         let mut variants = Vec::new();
         if !offerings.is_empty() && self.demand.apps.iter().any(|app| app.is_plain && app.count > 0) {
             variants.push(Recipe { takes_plain: false, ..recipe.clone() });
@@ -164,7 +164,7 @@ impl Search<'_, '_> {
         variants
     }
 
-    fn lower_the_cap(&mut self, mut last: Outcome, found: &mut Vec<Outcome>) {
+    fn lower_the_cap(&mut self, mut last: Candidate, found: &mut Vec<Candidate>) {
         while let Some(cap) = self.cap_below(&last).filter(|_| self.work > 0) {
             let next = self.attempt(Recipe { cap, ..last.recipe.clone() });
             found.push(core::mem::replace(&mut last, next));
@@ -173,7 +173,7 @@ impl Search<'_, '_> {
     }
 
     /// The plan that costs the least once the scheduler has had its way. A replacement is checked move by move instead.
-    fn choose(&mut self, mut found: Vec<Outcome>) -> Outcome {
+    fn choose(&mut self, mut found: Vec<Candidate>) -> Candidate {
         found.sort_by(|a, b| (&a.score, &a.offerings).cmp(&(&b.score, &b.offerings)));
         found.dedup_by(|a, b| a.score == b.score);
         let cheapest = &found[0].score;
@@ -186,8 +186,8 @@ impl Search<'_, '_> {
         let mut best = (true, u128::MAX, 0);
         for (n, one) in found[..rivals].iter().enumerate() {
             let exceeds = |premium: u128| one.score.cost() * 100 > cheapest.cost() * (100 + premium);
-            let is_dear = exceeds(PREMIUM);
-            if exceeds(FOLLOWERS_PREMIUM) || is_dear && !best.0 {
+            let is_dear = exceeds(PREMIUM_PERCENT);
+            if exceeds(FOLLOWERS_PREMIUM_PERCENT) || is_dear && !best.0 {
                 break;
             }
 
@@ -202,7 +202,7 @@ impl Search<'_, '_> {
     }
 
     /// Apps that were left out choose first, and then do without more and more of the domains that offerings offer.
-    fn serve_more(&mut self, mut best: Outcome) -> Outcome {
+    fn serve_more(&mut self, mut best: Candidate) -> Candidate {
         for forgone in [0, 1, self.demand.sites.len() as u32] {
             if best.score.missing == 0 {
                 break;
@@ -226,7 +226,7 @@ impl Search<'_, '_> {
     }
 
     /// A cap that the dearest node of this plan exceeds, unless all of its nodes are as small as they can be.
-    fn cap_below(&self, Outcome { plan, recipe, .. }: &Outcome) -> Option<u64> {
+    fn cap_below(&self, Candidate { plan, recipe, .. }: &Candidate) -> Option<u64> {
         if self.sim.problem.policy.expander == Expander::MostPods {
             return None;
         }
@@ -239,7 +239,7 @@ impl Search<'_, '_> {
         could_shrink.max().map(|dearest| dearest / 4 * 3)
     }
 
-    fn attempt(&mut self, recipe: Recipe) -> Outcome {
+    fn attempt(&mut self, recipe: Recipe) -> Candidate {
         let mut outcome = self.round(recipe, ROUNDS[0], None);
         for &hosts in &ROUNDS[1..] {
             if !outcome.score.is_refused {
@@ -251,7 +251,7 @@ impl Search<'_, '_> {
     }
 
     /// The simulation is as before afterwards.
-    fn round(&mut self, recipe: Recipe, hosts: Hosts, earlier: Option<Plan>) -> Outcome {
+    fn round(&mut self, recipe: Recipe, hosts: Hosts, earlier: Option<Plan>) -> Candidate {
         let plan = Fill::new(self.sim, self.demand, &recipe, hosts, &mut self.work).plan(earlier);
 
         let start = self.sim.mark();
@@ -274,7 +274,7 @@ impl Search<'_, '_> {
             costs: self.costs(&offerings),
             machines: offerings.len(),
         };
-        Outcome { recipe, plan, left, offerings, score }
+        Candidate { recipe, plan, left, offerings, score }
     }
 
     fn costs(&self, offerings: &[OfferingIx]) -> Vec<(Tier, u128)> {

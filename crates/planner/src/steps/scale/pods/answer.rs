@@ -1,7 +1,7 @@
 //! The answer carried out: drains taken back, new records, drains.
 
 use super::problem::Question;
-use super::{outcome, rules, together};
+use super::{consolidations, rules, together};
 use crate::draft::{Draft, Serial};
 use crate::memory::ActiveChange;
 use crate::reason::Reason;
@@ -60,7 +60,7 @@ pub(super) fn carry_out(
             }
         }
     }
-    outcome::begin(draft, &question.problem, decision, &consolidated);
+    consolidations::begin(draft, &question.problem, decision, &consolidated);
     for replacement in &decision.replacements {
         let node = |machine: &MachineIx| {
             let node = question.problem.machines[*machine].node?;

@@ -1,6 +1,6 @@
 //! Keeps records in step with drains that were cancelled, and removes marks of drains that are not wanted.
 
-use super::{failed_drains, outcome};
+use super::{consolidations, failed_drains};
 use crate::draft::{Draft, Serial};
 use crate::reason::Reason;
 use alloc::collections::BTreeSet;
@@ -70,7 +70,7 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
             < draft.snapshot.policy.drain_grace.0 / 2
         {
             let pool = draft.pool_name(draft.instances[&serial].offering()).into();
-            outcome::forget_pool(&mut draft.memory.kube, &pool);
+            consolidations::forget_pool(&mut draft.memory.kube, &pool);
         }
     }
 }

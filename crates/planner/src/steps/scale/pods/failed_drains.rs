@@ -11,13 +11,13 @@ use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{Backoff, Millis, NodeId, Timestamp};
 
 /// The longest wait. A failure is forgotten once its wait has been over for as long again.
-const DAY: Millis = Millis::secs(24 * 3600);
+const LONGEST_WAIT: Millis = Millis::secs(24 * 3600);
 
 impl FailedDrains {
     /// When the next drain may begin. Doubling `delay_after_failure` alone would leave long drains running most of the time.
     fn until(&self, policy: &KubePolicy) -> Timestamp {
         let delay = policy.delay_after_failure;
-        let backoff = Backoff { first: delay.max(self.lasted), most: delay.max(DAY) };
+        let backoff = Backoff { first: delay.max(self.lasted), most: delay.max(LONGEST_WAIT) };
         self.at + if self.in_a_row > 1 { backoff.after(self.in_a_row) } else { delay }
     }
 }
@@ -54,7 +54,7 @@ pub(super) fn review(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Clust
     for (node, failed) in failures {
         let until = failed.until(policy);
         let has_emptied = failed.had_pods && !occupied.contains(&node);
-        if !nodes.contains(&node) || has_emptied || timeout > failed.timeout || now >= until + DAY {
+        if !nodes.contains(&node) || has_emptied || timeout > failed.timeout || now >= until + LONGEST_WAIT {
             draft.memory.kube.nodes.update(&node, |node| node.failed_drains = None);
         } else if failed.in_a_row > 1 && now < until {
             draft.warn(Subject::Node(node), Reason::DrainsKeepFailing { times: failed.in_a_row, until });

@@ -1,17 +1,15 @@
 //! The nodes of a Kubernetes cluster: asks `packing::pods` which there should be, and turns its answer into events.
 //!
-//! [`promise`] says when a node counts as up, [`drains`] follows drains that come back, [`pools`] says what machines of
-//! each pool are like, [`problem`] puts the question, [`answer`] carries the answer out, [`words`] says what waits and
-//! why.
+//! [`scale`] lists the steps, and `ARCHITECTURE.md` explains them.
 
 mod answer;
 mod changes;
+mod consolidations;
 mod doubts;
 mod drains;
 mod failed_drains;
 mod not_taken;
 mod offerings;
-mod outcome;
 mod overhead;
 mod problem;
 mod promise;
@@ -69,13 +67,13 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         }
         if !not_taken::notice(draft, cluster, &question, &decision) {
             not_taken::warn(draft, cluster);
-            decided(draft, &question, &decision, &broken, seen_at);
+            report_and_carry_out(draft, &question, &decision, &broken, seen_at);
             return super::carry_out::quote(draft, decision.quote);
         }
     }
 }
 
-fn decided(
+fn report_and_carry_out(
     draft: &mut Draft<'_>,
     question: &problem::Question<'_>,
     decision: &Decision,
@@ -87,7 +85,7 @@ fn decided(
     headroom::pods::warn(draft, decision);
     rules::say_drained_first(draft, question, decision);
     problem::remember(draft, question, decision);
-    outcome::forget(draft, &question.problem);
+    consolidations::forget(draft, &question.problem);
     if question.problem.policy.shadow {
         let mut decision = decision.clone();
         decision.launches.extend(minimum::lacking(draft, &decision.launches, &[]));

@@ -22,7 +22,7 @@ use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Decision, Place};
 
 /// A label that exists only in placement. Pods avoid the nodes that did not take them by it.
-const TAKES: &str = "ostler.dev/takes-pods-of";
+const SOURCE_LABEL: &str = "ostler.dev/takes-pods-of";
 
 /// The cluster as placement should see it.
 pub(super) fn avoided<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Cow<'c, Cluster> {
@@ -33,7 +33,7 @@ pub(super) fn avoided<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Cow<'c, Cl
     let mut cluster = cluster.clone();
     let offerings = offerings(draft);
     for node in &mut cluster.nodes {
-        node.labels.insert(TAKES.into(), place(&offerings, &node.id));
+        node.labels.insert(SOURCE_LABEL.into(), place(&offerings, &node.id));
     }
     for spec in &mut cluster.specs {
         let by: Vec<Arc<str>> =
@@ -48,13 +48,16 @@ pub(super) fn avoided<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Cow<'c, Cl
 /// A new node of the offering is no better.
 pub(super) fn mark(draft: &Draft<'_>, template: &mut KubeNode) {
     if !draft.memory.kube.not_taken.is_empty() {
-        template.labels.insert(TAKES.into(), template.id.as_str().into());
+        template.labels.insert(SOURCE_LABEL.into(), template.id.as_str().into());
     }
 }
 
 fn avoid(spec: &mut PodSpec, by: Vec<Arc<str>>) {
-    let avoids =
-        NodeRequirement { field: Field::Label(TAKES.into()), operator: NodeOperator::NotIn, values: by };
+    let avoids = NodeRequirement {
+        field: Field::Label(SOURCE_LABEL.into()),
+        operator: NodeOperator::NotIn,
+        values: by,
+    };
     match &mut spec.node_affinity {
         // A term without requirements holds nowhere, and must not begin to.
         Some(selector) => {
@@ -195,5 +198,5 @@ pub(super) fn warn(draft: &mut Draft<'_>, cluster: &Cluster) {
 
 /// Placement says that a label is missing; this is what it means.
 pub(super) fn is_not_taken(label: &str) -> bool {
-    label.starts_with(TAKES)
+    label.starts_with(SOURCE_LABEL)
 }

@@ -1,6 +1,6 @@
 //! Describes records, nodes and offerings as a question for `packing::pods`.
 
-use super::{failed_drains, offerings, outcome, rules};
+use super::{consolidations, failed_drains, offerings, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::UnneededTimer;
@@ -12,9 +12,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
-use ostler_model::{
-    ChangeIx, EndCause, InstanceId, LaunchCause, NodeId, OfferingId, OfferingIx, Price, Timestamp,
-};
+use ostler_model::{ChangeIx, EndCause, LaunchCause, NodeId, OfferingId, OfferingIx, Price, Timestamp};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Decision, Keep, Machine, OfferingOption, Problem, Turn};
 
@@ -57,7 +55,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         ..Problem::new(snapshot.now, cluster, policy, offerings, machines)
     };
     rules::apply(&mut problem);
-    outcome::recall(draft, &mut problem);
+    consolidations::recall(draft, &mut problem);
     Question { problem, serials }
 }
 

@@ -12,10 +12,10 @@ use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Decision, Machine, OfferingOption, Problem};
 
 /// The load counts as the same until its CPU or its memory has changed by one part in so many.
-const PARTS: u64 = 50;
+const SAME_LOAD_DIVISOR: u64 = 50;
 
 /// What has failed is tried again after this time, because its cause may be one that Ostler cannot see.
-const RETRY: Millis = Millis::secs(24 * 3600);
+const RETRY_AFTER: Millis = Millis::secs(24 * 3600);
 
 /// Tells the policy of the last consolidations, where the load and the offerings are the same as then.
 pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
@@ -31,7 +31,7 @@ pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
             let specs = (0..).zip(&problem.cluster.specs).zip(part.pods_by_spec());
             bounced.extend(
                 specs
-                    .filter(|((_, spec), pods)| *pods > 0 && last.moved.contains(&kind(spec)))
+                    .filter(|((_, spec), pods)| *pods > 0 && last.moved.contains(&kind_of_pod(spec)))
                     .map(|((n, _), _)| n),
             );
         }
@@ -70,7 +70,7 @@ pub(super) fn begin(
     for (offering, nodes) in by_part.into_values() {
         let known = take(kube, |last| !last.unrelated.contains(&problem.offerings[offering].pool.name));
         let known = known.into_iter().rfind(|last| Part::of(problem, last).is_the_same());
-        let mut last = known.unwrap_or_else(|| first(problem, decision, offering));
+        let mut last = known.unwrap_or_else(|| first_consolidation(problem, decision, offering));
 
         let part = Part::of(problem, &last);
         if part.has_improved() {
@@ -104,7 +104,7 @@ fn take(kube: &mut KubeMemory, is_taken: impl Fn(&Consolidation) -> bool) -> Vec
     taken
 }
 
-fn first(problem: &Problem<'_>, decision: &Decision, offering: OfferingIx) -> Consolidation {
+fn first_consolidation(problem: &Problem<'_>, decision: &Decision, offering: OfferingIx) -> Consolidation {
     let mut unrelated: BTreeSet<PoolName> =
         problem.offerings.iter().map(|offering| offering.pool.name.clone()).collect();
     for (related, _) in
@@ -141,11 +141,11 @@ fn kinds_on(problem: &Problem<'_>, nodes: &BTreeSet<&str>) -> Vec<u64> {
     let movable = problem.cluster.pods.iter().filter(|pod| pod.is_movable());
     let pods = movable.filter(|pod| pod.node.as_ref().is_some_and(|node| nodes.contains(node.as_str())));
     let specs: BTreeSet<u32> = pods.map(|pod| pod.spec).collect();
-    specs.into_iter().filter_map(|spec| problem.cluster.specs.get(spec as usize)).map(kind).collect()
+    specs.into_iter().filter_map(|spec| problem.cluster.specs.get(spec as usize)).map(kind_of_pod).collect()
 }
 
 /// This stays the same when an app is rolled out.
-fn kind(spec: &PodSpec) -> u64 {
+fn kind_of_pod(spec: &PodSpec) -> u64 {
     fingerprint(&(&spec.namespace, &spec.requests))
 }
 
@@ -176,8 +176,8 @@ impl<'p> Part<'p> {
     }
 
     fn is_the_same(&self) -> bool {
-        let is_close = |(before, now): (&u64, u64)| before.abs_diff(now) <= before / PARTS;
-        self.problem.now.since(self.last.since) < RETRY
+        let is_close = |(before, now): (&u64, u64)| before.abs_diff(now) <= before / SAME_LOAD_DIVISOR;
+        self.problem.now.since(self.last.since) < RETRY_AFTER
             && self.last.offerings == self.offerings()
             && self.last.load.iter().zip(self.load()).all(is_close)
     }
