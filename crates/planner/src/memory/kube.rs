@@ -33,8 +33,6 @@ pub struct KubeMemory {
     pub learned: BTreeMap<OfferingId, Learned>,
     /// Pods that the scheduler does not place where they should fit.
     pub not_taken: Vec<NotTaken>,
-    /// The node that each pod of a draining node is expected to go to, by the pod's unique id.
-    pub moves: BTreeMap<Arc<str>, Arc<str>>,
     /// The pending pods that each new machine is for.
     pub seats: BTreeMap<InstanceId, Seats>,
     /// How demand has grown recently.
@@ -48,10 +46,29 @@ pub struct KubeMemory {
 pub struct ActiveChange {
     /// The nodes that are still to be removed.
     pub old: BTreeSet<NodeId>,
-    /// The records of the machines that replace them.
+    /// The records of the machines that replace them. A plain removal has none.
     pub new: BTreeSet<InstanceId>,
     /// When the change was chosen, or when one of its nodes was last removed.
     pub progress_at: Timestamp,
+    /// The node that each pod of a draining node is expected to move to, by the pod's unique id.
+    pub moves: BTreeMap<Arc<str>, Arc<str>>,
+}
+
+impl ActiveChange {
+    pub(crate) const fn begin(old: BTreeSet<NodeId>, new: BTreeSet<InstanceId>, now: Timestamp) -> Self {
+        Self { old, new, progress_at: now, moves: BTreeMap::new() }
+    }
+
+    pub fn is_replacement(&self) -> bool {
+        !self.new.is_empty()
+    }
+}
+
+impl KubeMemory {
+    /// The expected moves of all changes.
+    pub(crate) fn moves(&self) -> BTreeMap<Arc<str>, Arc<str>> {
+        self.changes.iter().flat_map(|change| change.moves.clone()).collect()
+    }
 }
 
 /// Consolidations that began while the load and the offerings were the same.

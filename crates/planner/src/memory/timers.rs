@@ -152,7 +152,7 @@ impl KubeMemory {
     fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
         let Self {
             nodes, changes, consolidations, healed_at, recent_drains, learned, not_taken, growth, turn,
-            partition: _, moves: _, seats: _, has_only_earlier_consolidations: _,
+            partition: _, seats: _, has_only_earlier_consolidations: _,
         } = self;
         nodes.update_each(|_, node| node.each_time(visit));
 

@@ -42,7 +42,7 @@ pub(in crate::memory) struct StoredKube {
     learned: BTreeMap<OfferingId, Learned>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     not_taken: Vec<NotTaken>,
-    replacing: Vec<ActiveChange>,
+    replacing: Vec<StoredChange>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     consolidation: Option<Consolidation>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -57,9 +57,47 @@ pub(in crate::memory) struct StoredKube {
     turn: Option<TakenTurn>,
 }
 
+#[derive(PartialEq, Serialize, Deserialize)]
+struct StoredChange {
+    old: BTreeSet<NodeId>,
+    new: BTreeSet<InstanceId>,
+    since: Timestamp,
+    /// Positions in [`StoredKube::moves`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    moves: Vec<usize>,
+}
+
+fn write_changes(changes: Vec<ActiveChange>, moves: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<StoredChange> {
+    let positions: BTreeMap<&Arc<str>, usize> = moves.keys().zip(0..).collect();
+    let stored = |change: ActiveChange| StoredChange {
+        moves: change.moves.keys().map(|pod| positions[pod]).collect(),
+        old: change.old,
+        new: change.new,
+        since: change.progress_at,
+    };
+    changes.into_iter().filter(|change| !change.old.is_empty()).map(stored).collect()
+}
+
+fn read_changes(stored: Vec<StoredChange>, moves: BTreeMap<Arc<str>, Arc<str>>) -> Vec<ActiveChange> {
+    let mut unclaimed: BTreeMap<usize, _> = moves.into_iter().enumerate().collect();
+    let mut changes = Vec::new();
+    for change in stored {
+        let moves = change.moves.iter().filter_map(|position| unclaimed.remove(position)).collect();
+        changes.push(ActiveChange { moves, ..ActiveChange::begin(change.old, change.new, change.since) });
+    }
+
+    // Releases up to 0.4 do not say which change a move is part of. The next plan finds that out.
+    if !unclaimed.is_empty() {
+        let without_nodes = ActiveChange::begin(BTreeSet::new(), BTreeSet::new(), Timestamp(0));
+        changes.push(ActiveChange { moves: unclaimed.into_values().collect(), ..without_nodes });
+    }
+    changes
+}
+
 impl From<KubeMemory> for StoredKube {
     fn from(mut kube: KubeMemory) -> Self {
         let nodes = &kube.nodes;
+        let moves = kube.moves();
         Self {
             unneeded_since: column(nodes, |node| node.unneeded?.running_since()),
             used: column(nodes, |node| node.unneeded.filter(|timer| timer.is_above_threshold))
@@ -79,8 +117,8 @@ impl From<KubeMemory> for StoredKube {
             disruptions: kube.recent_drains,
             learned: kube.learned,
             not_taken: kube.not_taken,
-            replacing: kube.changes,
-            moves: kube.moves,
+            replacing: write_changes(kube.changes, &moves),
+            moves,
             seats: kube.seats,
             growth: kube.growth,
             turn: kube.turn,
@@ -120,8 +158,7 @@ impl From<StoredKube> for KubeMemory {
             recent_drains: stored.disruptions,
             learned: stored.learned,
             not_taken: stored.not_taken,
-            changes: stored.replacing,
-            moves: stored.moves,
+            changes: read_changes(stored.replacing, stored.moves),
             seats: stored.seats,
             growth: stored.growth,
             turn: stored.turn,

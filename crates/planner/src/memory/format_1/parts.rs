@@ -126,12 +126,6 @@ stored_as! {
         running: u32 = running,
     }
 
-    ActiveChange {
-        old: BTreeSet<NodeId> = old,
-        new: BTreeSet<InstanceId> = new,
-        since: Timestamp = progress_at,
-    }
-
     RefusedRequest {
         at: Timestamp = at,
         amount: u32 = amount,

@@ -14,9 +14,8 @@ use ostler_packing::decision::Launch;
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::pods::problem::{Decision, Place};
 
-/// These bound what the store holds for a very large plan, to about a megabyte each.
+/// This bounds what the store holds for a very large plan, to about a megabyte.
 const SEATS_MAX: usize = 50_000;
-const MOVES_MAX: usize = 10_000;
 
 /// Cancels drains, then launches, then removes.
 pub(super) fn carry_out(
@@ -39,7 +38,7 @@ pub(super) fn carry_out(
         Place::Machine(machine) => question.serials[machine],
         Place::New(offering, nth) => launched.get(&offering)?.get(nth).copied(),
     };
-    remember_places(draft, question, decision, record_at);
+    remember_seats(draft, decision, record_at);
     draft.behind_a_probe = together::behind_a_probe(draft, question, decision, record_at);
     let mut consolidated: Vec<MachineIx> =
         decision.replacements.iter().flat_map(|one| &one.remove).copied().collect();
@@ -72,34 +71,22 @@ pub(super) fn carry_out(
             let serials = launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
             new.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
         }
-        draft.memory.kube.changes.push(ActiveChange { old, new, progress_at: draft.snapshot.now });
+        draft.memory.kube.changes.push(ActiveChange::begin(old, new, draft.snapshot.now));
     }
+
+    let problem = &question.problem;
+    let moves = decision
+        .moved
+        .iter()
+        .map(|&(pod, to)| (&problem.cluster.pods[pod], problem.machines[to].name.clone()));
+    super::changes::expect_moves(draft, moves);
 }
 
 /// The next plan starts from the places that this one has found for pods.
-fn remember_places(
-    draft: &mut Draft<'_>,
-    question: &Question<'_>,
-    decision: &Decision,
-    record_at: impl Fn(Place) -> Option<Serial>,
-) {
+fn remember_seats(draft: &mut Draft<'_>, decision: &Decision, record_at: impl Fn(Place) -> Option<Serial>) {
     let record = |place: &Place| Some(draft.instances[&record_at(*place)?].id().clone());
     let seats = decision.seats.iter().filter_map(|(place, seats)| Some((record(place)?, seats.clone())));
     let mut left = SEATS_MAX;
     let has_room = |(_, seats): &(_, Vec<_>)| left.checked_sub(seats.len()).map(|rest| left = rest).is_some();
     draft.memory.kube.seats = seats.take_while(has_room).collect();
-    let (problem, moves) = (&question.problem, &mut draft.memory.kube.moves);
-    if !problem.machines.iter().any(|machine| machine.stage.is_leaving()) {
-        moves.clear();
-    }
-    let new = decision
-        .moved
-        .iter()
-        .map(|&(pod, to)| (problem.cluster.pods[pod].uid.clone(), problem.machines[to].name.clone()));
-    if !moves.is_empty() {
-        let pods: BTreeSet<_> = problem.cluster.pods.iter().map(|pod| &pod.uid).collect();
-        moves.retain(|pod, _| pods.contains(pod));
-    }
-    let room = MOVES_MAX.saturating_sub(moves.len());
-    moves.extend(new.take(room));
 }

@@ -4,11 +4,15 @@ use super::problem::Question;
 use crate::draft::Draft;
 use crate::memory::ActiveChange;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use ostler_model::ChangeIx;
-use ostler_model::kube::{Cluster, KubePolicy};
+use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{InstanceId, Millis, NodeId, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Decision, Keep};
+
+/// This bounds what the store holds for a very large plan, to about a megabyte.
+const MOVES_MAX: usize = 10_000;
 
 /// How far a change is. It follows from the records, and is not stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,10 +22,8 @@ enum Phase {
     /// The new machines are up, and the next drain waits for a budget or a pod.
     Waiting,
     Draining,
-    /// All old nodes are gone.
-    Done,
-    /// All new machines have ended, so the old nodes stay.
-    Failed,
+    /// Each old node is gone, or stays because its drain or all of the new machines have failed.
+    Over,
     /// It has waited for too long.
     Stalled,
 }
@@ -57,6 +59,9 @@ impl ActiveChange {
         let before = self.old.len();
         self.old.retain(|node| machines.nodes.contains_key(node));
         self.new.retain(|id| machines.records.contains_key(id));
+        if !self.is_replacement() {
+            self.old.retain(|node| machines.nodes[node].is_leaving());
+        }
         if self.old.len() < before {
             self.progress_at = now;
         }
@@ -64,10 +69,7 @@ impl ActiveChange {
 
     fn phase(&self, machines: &Machines<'_>, now: Timestamp, longest_wait: Millis) -> Phase {
         if self.old.is_empty() {
-            return Phase::Done;
-        }
-        if self.new.is_empty() {
-            return Phase::Failed;
+            return Phase::Over;
         }
 
         let new = self.new.iter().map(|id| machines.records[id]);
@@ -91,11 +93,13 @@ pub(super) fn advance(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePol
 
     let now = draft.snapshot.now;
     let longest_wait = Millis(draft.snapshot.policy.drain_grace.0.saturating_add(policy.unneeded.0));
+    let moves = draft.memory.kube.moves();
     let mut changes = core::mem::take(&mut draft.memory.kube.changes);
     let machines = Machines::of(draft, cluster);
 
     let mut stalled_nodes = BTreeSet::new();
     changes.retain_mut(|change| {
+        change.moves.clear();
         change.forget_ended_machines(&machines, now);
         let phase = change.phase(&machines, now, longest_wait);
         if phase == Phase::Stalled {
@@ -104,10 +108,36 @@ pub(super) fn advance(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePol
         matches!(phase, Phase::Launching | Phase::Waiting | Phase::Draining)
     });
     draft.memory.kube.changes = changes;
+    expect_moves(
+        draft,
+        cluster.pods.iter().filter_map(|pod| moves.get(&pod.uid).map(|to| (pod, to.clone()))),
+    );
 
     // These nodes wait anew, or the same replacement would be launched again at once.
     for id in &stalled_nodes {
         draft.memory.kube.nodes.update(id, |node| node.unneeded = None);
+    }
+}
+
+/// Makes sure that each draining node is part of a change, and notes there where its pods should move to.
+pub(super) fn expect_moves<'p>(draft: &mut Draft<'_>, moves: impl Iterator<Item = (&'p Pod, Arc<str>)>) {
+    let changes = &mut draft.memory.kube.changes;
+    let mut draining: BTreeMap<&NodeId, ChangeIx> = BTreeMap::new();
+    for record in draft.instances.values().filter(|record| draft.notices.stage(record).is_leaving()) {
+        let Some(node) = record.state().node() else { continue };
+        let index =
+            ChangeIx::find(changes, |change| change.old.contains(node)).unwrap_or(ChangeIx(changes.len()));
+        if index.0 == changes.len() {
+            changes.push(ActiveChange::begin([node.clone()].into(), BTreeSet::new(), record.since()));
+        }
+        draining.insert(node, index);
+    }
+
+    let room = MOVES_MAX.saturating_sub(changes.iter().map(|change| change.moves.len()).sum());
+    for (pod, target) in moves.take(room) {
+        if let Some(&index) = pod.node.as_ref().and_then(|node| draining.get(node)) {
+            changes[index].moves.insert(pod.uid.clone(), target);
+        }
     }
 }
 
@@ -124,7 +154,7 @@ pub(super) fn abandon_needed(draft: &mut Draft<'_>, question: &Question<'_>, dec
     let changes = &mut draft.memory.kube.changes;
     let before = changes.len();
     for (index, change) in ChangeIx::enumerate(core::mem::take(changes)) {
-        if viable.contains(&index) {
+        if viable.contains(&index) || !change.is_replacement() {
             changes.push(change);
         }
     }

@@ -48,7 +48,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         allowances: draft.allowances(|_| true),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
         too_many_unready: draft.memory.kube.partition.is_some(),
-        moves: draft.memory.kube.moves.clone(),
+        moves: draft.memory.kube.moves(),
         is_growing,
         disruptions: draft.memory.kube.recent_drains.clone(),
         turn: turn(draft),
@@ -72,7 +72,9 @@ fn machines(
         OfferingIx::enumerate(offerings).map(|(n, x)| (&x.id, n)).collect();
 
     let (mut old_in, mut new_in) = (BTreeMap::new(), BTreeMap::new());
-    for (index, change) in ChangeIx::enumerate(&draft.memory.kube.changes) {
+    for (index, change) in
+        ChangeIx::enumerate(&draft.memory.kube.changes).filter(|(_, one)| one.is_replacement())
+    {
         old_in.extend(change.old.iter().map(|node| (node, index)));
         new_in.extend(change.new.iter().map(|record| (record, index)));
     }
