@@ -209,8 +209,7 @@ fn indented(line: impl AsRef<str>) -> String {
 
 /// The row under which this one stands, if it is an offering of a pool with `requirements`.
 fn pool_of<'p>(offering: &PoolView, pools: &'p [PoolView]) -> Option<&'p PoolView> {
-    let (name, _) = offering.name.split_once('/')?;
-    pools.iter().find(|pool| pool.name == name)
+    pools.iter().find(|pool| pool.name == offering.pool_name && pool.name != offering.name)
 }
 
 /// The bounds are those of its pool, unless an operator has capped it.

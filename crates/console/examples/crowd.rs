@@ -67,6 +67,7 @@ fn instance(n: u64) -> InstanceReport {
 
 fn pool_report(name: &str, machines: u64) -> PoolReport {
     PoolReport {
+        has_slash_in_name: false,
         pool: name.into(),
         resources: Resources::default(),
         min: 0,

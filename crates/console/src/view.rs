@@ -76,6 +76,9 @@ pub struct WorkloadView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PoolView {
     pub name: String,
+    /// The same as `name`, unless this is the row of an offering.
+    #[serde(skip)]
+    pub pool_name: String,
     /// Workers at least.
     pub min: u32,
     /// Workers at most.
@@ -189,6 +192,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
     let warning =
         |note: &Note| Why { code: note.reason.code().to_owned(), text: warning(note, words, now, language) };
     let pool = |pool: &PoolReport| PoolView {
+        pool_name: pool.pool_name().to_owned(),
         name: pool.pool.to_string(),
         min: pool.min,
         max: pool.max,

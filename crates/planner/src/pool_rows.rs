@@ -52,7 +52,7 @@ fn is_in_use(row: &PoolReport, memory: &Memory) -> bool {
 impl PoolReport {
     /// The pool that this row describes, as a whole or in one of its offerings.
     pub fn pool_name(&self) -> &str {
-        self.pool.presumed_pool()
+        if self.has_slash_in_name { self.pool.as_str() } else { self.pool.presumed_pool() }
     }
 }
 

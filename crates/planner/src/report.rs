@@ -163,8 +163,11 @@ impl TargetReport {
 /// One pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolReport {
-    /// Its name.
+    /// The name of a pool, or `POOL/OFFERING`.
     pub pool: OfferingId,
+    /// The name has a `/` and is yet that of a whole pool, as a node type of `ray up` may be.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub has_slash_in_name: bool,
     /// Capacity of each machine.
     pub resources: Resources,
     /// Workers at least.
@@ -329,6 +332,7 @@ impl PoolReport {
     pub(crate) fn new(offering: &Offering) -> Self {
         Self {
             pool: offering.id.clone(),
+            has_slash_in_name: offering.pool.name.as_str().contains('/'),
             resources: offering.resources.clone(),
             min: offering.min,
             max: offering.max,

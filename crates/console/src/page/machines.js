@@ -31,7 +31,7 @@ export function drawMachines(place, { head, machines }, ask) {
     section.parts ??= [el("header"), el("p", { className: "none" }), el("ul", { className: "machines" }), el("div", { className: "map" })];
     if (!section.firstChild) section.append(...section.parts);
     const [header, none, bars, map] = section.parts;
-    const isOffering = pool.name.includes("/") && groups.has(`${pool.workload}/${pool.name.split("/")[0]}`);
+    const isOffering = !pool.has_slash_in_name && pool.name.includes("/") && groups.has(`${pool.workload}/${pool.name.split("/")[0]}`);
     section.classList.toggle("offering", isOffering);
     renew(header, [pool, t.language], () => poolTitle(isOffering ? { ...pool, max: 0 } : pool, ask));
     none.textContent = members.length || pool.machines ? "" : t.noMachines;

@@ -96,6 +96,8 @@ struct Workload {
 struct Pool {
     workload: String,
     name: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_slash_in_name: bool,
     min: u32,
     max: u32,
     /// Machines that exist or are wanted.
@@ -227,6 +229,7 @@ fn pools(workload: &WorkloadStatus, counters: &Counters, now: Timestamp) -> Vec<
     let pool = |pool: &PoolReport| Pool {
         workload: workload.workload.to_string(),
         name: pool.pool.to_string(),
+        has_slash_in_name: pool.has_slash_in_name,
         min: pool.min,
         max: pool.max,
         machines: states(pool).filter(|(state, _)| *state != StateName::Queued).map(|(_, n)| n).sum(),

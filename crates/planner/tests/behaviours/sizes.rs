@@ -52,3 +52,16 @@ fn memory_that_is_not_declared_is_measured() {
     let later = then(measured, "pool cpu CPU=2 max=5\ntask 1 CPU=1 memory=8");
     assert!(!later.is_empty(), "the memory is remembered when the node has gone");
 }
+
+#[test]
+fn a_node_type_with_a_slash_is_no_offering_of_another() {
+    let world =
+        "pool gpu GPU=1 max=1\npool gpu/a100 GPU=8 max=4\ninst i1 gpu running\ninst i2 gpu/a100 running";
+    let report = crate::scenario::changed(world, |_| {}).report;
+    let rows = report
+        .pools
+        .iter()
+        .map(|row| (row.pool_name(), report.states_of(row).values().sum(), report.max_of(row)));
+    assert_eq!(rows.collect::<Vec<(&str, u32, u32)>>(), [("gpu", 1, 1), ("gpu/a100", 1, 4)]);
+    assert!(!report.counts_in(&"gpu/a100".into(), &report.pools[0]));
+}
