@@ -282,8 +282,8 @@ impl KubePolicy {
     }
 
     /// For how long a node of the pool must have been unneeded before it goes.
-    pub fn unneeded_for(&self, pool: &OfferingId, is_empty: bool) -> Millis {
-        let own = self.pools.get(pool.as_str()).and_then(|rules| rules.unneeded);
+    pub fn unneeded_for(&self, offering: &OfferingId, is_empty: bool) -> Millis {
+        let own = self.rules(offering).and_then(|rules| rules.unneeded);
         own.or(self.empty.filter(|_| is_empty)).unwrap_or(self.unneeded)
     }
 
