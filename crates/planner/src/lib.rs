@@ -11,6 +11,7 @@ extern crate std;
 mod action;
 mod addresses;
 mod assumed;
+mod attributes;
 mod demand_key;
 mod draft;
 mod evidence;

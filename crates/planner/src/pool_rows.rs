@@ -29,7 +29,13 @@ pub(crate) fn gather(report: &mut Report, offerings: &[Offering], memory: &Memor
 fn of_pool(offering: &Offering, rows: &[PoolReport]) -> PoolReport {
     let of_first = rows.iter().take(1).flat_map(|row| &row.reasons);
     let holds_for_all = |reason: &&Reason| rows.iter().all(|row| row.reasons.contains(reason));
+
+    // An open offering has no such time, so it comes first.
+    let first_to_open =
+        rows.iter().min_by_key(|row| row.backing_off_until).filter(|row| row.backing_off_until.is_some());
     PoolReport {
+        backing_off_until: first_to_open.and_then(|row| row.backing_off_until),
+        last_refusal: first_to_open.and_then(|row| row.last_refusal.clone()),
         pool: offering.pool.name.as_str().into(),
         resources: Resources::default(),
         min: offering.pool.min,

@@ -10,6 +10,8 @@ mod retries;
 mod timers;
 mod unneeded;
 
+use crate::supply::pool_backoff::PoolBackoff;
+use alloc::vec::Vec;
 pub use identity::Identity;
 pub use kube::{ActiveChange, Consolidation, KubeMemory, Learned, NotTaken, TakenTurn};
 pub use nodes::{FailedDrains, NodeMemory, Nodes};
@@ -50,6 +52,8 @@ pub struct Memory {
     pub identity: Identity,
     /// The recent failures of each offering.
     pub offerings: BTreeMap<OfferingId, OfferingMemory>,
+    /// The failures that may concern more of a pool than the offerings that had them.
+    pub pool_backoffs: Vec<PoolBackoff>,
     /// Offerings that were tried because their nodes were worse than declared, by their names in the configuration.
     pub trials: BTreeMap<PoolName, Trials>,
     /// The machine that is starting for such a trial.

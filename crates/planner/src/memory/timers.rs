@@ -67,7 +67,7 @@ impl Memory {
     #[rustfmt::skip]
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
-            offerings, missing_since, spending, announced, trials, ray, kube,
+            offerings, pool_backoffs, missing_since, spending, announced, trials, ray, kube,
             polars: PolarsMemory { target, refused, found: _ },
             seed: _, serial: _, session: _, reported: _, overrides: _, last_launch: _, mark: _, sites: _,
             identity: _, known_offerings: _, on_trial: _,
@@ -80,6 +80,7 @@ impl Memory {
             .chain(target.as_mut().map(|one| &mut one.accepted_at))
             .chain(refused.as_mut().map(|one| &mut one.at))
             .chain(spending.as_mut().map(|one| &mut one.since))
+            .chain(pool_backoffs.iter_mut().map(|one| &mut one.at))
             .chain(trials.values_mut().map(|one| &mut one.at))
             .for_each(|time| visit(Counts::Always, time));
     }

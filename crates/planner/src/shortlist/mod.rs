@@ -7,6 +7,7 @@
 mod alternatives;
 mod needs;
 mod selected;
+mod suspects;
 
 use crate::report::{PoolReport, Report};
 use crate::snapshot::Snapshot;
@@ -110,10 +111,13 @@ fn narrow(offerings: &[Offering], may_go: fn(&Offering) -> bool, needs: &Needs) 
     });
     by_price.sort_by_key(|(_, offering)| offering.price);
 
+    let resemblance = needs.examples.among(offerings);
     let mut unbeaten: BTreeMap<_, Vec<Rival<'_>>> = BTreeMap::new();
     let mut is_listed = alloc::vec![true; offerings.len()];
     for (n, offering) in by_price {
-        let rivals = unbeaten.entry((offering.pool.name.as_str(), needs.kind_of(offering))).or_default();
+        let rivals = unbeaten
+            .entry((offering.pool.name.as_str(), resemblance.of(offering), needs.kind_of(offering)))
+            .or_default();
         let own = Rival { offering, useful: needs.useful(offering) };
 
         is_listed[n] = !own.is_beaten_by(rivals);

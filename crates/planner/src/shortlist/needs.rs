@@ -1,6 +1,7 @@
 //! All that decides which offerings a plan could use. It changes much less often than the cluster does.
 
 use super::selected::{Seen, Selected};
+use super::suspects::Examples;
 use crate::snapshot::Snapshot;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -17,6 +18,7 @@ pub(super) struct Needs {
     named: BTreeSet<OfferingId>,
     /// What providers have refused.
     refused: Vec<Scope>,
+    pub(super) examples: Examples,
     /// The resources that the workload's `limits` count.
     limited: Vec<Arc<str>>,
     /// `None` for Ray and Polars. Their machines have few labels and resources, and all of them count.
@@ -49,13 +51,14 @@ impl Needs {
         Self {
             named: named(snapshot),
             refused: refused(snapshot),
+            examples: Examples::of(snapshot),
             limited: limited.cloned().collect(),
             pods: snapshot.policy.kubernetes().map(|policy| Pods::of(snapshot, policy)),
         }
     }
 
     pub(super) fn names(&self, offering: &Offering) -> bool {
-        offering.min > 0 || self.named.contains(&offering.id)
+        offering.min > 0 || self.named.contains(&offering.id) || self.examples.contains(&offering.id)
     }
 
     pub(super) fn kind_of<'p>(&self, offering: &'p Offering) -> Kind<'p> {

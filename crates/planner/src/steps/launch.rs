@@ -112,7 +112,7 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, offering: Offeri
     };
     let is_probed =
         !policy.is_ray_exact() && draft.health(&draft.snapshot.offerings[offering]).refusals().any(refused);
-    if is_probed || draft.behind_a_probe.contains(&serial) {
+    if is_probed || is_pool_being_probed(draft, counts, offering) || draft.behind_a_probe.contains(&serial) {
         return Some(HoldReason::Probing);
     }
     // Capacity that was requested as a whole comes at once. Only observed demand grows step by step.
@@ -123,6 +123,15 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, offering: Offeri
     };
     let allowed = allowed_by_speed(policy.upscaling_speed_percent, of_offering.running);
     (!asked_for && of_offering.requested >= allowed).then_some(HoldReason::UpscalingSpeed { allowed })
+}
+
+fn is_pool_being_probed(draft: &Draft<'_>, counts: &Counts<'_>, offering: OfferingIx) -> bool {
+    let snapshot = draft.snapshot;
+    let siblings = draft.pools.offerings(draft.pools.pool_of(offering));
+    draft.memory.pool_backoffs.iter().any(|backoff| {
+        let is_probe = |n: OfferingIx| backoff.doubts(&snapshot.offerings[n], &snapshot.policy, snapshot.now);
+        is_probe(offering) && siblings.iter().any(|&n| counts.offerings[n].requested > 0 && is_probe(n))
+    })
 }
 
 /// `max(1, ceil(speed × max(running, 1)))`, as Ray.

@@ -4,6 +4,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet::exists;
 use crate::reason::Reason;
 use crate::supply::health::{Refusal, Shortage};
+use crate::supply::pool_backoff;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
@@ -101,6 +102,7 @@ fn refused(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason: Rea
         StateName::Installing => Event::InstallFailed { failure },
         _ => {
             remember_shortage(draft, serial);
+            pool_backoff::note_refusal(draft, serial, &failure);
             Event::LaunchFailed { failure }
         }
     };
@@ -126,8 +128,9 @@ fn withdraw_queued(draft: &mut Draft<'_>, id: &OfferingId, refusal: &Refusal) {
     if draft.snapshot.policy.is_ray_exact() {
         return; // Ray asks the same offering again.
     }
-    let offerings =
-        draft.snapshot.offerings.iter().filter(|offering| offering.id == *id || refusal.covers(offering));
+    let offerings = draft.snapshot.offerings.iter().filter(|offering| {
+        refusal.covers(offering) || !offering.pool.is_plain() && draft.unavailable(&offering.id).is_some()
+    });
     let offerings: BTreeSet<&OfferingId> = offerings.map(|offering| &offering.id).chain([id]).collect();
     for serial in draft.serials(|i| i.state().name() == StateName::Queued && offerings.contains(i.offering()))
     {

@@ -38,17 +38,31 @@ pub(crate) fn fails_until<'i>(
         (left(i).unwrap_or(now).since(up) >= first).then_some(up)
     };
     let good = here.iter().filter_map(stayed).max();
-    let early = |i: &&Instance| {
-        let end = left(i).filter(|_| ended_by_itself(i))?;
-        let too_early = came_up(i).is_none_or(|up| end.since(up) < first);
-        (too_early && good.is_none_or(|good| end > good)).then_some(end)
-    };
+    let early = |i: &&Instance| early_end(i, policy).filter(|&end| good.is_none_or(|good| end > good));
     let mut times: Vec<Timestamp> = here.iter().filter_map(early).collect();
     times.sort_unstable();
     let pardoned = if here.iter().any(|i| could_not_be_set_up(i)) { 0 } else { accidents(policy) };
     let last = times.get(pardoned..)?.last()?;
     let failures = 1 + times.windows(2).filter(|pair| pair[1].since(pair[0]) >= first).count();
     Some(*last + policy.launch_retries().after(failures as u32)).filter(|until| now < *until)
+}
+
+/// When the machine ended, if it failed during startup.
+fn early_end(record: &Instance, policy: &Policy) -> Option<Timestamp> {
+    if !ended_by_itself(record) {
+        return None;
+    }
+    left(record).filter(|end| came_up(record).is_none_or(|up| end.since(up) < policy.launch_backoff))
+}
+
+/// Whether this plan has found the machine to have failed during startup.
+pub(super) fn failed_during_startup(draft: &Draft<'_>, record: &Instance) -> bool {
+    early_end(record, &draft.snapshot.policy) == Some(draft.snapshot.now)
+}
+
+pub(super) fn has_stayed_up(draft: &Draft<'_>, record: &Instance) -> bool {
+    let end = left(record).unwrap_or(draft.snapshot.now);
+    came_up(record).is_some_and(|up| end.since(up) >= draft.snapshot.policy.launch_backoff)
 }
 
 /// A machine that is taken away sooner than this after its launch was hardly worth starting.

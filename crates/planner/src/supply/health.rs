@@ -3,6 +3,7 @@
 //! doubles with each failure in a row.
 
 use super::failures::fails_until;
+use super::pool_backoff::PoolBackoff;
 use crate::draft::Draft;
 use crate::memory::{Memory, OfferingMemory};
 use ostler_lifecycle::Instance;
@@ -138,7 +139,20 @@ impl<'m> OfferingHealth<'m> {
         let refused = self
             .refusals()
             .map(|one| Unavailable { until: one.until(self.policy), refusal: Some(&one.failure) });
-        refused.filter(|one| self.now < one.until).chain(crashes).max_by_key(|one| one.until)
+        let with_its_pool = self
+            .pool_backoffs()
+            .filter(|one| one.closes(self.offering))
+            .map(|one| Unavailable { until: one.until(self.policy), refusal: Some(&one.last_failure) });
+        with_its_pool
+            .chain(refused.filter(|one| self.now < one.until))
+            .chain(crashes)
+            .max_by_key(|one| one.until)
+    }
+
+    /// The back-offs of its pool that wait for their next round.
+    fn pool_backoffs(self) -> impl Iterator<Item = &'m PoolBackoff> {
+        let all = self.memory.pool_backoffs.iter();
+        all.filter(move |one| one.pool == self.offering.pool.name && self.now < one.until(self.policy))
     }
 
     /// What was refused to the offering, and to others if that concerns it, until a machine came.
@@ -164,9 +178,10 @@ impl<'m> OfferingHealth<'m> {
             || self.is_scarce()
     }
 
-    /// Does its provider lack such machines, or take them back?
+    /// Does its provider lack such machines, take them back, or refuse others like them?
     pub(crate) fn is_scarce(self) -> bool {
         self.offering.is_sold_out
+            || self.pool_backoffs().any(|one| one.defers(self.offering))
             || self.loses_machines().is_some()
             || self.own().is_some_and(|memory| memory.reclaimed_at.is_some())
     }

@@ -5,6 +5,7 @@ pub(crate) mod health;
 pub(crate) mod markets;
 pub(crate) mod minimum;
 pub(crate) mod places;
+pub(crate) mod pool_backoff;
 
 pub(crate) use failures::count_losses;
 

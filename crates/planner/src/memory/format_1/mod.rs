@@ -13,8 +13,10 @@ use super::{
 };
 use crate::action::Overrides;
 use crate::headroom::Growth;
+use crate::supply::pool_backoff::PoolBackoff;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use alloc::vec::Vec;
 use ostler_model::{
     ClusterMark, InstanceId, NodeId, Offering, OfferingId, PoolName, PoolRef, Shape, Spending, Target,
 };
@@ -32,6 +34,8 @@ pub(super) struct StoredMemory {
     #[serde(default, skip_serializing_if = "Identity::is_empty")]
     identity: Identity,
     pools: BTreeMap<OfferingId, OfferingMemory>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pool_backoffs: Vec<PoolBackoff>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     trials: BTreeMap<PoolName, Trials>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -90,6 +94,7 @@ impl From<Memory> for StoredMemory {
             session: memory.session,
             identity: memory.identity,
             pools: memory.offerings,
+            pool_backoffs: memory.pool_backoffs,
             trials: memory.trials,
             on_trial: memory.on_trial,
             known_pools: memory.known_offerings,
@@ -126,6 +131,7 @@ impl From<StoredMemory> for Memory {
             session: stored.session,
             identity: stored.identity,
             offerings: stored.pools,
+            pool_backoffs: stored.pool_backoffs,
             trials: stored.trials,
             on_trial: stored.on_trial,
             known_offerings: stored.known_pools,

@@ -2,6 +2,7 @@
 
 use super::is_default;
 use crate::action::Overrides;
+use crate::attributes::{Attribute, Attributes};
 use crate::evidence::partition::Partition;
 use crate::memory::{
     ActiveChange, Consolidation, FailedDrains, Identity, Idle, LastLaunch, Learned, NotTaken, OfferingMemory,
@@ -9,6 +10,7 @@ use crate::memory::{
 };
 use crate::sizes::Measured;
 use crate::supply::health::{Losses, Refusal, Shortage};
+use crate::supply::pool_backoff::{Attempt, PoolBackoff};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -164,6 +166,33 @@ stored_as! {
         failure: Failure = failure,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         provider: Option<ProviderId> = provider,
+    }
+
+    PoolBackoff {
+        pool: PoolName = pool,
+        failure: Failure = last_failure,
+        during_startup: bool = is_during_startup,
+        at: Timestamp = at,
+        rounds: u32 = rounds,
+        failures_in_round: u32 = failures_in_round,
+        failed: Vec<Attempt> = failed,
+        working: Vec<Attempt> = working,
+        to_vary: Vec<Attribute> = to_vary,
+    }
+
+    Attempt {
+        offering: OfferingId = offering,
+        attributes: Attributes = attributes,
+        serial: u64 = serial,
+    }
+
+    Attributes {
+        instance_type: String = instance_type,
+        zone: String = zone,
+        capacity_type: String = capacity_type,
+        arm: bool = is_arm,
+        accelerators: bool = has_accelerators,
+        cpus: Quantity = cpus,
     }
 
     Shortage {

@@ -14,6 +14,7 @@ use crate::draft::Draft;
 use crate::fleet::stays;
 use crate::reason::Reason;
 use crate::supply::count_losses;
+use crate::supply::pool_backoff;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, Offering, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
@@ -21,6 +22,7 @@ use ostler_model::{EndCause, Offering, Scoring, Timestamp, WorkloadPolicy, Workl
 /// Launches and removes machines as the workload's policy decides. The policy knows every limit, and is asked once.
 pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
     count_losses(draft);
+    pool_backoff::review(draft);
     withdraw_hopeless(draft);
     trials::review(draft);
     let snapshot = draft.snapshot;

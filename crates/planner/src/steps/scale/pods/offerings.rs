@@ -7,6 +7,7 @@ use crate::fleet::is_outdated;
 use crate::memory::Learned;
 use crate::plan::Subject;
 use crate::reason::Reason;
+use crate::supply::pool_backoff::is_unexplained;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -87,7 +88,9 @@ impl Offerings {
 
 /// How long ago the provider refused the offering, if no machine of it has come since.
 fn since_refused(draft: &Draft<'_>, offering: &Offering) -> Option<Millis> {
-    let last = draft.health(offering).refusals().map(|refusal| refusal.at).max()?;
+    // The back-off of the pool deals with the other refusals.
+    let shortages = draft.health(offering).refusals().filter(|refusal| !is_unexplained(&refusal.failure));
+    let last = shortages.map(|refusal| refusal.at).max()?;
     Some(draft.snapshot.now.since(last))
 }
 
