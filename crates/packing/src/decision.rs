@@ -33,6 +33,9 @@ pub enum Unfit {
         asked: Quantity,
         /// What an empty machine of the pool has.
         has: Quantity,
+        /// What the pool declares, if that would be enough and its nodes have been observed to have less.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        declared: Option<Quantity>,
     },
     /// A whole machine would do, were it not for what its DaemonSets take.
     TakenByDaemons {
@@ -41,6 +44,9 @@ pub enum Unfit {
         asked: Quantity,
         /// What an empty machine of the pool has.
         has: Quantity,
+        /// What the pool declares, if that would be enough and its nodes have been observed to have less.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        declared: Option<Quantity>,
         /// What their pods take of it.
         taken: Quantity,
         /// Which, those that take the most first.

@@ -67,6 +67,7 @@ pub(super) fn unfit(world: &World<'_>, supply: &Supply, offering: OfferingIx, re
             resource: world.names.all().nth(r).unwrap_or_default().to_string(),
             asked: Quantity::ten_thousandths(amount),
             has: Quantity::ten_thousandths(spec.total[r]),
+            declared: None,
         };
     }
     if world.classes[spec.class].refuses(wanted.mask) {

@@ -119,6 +119,14 @@ pub struct Learned {
     pub declared: Resources,
     /// Since when the offering has had no machine.
     pub vacant_since: Option<Timestamp>,
+    /// How many volumes they can attach, by driver.
+    pub attach_limits: BTreeMap<Arc<str>, u32>,
+    /// The features that their kubelets declare.
+    pub features: BTreeSet<Arc<str>>,
+    /// The serial number of the newest of their records.
+    pub newest: u64,
+    /// `taints` and `lacks` say nothing, because no node has settled yet or because they are out of date.
+    pub is_unsettled: bool,
 }
 
 /// Pods that the scheduler did not place on a node of an offering although they should fit. Until this is forgotten, no node

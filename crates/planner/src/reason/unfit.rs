@@ -87,16 +87,25 @@ impl Vocabulary {
     /// Why one pool cannot take it: `at its maximum of 3 nodes`.
     pub fn unfit(self, unfit: &Unfit) -> String {
         let amount = |resource: &str, quantity| self.amount(resource, quantity);
+        let instead_of = |resource: &str, declared: &Option<Quantity>| {
+            declared
+                .map(|declared| format!(" instead of the declared {}", amount(resource, declared)))
+                .unwrap_or_default()
+        };
         match unfit {
-            Unfit::TooLarge { resource, has, .. } if has.is_zero() => format!("no {resource}"),
-            Unfit::TooLarge { resource, asked, has } => {
-                let (asked, has) = (amount(resource, *asked), amount(resource, *has));
-                format!("not enough {resource} ({asked} requested, {has} per {})", self.node())
+            Unfit::TooLarge { resource, has, declared: None, .. } if has.is_zero() => {
+                format!("no {resource}")
             }
-            Unfit::TakenByDaemons { resource, asked, has, taken, daemons } => {
+            Unfit::TooLarge { resource, asked, has, declared } => {
+                let declared = instead_of(resource, declared);
+                let (asked, has) = (amount(resource, *asked), amount(resource, *has));
+                format!("not enough {resource} ({asked} requested, {has} per {}{declared})", self.node())
+            }
+            Unfit::TakenByDaemons { resource, asked, has, taken, daemons, declared } => {
+                let declared = instead_of(resource, declared);
                 let [asked, has, taken] = [asked, has, taken].map(|quantity| amount(resource, *quantity));
                 format!(
-                    "not enough {resource} ({asked} requested, {has} per node, {taken} of it for DaemonSets: {daemons})"
+                    "not enough {resource} ({asked} requested, {has} per node{declared}, {taken} of it for DaemonSets: {daemons})"
                 )
             }
             Unfit::NotTaken => format!("the scheduler did not place it on its {}s", self.node()),
@@ -172,6 +181,7 @@ mod tests {
             resource: "cpu".into(),
             asked: Quantity::units(400),
             has: Quantity::units(cpu),
+            declared: None,
         };
         let of = |unfit: &dyn Fn(i64) -> Unfit| {
             let offerings = (1..=300).map(|n| (OfferingId::new(format!("general/type-{n}")), unfit(n)));

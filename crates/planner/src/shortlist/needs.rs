@@ -109,6 +109,15 @@ impl Pods {
             }
         }
 
+        // A type must also have room for what its nodes may lack of the declared amounts.
+        for (name, sum) in &mut sums {
+            let learned = snapshot.memory.kube.learned.values();
+            let lacking = learned.filter_map(|one| {
+                one.allocatable.0.get(*name).map(|&has| one.declared.get(name).saturating_sub(has))
+            });
+            *sum += lacking.max().unwrap_or_default();
+        }
+
         Self {
             selected: Selected::of(policy, cluster.specs.iter().chain(expected)),
             most: sums.into_iter().map(|(name, sum)| (name, rounded_up(sum))).collect(),

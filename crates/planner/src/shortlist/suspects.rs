@@ -5,7 +5,7 @@ use crate::snapshot::Snapshot;
 use crate::supply::pool_backoff::is_unexplained;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{EffectOutcome, Offering, OfferingId, PoolName};
+use ostler_model::{EffectOutcome, Offering, OfferingId, PoolName, Resources};
 
 /// The offerings from which the planner draws conclusions about others.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -22,6 +22,16 @@ impl Examples {
             examples.faulty.extend(backoff.failed.iter().map(|one| one.offering.clone()));
             examples.working.extend(backoff.working.iter().map(|one| one.offering.clone()));
         }
+
+        let nodes = memory.kube.learned.iter().filter(|(_, one)| {
+            !one.taints.is_empty()
+                || !one.lacks.is_empty()
+                || is_much_smaller(&one.allocatable, &one.declared)
+        });
+        let workers = memory.offerings.iter().filter(|(_, one)| {
+            one.smaller.as_ref().is_some_and(|smaller| is_much_smaller(&smaller.has, &smaller.declared))
+        });
+        examples.faulty.extend(nodes.map(|(id, _)| id).chain(workers.map(|(id, _)| id)).cloned());
 
         // This plan is about to learn of these failures, and sends their demand elsewhere at once.
         for report in &snapshot.reports {
@@ -45,6 +55,11 @@ impl Examples {
             examples.map(|offering| (&offering.pool.name, Attributes::of(offering))).collect()
         }))
     }
+}
+
+/// Nearly all real nodes lack a few percent. That is the same for their rivals, and would only lengthen the shortlist.
+fn is_much_smaller(observed: &Resources, declared: &Resources) -> bool {
+    observed.iter().any(|(name, amount)| amount.times(10) < declared.get(name).times(9))
 }
 
 pub(super) struct Resemblance<'o>([Vec<(&'o PoolName, Attributes)>; 2]);

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use ostler_model::{Failure, FailureClass, Millis, Offering, OfferingId, Policy, PoolName, Timestamp};
 
 /// So many offerings fail before the others back off with them.
-const FAILURES_PER_ROUND: u32 = 3;
+pub(crate) const FAILURES_PER_ROUND: u32 = 3;
 /// This bounds what the store holds. The oldest attempts are forgotten first.
 const ATTEMPTS_MAX: usize = 128;
 /// Finding the few types that a policy allows takes many rounds, so the result outlasts a quiet night.
@@ -43,7 +43,7 @@ pub struct PoolBackoff {
 
 /// The last attempt to launch one offering.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Attempt {
+pub(crate) struct Attempt {
     pub(crate) offering: OfferingId,
     pub(crate) attributes: Attributes,
     /// The newest record at that time. Only a later launch tells anything new.

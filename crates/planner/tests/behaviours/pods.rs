@@ -96,3 +96,60 @@ fn a_pod_group_needs_room_only_for_its_minimum() {
     };
     assert_eq!([Some(1), Some(2), Some(3), None].map(nodes), [2, 2, 0, 0]);
 }
+
+/// A cordoned node of one offering, in a pool whose other offering has had no node.
+fn beside_a_cordoned_node(pods: &str, change: impl FnOnce(&mut ostler_model::kube::Cluster)) -> Plan {
+    let world =
+        "policy kubernetes speed=1000\npool a cpu=4 pods=110 max=1\npool b cpu=4 pods=110\ninst i1 a running";
+    changed(&format!("{world}\n{pods}"), |snapshot| {
+        for offering in &mut snapshot.offerings {
+            offering.pool_mut().name = "general".into();
+            offering.pool_mut().kind = ostler_model::PoolKind::Listed;
+        }
+        cluster(snapshot).nodes[0].unschedulable = true;
+        change(cluster(snapshot));
+    })
+}
+
+#[test]
+fn a_new_node_is_expected_to_declare_the_features_of_its_pool() {
+    let launches = |declared: &str| {
+        let plan = beside_a_cordoned_node("pod train-1 cpu=1", |cluster| {
+            cluster.specs[0].features.insert("InPlaceRestart".into());
+            cluster.nodes[0].features.insert(declared.into());
+        });
+        bought(&plan).len()
+    };
+    assert_eq!(["InPlaceRestart", "Other"].map(launches), [1, 0]);
+}
+
+#[test]
+fn a_new_node_is_expected_to_have_the_attach_limit_of_its_pool() {
+    let launches = |limit: u32| {
+        let plan = beside_a_cordoned_node("pod db-1 cpu=1\npod log-1 cpu=2", |cluster| {
+            for (spec, volume) in cluster.specs.iter_mut().zip(["one", "two"]) {
+                spec.volumes.push(VolumeNeed::Bound {
+                    volume: volume.into(),
+                    driver: "ebs".into(),
+                    nodes: None,
+                    exclusive: false,
+                });
+            }
+            cluster.nodes[0].attach_limits.insert("ebs".into(), limit);
+        });
+        bought(&plan).len()
+    };
+    assert_eq!([1, 2].map(launches), [2, 1]);
+}
+
+#[test]
+fn a_pod_that_fits_no_real_node_is_explained_with_both_amounts() {
+    let world = "policy kubernetes\npool a cpu=4 pods=110 max=1\ninst i1 a running\npod web-1 cpu=3";
+    let plan = changed(world, |snapshot| {
+        cluster(snapshot).nodes[0].allocatable.0.insert("cpu".into(), ostler_model::Quantity::units(2));
+    });
+    assert_eq!(
+        ostler_planner::Vocabulary::Kubernetes.unfits(&plan.report.unplaced[0].why),
+        ["a: not enough cpu (3 requested, 2 per node instead of the declared 4)"]
+    );
+}

@@ -56,7 +56,7 @@ fn resource(ledger: &Ledger<'_>, number: u32, node: NodeIx, column: usize) -> Un
     let (has, free) = (get(ledger.capacity(node)), get(ledger.free(node)));
     let resource = ledger.resource_names().get(column).map(|name| name.to_string()).unwrap_or_default();
     if asked > has {
-        Unfit::TooLarge { resource, asked: amount(asked), has: amount(has) }
+        Unfit::TooLarge { resource, asked: amount(asked), has: amount(has), declared: None }
     } else {
         Unfit::NoRoom { resource, asked: amount(asked), free: amount(free) }
     }

@@ -57,7 +57,7 @@ pub(super) fn why(sim: &mut Simulation<'_>, spec: u32, offering: OfferingIx) -> 
         // An empty machine has enough, but not with its daemon pods.
         Err(Unfit::NoRoom { resource, asked, free }) => {
             let has = option.template.allocatable.get(&resource);
-            Unfit::TakenByDaemons { daemons, asked, has, taken: has - free, resource }
+            Unfit::TakenByDaemons { daemons, asked, has, taken: has - free, resource, declared: None }
         }
         Err(unfit) => unfit,
         Ok(()) => bound(sim, offering),

@@ -37,7 +37,7 @@ fn offering(problem: &Problem, limits: &Supply, n: OfferingIx, shape: &Shape) ->
     for (resource, asked) in shape.resources.iter() {
         let has = offering.resources.get(resource);
         if asked > has {
-            return Unfit::TooLarge { resource: resource.to_string(), asked, has };
+            return Unfit::TooLarge { resource: resource.to_string(), asked, has, declared: None };
         }
     }
     let selectors = &shape.selectors;

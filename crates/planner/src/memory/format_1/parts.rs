@@ -5,8 +5,8 @@ use crate::action::Overrides;
 use crate::attributes::{Attribute, Attributes};
 use crate::evidence::partition::Partition;
 use crate::memory::{
-    ActiveChange, Consolidation, FailedDrains, Identity, Idle, LastLaunch, Learned, NotTaken, OfferingMemory,
-    PassedOver, RefusedRequest, Smaller, TakenTurn, Trials,
+    Consolidation, FailedDrains, Identity, Idle, LastLaunch, Learned, NotTaken, OfferingMemory, PassedOver,
+    RefusedRequest, Smaller, TakenTurn, Trials,
 };
 use crate::sizes::Measured;
 use crate::supply::health::{Losses, Refusal, Shortage};
@@ -19,7 +19,7 @@ use ostler_model::kube::{PodSpec, Taint};
 use ostler_model::whereabouts::{Head, Vantage};
 use ostler_model::{
     CloudId, Failure, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef, Price,
-    ProviderId, Resources, Shape, Timestamp,
+    ProviderId, Quantity, Resources, Shape, Timestamp,
 };
 use ostler_packing::pods::problem::Turn;
 use ostler_packing::quote::Quote;
@@ -117,6 +117,14 @@ stored_as! {
         declared: Resources = declared,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         vacant_since: Option<Timestamp> = vacant_since,
+        #[serde(default, skip_serializing_if = "is_default")]
+        attach_limits: BTreeMap<Arc<str>, u32> = attach_limits,
+        #[serde(default, skip_serializing_if = "is_default")]
+        features: BTreeSet<Arc<str>> = features,
+        #[serde(default, skip_serializing_if = "is_default")]
+        newest: u64 = newest,
+        #[serde(default, skip_serializing_if = "is_default")]
+        unsettled: bool = is_unsettled,
     }
 
     NotTaken {

@@ -8,6 +8,7 @@ pub(super) mod carry_out;
 pub(super) mod pods;
 mod polars;
 mod ray;
+mod samples;
 mod trials;
 
 use crate::draft::Draft;
@@ -17,7 +18,8 @@ use crate::supply::count_losses;
 use crate::supply::pool_backoff;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, Offering, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
+use ostler_model::{EndCause, Offering, OfferingId, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
+use ostler_packing::decision::Unfit;
 
 /// Launches and removes machines as the workload's policy decides. The policy knows every limit, and is asked once.
 pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
@@ -64,4 +66,19 @@ fn withdraw_hopeless(draft: &mut Draft<'_>) {
         offering.into_iter().for_each(|offering| supply.give_back(offering, 1));
         draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
     }
+}
+
+/// Adds the declared amount to the reason why demand is too large, if nodes as declared would have had enough.
+fn add_declared_amount(draft: &Draft<'_>, (id, why): &mut (OfferingId, Unfit)) {
+    let (resource, needed, declared) = match why {
+        Unfit::TooLarge { resource, asked, declared, .. } => (resource, *asked, declared),
+        Unfit::TakenByDaemons { resource, asked, taken, declared, .. } => {
+            (resource, *asked + *taken, declared)
+        }
+        _ => return,
+    };
+    *declared = draft
+        .offering(id)
+        .map(|offering| offering.resources.get(resource))
+        .filter(|&amount| amount >= needed);
 }

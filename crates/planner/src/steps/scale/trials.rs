@@ -5,13 +5,14 @@
 //! is no better, the next one comes after a wait that grows.
 
 use super::carry_out;
+use super::samples::Samples;
 use crate::draft::Draft;
 use crate::fleet;
 use crate::memory::Trials;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{Backoff, LaunchCause, Millis, Offering, OfferingIx, Timestamp};
+use ostler_model::{Backoff, LaunchCause, Millis, Offering, OfferingIx, Resources, Timestamp};
 use ostler_packing::decision::Launch;
 
 /// A trial costs a machine that probably stays empty. The first one does not wait, because one odd node is an accident.
@@ -65,6 +66,7 @@ pub(super) fn is_stale(draft: &Draft<'_>, offering: &Offering, vacant_since: Tim
 pub(super) fn launch_one(
     draft: &mut Draft<'_>,
     cause: LaunchCause,
+    samples: &Samples<'_, Resources>,
     could_help: impl Fn(&Draft<'_>, &Offering) -> bool,
 ) {
     if draft.memory.on_trial.is_some() {
@@ -77,7 +79,12 @@ pub(super) fn launch_one(
         .filter(|(_, offering)| is_due(draft, offering) && could_help(draft, offering))
         .filter(|(place, offering)| draft.is_open(offering) && supply.left(*place) > 0)
         .min_by_key(|(_, offering)| {
-            (draft.health(offering).is_last_resort(), in_a_row(draft, offering), offering.price)
+            (
+                draft.health(offering).is_last_resort(),
+                in_a_row(draft, offering),
+                samples.familiarity(offering),
+                offering.price,
+            )
         });
     drop(supply);
     let Some((place, offering)) = best else { return };

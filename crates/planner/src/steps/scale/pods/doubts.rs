@@ -1,12 +1,14 @@
 //! Doubts what was learned about the nodes of an offering, since they may have been odd ones.
 
-use super::offerings;
+use super::expected::{Expected, Observations};
 use crate::draft::Draft;
 use crate::memory::Learned;
 use crate::steps::scale::trials;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
-use ostler_model::{LaunchCause, Offering, Resources};
+use ostler_model::{LaunchCause, Offering, OfferingId, Resources};
+use ostler_packing::decision::Unfit;
 use ostler_packing::pods::ledger::Ledger;
 use ostler_packing::pods::problem::{Decision, Problem};
 
@@ -23,8 +25,24 @@ pub(super) fn try_a_pool(draft: &mut Draft<'_>, problem: &Problem<'_>, decision:
     specs.extend(decision.unplaced.iter().filter_map(|left| spec(left.spec)));
     let waiting = Waiting { policy, zones: ZoneLabels::of(cluster), specs, daemons };
 
-    trials::launch_one(draft, LaunchCause::Demand, |draft, offering| {
-        waiting.fits_only_as_declared(draft, offering)
+    // Checking a node takes time, and most offerings are out of the question for a reason that no trial would change.
+    let reasons = draft.report.unplaced.iter().flat_map(|left| &left.why);
+    let too_small: BTreeSet<OfferingId> = reasons
+        .filter(|(_, why)| {
+            matches!(
+                why,
+                Unfit::TooLarge { declared: Some(_), .. } | Unfit::TakenByDaemons { declared: Some(_), .. }
+            )
+        })
+        .map(|(id, _)| id.clone())
+        .collect();
+
+    let learned = draft.memory.kube.learned.clone();
+    let observations = Observations::of(draft, &learned);
+    trials::launch_one(draft, LaunchCause::Demand, &observations.sizes, |draft, offering| {
+        let expected = observations.expected_of(offering);
+        (expected.differs_in_nature() || too_small.contains(&offering.id))
+            && waiting.fits_only_as_declared(draft, offering, expected)
     });
 }
 
@@ -38,15 +56,12 @@ struct Waiting<'a> {
 }
 
 impl Waiting<'_> {
-    fn fits_only_as_declared(&self, draft: &Draft<'_>, offering: &Offering) -> bool {
-        let Some(learned) = draft.memory.kube.learned.get(&offering.id) else { return false };
-        let fitting = |learned: Option<&Learned>| {
-            self.fitting(&offerings::template_from(draft, &offering.id, Some(offering), learned, &self.zones))
-        };
+    fn fits_only_as_declared(&self, draft: &Draft<'_>, offering: &Offering, expected: Expected) -> bool {
+        let fitting = |expected: Expected| self.fitting(&expected.node(draft, offering, &self.zones));
 
         // A pod may need a label that was learned, or be kept away by one.
-        let hopes = [fitting(Some(&at_its_best(learned, offering))), fitting(None)];
-        let as_learned = fitting(Some(learned));
+        let hopes = [fitting(expected.at_its_best(offering)), fitting(Expected::default())];
+        let as_learned = fitting(expected);
         hopes.iter().flatten().any(|spec| !as_learned.contains(spec))
     }
 
@@ -69,13 +84,6 @@ impl Waiting<'_> {
     }
 }
 
-/// What was learned, without anything in which the nodes fell short of their offering.
-fn at_its_best(learned: &Learned, offering: &Offering) -> Learned {
-    let mut best = Learned { taints: Vec::new(), lacks: Default::default(), ..learned.clone() };
-    best.allocatable.0.retain(|name, amount| *amount >= offering.resources.get(name));
-    best
-}
-
 /// Forgets the faults of nodes that have long been gone. Less CPU or memory is no fault: the kubelet reserves a part.
 pub(super) fn forget_faults(draft: &mut Draft<'_>) {
     for offering in &draft.snapshot.offerings {
@@ -84,10 +92,12 @@ pub(super) fn forget_faults(draft: &mut Draft<'_>) {
             continue;
         }
 
-        let mut sound = at_its_best(learned, offering);
-        let reserved = learned.allocatable.iter().filter(|(name, _)| !super::repair::is_device(name));
-        sound.allocatable.0.extend(reserved.map(|(name, amount)| (name.clone(), amount)));
+        let mut sound = Learned { taints: Vec::new(), lacks: BTreeSet::new(), ..learned.clone() };
+        sound.allocatable.0.retain(|name, amount| {
+            !super::repair::is_device(name) || *amount >= offering.resources.get(name)
+        });
         if sound != *learned {
+            sound.is_unsettled = true;
             draft.memory.kube.learned.insert(offering.id.clone(), sound);
             trials::count(draft, offering);
         }

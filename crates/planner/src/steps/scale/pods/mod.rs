@@ -7,7 +7,9 @@ mod changes;
 mod consolidations;
 mod doubts;
 mod drains;
+mod expected;
 mod failed_drains;
+mod learn;
 mod not_taken;
 mod offerings;
 mod overhead;
@@ -43,7 +45,7 @@ use ostler_packing::supply::Supply;
 /// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
     let broken = repair::watch(draft, policy, cluster);
-    offerings::learn(draft, policy, cluster);
+    learn::from_ready_nodes(draft, policy, cluster);
     failed_drains::review(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {

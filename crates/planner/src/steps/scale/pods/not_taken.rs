@@ -8,6 +8,7 @@ use crate::draft::Draft;
 use crate::memory::NotTaken;
 use crate::plan::Subject;
 use crate::reason::Reason;
+use crate::supply::pool_backoff::FAILURES_PER_ROUND;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::string::ToString;
@@ -36,11 +37,22 @@ pub(super) fn avoided<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Cow<'c, Cl
         node.labels.insert(SOURCE_LABEL.into(), place(&offerings, &node.id));
     }
     for spec in &mut cluster.specs {
-        let by: Vec<Arc<str>> =
-            known.iter().filter(|one| one.spec == *spec).map(|one| one.by.clone()).collect();
-        if !by.is_empty() {
-            avoid(spec, by);
+        let entries: Vec<&NotTaken> = known.iter().filter(|one| one.spec == *spec).collect();
+        if entries.is_empty() {
+            continue;
         }
+
+        let mut by: Vec<Arc<str>> = entries.iter().map(|one| one.by.clone()).collect();
+        for (pool, members) in draft.pools.iter() {
+            let tried = entries
+                .iter()
+                .filter_map(|one| one.offering.as_ref())
+                .filter(|one| one.pool.name == pool.name);
+            if tried.count() >= FAILURES_PER_ROUND as usize {
+                by.extend(members.iter().map(|&n| draft.snapshot.offerings[n].id.as_str().into()));
+            }
+        }
+        avoid(spec, by);
     }
     Cow::Owned(cluster)
 }

@@ -1,6 +1,6 @@
 //! Describes records, nodes and offerings as a question for `packing::pods`.
 
-use super::{consolidations, failed_drains, offerings, rules};
+use super::{consolidations, failed_drains, learn, offerings, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::UnneededTimer;
@@ -107,7 +107,7 @@ fn machines(
                 node,
             ) {
                 (Stage::Up, Some(offering), Some(node))
-                    if offerings::may_settle(
+                    if learn::may_settle(
                         draft,
                         policy,
                         cluster,

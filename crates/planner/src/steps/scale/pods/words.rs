@@ -7,6 +7,7 @@ use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{Reason, Vocabulary};
 use crate::report::{DemandReport, PodsReport, PoolReport};
+use crate::steps::scale::add_declared_amount;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -48,7 +49,8 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     let owners = first_pods(cluster);
     // The problem's own specs may have constraints that only placement knows.
     let observed_specs = draft.snapshot.kubernetes().map_or(&[][..], |(_, observed)| &observed.specs);
-    for left in decision.unplaced.iter().cloned().map(in_our_words) {
+    for mut left in decision.unplaced.iter().cloned().map(in_our_words) {
+        left.why.iter_mut().for_each(|why| add_declared_amount(draft, why));
         let demand = demand_words(cluster, left.spec, &owners);
         let reason = Reason::Infeasible { why: left.why.clone() };
         draft.note(Subject::Demand(demand.clone()), Severity::Warning, reason);

@@ -7,12 +7,14 @@ use crate::draft::Draft;
 use crate::memory::Smaller;
 use crate::plan::Subject;
 use crate::reason::Reason;
+use crate::steps::scale::samples::Samples;
 use crate::steps::scale::trials;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
-    LaunchCause, Millis, Node, NodeId, Offering, OfferingId, RayPolicy, Resources, Want, WorkloadState,
+    LaunchCause, Millis, Node, NodeId, Offering, OfferingId, RayPolicy, Resources, Timestamp, Want,
+    WorkloadState,
 };
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::ray::problem::{Decision, Keep};
@@ -128,12 +130,40 @@ fn smaller(draft: &Draft<'_>, offering: &Offering) -> Option<Smaller> {
     holds.then(|| smaller.clone())
 }
 
-/// What a new node of the offering will have.
-pub(super) fn real_resources(draft: &Draft<'_>, offering: &Offering) -> Resources {
-    let mut resources = offering.resources.clone();
-    if let Some(smaller) = smaller(draft, offering) {
-        resources.overwrite(&smaller.has);
+/// What the nodes of each offering have had less of than it declares. Those that are as declared count while they run.
+pub(super) fn samples<'a>(draft: &Draft<'a>) -> Samples<'a, Resources> {
+    let mut seen: BTreeMap<&OfferingId, (Timestamp, &Offering, Resources)> = BTreeMap::new();
+    for offering in draft.memory.offerings.keys().filter_map(|id| draft.offering(id)) {
+        if let Some(smaller) = smaller(draft, offering) {
+            seen.insert(&offering.id, (smaller.at, offering, smaller.has));
+        }
     }
+    if seen.is_empty() {
+        return Samples::new(core::iter::empty());
+    }
+
+    for record in draft.instances.values().rev().filter(|record| record.state().name() == StateName::Running)
+    {
+        if let Some(offering) =
+            draft.offering(record.offering()).filter(|one| one.launch_hash == record.launch_hash())
+        {
+            seen.entry(&offering.id).or_insert((record.since(), offering, Resources::default()));
+        }
+    }
+    let mut seen: Vec<_> = seen.into_values().collect();
+    seen.sort_by_key(|&(at, ..)| core::cmp::Reverse(at));
+    Samples::new(seen.into_iter().map(|(_, offering, has)| (offering, has)))
+}
+
+/// What a new node of the offering will have.
+pub(super) fn real_resources(
+    draft: &Draft<'_>,
+    samples: &Samples<'_, Resources>,
+    offering: &Offering,
+) -> Resources {
+    let observed = smaller(draft, offering).map_or_else(|| samples.expected_amounts(offering), |own| own.has);
+    let mut resources = offering.resources.clone();
+    resources.overwrite(&observed);
     resources
 }
 
@@ -152,25 +182,29 @@ pub(super) fn try_a_pool(
     for (cause, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
         let wants: Vec<Want<'_>> = question.problem.wants().filter(|want| want.cause == cause).collect();
         let waiting: Vec<Want<'_>> = list.iter().filter_map(|left| wants.get(left.index)).copied().collect();
-        trials::launch_one(draft, cause, |draft, offering| {
-            fits_only_as_declared(draft, policy, offering, &waiting)
+        let samples = samples(draft);
+        trials::launch_one(draft, cause, &samples, |draft, offering| {
+            fits_only_as_declared(policy, offering, &real_resources(draft, &samples, offering), &waiting)
         });
     }
 }
 
 fn fits_only_as_declared(
-    draft: &Draft<'_>,
     policy: &RayPolicy,
     offering: &Offering,
+    real: &Resources,
     waiting: &[Want<'_>],
 ) -> bool {
-    let Some(mut hoped) = smaller(draft, offering).map(|_| offering.resources.clone()) else { return false };
-    let real = real_resources(draft, offering);
+    if *real == offering.resources {
+        return false;
+    }
+
+    let mut hoped = offering.resources.clone();
     // Work that only needs more CPUs or memory has no claim on a reserved pool.
     if policy.reserved.contains(&offering.pool.name) {
         hoped.0.extend(["CPU", "memory"].map(|name| (name.into(), real.get(name))));
     }
 
     let fits = |resources, want| Hosts::one(resources, &offering.labels).can_run(want);
-    waiting.iter().any(|&want| fits(&hoped, want) && !fits(&real, want))
+    waiting.iter().any(|&want| fits(&hoped, want) && !fits(real, want))
 }

@@ -165,7 +165,8 @@ fn report(draft: &mut Draft<'_>, state: &WorkloadState, question: &Question, dec
     }
     // By words, so that the order in which the workload lists its demand shows nowhere.
     unplaced.sort_by(|a, b| (a.kind, &a.demand, a.count).cmp(&(b.kind, &b.demand, b.count)));
-    for left in &unplaced {
+    for left in &mut unplaced {
+        left.why.iter_mut().for_each(|why| super::add_declared_amount(draft, why));
         let reason = Reason::Infeasible { why: left.why.clone() };
         draft.note(Subject::Demand(left.demand.clone()), Severity::Warning, reason);
     }

@@ -6,6 +6,7 @@ use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
 use crate::former_offerings::{self, FormerOffering};
 use crate::steps::nodes::awaits_setup;
+use crate::steps::scale::samples::Samples;
 use crate::steps::scale::trials;
 use crate::supply::{minimum, places};
 use alloc::collections::BTreeSet;
@@ -95,8 +96,9 @@ pub(crate) fn problem(
                 || minimum::is_coming_for(draft, record)
         });
     }
+    let samples = memory::samples(draft);
     let with_head = |offering: &Offering| {
-        let mut option = option(draft, policy, offering);
+        let mut option = option(draft, policy, &samples, offering);
         if policy.scoring == Scoring::Ray && offering.min > 0 {
             // The minimum is one of workers, and the policy counts the head too.
             let heads =
@@ -120,7 +122,7 @@ pub(crate) fn problem(
         former_offerings: former.len(),
         offerings: offerings()
             .map(|(_, offering)| with_head(offering))
-            .chain(former.into_iter().map(|former| former_option(draft, policy, former)))
+            .chain(former.into_iter().map(|former| former_option(draft, policy, &samples, former)))
             .collect(),
         allowances: draft.allowances(|_| true),
         shortages: offerings().filter_map(shortage).collect(),
@@ -169,12 +171,17 @@ fn heads(policy: &RayPolicy, state: &WorkloadState) -> u64 {
     up.max(u64::from(policy.head_pool.is_some()))
 }
 
-fn option(draft: &Draft<'_>, policy: &RayPolicy, offering: &Offering) -> OfferingOption {
+fn option(
+    draft: &Draft<'_>,
+    policy: &RayPolicy,
+    samples: &Samples<'_, Resources>,
+    offering: &Offering,
+) -> OfferingOption {
     let now = draft.snapshot.now;
     let unneeded = draft.memory.offerings.get(&offering.id).and_then(|memory| memory.pending_unneeded_since);
     let resources = match policy.scoring {
         Scoring::RayExact => offering.resources.clone(),
-        Scoring::Ray => memory::real_resources(draft, offering),
+        Scoring::Ray => memory::real_resources(draft, samples, offering),
     };
     OfferingOption {
         offering: Offering { resources, ..offering.clone() },
@@ -188,14 +195,19 @@ fn option(draft: &Draft<'_>, policy: &RayPolicy, offering: &Offering) -> Offerin
 }
 
 /// A former offering launches nothing, and no bound of its own removes its machines.
-fn former_option(draft: &Draft<'_>, policy: &RayPolicy, former: FormerOffering) -> OfferingOption {
+fn former_option(
+    draft: &Draft<'_>,
+    policy: &RayPolicy,
+    samples: &Samples<'_, Resources>,
+    former: FormerOffering,
+) -> OfferingOption {
     let FormerOffering { offering, is_unknown } = former;
     // Work must not wait for a starting machine that may be too small for it.
     let resources = if is_unknown { Resources::default() } else { offering.resources };
     let idle_timeout = former_offerings::idle_timeout_of(None, policy);
     let pool = Pool { idle_timeout, ..offering.pool.without_bounds() }.into();
     let offering = Offering { pool, resources, min: 0, max: u32::MAX, ..offering };
-    OfferingOption { backing_off: true, ..option(draft, policy, &offering) }
+    OfferingOption { backing_off: true, ..option(draft, policy, samples, &offering) }
 }
 
 /// 1 for an offering that never timed out; below that, the longer ago the better: newest 0, one ten-thousandth more

@@ -1,0 +1,148 @@
+//! What the next node of an offering will be like: as declared, corrected by its own nodes or by those of its pool.
+
+use super::not_taken;
+use crate::draft::Draft;
+use crate::memory::Learned;
+use crate::steps::scale::samples::Samples;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use ostler_model::kube::{KubeNode, Taint, ZoneLabels, node_labels};
+use ostler_model::{Labels, NodeId, Offering, OfferingId, Resources};
+
+/// How a new node will differ from what its offering declares. The default is no difference.
+#[derive(Clone, Default)]
+pub(super) struct Expected {
+    allocatable: Resources,
+    /// The labels of the offering's own nodes, if it has had any.
+    labels: Option<Labels>,
+    taints: Vec<Taint>,
+    lacks: BTreeSet<Arc<str>>,
+    attach_limits: BTreeMap<Arc<str>, u32>,
+    features: BTreeSet<Arc<str>>,
+}
+
+/// All that has been learned, arranged for questions about any offering.
+pub(super) struct Observations<'a> {
+    learned: &'a BTreeMap<OfferingId, Learned>,
+    pub(super) sizes: Samples<'a, Resources>,
+    all: Samples<'a, &'a Learned>,
+    settled: Samples<'a, &'a Learned>,
+}
+
+impl<'a> Observations<'a> {
+    pub(super) fn of<'d: 'a>(draft: &Draft<'d>, learned: &'a BTreeMap<OfferingId, Learned>) -> Self {
+        let mut seen: Vec<_> = learned
+            .iter()
+            .filter_map(|(id, one)| draft.offering(id).map(|offering| (offering, one)))
+            .collect();
+        seen.sort_by_key(|(_, one)| Reverse(one.newest));
+        Self {
+            learned,
+            sizes: Samples::new(seen.iter().map(|&(offering, one)| (offering, one.allocatable.clone()))),
+            all: Samples::new(seen.iter().copied()),
+            settled: Samples::new(seen.iter().copied().filter(|(_, one)| !one.is_unsettled)),
+        }
+    }
+
+    pub(super) fn expected_of(&self, offering: &Offering) -> Expected {
+        let own = self.learned.get(&offering.id);
+        let (taints, lacks) = match own.filter(|own| !own.is_unsettled) {
+            Some(own) => (own.taints.clone(), own.lacks.clone()),
+            None => self.common_faults(offering),
+        };
+
+        // To assume no limit and no feature is nearly always wrong, so here any node of the pool is a better guess.
+        let closest = || own.into_iter().chain(self.all.closest_first(offering).copied());
+        let features = closest().map(|one| &one.features).next().cloned().unwrap_or_default();
+        let limits = closest().map(|one| &one.attach_limits).find(|limits| !limits.is_empty());
+        let mut attach_limits = limits.cloned().unwrap_or_default();
+        if let Some(declared) = offering.node.as_ref().filter(|_| own.is_none()) {
+            attach_limits.extend(declared.attach_limits.clone());
+        }
+
+        Expected {
+            allocatable: own
+                .map_or_else(|| self.sizes.expected_amounts(offering), |own| own.allocatable.clone()),
+            labels: own.map(|own| own.labels.clone()),
+            taints,
+            lacks,
+            attach_limits,
+            features,
+        }
+    }
+
+    /// The undeclared taints and the missing labels on which the offering's relatives agree.
+    fn common_faults(&self, offering: &Offering) -> (Vec<Taint>, BTreeSet<Arc<str>>) {
+        let witnesses = self.settled.speaking_for(offering);
+        let (Some(first), Some(last)) = (witnesses.first(), witnesses.last()) else {
+            return Default::default();
+        };
+        let taints = first.taints.iter().filter(|taint| last.taints.contains(taint)).cloned().collect();
+        (taints, &first.lacks & &last.lacks)
+    }
+}
+
+impl Expected {
+    /// Whether it could keep a pod away by anything but its size.
+    pub(super) fn differs_in_nature(&self) -> bool {
+        self.labels.is_some() || !self.taints.is_empty() || !self.lacks.is_empty()
+    }
+
+    /// The same without anything in which it falls short of the declaration.
+    pub(super) fn at_its_best(&self, offering: &Offering) -> Self {
+        let mut best = Self { taints: Vec::new(), lacks: BTreeSet::new(), ..self.clone() };
+        best.allocatable.0.retain(|name, amount| *amount >= offering.resources.get(name));
+        best
+    }
+
+    /// The node once it takes pods. It also has what is declared and was never seen, since a device may appear later
+    /// than the rest of a node.
+    pub(super) fn node(self, draft: &Draft<'_>, offering: &Offering, zones: &ZoneLabels) -> KubeNode {
+        let labels = self.node_labels(offering, zones);
+        let declared = offering.node.as_deref().cloned().unwrap_or_default();
+        let mut allocatable = offering.resources.clone();
+        allocatable.overwrite(&self.allocatable);
+        let undeclared = self.taints.iter().filter(|taint| !declared.taints.contains(taint));
+
+        let mut node = KubeNode {
+            id: NodeId::new(offering.id.as_str()),
+            labels,
+            taints: declared.taints.iter().chain(undeclared).cloned().collect(),
+            unschedulable: false,
+            allocatable,
+            attach_limits: declared.attach_limits.into_iter().chain(self.attach_limits).collect(),
+            features: self.features,
+            ready: true,
+            ready_since: draft.snapshot.now,
+            created_at: draft.snapshot.now,
+            draining: false,
+            held: None,
+        };
+        not_taken::mark(draft, &mut node);
+        node
+    }
+
+    fn node_labels(&self, offering: &Offering, zones: &ZoneLabels) -> Labels {
+        let mut labels = if self.labels.is_some() { offering.labels.clone() } else { node_labels(offering) };
+        for key in &self.lacks {
+            labels.remove(key);
+        }
+        if let Some(observed) = &self.labels {
+            // Older nodes may lack a label that the provider gives to new ones.
+            for (key, value) in
+                observed.iter().chain(offering.node.iter().flat_map(|node| &node.provider_labels))
+            {
+                labels.entry(key.clone()).or_insert_with(|| value.clone());
+            }
+        }
+
+        // A storage driver labels a node only some time after it is ready, so its label counts until settled nodes
+        // lack it.
+        let mut assumed = zones.missing(&labels);
+        assumed.retain(|key, _| !self.lacks.contains(key));
+        labels.extend(assumed);
+        labels
+    }
+}
