@@ -25,7 +25,7 @@ pub(crate) struct Pairs {
     /// How many seeds to play at a time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Only this law: consolidation, types, cronjob, restarts, served, moves, unrelated, headroom, fits, renames or group.
+    /// Only this law: consolidation, types, cronjob, restarts, served, moves, unrelated, headroom, offerings, fits, renames or group.
     #[arg(long)]
     law: Option<String>,
     /// Only this kind of workload.

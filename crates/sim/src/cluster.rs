@@ -6,8 +6,8 @@ use crate::ray::VirtualRay;
 use ostler_config::scenario::{Event, Habits, OddNodes, Scenario};
 use ostler_engine::Setup;
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Offering, OfferingId, Quantity,
-    Resources, Timestamp, WorkloadPolicy, WorkloadState,
+    CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Offering, OfferingId, PoolRef,
+    Quantity, Resources, Timestamp, WorkloadPolicy, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use std::collections::BTreeMap;
@@ -93,10 +93,16 @@ pub(crate) fn used_share(used: &Resources, total: &Resources, count: &str) -> u6
 }
 
 /// The order that makes the next node of this pool an odd one, if there is one.
-pub(crate) fn take_oddity<'o>(orders: &'o mut [OddNodes], pool: &OfferingId) -> Option<&'o OddNodes> {
-    let order = orders.iter_mut().find(|order| order.pool == pool.as_str() && order.count > 0)?;
+pub(crate) fn take_oddity<'o>(orders: &'o mut [OddNodes], offering: &Offering) -> Option<&'o OddNodes> {
+    let order = orders.iter_mut().find(|order| order.count > 0 && concerns(order, offering))?;
     order.count -= 1;
     Some(order)
+}
+
+pub(crate) fn concerns(order: &OddNodes, offering: &Offering) -> bool {
+    let labels = ostler_model::kube::node_labels(offering);
+    PoolRef::from(order.pool.as_str()).selects(offering)
+        && order.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
 }
 
 /// The ids of the machines that run.

@@ -2,6 +2,7 @@
 
 mod headroom;
 mod moves;
+mod offerings;
 mod unrelated;
 
 use crate::random::Random;
@@ -51,11 +52,14 @@ pub enum Law {
     Unrelated,
     /// Where `headroom: auto` raises the bill by a tenth, the mean wait falls by a quarter. Every other seed plays Ray.
     Headroom,
+    /// Under a fault of the whole pool, a hundred offerings cause at most three times the launches and attempts of one,
+    /// plus three. Some seeds simulate Ray.
+    Offerings,
 }
 
 impl Law {
     /// All of them.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Consolidation,
         Self::Types,
         Self::CronJob,
@@ -64,6 +68,7 @@ impl Law {
         Self::Moves,
         Self::Unrelated,
         Self::Headroom,
+        Self::Offerings,
     ];
 }
 
@@ -122,7 +127,11 @@ impl Days {
     /// What did not hold, and the scenario that shows it.
     pub fn pair(&mut self, law: Law) -> Result<Pair, String> {
         let Some(choices) = choices(law, self.seed) else {
-            return if law == Law::Headroom { headroom::pair(self.seed) } else { unrelated::pair(self.seed) };
+            return match law {
+                Law::Headroom => headroom::pair(self.seed),
+                Law::Offerings => offerings::pair(self.seed),
+                _ => unrelated::pair(self.seed),
+            };
         };
         let [first, second] = choices.map(|choices| self.day(choices));
         let (first, second) = (first?, second?);
@@ -138,7 +147,7 @@ impl Days {
                 }
                 None
             }
-            Law::Served | Law::Unrelated | Law::Headroom => None,
+            Law::Served | Law::Unrelated | Law::Headroom | Law::Offerings => None,
             Law::CronJob => Some(first.score.cost + price(TYPES[1]).times(HOURS)),
             Law::Consolidation | Law::Types | Law::Restarts => Some(first.score.cost),
         };
@@ -160,7 +169,7 @@ fn choices(law: Law, seed: u64) -> Option<[Choices; 2]> {
         Choices { consolidate: true, has_all_types: true, has_cron_job: false, restarts: false, max: None };
     let max = 1 + seed % 6;
     Some(match law {
-        Law::Unrelated | Law::Headroom => return None,
+        Law::Unrelated | Law::Headroom | Law::Offerings => return None,
         Law::Consolidation => [Choices { consolidate: false, ..usual }, usual],
         Law::Types => [Choices { has_all_types: false, ..usual }, usual],
         Law::CronJob | Law::Moves => [usual, Choices { has_cron_job: true, ..usual }],

@@ -358,6 +358,8 @@ settings! {
         when: When = flat;
         /// The pool.
         pool: String = required;
+        /// Only those of its offerings that have these labels.
+        labels: Labels = ("all offerings");
         /// How many nodes.
         count: u32 = 1;
         /// What they have in place of the declared amounts. For Ray too, write `cpu` and `nvidia.com/gpu`.

@@ -300,6 +300,7 @@ impl Targets<'_> {
                 let takes_offerings = matches!(
                     event,
                     Event::Operate(Operate { action: Operation::Cap, .. })
+                        | Event::OddNodes(_)
                         | Event::Refuse(_)
                         | Event::Kill(_)
                         | Event::Reclaim(_)

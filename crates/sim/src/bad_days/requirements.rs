@@ -9,6 +9,8 @@ const SPOT: &str = "{karpenter.sh/capacity-type: spot}";
 
 pub(super) struct Requirements {
     random: Option<Random>,
+    /// For faults of a whole pool, so that the rest of a day does not depend on them.
+    faults: Random,
     /// The workloads that have got such a pool.
     workloads: Vec<&'static str>,
 }
@@ -16,7 +18,11 @@ pub(super) struct Requirements {
 impl Requirements {
     pub(super) fn of(seed: u64) -> Self {
         let mut random = Random::stream(seed, "requirements");
-        Self { random: random.chance(SHARE).then_some(random), workloads: Vec::new() }
+        Self {
+            random: random.chance(SHARE).then_some(random),
+            faults: Random::stream(seed, "pool faults"),
+            workloads: Vec::new(),
+        }
     }
 
     /// What follows the other pools of a workload that has these settings.
@@ -33,8 +39,10 @@ impl Requirements {
         let provider = random.pick(providers);
         let types = TYPES[..random.between(2, 5) as usize].join(", ");
         let capacity = random.pick(&["spot", "on-demand", "spot, on-demand"]);
+        let has_small_disks = workload == "kubernetes" && self.faults.chance(30);
+        let differs = if has_small_disks { ", allocatable: {ephemeral-storage: 8Gi, pods: 20}" } else { "" };
         format!(
-            ", any-{workload}: {{provider: {provider}, min: {min}, max: {max}, template: {{boot: 5s}}, requirements: [\
+            ", any-{workload}: {{provider: {provider}, min: {min}, max: {max}, template: {{boot: 5s{differs}}}, requirements: [\
              {{key: node.kubernetes.io/instance-type, operator: In, values: [{types}]}}, \
              {{key: karpenter.sh/capacity-type, operator: In, values: [{capacity}]}}]}}"
         )
@@ -61,10 +69,34 @@ impl Requirements {
                 }
             }
 
+            pool_faults(text, &mut self.faults, workload);
             if *workload == "kubernetes" {
                 choosy_pods(text, random);
             }
         }
+    }
+}
+
+/// Launches that are denied, and nodes that are not what the pool declares.
+fn pool_faults(text: &mut String, random: &mut Random, workload: &str) {
+    let pool = format!("pool: any-{workload}");
+    if random.chance(35) {
+        let (at, lasts) = (random.between(0, TROUBLE_S - 120), random.between(10, 120));
+        let (error, labels) = (random.pick(&["denied", "transient"]), random.pick(&["{}", "{}", SPOT]));
+        line(
+            text,
+            format_args!(
+                "  - {{at: {at}s, event: refuse, {pool}, labels: {labels}, error: {error}, lasts: {lasts}s}}"
+            ),
+        );
+    }
+
+    if workload != "polars" && random.chance(35) {
+        let is_tainted = workload == "kubernetes" && random.chance(50);
+        let oddity =
+            if is_tainted { "taints: [\"example.com/new:NoSchedule\"]" } else { "resources: {cpu: 1}" };
+        let (at, count) = (random.between(0, TROUBLE_S - 200), random.between(1, 2));
+        line(text, format_args!("  - {{at: {at}s, event: odd_nodes, {pool}, count: {count}, {oddity}}}"));
     }
 }
 

@@ -272,11 +272,14 @@ impl Cluster for VirtualKube {
     }
 
     fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
-        let offerings = self.pools.values().map(|(offering, _)| offering);
+        let offerings = self.pools.values().map(|(offering, habits)| (offering, habits));
         let waits = self.pods.values().any(|pod| pod.node.is_none());
         // A pool may have hundreds of offerings, and one of the first usually does.
-        let node_of = |offering| {
-            (LazyCell::new(move || template(offering)), LazyCell::new(move || has_room(offering, 1)))
+        let node_of = |(offering, habits)| {
+            (
+                LazyCell::new(move || promised_and_real(offering, habits)),
+                LazyCell::new(move || has_room(offering, 1)),
+            )
         };
         let new: Vec<_> = offerings.filter(|_| waits).map(node_of).collect();
         let Some(cluster) = new.first().and_then(|_| self.look(now).cluster) else { return Vec::new() };
@@ -409,4 +412,14 @@ impl VirtualKube {
         self.spending = self.divide_prices(now, &requested);
         self.in_use = in_use;
     }
+}
+
+/// What a new node has both by its offering's declaration and in fact. Ostler can be blamed for no other pod.
+fn promised_and_real(offering: &Offering, habits: &Habits) -> ostler_model::kube::KubeNode {
+    let mut node = template(offering);
+    node.taints.extend(habits.taints.iter().flatten().cloned());
+    for (name, has) in habits.allocatable.iter() {
+        node.allocatable.0.insert(name.clone(), has.min(offering.resources.get(name)));
+    }
+    node
 }

@@ -145,7 +145,7 @@ impl VirtualKube {
                 held: None,
                 may_go_at: None,
             };
-            if let Some(order) = take_oddity(&mut self.odd_nodes, &machine.pool) {
+            if let Some(order) = take_oddity(&mut self.odd_nodes, pool) {
                 member.make_odd(order);
             }
             self.members.insert(machine.id.clone(), member);

@@ -12,7 +12,8 @@ impl VirtualKube {
             return self.odd_nodes.push(order.clone());
         }
         let mut members: Vec<&mut Member> = self.members.values_mut().collect();
-        members.retain(|member| member.made_of.id.as_str() == order.pool && member.ready_at.is_some());
+        members
+            .retain(|member| crate::cluster::concerns(order, &member.made_of) && member.ready_at.is_some());
         members.sort_by_key(|member| member.ready_at);
         for member in members.into_iter().take(order.count as usize) {
             member.make_odd(order);

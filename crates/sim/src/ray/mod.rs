@@ -210,7 +210,9 @@ impl VirtualRay {
         let id = NodeId::new(format!("node-{:04}", self.joined));
         let (mut total, labels) =
             self.made_of(if cloud.is_some() { pool.as_ref() } else { self.head_pool.as_ref() });
-        if let Some(order) = pool.as_ref().and_then(|pool| take_oddity(&mut self.trouble.odd_nodes, pool)) {
+        if let Some((offering, _)) = pool.as_ref().and_then(|pool| self.pools.get(pool))
+            && let Some(order) = take_oddity(&mut self.trouble.odd_nodes, offering)
+        {
             for (name, amount) in order.resources.0.iter() {
                 let name = match &**name {
                     "cpu" => "CPU",
@@ -402,7 +404,6 @@ impl Cluster for VirtualRay {
     }
 
     fn neglected(&self, now: Timestamp, has_room: &dyn Fn(&Offering, u64) -> bool) -> Vec<String> {
-        let offerings = || self.pools.values().map(|(offering, _)| offering);
         let waits = |(_, work): &(usize, &Work)| work.waits(now) && !matches!(work.kind, Kind::Floor { .. });
         let could_run = |work: &Work| {
             let (shape, nodes) = work.hosts();
@@ -410,8 +411,9 @@ impl Cluster for VirtualRay {
                 !self.reserved.contains(offering.pool.name.as_str())
                     || shape.resources.0.keys().any(|name| is_special(name))
             };
-            offerings()
-                .any(|offering| takes(offering, &shape) && is_meant(offering) && has_room(offering, nodes))
+            self.pools.values().any(|(offering, habits)| {
+                takes(offering, habits, &shape) && is_meant(offering) && has_room(offering, nodes)
+            })
         };
         let open = self.work.iter().enumerate().skip(self.started);
         let waiting = open.filter(waits).filter(|(_, work)| could_run(work));
@@ -450,7 +452,11 @@ impl Cluster for VirtualRay {
 }
 
 /// Does an empty machine of the pool take the request?
-fn takes(offering: &Offering, shape: &Shape) -> bool {
+fn takes(offering: &Offering, habits: &Habits, shape: &Shape) -> bool {
+    if habits.allocatable.iter().any(|(name, has)| shape.resources.get(name) > has) {
+        return false;
+    }
+
     let labels = shape.selectors.is_empty() || shape.selectors.iter().any(|s| s.matches(&offering.labels));
     labels
         && shape

@@ -82,3 +82,8 @@ fn ray_and_polars_serve_what_fits_and_lose_nothing_by_more_choice() {
         }
     }
 }
+
+#[test]
+fn a_fault_of_a_whole_pool_is_not_learned_for_each_offering() {
+    pairs(&mut (0..20).map(Days::new).collect::<Vec<_>>(), Law::Offerings);
+}
