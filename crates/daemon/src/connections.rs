@@ -345,10 +345,10 @@ impl Connections {
     pub(crate) fn launch_context(
         &self,
         workload: &WorkloadId,
-        configured: &OfferingId,
+        offering: &OfferingId,
     ) -> Option<LaunchContext> {
         let parts = self.parts.lock();
-        let configured = parts.pool(workload, configured)?.clone();
+        let configured = parts.pool(workload, offering)?.clone();
         let provider = parts.providers.get(&configured.offering.pool.provider)?.clone();
         let connected = parts.workloads.get(workload)?;
         let (mut environment, name_variable) = (connected.environment.clone(), connected.name_variable);

@@ -55,10 +55,10 @@ pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ow
 pub fn check_sites(store: &dyn Store, config: &Configuration) -> Result<(), DaemonError> {
     for workload in config.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
         let (records, memory) = decode(&workload.id, &store.load(&workload.id)?);
-        for (offering, before) in &memory.sites {
+        for (pool, before) in &memory.sites {
             let is_named = |id: &OfferingId| match memory.known_offerings.get(id) {
-                Some(known) => offering.selects(known),
-                None => offering.is_either(id, &id.presumed_pool().into()),
+                Some(known) => pool.selects(known),
+                None => pool.is_either(id, &id.presumed_pool().into()),
             };
             let states = records.iter().filter(|one| is_named(one.offering())).map(|one| one.state().name());
             let count = states.filter(|state| !state.is_final() && *state != StateName::Queued).count();
@@ -66,13 +66,13 @@ pub fn check_sites(store: &dyn Store, config: &Configuration) -> Result<(), Daem
             let provider = workload
                 .offerings
                 .iter()
-                .find(|one| offering.selects(&one.offering))
+                .find(|one| pool.selects(&one.offering))
                 .map(|one| &one.offering.pool.provider);
             let mut providers = config.providers.keys().filter(|id| provider.is_none_or(|own| own == *id));
             if count > 0 && !providers.any(|id| site(config, id).as_ref() == Some(before)) {
                 let lost = counted(count, "machine");
                 return Err(DaemonError::Unusable(format!(
-                    "this configuration would lose the {lost} that pool {offering} of workload {} has at the provider \
+                    "this configuration would lose the {lost} that pool {pool} of workload {} has at the provider \
                      with {before}. Restore that (`site` defaults to the provider's name), or first run `ostler down` with \
                      the earlier configuration [OSTLER-D015]",
                     workload.id

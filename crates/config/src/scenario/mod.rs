@@ -291,9 +291,9 @@ impl Targets<'_> {
             Event::Query(_) => |kind| matches!(kind, WorkloadKind::Polars(..)),
             _ => |_| true,
         };
-        let (name, offering) = (at.key("workload"), at.key("pool"));
+        let (name, pool) = (at.key("workload"), at.key("pool"));
         let text = |at: &Cursor<'_>| at.node.and_then(|_| at.scalar());
-        let (name_is, pool_is) = (text(&name), text(&offering));
+        let (name_is, pool_is) = (text(&name), text(&pool));
         let named = |w: &&WorkloadConfig| name_is.as_ref().is_none_or(|name| w.id.as_str() == name);
         let has_pool = |w: &&WorkloadConfig| {
             let is_it = |name: &String| {
@@ -325,9 +325,9 @@ impl Targets<'_> {
             ([], false) => {
                 let wrong = pool_is.unwrap_or_default();
                 let names = found.iter().flat_map(|w| &w.offerings).map(|one| one.offering.id.as_str());
-                offering.error(
+                pool.error(
                     Code::UnknownPool,
-                    format!("{offering}: there is no pool `{wrong}`"),
+                    format!("{pool}: there is no pool `{wrong}`"),
                     suggest(&wrong, names),
                 );
                 None

@@ -68,7 +68,7 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
     moved.away(sim, &mut levels, &mut seats);
     let mut probes = probe::Probes::of(sim);
     new_nodes::minimums(sim);
-    let mut launch_for_pending: Vec<Vec<PendingGroup>> = Vec::new();
+    let mut needing_nodes: Vec<Vec<PendingGroup>> = Vec::new();
     let mut young: Vec<Vec<PendingGroup>> = Vec::new();
     seats.take(sim, &mut levels.all());
     while let Some(mut pending) = levels.next() {
@@ -79,11 +79,10 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
         moved.back(sim, &mut pending);
         preempt::lower(sim, &mut pending, &mut levels);
         let (old, new) = pending.into_iter().filter(|group| group.left() > 0).partition(|group| group.brings);
-        launch_for_pending.push(old);
+        needing_nodes.push(old);
         young.push(new);
     }
-    let mut hopeless =
-        attempts::launch_for_pending(sim, &mut probes, &launch_for_pending, LaunchCause::Demand);
+    let mut hopeless = attempts::launch_for_pending(sim, &mut probes, &needing_nodes, LaunchCause::Demand);
     // A new machine in one zone may let pods of a topology spread onto a leaving machine in another.
     moved.back(sim, &mut hopeless);
     hopeless.retain(|group| group.left() > 0);
