@@ -161,3 +161,29 @@ fn store_opens(release: &str) {
         assert_eq!(memory, plan.memory.unwrap_or(snapshot.memory), "{workload}");
     }
 }
+
+/// That release was stopped while it launched a node to replace another. It made the recordings after its restart.
+#[test]
+fn a_replacement_that_is_under_way_is_finished() {
+    let (_directory, path) = copy("e1d47e60/store.sqlite");
+    let store = SqliteStore::open(&path, 100).expect("it opens");
+    let found = store.load(&WorkloadId::from("prod")).expect("it can be read");
+    let mut memory: Memory = memory_from_text(&found.memory.expect("a memory")).expect("it can be read");
+    assert_eq!((found.instances.len(), memory.kube.changes.len()), (2, 1));
+
+    let mut states = BTreeMap::new();
+    for number in 1..=4 {
+        let Recording { mut snapshot, plan: recorded, .. } =
+            recording(&format!("e1d47e60/replacement-{number}"));
+        snapshot.memory = memory;
+        let plan = plan(&snapshot);
+        assert_eq!(plan.steps, recorded.expect("a plan").steps, "plan {number}");
+
+        states.extend(
+            plan.changed.iter().map(|record| (record.id().clone(), record.state().name().to_string())),
+        );
+        memory = plan.memory.unwrap_or(snapshot.memory);
+    }
+    assert_eq!(Vec::from_iter(states.into_values()), ["terminated", "running"]);
+    assert_eq!(memory.kube.changes, []);
+}
