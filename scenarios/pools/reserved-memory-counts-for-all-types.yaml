@@ -15,5 +15,6 @@ workloads:
         - {key: topology.kubernetes.io/zone, operator: In, values: [a, b, c]}
 timeline:
   - {at: 0s, event: odd_nodes, pool: general, labels: {karpenter.k8s.aws/instance-memory: "8192"}, count: 100, resources: {memory: 5Gi}}
+  - {at: 0s, event: odd_nodes, pool: general, labels: {karpenter.k8s.aws/instance-memory: "16384"}, count: 100, resources: {memory: 12Gi}}
   - {at: 10s, event: pods, app: search, replicas: 1, requests: {cpu: 1, memory: 6Gi}}
 expect: {waiting: 0, launched: 3}
