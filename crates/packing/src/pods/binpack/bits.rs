@@ -34,7 +34,11 @@ impl<Ix: From<usize> + Into<usize>> Bits<Ix> {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Ix> + '_ {
-        (0..self.0.len() * 64).filter(|&n| self.has(n.into())).map(Ix::from)
+        self.0.iter().enumerate().flat_map(|(at, &word)| {
+            let without_lowest = |rest: &u64| Some(rest & rest.wrapping_sub(1));
+            let rests = core::iter::successors(Some(word), without_lowest).take_while(|&rest| rest != 0);
+            rests.map(move |rest| Ix::from(at * 64 + rest.trailing_zeros() as usize))
+        })
     }
 }
 

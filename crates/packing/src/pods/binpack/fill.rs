@@ -18,6 +18,8 @@ pub(super) struct Scene<'a> {
     asks: Vec<i64>,
     /// The same in parts of the column's norm.
     scaled: Vec<i64>,
+    /// The first two of these columns, which [`Rule::Level`] looks at.
+    first_two: Vec<[i64; 2]>,
     /// What one of each group is worth, in `2^-FINE` of a price.
     pub(super) worth: Vec<i64>,
     pub(super) kinds: Vec<Sort>,
@@ -116,7 +118,8 @@ impl<'a> Scene<'a> {
         }
         let asks = ask.groups.iter().flat_map(|group| group.ask.iter().copied()).collect();
         let scaled = ask.groups.iter().flat_map(|group| scale(&group.ask)).collect();
-        let mut scene = Self { ask, width, asks, scaled, worth: Vec::new(), kinds };
+        let first_two = ask.groups.iter().map(|group| first_two(&scale(&group.ask))).collect();
+        let mut scene = Self { ask, width, asks, scaled, first_two, worth: Vec::new(), kinds };
         if balanced {
             scene.find_alike(&scale);
         }
@@ -278,39 +281,24 @@ impl<'a> Scene<'a> {
         let taken = |load: &Load, g: usize| {
             load.holds.iter().find(|(held, _)| *held == g).map_or(0, |(_, count)| *count)
         };
-        active.retain(|&g| left[g] > 0);
+        active.retain(|&g| left[g] > 0 && self.fits(g, free));
         loop {
-            let mut best: Option<(i64, usize)> = None;
-            active.retain(|&g| {
-                let ask = &self.asks[g * self.width..][..self.width];
-                if !ask.iter().zip(&*free).all(|(ask, free)| ask <= free) {
-                    return false;
+            let next = match rule {
+                Rule::Alike => {
+                    self.best_fitting(active, free, |g| likeness(self.scaled_of(g), free_scaled, weight))
                 }
-                let score = match rule {
-                    Rule::Alike => {
-                        let scaled = &self.scaled[g * self.width..][..self.width];
-                        let mut score = 0;
-                        for c in 0..self.width {
-                            score += scaled[c] * free_scaled[c] * weight[c];
-                        }
-                        score
-                    }
-                    Rule::Dearest => self.worth[g],
-                    Rule::Least => -self.worth[g],
-                    Rule::Level => {
-                        let scaled = &self.scaled[g * self.width..][..self.width];
-                        level(scaled, free_scaled, weight) + (self.worth[g] >> 40)
-                    }
-                };
-                if best.is_none_or(|(most, _)| score > most) {
-                    best = Some((score, g));
+                Rule::Dearest => self.best_fitting(active, free, |g| self.worth[g]),
+                Rule::Least => self.best_fitting(active, free, |g| -self.worth[g]),
+                Rule::Level => {
+                    let (room, weight) = (first_two(free_scaled), first_two(weight));
+                    self.best_fitting(active, free, |g| {
+                        level(self.first_two[g], room, weight) + (self.worth[g] >> 40)
+                    })
                 }
-                true
-            });
-            let Some((_, g)) = best else { break };
+            };
+            let Some(g) = next else { break };
             let here = left[g] - taken(&load, g);
-            let fits = |(&ask, &free): (&i64, &i64)| if ask > 0 { (free / ask).unsigned_abs() } else { here };
-            let fits = self.ask_of(g).iter().zip(&*free).map(fits).min().unwrap_or(here).min(here);
+            let fits = self.fitting(g, here, free);
             // A part of what fits at once: the proportions shift with what is put in.
             let count = (fits / 8).max(1);
             self.put(g, count, free, free_scaled);
@@ -327,6 +315,39 @@ impl<'a> Scene<'a> {
         load.waste = free_scaled.iter().take(2).map(|&free| free.max(0)).sum();
         load.holds.sort_unstable();
         load
+    }
+
+    /// The first group with the highest score of which a request fits. Groups that turn out not to fit leave `active`.
+    fn best_fitting(
+        &self,
+        active: &mut Vec<usize>,
+        free: &[i64],
+        score: impl Fn(usize) -> i64,
+    ) -> Option<usize> {
+        let (mut best, mut highest) = (None, i64::MIN);
+        active.retain(|&g| {
+            // A score takes less time than the comparison of all columns.
+            let score = score(g);
+            if score <= highest {
+                return true;
+            }
+
+            let fits = self.fits(g, free);
+            if fits {
+                (best, highest) = (Some(g), score);
+            }
+            fits
+        });
+        best
+    }
+
+    /// Whether the group is among the takers of the kind.
+    pub(super) fn takes(&self, k: OfferingIx, g: usize) -> bool {
+        self.ask.groups[g].kinds.has(k) && self.fits(g, &self.kinds[k].fills)
+    }
+
+    pub(super) fn fits(&self, g: usize, free: &[i64]) -> bool {
+        self.ask_of(g).iter().zip(free).all(|(ask, free)| ask <= free)
     }
 
     fn put(&self, g: usize, count: u64, free: &mut [i64], free_scaled: &mut [i64]) {
@@ -360,17 +381,19 @@ pub(super) const fn gcd(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { gcd(b, a % b) }
 }
 
+/// It is high for a large request that has the proportions of the free room.
+fn likeness(ask: &[i64], free: &[i64], weight: &[i64]) -> i64 {
+    ask.iter().zip(free).zip(weight).map(|((ask, free), weight)| ask * free * weight).sum()
+}
+
 /// The share that is left of the scarcest column against that of the most plentiful, after this request.
-fn level(ask: &[i64], free: &[i64], weight: &[i64]) -> i64 {
-    let (mut least, mut most) = (i64::MAX, 0);
-    for c in 0..ask.len().min(2) {
-        if weight[c] > 0 {
-            let after = (free[c] - ask[c]).max(0) * weight[c];
-            least = least.min(after);
-            most = most.max(after);
-        }
-    }
-    least.saturating_sub(most)
+fn level(ask: [i64; 2], free: [i64; 2], weight: [i64; 2]) -> i64 {
+    let after = |c: usize| (free[c] - ask[c]).max(0) * weight[c];
+    if weight[0] > 0 && weight[1] > 0 { -(after(0) - after(1)).abs() } else { 0 }
+}
+
+fn first_two(columns: &[i64]) -> [i64; 2] {
+    [0, 1].map(|c| columns.get(c).copied().unwrap_or(0))
 }
 
 /// Of the same price and, column by column, of nearly the same size.

@@ -2,6 +2,7 @@
 
 use super::Steps;
 use crate::pods::binpack::fill::Scene;
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BinaryHeap};
 use alloc::vec::Vec;
 use core::array::from_fn;
@@ -25,8 +26,8 @@ struct Item {
     value: f64,
     /// As a share of the machine.
     size: Vector,
-    /// How many more may be taken.
-    most: u64,
+    /// How many more may be taken. It is signed, since processors convert such numbers to floats much faster.
+    most: i64,
     /// How many the fractional solution takes.
     count: f64,
     /// Its value minus that of the resources that it uses.
@@ -47,14 +48,29 @@ struct Branch {
     duals: Vector,
 }
 
-pub(super) struct Knapsack<'a> {
-    pub(super) scene: &'a Scene<'a>,
-    pub(super) demand: &'a [u64],
-    /// By group.
-    pub(super) values: &'a [f64],
+/// A load of whole requests. One serves all branches, which saves its allocations.
+#[derive(Default)]
+struct Rounded {
+    holds: Vec<(usize, u64)>,
+    free: Vec<i64>,
 }
 
-impl Knapsack<'_> {
+pub(super) struct Knapsack<'a> {
+    scene: &'a Scene<'a>,
+    demand: &'a [u64],
+    /// By group.
+    pub(super) values: &'a [f64],
+    /// The groups that are in demand and worth something, the most valuable first.
+    by_value: Vec<usize>,
+}
+
+impl<'a> Knapsack<'a> {
+    pub(super) fn new(scene: &'a Scene<'a>, demand: &'a [u64], values: &'a [f64]) -> Self {
+        let mut by_value: Vec<usize> = (0..demand.len()).collect();
+        by_value.retain(|&group| demand[group] > 0 && values[group] > 0.0);
+        by_value.sort_by_key(|&group| Reverse(values[group].to_bits()));
+        Self { scene, demand, values, by_value }
+    }
     /// The best load found that is worth more than `best`, or an empty one; and a value that no load exceeds.
     /// No new dive begins after this many `branches`.
     pub(super) fn solve(
@@ -69,8 +85,10 @@ impl Knapsack<'_> {
             return (load, self.root(kind).relax(best, steps).max(best));
         }
         // Positive floats are ordered like their bits.
-        let mut open = BTreeMap::from([((f64::MAX.to_bits(), 0), self.root(kind))]);
-        while let Some(((upper, _), mut branch)) = open.pop_last() {
+        let mut open = BTreeMap::new();
+        let mut root = Some(((f64::MAX.to_bits(), 0), Box::new(self.root(kind))));
+        let mut rounded = Rounded::default();
+        while let Some(((upper, _), mut branch)) = root.take().or_else(|| open.pop_last()) {
             if branches == 0 || f64::from_bits(upper) <= best * CLOSE {
                 return (load, f64::from_bits(upper).max(best * CLOSE));
             }
@@ -83,7 +101,13 @@ impl Knapsack<'_> {
                 if steps.left() == 0 {
                     return (load, f64::INFINITY);
                 }
-                self.round(&branch, &mut best, &mut load);
+
+                let value = self.round(&branch, &mut rounded);
+                if value > best {
+                    best = value;
+                    load.clone_from(&rounded.holds);
+                    load.sort_unstable();
+                }
                 let Some(fewer) = self.split(&mut branch, upper - best * CLOSE) else { break };
                 open.insert((upper.to_bits(), steps.used), fewer);
             }
@@ -106,64 +130,75 @@ impl Knapsack<'_> {
             group,
             value: self.values[group],
             size: from_fn(|r| scarce.get(r).map_or(0.0, |&c| share(group, c))),
-            most: self.scene.fitting(group, self.demand[group], &free),
+            most: self.scene.fitting(group, self.demand[group], &free) as i64,
             ..Item::default()
         };
-        let mut items: Vec<Item> = (0..RESOURCES).map(unused).chain(wanted().map(request)).collect();
-        items[RESOURCES..].sort_by_key(|item| !item.value.to_bits());
+        let mut items = Vec::with_capacity(RESOURCES + sort.takers.len());
+        items.extend((0..RESOURCES).map(unused));
+        let by_value = self.by_value.iter().copied().filter(|&group| self.scene.takes(kind, group));
+        items.extend(by_value.map(request));
         let (room, duals) = ([1.0; RESOURCES], [0.0; RESOURCES]);
         Branch { holds: Vec::new(), value: 0.0, free, room, items, inverse, duals }
     }
 
-    /// Rounds the fractional solution down and fills the gaps. Keeps the result if it is the best.
-    fn round(&self, branch: &Branch, best: &mut f64, load: &mut Vec<(usize, u64)>) {
-        let (mut free, mut value, mut holds) = (branch.free.clone(), branch.value, branch.holds.clone());
+    /// Rounds the fractional solution down and fills the gaps. Returns the value of that load.
+    fn round(&self, branch: &Branch, Rounded { holds, free }: &mut Rounded) -> f64 {
+        holds.clone_from(&branch.holds);
+        free.clone_from(&branch.free);
+
+        let mut value = branch.value;
         for gaps in [false, true] {
             for item in &branch.items[RESOURCES..] {
-                let whole = ((item.count + EPSILON) as u64).min(item.most);
-                let count =
-                    self.scene.fitting(item.group, if gaps { item.most - whole } else { whole }, &free);
+                if (!gaps && item.count == 0.0) || !self.scene.fits(item.group, free) {
+                    continue;
+                }
+
+                let whole = ((item.count + EPSILON) as i64).min(item.most);
+                let count = self.fitting(item.group, if gaps { item.most - whole } else { whole }, free);
                 if count > 0 {
-                    self.take(item.group, count, &mut free, &mut holds);
+                    self.take(item.group, count, free, holds);
                     value += item.value * count as f64;
                 }
             }
         }
-        if value > *best {
-            holds.sort_unstable();
-            (*best, *load) = (value, holds);
-        }
+        value
     }
 
     /// Makes `branch` take at least some number of one item, and returns the branch that takes fewer. Neither takes
     /// what would lose more than `margin`.
-    fn split(&self, branch: &mut Branch, margin: f64) -> Option<Branch> {
+    fn split(&self, branch: &mut Branch, margin: f64) -> Option<Box<Branch>> {
         for item in branch.items[RESOURCES..].iter_mut().filter(|item| item.gain < 0.0) {
-            item.most = item.most.min((margin / -item.gain) as u64);
+            item.most = item.most.min((margin / -item.gain) as i64).max(0);
         }
         branch.items.retain(|item| item.most > 0 || item.row.is_some());
-        let is_whole = |count: f64| count - ((count + EPSILON) as u64 as f64) < EPSILON;
+        let is_whole = |count: f64| count - ((count + EPSILON) as i64 as f64) < EPSILON;
         let items =
             branch.items.iter().enumerate().skip(RESOURCES).filter(|(_, item)| item.most > 0 && margin > 0.0);
-        let (at, &item) = items.min_by_key(|(_, item)| (is_whole(item.count), item.count < EPSILON))?;
-        let count = ((item.count + 1.0 - EPSILON) as u64).clamp(1, item.most);
-        let mut fewer = branch.clone();
+        let taken = || items.clone().filter(|(_, item)| item.count >= EPSILON);
+        let fractional = taken().find(|(_, item)| !is_whole(item.count));
+        let (at, &item) = fractional.or_else(|| taken().next()).or_else(|| items.clone().next())?;
+        let count = ((item.count + 1.0 - EPSILON) as i64).clamp(1, item.most);
+        let mut fewer = Box::new(branch.clone());
         fewer.items[at].most = count - 1;
         branch.items[at].most -= count;
         branch.value += item.value * count as f64;
         add(&mut branch.room, &item.size, -(count as f64));
         self.take(item.group, count, &mut branch.free, &mut branch.holds);
         for item in &mut branch.items[RESOURCES..] {
-            item.most = self.scene.fitting(item.group, item.most, &branch.free);
+            item.most = self.fitting(item.group, item.most, &branch.free);
         }
         Some(fewer)
     }
 
-    fn take(&self, group: usize, count: u64, free: &mut [i64], holds: &mut Vec<(usize, u64)>) {
-        free.iter_mut().zip(self.scene.ask_of(group)).for_each(|(free, ask)| *free -= ask * count as i64);
+    fn fitting(&self, group: usize, count: i64, free: &[i64]) -> i64 {
+        self.scene.fitting(group, count as u64, free) as i64
+    }
+
+    fn take(&self, group: usize, count: i64, free: &mut [i64], holds: &mut Vec<(usize, u64)>) {
+        free.iter_mut().zip(self.scene.ask_of(group)).for_each(|(free, ask)| *free -= ask * count);
         match holds.iter_mut().find(|(held, _)| *held == group) {
-            Some((_, held)) => *held += count,
-            None => holds.push((group, count)),
+            Some((_, held)) => *held += count as u64,
+            None => holds.push((group, count as u64)),
         }
     }
 }
@@ -214,12 +249,13 @@ impl Branch {
         {
             let rate = dot(&direction, &item.size);
             if rate.abs() > EPSILON && (rate * excess > 0.0) == (item.count == 0.0) {
-                helpful.push(Reverse(((item.gain / rate).abs().to_bits(), at)));
+                // As one number, the pair is compared without a branch.
+                helpful.push(Reverse(u128::from((item.gain / rate).abs().to_bits()) << 64 | at as u128));
             }
         }
         let (mut helpful, mut excess) = (BinaryHeap::from(helpful), excess.abs());
-        while let Some(Reverse((_, at))) = helpful.pop() {
-            let item = &mut self.items[at];
+        while let Some(Reverse(ratio_and_place)) = helpful.pop() {
+            let item = &mut self.items[ratio_and_place as usize];
             let rate = dot(&direction, &item.size);
             excess -= rate.abs() * item.most as f64;
             item.count = item.most as f64 - item.count;

@@ -113,7 +113,9 @@ impl<'a> Relaxation<'a> {
             for _ in 0..3 {
                 kinds.retain(|&kind| {
                     self.master.solution().any(|((used, _), _)| *used == kind) && {
-                        let (pattern, _) = self.price(kind, &self.damped(damping), branches, steps);
+                        let duals = self.damped(damping);
+                        let knapsack = Knapsack::new(self.scene, &self.demand, &duals);
+                        let (pattern, _) = self.price(kind, &knapsack, branches, steps);
                         self.add(vec![pattern], steps)
                     }
                 });
@@ -169,9 +171,14 @@ impl<'a> Relaxation<'a> {
     }
 
     /// The best load of a kind, and by which factor a load may be worth more than it costs.
-    fn price(&self, kind: OfferingIx, duals: &[f64], branches: u32, steps: &mut Steps) -> (Pattern, f64) {
-        let cost = self.column((kind, Vec::new())).reduced_cost(duals);
-        let knapsack = Knapsack { scene: self.scene, demand: &self.demand, values: duals };
+    fn price(
+        &self,
+        kind: OfferingIx,
+        knapsack: &Knapsack<'_>,
+        branches: u32,
+        steps: &mut Steps,
+    ) -> (Pattern, f64) {
+        let cost = self.column((kind, Vec::new())).reduced_cost(knapsack.values);
         let (holds, most) = knapsack.solve(kind, cost, branches, steps);
         ((kind, holds), most / cost)
     }
@@ -179,11 +186,12 @@ impl<'a> Relaxation<'a> {
     /// The same for all kinds. Divided by these factors, the duals prove a bound.
     fn price_all(&mut self, mut duals: Vec<f64>, branches: u32, steps: &mut Steps) -> Vec<Pattern> {
         let (mut patterns, mut factors) = (Vec::new(), vec![1.0_f64; self.demand.len()]);
+        let knapsack = Knapsack::new(self.scene, &self.demand, &duals);
         for &kind in &self.kinds {
             if steps.left() == 0 {
                 return patterns;
             }
-            let (pattern, factor) = self.price(kind, &duals, branches, steps);
+            let (pattern, factor) = self.price(kind, &knapsack, branches, steps);
             self.scene.kinds[kind].takers.iter().for_each(|&g| factors[g] = factors[g].max(factor));
             patterns.extend((!pattern.1.is_empty()).then_some(pattern));
         }
