@@ -4,7 +4,7 @@
 use crate::draft::Draft;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{Offering, OfferingIx, Price};
+use ostler_model::{Offering, OfferingIx, Price, Resources};
 use ostler_packing::decision::Launch;
 use ostler_packing::pods::problem::OfferingOption;
 
@@ -36,7 +36,13 @@ pub(crate) fn level_prices(offerings: &[Offering], options: &mut [OfferingOption
 }
 
 /// Moves each spot launch to the market like it that has the fewest machines. If work selects labels, these stay the same.
-pub(crate) fn spread(draft: &Draft<'_>, launches: &[Launch], keeps_labels: bool) -> Vec<Launch> {
+/// `size` is what a new machine is expected to have, which may be less than its offering declares.
+pub(crate) fn spread<'r>(
+    draft: &Draft<'_>,
+    launches: &[Launch],
+    keeps_labels: bool,
+    size: impl Fn(OfferingIx) -> &'r Resources,
+) -> Vec<Launch> {
     let offerings = &draft.snapshot.offerings;
     let (spot, mut spread): (Vec<Launch>, Vec<Launch>) = launches
         .iter()
@@ -63,8 +69,10 @@ pub(crate) fn spread(draft: &Draft<'_>, launches: &[Launch], keeps_labels: bool)
                 && draft.is_open(other)
                 && draft.health(other).is_sound()
         };
+        let is_as_large =
+            |other| size(launch.offering).iter().all(|(name, amount)| size(other).get(name) >= amount);
         let markets: Vec<OfferingIx> = OfferingIx::all(offerings.len())
-            .filter(|&n| n == launch.offering || is_alike(&offerings[n]))
+            .filter(|&n| n == launch.offering || is_alike(&offerings[n]) && is_as_large(n))
             .collect();
 
         for _ in 0..launch.count {

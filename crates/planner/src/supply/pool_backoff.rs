@@ -70,8 +70,10 @@ impl PoolBackoff {
 
     /// Whether another offering would make a better probe in this round.
     pub(crate) fn defers(&self, offering: &Offering) -> bool {
+        // Two failures have much in common by chance, so that does not narrow the suspicion yet.
+        let is_early = self.rounds == 1 && self.failed.len() == 2;
         self.failed.len() > 1
-            && self.covers(offering)
+            && (is_early || self.covers(offering))
             && self.to_vary.first().is_some_and(|&attribute| self.has_tried(attribute, offering))
     }
 
@@ -123,7 +125,9 @@ impl PoolBackoff {
     fn count_failure(&mut self, offering: &Offering, newest: Serial, policy: &Policy, now: Timestamp) {
         if now >= self.until(policy) {
             self.rounds = if self.is_recent(policy, now) { self.rounds.saturating_add(1) } else { 1 };
-            self.failures_in_round = 0;
+            // A round that has taken more than its share leaves fewer probes to the next one.
+            self.failures_in_round =
+                self.failures_in_round.saturating_sub(FAILURES_PER_ROUND).min(FAILURES_PER_ROUND);
         } else if self.defers(offering) {
             // The work fits no offering that differs in this attribute.
             self.to_vary.remove(0);

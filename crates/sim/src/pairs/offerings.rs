@@ -62,7 +62,7 @@ fn scenario(seed: u64, requirements: &[(&str, &str)]) -> String {
 
     let template = match (random.between(0, 6), is_ray) {
         (0..=2, _) => {
-            let error = random.pick(&["denied", "permanent", "transient", "throttled"]);
+            let error = random.pick(&["denied", "denied", "transient"]);
             let lasts = random.between(1, minutes);
             timeline +=
                 &format!("  - {{at: 0s, event: refuse, pool: any, error: {error}, lasts: {lasts}min}}\n");

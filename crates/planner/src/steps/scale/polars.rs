@@ -42,7 +42,9 @@ pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {
     for (&n, &cause) in &answer.removals {
         carry_out::remove(draft, serials[n], cause, seen_at);
     }
-    for launch in markets::spread(draft, &answer.launches, false) {
+    for launch in markets::spread(draft, &answer.launches, false, |offering| {
+        &draft.snapshot.offerings[offering].resources
+    }) {
         carry_out::launch(draft, &launch);
     }
     say(draft, &answer);

@@ -25,6 +25,7 @@ use crate::supply::{markets, minimum};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use impossible::Hosts;
+use ostler_model::OfferingIx;
 use ostler_model::{
     LaunchCause, OfferingId, OtherAutoscaler, RayPolicy, Scoring, Timestamp, Want, WorkloadState,
 };
@@ -86,7 +87,8 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
 
     let mut launches = decision.launches.clone();
     launches.extend(minimum::lacking(draft, &decision.launches, &kept));
-    for launch in markets::spread(draft, &launches, selects_labels(&question.problem)) {
+    let size = |offering: OfferingIx| &question.problem.offerings[offering].offering.resources;
+    for launch in markets::spread(draft, &launches, selects_labels(&question.problem), size) {
         carry_out::launch(draft, &launch);
     }
     carry_out::quote(draft, decision.quote);
