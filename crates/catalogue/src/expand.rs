@@ -1,6 +1,7 @@
 //! From the requirements of a pool to its offerings.
 
 use crate::catalogue::{Catalogue, Priced, Source};
+use crate::kubelet::Kubelet;
 use crate::machine::{Label, MachineType, Shape, describes_type};
 use crate::prices::{CAPACITY_TYPE, Capacity};
 use crate::requirement::{Operator, Requirement, allow, listed};
@@ -63,6 +64,8 @@ pub enum Excluded {
     NotSold,
     /// Each type has more than the pool's limits allow.
     TooLarge,
+    /// The kubelet reserves all the memory or all the cores of each type.
+    AllReserved,
     /// The prices are for so many regions, and the pool names no zone.
     NoRegion(usize),
 }
@@ -154,7 +157,12 @@ impl Catalogue {
 
     fn types(&self, wish: &Wish) -> Result<Vec<MachineType>, Excluded> {
         let mut left = self.machines();
-        left.retain(|machine| !machine.offers(&wish.shape).get("memory").is_zero());
+        let knows_sizes = left.iter().any(MachineType::has_size);
+        left.retain(|machine| has_room(&machine.offers(&wish.shape)));
+        if knows_sizes && left.is_empty() && wish.has_kubelet_settings() {
+            return Err(Excluded::AllReserved);
+        }
+
         let windows = (!allow(&wish.requirements, OS, "linux"))
             .then(|| Requirement::new(ARCH, Operator::In, ["amd64"]));
         for requirement in wish.on_types().chain(&windows) {
@@ -221,7 +229,16 @@ impl Catalogue {
     }
 }
 
+/// A kubelet does not start if it reserves more than its machine has.
+fn has_room(offered: &Resources) -> bool {
+    !offered.get("memory").is_zero() && offered.0.get("cpu").is_none_or(|cpu| !cpu.is_zero())
+}
+
 impl Wish {
+    fn has_kubelet_settings(&self) -> bool {
+        matches!(&self.shape, Shape::Node { kubelet, .. } if *kubelet != Kubelet::default())
+    }
+
     fn on_types(&self) -> impl Iterator<Item = &Requirement> {
         self.requirements.iter().filter(|one| describes_type(&one.key))
     }
@@ -284,6 +301,7 @@ impl fmt::Display for Excluded {
             Self::NoRegion(count) => {
                 write!(f, "the prices are for {count} regions; choose one with a requirement on {ZONE}")
             }
+            Self::AllReserved => f.write_str("the reservations in `kubelet` leave nothing for pods"),
             Self::TooLarge => f.write_str("the limits do not allow a single machine"),
         }
     }

@@ -1,6 +1,7 @@
 //! One type of machine: its labels, and what it offers to work.
 
 use crate::ec2::{self, Facts};
+use crate::kubelet::Kubelet;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, NEURON_CORE, POD_ENI, PODS, architecture};
 use ostler_model::{Labels, Price, Quantity, Resources};
 
@@ -10,8 +11,8 @@ const AZURE: &str = "karpenter.azure.com";
 /// The resource by which a node offers its disk to pods.
 pub const DISK: &str = "ephemeral-storage";
 pub(crate) const MIB: u64 = 1 << 20;
-/// What is left for pods of the default disk on AWS. Azure's is larger, and the first node of an offering corrects it.
-const USUAL_DISK: u64 = 17 << 30;
+/// The default disk on AWS. Azure's is larger, and the first node of an offering corrects it.
+const USUAL_DISK: u64 = 20 << 30;
 /// The kubelet's own default.
 const USUAL_PODS: u32 = 110;
 /// The kubelet keeps so many ten-thousandths of each core in a range: from the first core, the second, the third and the fifth on.
@@ -51,10 +52,18 @@ pub enum Shape {
         fixed: Resources,
         /// The local disks of a type, if it has any, are the node's `ephemeral-storage`.
         local_disks: bool,
+        kubelet: Kubelet,
     },
     /// The whole machine, in the names of Ray.
     #[default]
     Worker,
+}
+
+impl Shape {
+    /// A node whose pool says nothing about its resources.
+    pub fn usual_node() -> Self {
+        Self::Node { fixed: Resources::default(), local_disks: false, kubelet: Kubelet::default() }
+    }
 }
 
 /// Whether the value of a label depends on the instance type.
@@ -194,7 +203,7 @@ impl MachineType {
     pub fn offers(&self, shape: &Shape) -> Resources {
         match shape {
             _ if !self.has_size() => Resources::default(),
-            Shape::Node { fixed, local_disks } => self.allocatable(fixed, *local_disks),
+            Shape::Node { fixed, local_disks, kubelet } => self.allocatable(fixed, *local_disks, kubelet),
             Shape::Worker => {
                 let devices = self.facts.and_then(|facts| facts.devices.as_ref()).filter(|_| self.gpus() > 0);
                 let cpus = u32::try_from(self.millicpus / 1000).unwrap_or(u32::MAX);
@@ -203,11 +212,11 @@ impl MachineType {
         }
     }
 
-    fn allocatable(&self, fixed: &Resources, local_disks: bool) -> Resources {
+    fn allocatable(&self, fixed: &Resources, local_disks: bool, kubelet: &Kubelet) -> Resources {
         let mut resources = self.devices();
         resources.0.insert(PODS.into(), units(self.pod_limit().unwrap_or(USUAL_PODS).into()));
         if self.facts.is_some() || architecture(&self.name).is_some() {
-            resources.0.insert(DISK.into(), units(USUAL_DISK));
+            resources.0.insert(DISK.into(), units(kubelet.usable_disk(USUAL_DISK)));
         }
         if let Some(facts) = self.facts {
             let add_ons = [(POD_ENI, facts.branch_interfaces), (NEURON_CORE, facts.neuron_cores)];
@@ -218,33 +227,47 @@ impl MachineType {
         resources.overwrite(fixed);
         let local = self.facts.and_then(|facts| facts.nvme_gigabytes.parse::<u64>().ok());
         if let Some(gigabytes) = local.filter(|_| local_disks) {
-            resources.0.insert(DISK.into(), units(Self::usable_disk(gigabytes * 1_000_000_000)));
+            resources.0.insert(DISK.into(), units(kubelet.usable_disk(gigabytes * 1_000_000_000)));
         }
-        let (millicpus, memory) = self.usable(resources.get(PODS).to_f64() as u64);
+        if kubelet.pods_per_core > 0 {
+            let most = units((self.millicpus / 1000).max(1).saturating_mul(kubelet.pods_per_core.into()));
+            let pods = resources.get(PODS).min(most);
+            resources.0.insert(PODS.into(), pods);
+        }
+
+        let pods = resources.get(PODS).to_f64() as u64;
+        let millicpus = kubelet.usable_millicpus(self.millicpus, self.usual_reserved_millicpus());
+        let memory = kubelet.usable_memory(self.visible_memory(), self.usual_reserved_memory(pods));
         resources.0.entry("cpu".into()).or_insert(millis(millicpus));
         resources.0.entry("memory".into()).or_insert(units(memory));
         resources
     }
 
-    /// The cores and bytes that the system and the kubelet leave.
-    fn usable(&self, pods: u64) -> (u64, u64) {
-        let Some(facts) = self.facts else {
-            return (self.millicpus * 96 / 100, (self.memory / MIB * 9 / 10).saturating_sub(600) * MIB);
-        };
-        let reserved =
-            |(from, to, share): (u64, u64, u64)| self.millicpus.min(to).saturating_sub(from) * share / 10_000;
+    /// The bytes that the hypervisor and the kernel leave, which the node reports as its capacity.
+    fn visible_memory(&self) -> u64 {
+        let Some(facts) = self.facts else { return self.memory / MIB * 9 / 10 * MIB };
+
         let mebibytes =
             (self.memory / MIB).saturating_sub(if facts.architecture == "arm64" { 64 } else { 0 });
-        let system = (mebibytes * 75).div_ceil(1000);
-        // Some images reserve memory for the pods that the kubelet allows, and others for those that could have an address.
-        let kubelet = pods.max(facts.addresses.into()).saturating_mul(11).saturating_add(255 + 100);
-        let millicpus = self.millicpus - RESERVED_CPU.map(reserved).iter().sum::<u64>();
-        (millicpus, (mebibytes - system).saturating_sub(kubelet) * MIB)
+        (mebibytes - (mebibytes * 75).div_ceil(1000)) * MIB
     }
 
-    /// What pods may use of a disk of so many bytes: the kubelet keeps a tenth and a gibibyte.
-    pub const fn usable_disk(bytes: u64) -> u64 {
-        (bytes / 10 * 9).saturating_sub(1 << 30) / MIB * MIB
+    fn usual_reserved_millicpus(&self) -> u64 {
+        if self.facts.is_none() {
+            return (self.millicpus * 4).div_ceil(100);
+        }
+
+        let reserved =
+            |(from, to, share): (u64, u64, u64)| self.millicpus.min(to).saturating_sub(from) * share / 10_000;
+        RESERVED_CPU.map(reserved).iter().sum()
+    }
+
+    fn usual_reserved_memory(&self, pods: u64) -> u64 {
+        let Some(facts) = self.facts else { return 500 * MIB };
+
+        // Some images reserve memory for the pods that the kubelet allows, and others for those that could
+        // have an address.
+        pods.max(facts.addresses.into()).saturating_mul(11 * MIB).saturating_add(255 * MIB)
     }
 
     /// Stands in for an unknown price. It is above the rates of the large clouds, so that a known price is preferred.

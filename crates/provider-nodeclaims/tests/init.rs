@@ -359,6 +359,61 @@ fn disks_and_pod_limits_come_from_the_node_class() {
     }
 }
 
+/// The conversion of a NodePool with these instance types, and one offering of each type.
+fn with_class(spec: &Value, instance_types: &[&str]) -> (String, Vec<Pool>) {
+    let class = json!({"kind": "EC2NodeClass", "metadata": {"name": "default"}, "spec": spec});
+    let pool = requiring(&[
+        ("node.kubernetes.io/instance-type", "In", instance_types),
+        ("karpenter.sh/capacity-type", "In", &["on-demand"]),
+    ]);
+    let (converted, workload) = convert(&[pool, class], "");
+    (converted.text, workload.pools.into_iter().map(|one| one.pool).collect())
+}
+
+#[test]
+fn the_kubelets_reservations_are_subtracted_as_karpenter_does() {
+    let reserved = json!({"cpu": "0.5", "memory": "2Gi", "ephemeral-storage": "3Gi", "pid": "1000"});
+    let thresholds = |memory, disk| json!({"memory.available": memory, "nodefs.available": disk});
+    let usual = with_class(&json!({}), &["m6i.large"]).1.remove(0);
+
+    // The node has 2 cores, 7,577 MiB and a disk of 20 GiB. By default it reserves 70m, 574 MiB and 1 GiB.
+    for (kubelet, expected) in [
+        (json!({"evictionSoft": thresholds("1Gi", "20%")}), (1930, 6903, 17, 29)),
+        (json!({"kubeReserved": reserved}), (1500, 5429, 15, 29)),
+        (json!({"kubeReserved": {"cpu": "0"}}), (2000, 6903, 17, 29)),
+        (json!({"systemReserved": reserved}), (1430, 4855, 14, 29)),
+        (json!({"evictionHard": thresholds("2.5%", "5Gi")}), (1930, 6813, 14, 29)),
+        (json!({"evictionHard": thresholds("1Gi", "100%")}), (1930, 5979, 19, 29)),
+        (json!({"podsPerCore": 4}), (1930, 6903, 17, 8)),
+    ] {
+        let pool = with_class(&json!({"kubelet": kubelet}), &["m6i.large"]).1.remove(0);
+        let amount = |name: &str| pool.resources.get(name).to_f64() as u64;
+        let millicpus = pool.resources.get("cpu").times(1000).to_f64() as u64;
+
+        let found = (millicpus, amount("memory") >> 20, amount("ephemeral-storage") >> 30, amount("pods"));
+        assert_eq!(found, expected, "{kubelet}");
+        assert_eq!(pool.launch_hash, usual.launch_hash, "a description makes no node outdated");
+    }
+}
+
+#[test]
+fn reservations_apply_to_every_disk_and_exclude_types_that_are_too_small() {
+    let spec = json!({
+        "blockDeviceMappings": [{"deviceName": "/dev/xvda", "ebs": {"volumeSize": "100Gi"}}],
+        "instanceStorePolicy": "RAID0",
+        "kubelet": {
+            "systemReserved": {"cpu": "1", "memory": "2Gi", "ephemeral-storage": "10Gi"},
+            "kubeReserved": {"memory": "max_pods * 11"},
+        },
+    });
+    let (text, pools) = with_class(&spec, &["t3.small", "r6g.medium", "m6i.large", "m6id.large"]);
+
+    let disk = |pool: &Pool| pool.resources.get("ephemeral-storage").to_f64() as u64 >> 30;
+    let disks: Vec<_> = pools.iter().map(|pool| (&*pool.instance_type, disk(pool))).collect();
+    assert_eq!(disks, [("m6i.large", 79), ("m6id.large", 87)]);
+    assert!(text.contains("kubeReserved.memory"), "{text}");
+}
+
 #[test]
 fn limits_count_whole_machines_and_leave_out_those_that_are_too_large() {
     let (found, _) = pools(node_pool(json!({"limits": {"cpu": 20, "nvidia.com/gpu": 0}})), TABLE);

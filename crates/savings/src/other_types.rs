@@ -6,7 +6,7 @@ use ostler_catalogue::{
     Shape, Source, Wish, describes_type, ec2_type,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, KubeNode, OS, PODS, ZONE};
-use ostler_model::{Labels, Offering, OfferingId, Quantity, Resources};
+use ostler_model::{Labels, Offering, OfferingId, Quantity};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a pool is taken to hold if it does not say.
@@ -122,7 +122,7 @@ fn wish(running: &[(&Offering, MachineType)]) -> Wish {
     } else {
         requirements.push(same(&key("family")));
     }
-    let shape = Shape::Node { fixed: Resources::default(), local_disks: false };
+    let shape = Shape::usual_node();
     Wish { requirements, shape, ..Wish::default() }
 }
 

@@ -237,7 +237,7 @@ fn on_ec2(name: &str, pods: usize) -> Question {
     ];
     cluster.specs[0].requests = requests.into_iter().collect();
     for node in &mut cluster.nodes {
-        let shape = Shape::Node { fixed: Resources::default(), local_disks: false };
+        let shape = Shape::usual_node();
         node.allocatable = ec2_type(name).expect("a type").offers(&shape);
         node.labels.insert(INSTANCE_TYPE.into(), name.into());
     }

@@ -4,8 +4,8 @@ use crate::{metrics, price, with_table};
 use ostler_catalogue::Capacity::{OnDemand, Spot};
 use ostler_catalogue::Operator::{self, Gt, In};
 use ostler_catalogue::{CAPACITY_TYPE, Catalogue, Discount, Identity, Requirement, Shape, Wish, ec2_type};
+use ostler_model::Quantity;
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
-use ostler_model::{Quantity, Resources};
 use std::collections::BTreeSet;
 
 fn ec2() -> Catalogue {
@@ -17,7 +17,7 @@ fn aws(key: &str, operator: Operator, values: &[&str]) -> Requirement {
 }
 
 fn node() -> Shape {
-    Shape::Node { fixed: Resources::default(), local_disks: false }
+    Shape::usual_node()
 }
 
 fn wish(requirements: &[Requirement]) -> Wish {
@@ -37,8 +37,11 @@ fn a_node_offers_what_the_kubelet_leaves() {
         offers("m7i.large", &node()),
         "cpu 1.93, ephemeral-storage 18253611008, memory 7238320128, pods 29, vpc.amazonaws.com/pod-eni 9"
     );
-    let own =
-        Shape::Node { fixed: [("pods", Quantity::units(110))].into_iter().collect(), local_disks: true };
+    let own = Shape::Node {
+        fixed: [("pods", Quantity::units(110))].into_iter().collect(),
+        local_disks: true,
+        kubelet: Default::default(),
+    };
     assert_eq!(
         offers("g6.xlarge", &own),
         "cpu 3.92, ephemeral-storage 223925501952, memory 14250147840, nvidia.com/gpu 1, pods 110, vpc.amazonaws.com/pod-eni 18"

@@ -11,7 +11,7 @@ use crate::headroom::Auto;
 use crate::limits;
 use crate::pools::{Tags, check_total, start_timeouts};
 use crate::providers::Providers;
-use crate::requirements::{PriceConfig, Wishes};
+use crate::requirements::{KubeletSettings, PriceConfig, Wishes};
 use crate::schedule::{self, Day, Scheduled, TimeOfDay};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
@@ -241,6 +241,8 @@ settings! {
         wishes: Wishes = flat;
         /// With `requirements`: the node class makes the local disks of a type, if it has any, the node's `ephemeral-storage`.
         local_disks: bool = false;
+        /// With `requirements`: the kubelet's reservations, which Ostler subtracts from each instance type.
+        kubelet: KubeletSettings = ("the defaults of the instance type");
         /// What a node offers to pods: `cpu`, `memory`, `pods` (110 if not set), `ephemeral-storage`, or devices such as
         /// `nvidia.com/gpu`. A node that lacks one of these is not considered ready.
         resources: NodeResources = ("learned from the pool's nodes");

@@ -40,6 +40,7 @@ pub(super) fn node_pool(
     let source = Source { pool: Arc::new(pool), from_settings, tags: tags.with(&settings.tags) };
     if settings.wishes.requirements.is_none() {
         check_limits(settings, at);
+        check_unused_kubelet(&at.key("kubelet"));
     }
     if is_plain {
         return vec![source.offering(name.into(), settings.clone(), hash)];
@@ -83,6 +84,13 @@ pub(super) fn node_pool(
         check_bounds(at, ("min", settings.min), ("the sum of the offerings' `max`", settings.min - min));
     }
     pools
+}
+
+fn check_unused_kubelet(at: &Cursor<'_>) {
+    if at.is_set() {
+        let message = format!("{at} has no effect, because the pool has no `requirements`");
+        at.warning(Code::NoEffect, message, "subtract the reservations from `resources`");
+    }
 }
 
 /// A limit counts only what the pool declares, not what Ostler learns from its nodes.

@@ -4,12 +4,14 @@
 //! the file is read, and again whenever prices change.
 
 mod expand;
+mod kubelet;
 mod labels;
 mod prices;
 mod value;
 mod wanted;
 
 pub use expand::Expansion;
+pub(crate) use kubelet::KubeletSettings;
 pub(crate) use prices::DiscountRule;
 pub use prices::PriceConfig;
 

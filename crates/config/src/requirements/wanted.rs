@@ -287,6 +287,7 @@ fn node_shape(pool: &Cursor<'_>) -> Shape {
     Shape::Node {
         fixed: fixed.map_or_else(Resources::default, |fixed| fixed.0),
         local_disks: local_disks.node.and_then(|_| bool::read(&local_disks)).unwrap_or_default(),
+        kubelet: super::kubelet::read(&pool.key("kubelet")),
     }
 }
 

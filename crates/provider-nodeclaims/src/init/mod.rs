@@ -3,6 +3,7 @@
 //! Whatever has no exact counterpart is converted in the way that removes fewer nodes, and gets a note.
 
 mod budget;
+mod kubelet;
 mod node_class;
 mod offerings;
 mod pool;

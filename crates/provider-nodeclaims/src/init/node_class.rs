@@ -1,13 +1,12 @@
-//! What a node class says about the disk and the pods of its nodes.
+//! What a node class says about the disk, the pods and the kubelet of its nodes.
 
 use super::Source;
-use ostler_catalogue::{DISK, MachineType};
+use super::kubelet::{Converted, convert};
+use ostler_catalogue::{DISK, Kubelet};
 use ostler_kube_client::convert::{name, quantity, text};
 use serde_json::{Map, Value, json};
 
 const GIB: f64 = (1 << 30) as f64;
-/// Settings of the kubelet that change what a node offers in ways that a pool cannot say.
-const UNSAID: [&str; 4] = ["podsPerCore", "kubeReserved", "systemReserved", "evictionHard"];
 
 fn spec<'o>(source: &Source<'_>, objects: &'o [Value]) -> Option<&'o Value> {
     let wanted = source.at("/spec/template/spec/nodeClassRef");
@@ -19,7 +18,12 @@ pub(super) fn has_reservations(source: &Source<'_>, objects: &[Value]) -> bool {
     spec(source, objects).is_some_and(|spec| !spec["capacityReservationSelectorTerms"][0].is_null())
 }
 
-/// Sets `resources` and `local_disks` of a pool from its node class, if that is among the objects.
+pub(super) fn kubelet(source: &Source<'_>, objects: &[Value]) -> Kubelet {
+    let Some(spec) = spec(source, objects) else { return Kubelet::default() };
+    convert(&spec["kubelet"], &family(spec)).kubelet
+}
+
+/// Sets `resources`, `local_disks` and `kubelet` of a pool from its node class, if that is in `objects`.
 pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value) {
     let wanted = source.at("/spec/template/spec/nodeClassRef");
     let (kind, class) = (text(&wanted["kind"]), text(&wanted["name"]));
@@ -36,8 +40,10 @@ pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value
         }
         _ => (size(&spec["ephemeralStorage"]["size"]), None),
     };
+    let Converted { kubelet, section, left_out } = convert(&spec["kubelet"], &family(spec));
+
     let mut resources = Map::new();
-    let usable = bytes.map(|bytes| MachineType::usable_disk(bytes as u64) >> 20);
+    let usable = bytes.map(|bytes| kubelet.usable_disk(bytes as u64) >> 20);
     resources.extend(usable.map(|mebibytes| match mebibytes % 1024 {
         0 => (DISK.to_owned(), json!(format!("{}Gi", mebibytes / 1024))),
         _ => (DISK.to_owned(), json!(format!("{mebibytes}Mi"))),
@@ -49,12 +55,14 @@ pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value
     if spec["instanceStorePolicy"] == "RAID0" {
         pool["local_disks"] = true.into();
     }
-    let mut unsaid: Vec<&str> = UNSAID.into_iter().filter(|key| !spec["kubelet"][key].is_null()).collect();
-    unsaid.extend(spec["kubelet"]["maxPods"].is_string().then_some("maxPods"));
-    if !unsaid.is_empty() {
+    if !section.is_null() {
+        pool["kubelet"] = section;
+    }
+    if !left_out.is_empty() {
         source.note(&format!(
-            "{kind} {class} sets {} of the kubelet. Ostler learns their effect from the first node of each offering",
-            unsaid.join(", ")
+            "{kind} {class} sets {} of the kubelet to something other than a plain quantity. Ostler learns \
+             the effect from the pool's first nodes",
+            left_out.join(", ")
         ));
     }
 }

@@ -3,7 +3,8 @@
 use super::Source;
 use super::types::InstanceTypes;
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, Excluded, Operator, PricedType, Requirement, Shape, Wish, listed,
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, Excluded, Kubelet, PricedType, Operator, Requirement, Shape, Wish,
+    listed,
 };
 use ostler_model::Resources;
 use ostler_model::kube::INSTANCE_TYPE;
@@ -19,6 +20,7 @@ pub(super) fn offerings(
     source: &mut Source<'_>,
     types: Option<&InstanceTypes>,
     has_reservations: bool,
+    kubelet: Kubelet,
     requirements: &mut Vec<Requirement>,
 ) -> Vec<PricedType> {
     let table = types.filter(|types| types.is_choice());
@@ -32,7 +34,7 @@ pub(super) fn offerings(
     let own = types.map(|types| types.prices.clone()).unwrap_or_default();
     let catalogue =
         Catalogue { is_ec2: is_on_aws(source.object) && table.is_none(), own, ..Catalogue::default() };
-    let shape = Shape::Node { fixed: Resources::default(), local_disks: false };
+    let shape = Shape::Node { fixed: Resources::default(), local_disks: false, kubelet };
     let wish = Wish { requirements: all, shape, by_zone: true, ..Wish::default() };
     let undecided = catalogue.undecided(&wish);
     if let Some(requirement) = undecided.first().filter(|_| is_on_aws(source.object)) {

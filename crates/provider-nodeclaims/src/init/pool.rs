@@ -30,7 +30,8 @@ pub(super) fn pool(
     let mut requirements = requirement::read(source)?;
     let mut pool = json!({ "provider": "karpenter", "template": template(source)? });
     let has_reservations = node_class::has_reservations(source, objects);
-    let mut found = offerings(source, types, has_reservations, &mut requirements);
+    let kubelet = node_class::kubelet(source, objects);
+    let mut found = offerings(source, types, has_reservations, kubelet, &mut requirements);
     size(source, &mut found, &mut pool)?;
     if found.is_empty() {
         source.note("it has no offerings, so Ostler cannot launch its nodes. Pass --instance-types with types that it allows, or add `resources`");
