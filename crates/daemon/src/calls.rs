@@ -5,8 +5,9 @@ use crate::clock::duration;
 use crate::sources::within;
 use ostler_config::{CallLimits, Deadlines};
 use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, InstanceId, LaunchToken, Millis};
-use ostler_provider::{Capabilities, LaunchSpec, Listing, Minimums, Provider, ProviderError};
+use ostler_provider::{Capabilities, LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ProviderError};
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -37,6 +38,9 @@ struct Said {
     warnings: Vec<String>,
     minimums: Minimums,
     strays: Vec<CloudInstance>,
+    open_launches: BTreeSet<OpenLaunch>,
+    /// A later listing has failed.
+    is_outdated: bool,
 }
 
 #[derive(Debug)]
@@ -82,8 +86,11 @@ impl Calls {
     /// There is one listing at a time, and everything depends on it: it does not wait behind hundreds of launches.
     pub(crate) async fn list(&self) -> Result<Listing, Failure> {
         self.reserve();
-        let listing = self.call(self.deadlines.list, self.provider.list()).await?;
+        let listing = self.call(self.deadlines.list, self.provider.list()).await;
         let mut said = self.said.lock();
+        said.is_outdated = listing.is_err();
+        let listing = listing?;
+
         for warning in listing.warnings.iter().filter(|warning| !said.warnings.contains(warning)) {
             tracing::warn!("{warning}");
         }
@@ -91,6 +98,8 @@ impl Calls {
             warnings: listing.warnings.clone(),
             minimums: listing.minimums.clone(),
             strays: listing.strays.clone(),
+            open_launches: listing.open_launches.iter().cloned().collect(),
+            is_outdated: false,
         };
         drop(said);
         Ok(listing)
@@ -114,6 +123,17 @@ impl Calls {
     pub(crate) async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, Failure> {
         let _slot = self.turn().await;
         self.call(self.deadlines.launch, self.provider.launch(spec, token)).await
+    }
+
+    /// Whether a machine may still come of a launch. A provider that cannot be listed does not rule it out.
+    pub(crate) fn may_be_open(&self, launch: &OpenLaunch) -> bool {
+        let said = self.said.lock();
+        said.is_outdated || said.open_launches.contains(launch)
+    }
+
+    pub(crate) async fn cancel(&self, launch: &OpenLaunch) -> Result<(), Failure> {
+        let _slot = self.turn().await;
+        self.call(self.deadlines.terminate, self.provider.cancel(launch)).await
     }
 
     pub(crate) async fn terminate(&self, id: &CloudId) -> Result<(), Failure> {

@@ -16,7 +16,7 @@ use ostler_model::{
     WorkloadPolicy,
 };
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
-use ostler_provider::{LaunchSpec, Listing, Minimums, Provider, ServedPool};
+use ostler_provider::{LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ServedPool};
 use ostler_workload::Workload;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -245,6 +245,34 @@ impl Connections {
     /// From now on, nothing is launched and every machine that Ostler launched ends: drained first, or at once.
     pub fn shut_down(&self, drain: bool) {
         self.parts.lock().shutdown = Some(Shutdown { begun: now(), drain });
+    }
+
+    pub(crate) fn is_shutting_down(&self) -> bool {
+        self.parts.lock().shutdown.is_some()
+    }
+
+    /// Cancels launches that have no machine yet, and takes them out of the set.
+    ///
+    /// # Errors
+    /// [`DaemonError::Unusable`] if some are left.
+    pub async fn cancel(&self, launches: &mut BTreeSet<(ProviderId, OpenLaunch)>) -> Result<(), DaemonError> {
+        let mut calls = tokio::task::JoinSet::new();
+        for (id, launch) in launches.clone() {
+            let Some(provider) = self.provider(&id) else { continue };
+            calls.spawn(async move { (provider.cancel(&launch).await, id, launch) });
+        }
+
+        let mut result = Ok(());
+        for (answer, id, launch) in calls.join_all().await {
+            if let Err(failure) = answer {
+                let message =
+                    format!("provider {id} may still create a machine for pool {}: {failure}", launch.pool);
+                result = Err(DaemonError::Unusable(message));
+            } else {
+                launches.remove(&(id, launch));
+            }
+        }
+        result
     }
 
     /// The longest that any provider may take to list a new machine.

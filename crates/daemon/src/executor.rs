@@ -1,5 +1,7 @@
 //! Acting: each effect as a task of its own. It always ends in a report.
 
+mod launch;
+
 use crate::clock::now;
 use crate::connections::Connections;
 use crate::installs::Installs;
@@ -10,19 +12,15 @@ use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect};
 use ostler_model::{
     CloudId, ClusterMark, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, LaunchToken, Millis,
-    NodeId, Offering, Timestamp, WorkloadId,
+    NodeId, Offering, Timeouts, Timestamp, WorkloadId,
 };
 use ostler_provider::variables::SESSION;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
 /// Calls to workloads in progress; others wait. Providers have limits of their own.
 const AT_ONCE: usize = 64;
-/// A launch whose answer was lost is asked again with the same token after these waits; then it is reported.
-const LAUNCH_AGAIN: [Duration; 3] =
-    [Duration::from_millis(500), Duration::from_secs(1), Duration::from_secs(2)];
 
 /// Runs effects.
 #[derive(Debug, Clone)]
@@ -125,20 +123,19 @@ impl Executor {
             ostler_provider_nodeclaims::allow_alternatives(&mut spec, alternatives);
         }
 
-        let mut again = LAUNCH_AGAIN.iter();
-        loop {
-            let answer = provider.launch(&spec, token).await;
-            let may_pass = |failure: &Failure| {
-                matches!(failure.class, FailureClass::Transient | FailureClass::Throttled)
-            };
-            match (answer, again.next()) {
-                (Err(failure), Some(wait)) if may_pass(&failure) => tokio::time::sleep(*wait).await,
-                (answer, _) => {
-                    let appears_within = provider.capabilities().appears_within;
-                    return answer.map(|_| EffectOutcome::Launched { listed_by: now() + appears_within });
-                }
-            }
-        }
+        let limit = self.timeouts(workload).map_or(Millis(0), |timeouts| timeouts.request);
+        let current = || {
+            let may_act = self.claims.hold() && !self.connections.is_shutting_down();
+            self.connections.provider(&context.pool.pool.provider).filter(|_| may_act)
+        };
+        launch::until_decided(current, &spec, token, limit).await?;
+        Ok(EffectOutcome::Launched { listed_by: now() + provider.capabilities().appears_within })
+    }
+
+    fn timeouts(&self, workload: &WorkloadId) -> Option<Timeouts> {
+        let config = self.connections.config()?;
+        let known = config.workloads.iter().find(|known| known.id == *workload)?;
+        Some(known.policy.timeouts.clone())
     }
 
     async fn install(
@@ -151,9 +148,7 @@ impl Executor {
         let Some(context) = self.connections.launch_context(workload, &effect.pool) else {
             return Err(not_configured(effect));
         };
-        let config = self.connections.config();
-        let known = config.iter().flat_map(|config| &config.workloads).find(|known| known.id == *workload);
-        let limit = known.map_or(Millis(0), |workload| workload.policy.timeouts.install);
+        let limit = self.timeouts(workload).map_or(Millis(0), |timeouts| timeouts.install);
         let mut spec = context.spec(effect.instance.clone(), attempt);
         if let Some(session) = self.connections.workload(workload).and_then(|one| one.workload.session()) {
             spec.environment.insert(SESSION.to_owned(), ClusterMark::of(&session).to_string());

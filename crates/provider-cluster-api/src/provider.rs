@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use ostler_kube_client::{Connection, created_at};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, NodeKind};
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
+    Capabilities, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool, tags,
 };
 use ostler_replicas::{Ledger, Scaler, launched_for};
 use parking_lot::{Mutex, RwLock};
@@ -171,6 +171,7 @@ impl Provider for ClusterApiProvider {
                 state => state?,
             };
             self.add_machines(&pool, &state, &mut listing);
+            listing.open_launches.extend(state.ledger.open_launches(&pool.workload, &pool.pool));
             if let Some(error) = scaled.pool.unusable(&state.group) {
                 listing.warnings.push(error.to_string());
             } else if let Some(why) = &state.cannot_shrink {
@@ -189,6 +190,18 @@ impl Provider for ClusterApiProvider {
         let scaled = self.scaled(ServedPool { workload, pool, template });
         let launched = scaled.scaler.launch(&scaled.pool, spec, token, PATIENCE).await?;
         launched.ok_or_else(|| late(&format!("pool {}: create a machine", spec.pool)))
+    }
+
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        let is_its_pool = |pool: &ServedPool| pool.workload == launch.workload && pool.pool == launch.pool;
+        let Some(pool) = self.pools().into_iter().find(is_its_pool) else { return Ok(()) };
+
+        let scaled = self.scaled(pool);
+        let is_withdrawn = |state: &State| state.ledger.has_withdrawn(&launch.token);
+        if scaled.scaler.cancel(&scaled.pool, &launch.token, PATIENCE, is_withdrawn).await? {
+            return Ok(());
+        }
+        Err(late(&format!("pool {}: cancel launch {}", launch.pool, launch.token)))
     }
 
     async fn terminate(&self, machine: &CloudId) -> Result<(), ProviderError> {

@@ -54,7 +54,9 @@ impl Service for Pool {
     type State = State;
 
     async fn reconcile(&self, requests: &Requests) -> Result<(State, Answers), ProviderError> {
-        let is_asked = !(requests.launches.is_empty() && requests.terminations.is_empty());
+        let is_asked = !(requests.launches.is_empty()
+            && requests.terminations.is_empty()
+            && requests.cancellations.is_empty());
         let may_write = self.is_in_use.fetch_or(is_asked, Ordering::Relaxed) || is_asked;
         for _ in 0..TRIES {
             let (group, now) = (self.place.group(&self.served.pool, &self.served.template).await?, now());

@@ -5,7 +5,7 @@ use crate::error::{NO_ANSWER, TOO_MUCH, of_status, refuse};
 use crate::look::{Look, look};
 use crate::proto::cloud_provider_client::CloudProviderClient;
 use crate::proto::{self, ExternalGrpcNode};
-use ostler_model::{Access, CloudId, FailureClass};
+use ostler_model::{Access, CloudId, FailureClass, Node};
 use ostler_provider::ProviderError;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -56,6 +56,15 @@ impl Client {
         Ok(Self { address: config.address.clone(), timeout: config.timeout, access: config.access, inner })
     }
 
+    pub(crate) const fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// The same connection, for a call that may take longer.
+    pub(crate) fn waiting_at_least(&self, timeout: Duration) -> Self {
+        Self { timeout: timeout.max(self.timeout), ..self.clone() }
+    }
+
     pub(crate) async fn refresh(&self) -> Result<(), ProviderError> {
         let mut inner = self.inner.clone();
         self.call("Refresh", inner.refresh(proto::RefreshRequest {})).await.map(|_| ())
@@ -99,10 +108,22 @@ impl Client {
             .map(|_| ())
     }
 
-    pub(crate) async fn delete(&self, group: &str, id: &CloudId) -> Result<(), ProviderError> {
+    /// Some servers find the machine by the name or a label of the node that has `joined`.
+    pub(crate) async fn delete(
+        &self,
+        group: &str,
+        id: &CloudId,
+        joined: Option<Node>,
+    ) -> Result<(), ProviderError> {
         let mut inner = self.inner.clone();
         let name = id.as_str().rsplit('/').next().unwrap_or_default().to_owned();
-        let node = ExternalGrpcNode { provider_id: id.to_string(), name, ..ExternalGrpcNode::default() };
+        let mut node = ExternalGrpcNode { provider_id: id.to_string(), name, ..ExternalGrpcNode::default() };
+        if let Some(joined) = joined {
+            node.name = joined.id.to_string();
+            node.labels =
+                joined.labels.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        }
+
         let request = proto::NodeGroupDeleteNodesRequest { nodes: vec![node], id: group.to_owned() };
         self.call("NodeGroupDeleteNodes", inner.node_group_delete_nodes(request)).await.map(|_| ())
     }

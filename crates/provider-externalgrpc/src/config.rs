@@ -64,6 +64,9 @@ pub struct Timing {
     /// So long a server may take to show the size that was asked for, even if the answer was lost; a size is
     /// not asked for again before.
     pub settle: Duration,
+    /// How long an increase may go unanswered before it counts as lost. Some servers create the machines
+    /// within the call, and go on even if the caller hangs up.
+    pub increase_within: Duration,
     /// What was asked for and has not come by then is taken back.
     pub give_up_after: Duration,
     /// An accepted end of a machine that is still listed is not asked for again before.
@@ -76,6 +79,7 @@ impl Default for Timing {
             poll: Duration::from_secs(1),
             patience: Duration::from_secs(20),
             settle: Duration::from_secs(30),
+            increase_within: Duration::from_secs(5 * 60),
             give_up_after: Duration::from_secs(20 * 60),
             ask_again_after: Duration::from_secs(10 * 60),
         }

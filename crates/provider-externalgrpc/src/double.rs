@@ -30,6 +30,8 @@ pub struct World {
     pub fleets: BTreeMap<String, Fleet>,
     /// What changed something, one line for each call: `increase g +1`, `delete g id`, `decrease g -1`.
     pub changes: Vec<String>,
+    /// The nodes of all deletions, as they were sent.
+    pub deleted: Vec<p::ExternalGrpcNode>,
     /// How often each call was made, by its name in the protocol.
     pub calls: BTreeMap<&'static str, u32>,
     /// What the next calls of a name do instead.
@@ -383,6 +385,7 @@ impl CloudProvider for Shared {
                 fleet.resize(-1, now);
             }
             world.changes.extend(nodes.iter().map(|node| format!("delete {id} {}", node.name)));
+            world.deleted.extend(nodes);
             Ok(p::NodeGroupDeleteNodesResponse {})
         })
         .await

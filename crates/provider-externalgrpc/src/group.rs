@@ -3,11 +3,12 @@
 use crate::client::Client;
 use crate::config::{Config, Group, Timing};
 use crate::error::{FAILED, FULL, GIVEN_UP, NO_ANSWER, OVERTAKEN, REFUSED, STILL_THERE, refuse};
+use crate::increase::{Answer, Increase};
 use crate::look::{Look, Seen};
 use crate::state::{Lowering, Raised, Record, Stage, Step};
 use crate::store::Store;
 use async_trait::async_trait;
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, NodeKind, Timestamp, counted};
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Node, NodeKind, Timestamp, counted};
 use ostler_provider::ProviderError;
 pub(crate) use ostler_provider::now;
 use ostler_replicas::{
@@ -23,7 +24,7 @@ const RULES: Rules = Rules {
     picks_victims: false,
     grace: Millis(0),
     patience: None,
-    // A cloud may take longer for a machine than its launch is repeated, and the next launch takes the replica over.
+    // A launch that nobody repeats keeps its replica, and the next launch takes that over.
     abandon_after: None,
     remembered: 2_000,
 };
@@ -60,6 +61,9 @@ pub(crate) struct NodeGroup {
     pub(crate) server: Arc<Server>,
     pub(crate) store: Store,
     pub(crate) scaler: Arc<Scaler<Observed>>,
+    pub(crate) increase: Arc<Increase>,
+    /// The nodes of the group's workload, as they were last observed.
+    pub(crate) nodes: Arc<parking_lot::Mutex<Arc<Vec<Node>>>>,
 }
 
 /// A group after a pass.
@@ -67,6 +71,17 @@ pub(crate) struct NodeGroup {
 pub(crate) struct Observed {
     pub(crate) look: Arc<Look>,
     pub(crate) record: Arc<Record>,
+    /// The size at the start of the pass.
+    target: i64,
+}
+
+impl Observed {
+    /// A server may refuse a decrease, so only the size proves that the launch's replica is gone.
+    pub(crate) fn has_withdrawn(&self, launch: &LaunchToken) -> bool {
+        let ledger = &self.record.ledger;
+        ledger.has_withdrawn(launch)
+            && self.target <= (self.look.machines.len() + ledger.waiting.len()) as i64
+    }
 }
 
 /// The change of the size that was recorded with a decision.
@@ -81,10 +96,11 @@ impl Service for NodeGroup {
 
     async fn reconcile(&self, requests: &Requests) -> Result<(Observed, Answers), ProviderError> {
         let client = &self.server.client;
+        let increased = self.increase.answer();
         self.server.refresh(ago(self.timing.poll)).await?;
         let look = Arc::new(client.look(self.id()).await?);
-        let mut group =
-            replicas::Group::new(client.target(self.id()).await?, look.machines.iter().map(member).collect());
+        let target = client.target(self.id()).await?;
+        let mut group = replicas::Group::new(target, look.machines.iter().map(member).collect());
         if !requests.launches.is_empty() {
             if let Some(bounds) = client.bounds().await?.get(self.id()) {
                 (group.min, group.max) = (bounds.min, bounds.max);
@@ -93,15 +109,21 @@ impl Service for NodeGroup {
                 group.closed = Some(refuse(FailureClass::Permanent, REFUSED, text));
             }
         }
-        let (seen, asked, timing, max) = (look.clone(), requests.clone(), self.timing, group.max);
-        let decide = move |record: &mut Record| decide(record, group, &seen, &asked, &timing);
+        let increase_within = self.timing.increase_within.max(client.timeout());
+        let timing = Timing { increase_within, ..self.timing };
+        let (seen, asked, max) = (look.clone(), requests.clone(), group.max);
+        let decide = move |record: &mut Record| decide(record, group, &seen, asked, increased, &timing);
         let (refused, resize) = self.store.change(self.id(), decide).await?;
         let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(max, launch, refusal);
         let mut answers = Answers::new(&self.record().ledger, requests, &refused, explain);
 
         for id in self.deletions_due(&look, requests) {
+            let known = self.record().deletion_errors.get(&id).cloned();
             let deleted = self.delete(&id).await;
-            if let Some(error) = deleted.as_ref().err().filter(|error| error.code != NO_ANSWER) {
+            if let Err(error) = &deleted
+                && error.code != NO_ANSWER
+                && known.as_ref() != Some(error)
+            {
                 tracing::warn!(machine = %id, %error, "cannot delete a machine");
             }
             answers.terminations.insert(id, deleted);
@@ -111,7 +133,7 @@ impl Service for NodeGroup {
             Some(Resize::Down { by }) => self.decrease(by).await?,
             None => {}
         }
-        Ok((Observed { look, record: self.record() }, answers))
+        Ok((Observed { look, record: self.record(), target }, answers))
     }
 
     fn poll(&self) -> Duration {
@@ -136,31 +158,40 @@ fn decide(
     record: &mut Record,
     mut group: replicas::Group,
     look: &Look,
-    requests: &Requests,
+    mut requests: Requests,
+    increased: Option<Answer>,
     timing: &Timing,
 ) -> (Vec<(LaunchToken, Refusal)>, Option<Resize>) {
     let (target, now) = (group.replicas, now());
+    group.failure = record.follow_increase(increased, target, now, millis(timing.settle));
     group.replicas = record.size(target, now, millis(timing.settle));
+    // An increase can be taken back only once the size shows it.
+    if target < group.replicas {
+        requests.cancellations.clear();
+    }
     let rules = Rules { patience: Some(millis(timing.give_up_after)), ..RULES };
-    let decision = record.ledger.reconcile(&group, &rules, requests, now);
+    let decision = record.ledger.reconcile(&group, &rules, &requests, now);
 
     let ledger = &record.ledger;
     let heads = requests.specs.iter().filter(|(_, spec)| spec.kind == NodeKind::Head);
     record.heads.extend(heads.map(|(launch, _)| launch.clone()));
     record.heads.retain(|launch| ledger.is_waiting(launch) || ledger.machine_of(launch).is_some());
     record.deletions.retain(|id, _| look.machines.contains_key(id));
+    record.deletion_errors.retain(|id, _| look.machines.contains_key(id));
     record.failures.retain(|id, _| look.machines.get(id).is_some_and(Seen::is_deleting));
     let failures =
         look.machines.iter().filter_map(|(id, seen)| Some((id.clone(), seen.trouble.as_ref()?.text.clone())));
     record.failures.extend(failures);
 
-    // Each deletion lowers the size by itself. An increase waits for the pass after it.
+    // Each deletion lowers the size by itself. An increase waits for the pass after it, and for the
+    // end of the increase before it.
     let change = decision.replicas - group.replicas + decision.remove.len() as i64;
-    let resize = if change > 0 && decision.remove.is_empty() {
+    let resize = if change > 0 && decision.remove.is_empty() && !record.is_increasing(now) {
         let (by, before) = (change.min(ledger.waiting.len() as i64), record.raised);
         let unanswered = record.lowering.map_or(0, |lowering| lowering.by);
         record.moved_by(by);
-        record.raised = Some(Raised { to: group.replicas + unanswered + by, at: now });
+        record.raised =
+            Some(Raised { to: group.replicas + unanswered + by, at: now + millis(timing.increase_within) });
         Some(Resize::Up { by, before })
     } else if change < 0 && record.lowering.is_none() {
         record.lowering = Some(Lowering { to: target + change, by: -change, at: now });
@@ -219,6 +250,9 @@ impl NodeGroup {
                 return Err(refuse(FailureClass::Transient, STILL_THERE, text));
             }
             Step::Wait => {
+                if let Some(error) = self.record().deletion_errors.get(id) {
+                    return Err(error.clone());
+                }
                 let text = format!(
                     "machine {id}: the server has not answered the request to terminate it. Ostler tries again if it is still listed after {settle}"
                 );
@@ -226,10 +260,16 @@ impl NodeGroup {
             }
             Step::Call => {}
         }
-        let outcome = self.server.client.delete(self.id(), id).await;
+
+        let node = self.nodes.lock().iter().find(|node| node.cloud.as_ref() == Some(id)).cloned();
+        let outcome = self.server.client.delete(self.id(), id, node).await;
         let stage = match &outcome {
             Ok(()) => Stage::Accepted,
-            Err(error) if error.class == FailureClass::Transient => return outcome,
+            Err(error) if error.class == FailureClass::Transient => {
+                let entry = (id.clone(), error.clone());
+                self.store.change(self.id(), move |record| record.deletion_errors.extend([entry])).await?;
+                return outcome;
+            }
             Err(_) => Stage::Refused,
         };
         let key = id.clone();
@@ -244,7 +284,9 @@ impl NodeGroup {
         requests: &Requests,
         answers: &mut Answers,
     ) -> Result<(), ProviderError> {
-        let Err(error) = self.server.client.increase(self.id(), by).await else { return Ok(()) };
+        let call = self.increase.call(&self.server.client, self.id(), by, self.timing.increase_within);
+        let Err(error) = call.await else { return Ok(()) };
+
         let concerned = if error.class == FailureClass::Transient {
             requests
                 .launches
@@ -253,6 +295,7 @@ impl NodeGroup {
                 .cloned()
                 .collect()
         } else {
+            self.increase.forget();
             let undo = move |record: &mut Record| {
                 record.moved_by(-by);
                 record.raised = before;

@@ -12,7 +12,7 @@
 //! | `state.rs` | what the state file holds: pure |
 //! | `look.rs`, `error.rs` | the server's words in ours: pure |
 //! | `store.rs` | the state file on disk |
-//! | `client.rs` | the calls |
+//! | `client.rs`, `increase.rs` | the calls |
 //! | `group.rs` | one group, and the calls that change it |
 //! | `provider.rs` | the contract in front of the groups |
 //! | `double.rs` | a cloud in memory behind the protocol, for tests (feature `server`) |
@@ -28,6 +28,7 @@ mod config;
 pub mod double;
 mod error;
 mod group;
+mod increase;
 mod look;
 #[cfg(feature = "server")]
 pub mod proto;

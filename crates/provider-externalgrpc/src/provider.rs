@@ -7,8 +7,12 @@ use crate::look::Seen;
 use crate::state::Record;
 use crate::store::{FileStorage, ReadOnlyFile, Storage, Store};
 use async_trait::async_trait;
-use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, NodeKind};
-use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags};
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, Node, NodeKind, WorkloadId,
+};
+use ostler_provider::{
+    Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError, ServedPool, tags,
+};
 use ostler_replicas::launched_for;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -155,7 +159,15 @@ impl Core {
             let same = old.get(&group.group).filter(|node_group| node_group.group == group).cloned();
             let new = || {
                 let (timing, server, store) = (self.config.timing, self.server.clone(), self.store.clone());
-                Arc::new(NodeGroup { group: group.clone(), timing, server, store, scaler: Arc::default() })
+                Arc::new(NodeGroup {
+                    group: group.clone(),
+                    timing,
+                    server,
+                    store,
+                    scaler: Arc::default(),
+                    increase: Arc::default(),
+                    nodes: Arc::default(),
+                })
             };
             (group.group.clone(), same.unwrap_or_else(new))
         };
@@ -216,8 +228,10 @@ impl Core {
         };
         let minimums = looks.iter().filter_map(minimum).collect();
         let (mut listed, mut skipped) = (Vec::new(), Vec::new());
+        let mut open_launches = Vec::new();
         for (node_group, observed) in &looks {
             let (group, machines) = (&node_group.group, observed.look.machines.iter());
+            open_launches.extend(observed.record.ledger.open_launches(&group.workload, &group.pool));
             skipped.extend(observed.look.odd.iter().cloned());
             listed.extend(
                 machines.map(|(id, seen)| (describe(group, id, seen, &observed.record), &group.group)),
@@ -232,7 +246,7 @@ impl Core {
             is_double
         });
         let instances = listed.into_iter().map(|(machine, _)| machine).collect();
-        Ok(Listing { instances, skipped, minimums, ..Listing::default() })
+        Ok(Listing { instances, open_launches, skipped, minimums, ..Listing::default() })
     }
 
     /// The group of a machine, by the server's id.
@@ -246,6 +260,20 @@ impl Core {
             .iter()
             .find(|(_, record)| has(record))
             .map(|(group, record)| (group.clone(), record.clone()))
+    }
+
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        let groups = self.groups();
+        let is_its_group =
+            |one: &&Arc<NodeGroup>| one.group.workload == launch.workload && one.group.pool == launch.pool;
+        let Some(node_group) = groups.values().find(is_its_group) else { return Ok(()) };
+
+        let limit = self.config.patience().saturating_sub(self.config.timeout);
+        let is_withdrawn = |observed: &Observed| observed.has_withdrawn(&launch.token);
+        if node_group.scaler.cancel(&**node_group, &launch.token, limit, is_withdrawn).await? {
+            return Ok(());
+        }
+        Err(self.slow(&format!("lowering the size of group {}", node_group.group.group), limit))
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
@@ -326,6 +354,17 @@ impl Provider for ExternalGrpcProvider {
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         self.core.bounded(self.core.terminate(id), |limit| self.core.slow("terminate", limit)).await
+    }
+
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        self.core.bounded(self.core.cancel(launch), |limit| self.core.slow("cancel", limit)).await
+    }
+
+    fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
+        let Some(nodes) = nodes else { return };
+        for node_group in self.core.groups().values().filter(|one| one.group.workload == *workload) {
+            *node_group.nodes.lock() = nodes.clone();
+        }
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {

@@ -5,7 +5,9 @@
 
 mod format1;
 
-use ostler_model::{CloudId, LaunchToken, Millis, Timestamp};
+use crate::increase::Answer;
+use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Timestamp};
+use ostler_provider::ProviderError;
 use ostler_replicas::Ledger;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +47,9 @@ pub(crate) struct Record {
     /// Why listed machines could not be created.
     pub(crate) failures: BTreeMap<CloudId, String>,
     pub(crate) deletions: BTreeMap<CloudId, Deletion>,
+    /// The errors with which the server has answered deletions that will be repeated.
+    #[serde(skip)]
+    pub(crate) deletion_errors: BTreeMap<CloudId, ProviderError>,
     pub(crate) raised: Option<Raised>,
     pub(crate) lowering: Option<Lowering>,
     /// The sum of all changes that Ostler has made to the size.
@@ -75,6 +80,7 @@ pub(crate) enum Stage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Raised {
     pub(crate) to: i64,
+    /// When the call ended. While it has no answer, this is its deadline.
     pub(crate) at: Timestamp,
 }
 
@@ -97,6 +103,41 @@ pub(crate) enum Step {
 }
 
 impl Record {
+    /// Notes that the last increase has ended. Returns the server's error once the size shows that the
+    /// call had no effect: many servers report every failure as UNKNOWN, which alone does not tell.
+    pub(crate) fn follow_increase(
+        &mut self,
+        answer: Option<Answer>,
+        target: i64,
+        now: Timestamp,
+        settle: Millis,
+    ) -> Option<ProviderError> {
+        let raised = self.raised.as_mut()?;
+        if answer.is_some() || target >= raised.to {
+            raised.at = raised.at.min(now);
+        }
+
+        let mut error = answer?.err()?;
+        if now.since(raised.at) < settle {
+            return None;
+        }
+        let had_effect = target >= raised.to;
+        self.raised = None;
+        if had_effect {
+            return None;
+        }
+
+        if error.class == FailureClass::Transient {
+            error.class = FailureClass::OutOfCapacity;
+        }
+        Some(error)
+    }
+
+    /// Whether the server may still be working on an increase that the size does not show.
+    pub(crate) fn is_increasing(&self, now: Timestamp) -> bool {
+        self.raised.is_some_and(|raised| raised.at > now)
+    }
+
     /// The size that the group has or will show within `settle`. A decrease that had no effect is owed again.
     pub(crate) fn size(&mut self, target: i64, now: Timestamp, settle: Millis) -> i64 {
         if self.lowering.is_some_and(|lowering| target <= lowering.to) {

@@ -13,7 +13,7 @@ use ostler_model::{
     Access, CloudId, FailureClass, InstanceId, LaunchToken, Millis, Node, Timestamp, WorkloadId,
 };
 use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
+    Capabilities, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool, tags,
 };
 use ostler_replicas::{Answers, Requests, Scaler, Service};
 use parking_lot::{Mutex, MutexGuard};
@@ -28,6 +28,8 @@ const POLL: Duration = Duration::from_secs(3);
 const TRIES: usize = 10;
 /// `ostler status` tells this long of others who change `replicas`.
 const OTHER_WRITER: Duration = Duration::from_secs(600);
+/// A pod that has just been created is removed only after some seconds.
+const CANCELS_WITHIN: Duration = Duration::from_secs(20);
 /// For launches without a limit, so that callers get an answer now and then.
 const ANSWERS_WITHIN: Millis = Millis::secs(600);
 
@@ -230,6 +232,9 @@ impl Provider for KubeRayProvider {
         let state = self.scaler.observe(&Groups(self), Instant::now()).await?;
         let workload = self.workload.lock().clone();
         let mut listing = state.listing(&workload);
+        for (group, ledger) in &state.annotation.groups {
+            listing.open_launches.extend(ledger.open_launches(&workload, &group.as_str().into()));
+        }
         listing.warnings.extend(self.last().others.values().map(|(_, warning)| warning.clone()));
         listing
             .warnings
@@ -254,6 +259,19 @@ impl Provider for KubeRayProvider {
                 }
             }
         }
+    }
+
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        let is_withdrawn = |state: &State| {
+            let ledger = state.annotation.groups.get(launch.pool.as_str());
+            ledger.is_none_or(|ledger| ledger.has_withdrawn(&launch.token))
+        };
+        if self.scaler.cancel(&Groups(self), &launch.token, CANCELS_WITHIN, is_withdrawn).await? {
+            return Ok(());
+        }
+
+        let message = format!("`replicas` of worker group {} cannot be lowered yet", launch.pool);
+        Err(error(FailureClass::Transient, STILL_WAITING, message))
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {

@@ -5,10 +5,8 @@ use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value, taint};
 use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, ZONE};
-use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Offering, OfferingId,
-};
-use ostler_provider::{LaunchSpec, ProviderError, tags};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Offering, OfferingId};
+use ostler_provider::{LaunchSpec, OpenLaunch, ProviderError, tags};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -180,6 +178,19 @@ pub(crate) fn is_launched(claim: &DynamicObject) -> bool {
     condition(claim, "Launched").is_some_and(|launched| launched.status == Some(true))
 }
 
+/// Whether Karpenter has yet to launch the machine, or to refuse it.
+pub(crate) fn is_waiting(claim: &DynamicObject) -> bool {
+    !is_launched(claim) && claim.metadata.deletion_timestamp.is_none()
+}
+
+/// The launch that a claim was created for.
+pub(crate) fn open_launch(site: &str, claim: &DynamicObject) -> Option<OpenLaunch> {
+    let tagged = tags::read(site, claim.annotations())?.ok()?;
+    let (instance, attempt) = &tagged.launched_for;
+    let token = LaunchToken::of(instance, *attempt);
+    Some(OpenLaunch { workload: tagged.workload, pool: tagged.pool, token })
+}
+
 /// A warning about claims on Azure that were created without the NodePool label.
 pub(crate) fn unlisted_on_azure(claims: &[DynamicObject]) -> Option<String> {
     let is_unlisted = |claim: &&DynamicObject| {
@@ -194,7 +205,7 @@ pub(crate) fn unlisted_on_azure(claims: &[DynamicObject]) -> Option<String> {
     })
 }
 
-/// The machine of a claim that has been launched. `None` if it belongs to another site; `Some(Err)` if its annotations are damaged.
+/// The machine of a claim. `None` if it belongs to another site; `Some(Err)` if its annotations are damaged.
 pub(crate) fn machine(
     site: &str,
     claim: &DynamicObject,

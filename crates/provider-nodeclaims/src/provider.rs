@@ -1,17 +1,28 @@
 //! The provider contract on top of NodeClaims.
 
-use crate::claim::{NodeClass, Template, claim, is_launched, kind, machine, unlisted_on_azure};
+use crate::claim::{
+    NodeClass, Template, claim, is_launched, is_waiting, kind, machine, open_launch, unlisted_on_azure,
+};
 use crate::launch::{Outcome, follow, scope};
 use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
 use kube::{ResourceExt, discovery};
 use ostler_kube_client::{
-    Cause, Connection, KubeError, Machines, Permission, condition, is_label_value, object_name, require,
+    Cause, Connection, KubeError, Machines, Permission, age, condition, is_label_value, object_name, require,
 };
-use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId};
-use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
+use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId, counted};
+use ostler_provider::{
+    Capabilities, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool,
+};
 use std::fmt;
 use std::time::Duration;
+
+/// Karpenter itself deletes a claim that it has not launched after five minutes, and the reason with it.
+const GIVE_UP_AFTER: Millis = Millis::secs(240);
+/// No launch waits for a claim of this age any more. It can still become a machine, so it is listed as one.
+const ABANDONED_AFTER: Millis = Millis::secs(360);
+/// Karpenter normally launches a claim within seconds.
+const WARN_AFTER: Millis = Millis::secs(60);
 
 /// How to reach Karpenter.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +40,7 @@ pub struct NodeClaimsProvider {
     config: NodeClaimsConfig,
     client: kube::Client,
     claims: Machines,
+    give_up_after: Millis,
 }
 
 impl fmt::Debug for NodeClaimsProvider {
@@ -51,7 +63,26 @@ impl NodeClaimsProvider {
         let client =
             client.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P621", error.message))?;
         let claims = Machines::new(client.clone(), kind(), None, &config.site);
-        Ok(Self { config, client, claims })
+        Ok(Self { config, client, claims, give_up_after: GIVE_UP_AFTER })
+    }
+
+    /// Sets how long Karpenter may take to launch a claim before Ostler deletes it and refuses the launch.
+    #[must_use]
+    pub fn giving_up_after(self, give_up_after: Millis) -> Self {
+        Self { give_up_after, ..self }
+    }
+
+    /// Deletes the claim of a launch if it has waited for Karpenter for this long. Returns whether it has.
+    async fn withdraw(&self, token: &LaunchToken, waited: Millis) -> Result<bool, ProviderError> {
+        let name = object_name(token.as_str());
+        let failed = |error| failed(&format!("delete NodeClaim {name}"), &error);
+        let Some(claim) = self.claims.get(&name).await.map_err(failed)? else { return Ok(false) };
+        if !is_waiting(&claim) || age(&claim) < waited {
+            return Ok(false);
+        }
+
+        self.claims.delete(&name).await.map_err(failed)?;
+        Ok(true)
     }
 
     async fn check_permissions(&self) -> Result<(), ProviderError> {
@@ -103,6 +134,17 @@ impl NodeClaimsProvider {
     }
 }
 
+/// A warning about claims that Karpenter should have launched by now.
+fn overdue(claims: &[DynamicObject]) -> Option<String> {
+    let late: Vec<_> = claims.iter().filter(|claim| is_waiting(claim) && age(claim) >= WARN_AFTER).collect();
+    let example = late.first()?.name_any();
+    Some(format!(
+        "Karpenter has not launched {} within {WARN_AFTER}. Check that it runs, and see `kubectl describe \
+         nodeclaim {example}` [OSTLER-P626]",
+        counted(late.len(), "NodeClaim")
+    ))
+}
+
 fn failed(what: &str, error: &kube::Error) -> ProviderError {
     let error = KubeError::new(what, error, "the permissions in docs/providers/karpenter.md");
     let advice = if error.cause == Cause::UnknownKind { " Install Karpenter first" } else { "" };
@@ -127,8 +169,13 @@ impl Provider for NodeClaimsProvider {
     async fn list(&self) -> Result<Listing, ProviderError> {
         let claims = self.claims.list().await.map_err(|error| failed("list the NodeClaims", &error))?;
         let mut listing = Listing::default();
-        // Claims that Karpenter may still refuse are not machines yet.
-        for claim in claims.iter().filter(|claim| is_launched(claim)) {
+        for claim in claims.iter().filter(|claim| is_launched(claim) || is_waiting(claim)) {
+            // Karpenter may still refuse the claim, and only a launch can report that.
+            if is_waiting(claim) && age(claim) < ABANDONED_AFTER {
+                listing.open_launches.extend(open_launch(&self.config.site, claim));
+                continue;
+            }
+
             let is_ours_to_end = claim.metadata.deletion_timestamp.is_some()
                 && self
                     .claims
@@ -142,6 +189,7 @@ impl Provider for NodeClaimsProvider {
             }
         }
         listing.warnings.extend(unlisted_on_azure(&claims));
+        listing.warnings.extend(overdue(&claims));
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(listing)
     }
@@ -151,6 +199,11 @@ impl Provider for NodeClaimsProvider {
         let what = format!("create NodeClaim {name}");
         let failed = |error: kube::Error| failed(&what, &error);
         let claim = claim(&self.config.site, &name, spec, token)?;
+        // One record must not get two machines.
+        if spec.attempt > 1 {
+            self.withdraw(&LaunchToken::of(&spec.instance, spec.attempt - 1), Millis(0)).await?;
+        }
+
         if !self.claims.was_created(&name).await.map_err(failed)?
             && !self.claims.create(claim).await.map_err(failed)?
         {
@@ -181,11 +234,23 @@ impl Provider for NodeClaimsProvider {
             }
             Outcome::Waiting(reason) => {
                 let reason = if reason.is_empty() { "is Karpenter running?" } else { &reason };
+                if self.withdraw(token, self.give_up_after).await? {
+                    let message = format!(
+                        "pool {}: Ostler deleted NodeClaim {name}, not launched within {}: {reason}",
+                        spec.pool, self.give_up_after
+                    );
+                    return Err(ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P626", message));
+                }
+
                 let message =
                     format!("pool {}: Karpenter has not launched NodeClaim {name} yet: {reason}", spec.pool);
                 Err(ProviderError::new(FailureClass::Transient, "OSTLER-P626", message))
             }
         }
+    }
+
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        self.withdraw(&launch.token, Millis(0)).await.map(drop)
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {

@@ -2,6 +2,7 @@
 //! machines really come from, and runs [`suite`]; each broken promise is named by the panic.
 
 mod disturbances;
+mod open_launches;
 mod table;
 
 pub use disturbances::Disturbance;
@@ -46,6 +47,16 @@ pub trait Subject: Send + Sync {
         let _ = disturbance;
         false
     }
+    /// While stalled, the place takes requests but creates no machine, and afterwards it catches up.
+    /// Returns `false` if the real service creates a machine within the call or not at all.
+    async fn stall(&self, is_stalled: bool) -> bool {
+        let _ = is_stalled;
+        false
+    }
+    /// Whether the provider has somewhere to store a launch that has no machine yet.
+    fn stores_open_launches(&self) -> bool {
+        true
+    }
     /// Lets time pass.
     async fn pause(&self, span: Millis) {
         tokio::time::sleep(Duration::from_millis(span.0)).await;
@@ -63,6 +74,7 @@ pub async fn suite(subject: &dyn Subject) {
     suite.a_machine_is_listed_without_a_gap_while_it_starts().await;
     suite.an_announced_end_is_listed().await;
     suite.a_dropped_launch_is_repeated_harmlessly().await;
+    suite.a_stalled_launch_is_listed_until_it_is_cancelled().await;
     suite.a_refused_launch_leaves_nothing().await;
     suite.a_tag_of_ours_is_refused().await;
     suite.an_end_is_seen_and_asking_again_is_fine().await;
@@ -122,6 +134,7 @@ impl Suite<'_> {
         self.restart().await;
         assert_eq!(self.until_running(&spec).await, before, "a machine looks the same after a restart");
         self.expect_same(&spec, &token, &id, "a launch that is repeated after a restart").await;
+        self.expect_cancelling_ends_no_machine(&spec, &token).await;
         self.expect_alone(&spec).await;
         self.clear().await;
     }

@@ -49,9 +49,18 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
     ///
     /// An error means that no machine was created, with one exception: after [`FailureClass::Transient`], or without an answer in time,
     /// it may exist, and the caller repeats the call with the same token.
+    /// If the service keeps the request and may carry it out later, listings have it among their
+    /// [`open_launches`](Listing::open_launches).
     ///
     /// [`FailureClass::Transient`]: ostler_model::FailureClass::Transient
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError>;
+
+    /// Withdraws one of the [`Listing::open_launches`]. `Ok` means that no machine will come of it any more.
+    /// A machine that has come already stays, and is listed. The caller does not use the token again.
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        let _ = launch;
+        Ok(())
+    }
 
     /// Terminates one machine, gracefully if possible, and in any case within [`Capabilities::gone_within`].
     ///
@@ -270,11 +279,31 @@ impl fmt::Debug for LaunchSpec {
     }
 }
 
+/// A launch that the service has received and may still carry out, but that has no machine yet.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OpenLaunch {
+    /// Whose machine it will be.
+    pub workload: WorkloadId,
+    /// The pool that it counts for.
+    pub pool: PoolId,
+    /// The token of the launch.
+    pub token: LaunchToken,
+}
+
+impl OpenLaunch {
+    /// The launch that was made with these arguments.
+    pub fn of(spec: &LaunchSpec, token: &LaunchToken) -> Self {
+        Self { workload: spec.workload.clone(), pool: spec.pool.clone(), token: token.clone() }
+    }
+}
+
 /// What exists.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Listing {
     /// The machines, by id.
     pub instances: Vec<CloudInstance>,
+    /// Launches that may still become machines, unless they are [cancelled](Provider::cancel).
+    pub open_launches: Vec<OpenLaunch>,
     /// Machines with the tags of this site that are not where the configuration puts them, such as in another Auto Scaling group.
     /// They belong to another cluster or to an earlier configuration, so only those that the store has launched count.
     pub strays: Vec<CloudInstance>,

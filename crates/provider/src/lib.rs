@@ -23,7 +23,7 @@ pub mod yaml;
 
 pub use clock::now;
 pub use contract::{
-    Capabilities, DryRun, LaunchSpec, Listing, Minimums, Offer, Problem, Provider, ServedPool,
+    Capabilities, DryRun, LaunchSpec, Listing, Minimums, Offer, OpenLaunch, Problem, Provider, ServedPool,
 };
 pub use error::ProviderError;
 pub use read_only::ReadOnlyProvider;

@@ -1,6 +1,8 @@
 //! A provider for commands that promise to change nothing.
 
-use crate::contract::{Capabilities, DryRun, LaunchSpec, Listing, Offer, Problem, Provider, ServedPool};
+use crate::contract::{
+    Capabilities, DryRun, LaunchSpec, Listing, Offer, OpenLaunch, Problem, Provider, ServedPool,
+};
 use crate::error::ProviderError;
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudInstance, InstanceId, LaunchToken};
@@ -23,6 +25,10 @@ impl ReadOnlyProvider {
 impl Provider for ReadOnlyProvider {
     async fn launch(&self, _: &LaunchSpec, _: &LaunchToken) -> Result<CloudId, ProviderError> {
         Err(ProviderError::read_only("launch"))
+    }
+
+    async fn cancel(&self, _: &OpenLaunch) -> Result<(), ProviderError> {
+        Err(ProviderError::read_only("cancel"))
     }
 
     async fn terminate(&self, _: &CloudId) -> Result<(), ProviderError> {

@@ -1,6 +1,7 @@
 //! What Ostler remembers about one group. Providers store it, so a change of its fields is a change of their formats.
 
-use ostler_model::{CloudId, InstanceId, LaunchToken, Timestamp};
+use ostler_model::{CloudId, InstanceId, LaunchToken, PoolId, Timestamp, WorkloadId};
+use ostler_provider::OpenLaunch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -80,6 +81,21 @@ impl Ledger {
     /// Whether a launch is recorded and has no machine yet.
     pub fn is_waiting(&self, launch: &LaunchToken) -> bool {
         self.waiting.iter().any(|waiting| waiting.launch == *launch)
+    }
+
+    /// The launches that wait, for the listing of the group's pool.
+    pub fn open_launches(&self, workload: &WorkloadId, pool: &PoolId) -> Vec<OpenLaunch> {
+        let open = |waiting: &Waiting| OpenLaunch {
+            workload: workload.clone(),
+            pool: pool.clone(),
+            token: waiting.launch.clone(),
+        };
+        self.waiting.iter().map(open).collect()
+    }
+
+    /// Whether the group no longer has an empty replica for a launch.
+    pub fn has_withdrawn(&self, launch: &LaunchToken) -> bool {
+        !self.is_waiting(launch) && self.surplus == 0
     }
 
     /// Whether the count is right as it is, so that nothing has to be done unless somebody calls.

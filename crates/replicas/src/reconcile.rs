@@ -11,6 +11,8 @@ use std::sync::Arc;
 pub(crate) const REMEMBERED: Millis = Millis::secs(3600);
 /// Callers repeat a launch within seconds. After this time without one, a new launch may take over its replica.
 const UNATTENDED: Millis = Millis::secs(10);
+/// A service that works creates a member within this time.
+const BEING_FILLED: Millis = Millis::secs(10);
 /// A replacement that has been up for this long beyond its grace may have work, so it is adopted and not removed.
 const MAY_BE_BUSY: Millis = Millis::secs(25);
 
@@ -23,6 +25,8 @@ pub struct Requests {
     pub specs: BTreeMap<LaunchToken, Arc<LaunchSpec>>,
     /// Ids that are not machines of the group are ignored.
     pub terminations: BTreeSet<CloudId>,
+    /// Launches that are to be withdrawn, unless they have a machine.
+    pub cancellations: BTreeSet<LaunchToken>,
     /// How long ago the last caller of a launch stopped waiting.
     pub unattended: BTreeMap<LaunchToken, Millis>,
     /// How long this process has worked with the group. It stands in for launches that it has not seen.
@@ -80,6 +84,7 @@ impl Ledger {
             before = pass.needed();
         }
         pass.terminate();
+        pass.cancel();
         pass.abandon();
         pass.admit();
         pass.assign();
@@ -197,6 +202,18 @@ impl<'a> Pass<'a> {
         }
         let unseen = || self.requests.uptime.min(self.now.since(waiting.since));
         self.requests.unattended.get(&waiting.launch).copied().unwrap_or_else(unseen)
+    }
+
+    fn cancel(&mut self) {
+        // If the count fell while the service fills a replica, it could delete a busy member instead.
+        let is_new = |waiting: &Waiting| self.now.since(waiting.since) < BEING_FILLED;
+        if self.rules.picks_victims && self.ledger.waiting.iter().any(is_new) {
+            return;
+        }
+
+        let before = self.ledger.waiting.len();
+        self.ledger.waiting.retain(|waiting| !self.requests.cancellations.contains(&waiting.launch));
+        self.stalled |= self.ledger.waiting.len() < before;
     }
 
     fn abandon(&mut self) {

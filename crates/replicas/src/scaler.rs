@@ -62,6 +62,7 @@ impl Answers {
 pub struct Scaler<T> {
     launches: Mutex<Calls<LaunchToken, CloudId>>,
     terminations: Mutex<Calls<CloudId, ()>>,
+    cancellations: Mutex<Calls<LaunchToken, ()>>,
     /// When the last pass began, and how it ended.
     last: tokio::sync::Mutex<Option<(Instant, Outcome<T>)>>,
     first_pass: OnceLock<Instant>,
@@ -82,8 +83,14 @@ struct Call<A> {
 
 impl<T> Default for Scaler<T> {
     fn default() -> Self {
-        let (launches, terminations) = Default::default();
-        Self { launches, terminations, last: tokio::sync::Mutex::default(), first_pass: OnceLock::new() }
+        let (launches, terminations, cancellations) = Default::default();
+        Self {
+            launches,
+            terminations,
+            cancellations,
+            last: tokio::sync::Mutex::default(),
+            first_pass: OnceLock::new(),
+        }
     }
 }
 
@@ -140,6 +147,31 @@ impl<T: Send + Sync> Scaler<T> {
         Ok(self.wait(service, &caller, limit).await?.is_some())
     }
 
+    /// Withdraws a launch, and waits for a pass that shows it. `false`: there was none within `limit`.
+    ///
+    /// # Errors
+    /// A pass has failed.
+    pub async fn cancel(
+        &self,
+        service: &impl Service<State = T>,
+        launch: &LaunchToken,
+        limit: Duration,
+        is_withdrawn: impl Fn(&T) -> bool,
+    ) -> Result<bool, ProviderError> {
+        let _caller = Caller::new(&self.cancellations, launch, None);
+        let began = Instant::now();
+        loop {
+            let state = self.observe(service, Instant::now()).await?;
+            if is_withdrawn(&state) {
+                return Ok(true);
+            }
+            if began.elapsed() + service.poll() >= limit {
+                return Ok(false);
+            }
+            tokio::time::sleep(service.poll()).await;
+        }
+    }
+
     async fn wait<K: Ord, A: Clone>(
         &self,
         service: &impl Service<State = T>,
@@ -170,6 +202,9 @@ impl<T: Send + Sync> Scaler<T> {
         let (mut launches, mut terminations) = (self.launches.lock(), self.terminations.lock());
         launches.retain(|_, call| call.callers > 0 || millis(call.left_at) < REMEMBERED);
         terminations.retain(|_, call| call.callers > 0);
+        let mut cancellations = self.cancellations.lock();
+        cancellations.retain(|_, call| call.callers > 0);
+
         let unattended = launches.iter().filter(|(_, call)| call.callers == 0);
         Requests {
             launches: open(&launches),
@@ -178,6 +213,7 @@ impl<T: Send + Sync> Scaler<T> {
                 .filter_map(|(launch, call)| Some((launch.clone(), call.spec.clone()?)))
                 .collect(),
             terminations: open(&terminations),
+            cancellations: open(&cancellations),
             unattended: unattended.map(|(launch, call)| (launch.clone(), millis(call.left_at))).collect(),
             uptime: millis(*self.first_pass.get_or_init(Instant::now)),
         }

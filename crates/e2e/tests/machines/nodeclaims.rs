@@ -9,7 +9,7 @@ use kube::api::{Api, DynamicObject, ListParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
 use ostler_kube_client::Connection;
-use ostler_model::{CloudId, FailureClass, Labels, LaunchToken, Quantity};
+use ostler_model::{CloudId, FailureClass, Labels, LaunchToken, Millis, Quantity};
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_provider_nodeclaims::{NodeClaimsConfig, NodeClaimsProvider};
@@ -143,6 +143,14 @@ impl conformance::Subject for Cluster {
         let rule = Rule { namespace: "ostler", role, index: 0, verb: "delete", resource };
         rule.disturb(&self.lab, &["get", "list", "create"], disturbance).await
     }
+    async fn stall(&self, is_stalled: bool) -> bool {
+        if is_stalled {
+            self.karpenter().kill();
+        } else {
+            self.karpenter().revive();
+        }
+        true
+    }
     async fn foreign_lives(&self) -> bool {
         self.claims().await == BTreeSet::from(["theirs-1".to_owned()])
     }
@@ -174,6 +182,30 @@ async fn nodeclaims_keep_the_contract() {
         .await
         .expect_err("the class is not ready");
     assert!(error.class == FailureClass::Permanent && error.message.contains("no subnet matches"), "{error}");
+
+    claims_do_not_pile_up_while_karpenter_is_down(&cluster).await;
+}
+
+async fn claims_do_not_pile_up_while_karpenter_is_down(cluster: &Cluster) {
+    cluster.karpenter().kill();
+    let connection = Connection::read_write(cluster.account.clone());
+    let config = NodeClaimsConfig { site: "ours".into(), connection, patience: Duration::ZERO };
+    let provider = NodeClaimsProvider::open(config).expect("a good configuration");
+    let launch = async |provider: &NodeClaimsProvider, attempt| {
+        let spec = LaunchSpec { attempt, ..spec("waits", "default") };
+        let answer = provider.launch(&spec, &LaunchToken::of(&spec.instance, attempt)).await;
+        let claims = cluster.claims().await.into_iter().filter(|name| name.starts_with("waits"));
+        (answer.expect_err("Karpenter is down").class, claims.collect::<Vec<_>>())
+    };
+
+    for attempt in 1..=2 {
+        assert_eq!(
+            launch(&provider, attempt).await,
+            (FailureClass::Transient, vec![format!("waits-{attempt}")])
+        );
+    }
+    let impatient = provider.giving_up_after(Millis(0));
+    assert_eq!(launch(&impatient, 2).await, (FailureClass::OutOfCapacity, vec![]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -78,7 +78,13 @@ pub(crate) fn serving(provider: ExternalGrpcProvider) -> ExternalGrpcProvider {
 pub(crate) fn config(address: &str, dir: &tempfile::TempDir) -> Config {
     let mut config = Config::new(address, dir.path().join("state/ledger.json"));
     config.timeout = ms(2_000);
-    config.timing = Timing { poll: ms(20), patience: ms(8_000), settle: ms(400), ..Timing::default() };
+    config.timing = Timing {
+        poll: ms(20),
+        patience: ms(8_000),
+        settle: ms(400),
+        increase_within: ms(500),
+        ..Timing::default()
+    };
     config
 }
 

@@ -32,6 +32,10 @@ impl conformance::Subject for Subject {
         }
         disturbance != Some(conformance::Disturbance::Noise)
     }
+    async fn stall(&self, is_stalled: bool) -> bool {
+        self.0.fleet(|fleet| fleet.dry = is_stalled);
+        true
+    }
     async fn foreign_lives(&self) -> bool {
         self.0.cloud.world(|world| world.fleets["theirs"].alive().count() == 1)
     }
@@ -45,7 +49,9 @@ async fn keeps_the_contract() {
     assert_eq!((place.target(), place.alive()), (0, vec![]), "nothing is left, and nothing is wanted");
     let increases = place.changes().iter().filter(|line| line.starts_with("increase")).count();
     let deletes = place.changes().iter().filter(|line| line.starts_with("delete")).count();
-    assert!(increases <= deletes, "no machine came that was not ended: {:?}", place.changes());
+    let decreases = place.changes().iter().filter(|line| line.starts_with("decrease")).count();
+    assert_eq!(decreases, 1, "the cancelled launch gave its replica back");
+    assert!(increases <= deletes + decreases, "no machine came that was not ended: {:?}", place.changes());
 }
 
 #[tokio::test(flavor = "multi_thread")]

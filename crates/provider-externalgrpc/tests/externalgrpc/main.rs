@@ -5,3 +5,4 @@ mod contract;
 mod crash;
 mod group;
 mod server;
+mod wrapped;

@@ -65,6 +65,10 @@ impl conformance::Subject for Subject {
         self.0.objects().disturbance = disturbance;
         disturbance != Some(conformance::Disturbance::Noise)
     }
+    async fn stall(&self, is_stalled: bool) -> bool {
+        self.0.objects().operator_is_down = is_stalled;
+        true
+    }
     async fn foreign_lives(&self) -> bool {
         self.0.objects().cluster["metadata"]["name"] == "demo"
     }

@@ -67,6 +67,11 @@ impl conformance::Subject for Cluster {
         let rule = Rule { namespace: self.namespace, role: "role/ostler", index: 0, verb: "patch", resource };
         rule.disturb(self.lab, &["get", "list"], disturbance).await
     }
+    async fn stall(&self, is_stalled: bool) -> bool {
+        let change = if is_stalled { "cluster.x-k8s.io/paused=" } else { "cluster.x-k8s.io/paused-" };
+        self.run(&["annotate", "machinedeployment", "general", change]);
+        true
+    }
     async fn foreign_lives(&self) -> bool {
         self.names("theirs").await.len() == 1
     }
