@@ -1,6 +1,6 @@
 //! Signed calls to AWS, over its query protocol.
 
-use crate::login::{Ring, signer};
+use crate::login::{Ring, Sources, signer};
 use crate::map::Page;
 use crate::provider::AwsConfig;
 use crate::refusal::Refusal;
@@ -54,11 +54,16 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    pub(crate) fn new(service: Service, config: &AwsConfig) -> Result<Self, ProviderError> {
+    pub(crate) fn new(
+        service: Service,
+        config: &AwsConfig,
+        sources: &Sources,
+    ) -> Result<Self, ProviderError> {
         let AwsConfig { region, endpoint, profile, access, .. } = config;
         let client = |timeout| Client::new(timeout, None).map_err(|error| failed("", &error.to_string()));
         let url = crate::endpoint::url(service, region, endpoint.as_deref(), |name| std::env::var(name).ok());
-        let signer = signer(client(LOGIN_TIMEOUT)?, service.name, region, profile.as_deref())?;
+        let signer =
+            signer(client(LOGIN_TIMEOUT)?, service.name, region, profile.as_deref(), sources.clone())?;
         Ok(Self { version: service.version, access: *access, url, client: client(TIMEOUT)?, signer })
     }
 
@@ -141,7 +146,7 @@ impl Api {
         let (mut head, ()) = request.map_err(|error| failed(action, &error.to_string()))?.into_parts();
         self.signer.sign(&mut head, None).await.map_err(|error| {
             let message = format!(
-                "no AWS credentials found{}. docs/providers/aws.md says where Ostler looks",
+                "no AWS credentials found: {error}{}. docs/providers/aws.md says where Ostler looks",
                 cause(&error)
             );
             ProviderError::new(FailureClass::Denied, "OSTLER-P821", message)

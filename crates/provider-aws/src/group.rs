@@ -8,7 +8,7 @@ use crate::check;
 use crate::launch::Launch;
 use crate::map::{GROUP, Instance, Reservation};
 use api::{AutoScaling, Description, Role, missing};
-use ostler_model::{CloudId, CloudPhase, FailureClass, OfferingId, WorkloadId};
+use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, OfferingId, WorkloadId};
 use ostler_provider::{Listing, ProviderError, now};
 use ostler_replicas::{Ledger, Scaler};
 use parking_lot::Mutex;
@@ -68,6 +68,19 @@ impl Groups {
         let group = Scaled { groups: self, name, known: &known };
         let launched = known.scaler.launch(&group, &launch.spec, &launch.token, patience).await?;
         launched.ok_or_else(|| not_yet(name, "launched an instance"))
+    }
+
+    pub(crate) async fn cancel(
+        &self,
+        name: &str,
+        launch: &LaunchToken,
+        patience: Duration,
+    ) -> Result<(), ProviderError> {
+        let known = self.known(name);
+        let group = Scaled { groups: self, name, known: &known };
+        let is_withdrawn = |(): &()| known.ledger.lock().has_withdrawn(launch);
+        let is_done = known.scaler.cancel(&group, launch, patience, is_withdrawn).await?;
+        if is_done { Ok(()) } else { Err(not_yet(name, "lowered its desired capacity")) }
     }
 
     pub(crate) async fn terminate(
@@ -141,6 +154,9 @@ impl Groups {
                 let scaled = Scaled { groups: self, name: &group.name, known: &known };
                 let failed = known.scaler.observe(&scaled, Instant::now()).await.err();
                 listing.warnings.extend(failed.map(|error| error.to_string()));
+            }
+            if let Some((workload, pool)) = pools.get(&group.name) {
+                listing.open_launches.extend(known.ledger.lock().open_launches(workload, pool));
             }
             let blocker = known.blocker(&group);
             roles

@@ -1,15 +1,20 @@
 //! Where AWS's credentials come from.
 
+mod sources;
+
+pub(crate) use sources::Sources;
+
 use bytes::Bytes;
 use http::{Request, Response};
 use ostler_http::Client;
 use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
-use reqsign_aws_v4::{Credential, DefaultCredentialProvider, RequestSigner};
+use reqsign_aws_v4::{Credential, RequestSigner};
 use reqsign_core::crypto::CryptoProvider;
 use reqsign_core::time::Timestamp;
 use reqsign_core::{
-    CommandExecute, CommandOutput, Context, Error, HttpSend, OsEnv, ProvideCredential, Result, Signer,
+    CommandExecute, CommandOutput, Context, Env, Error, HttpSend, OsEnv, ProvideCredential, Result, Signer,
+    StaticEnv,
 };
 use reqsign_file_read_tokio::TokioFileRead;
 use ring::{digest, hmac};
@@ -29,24 +34,26 @@ pub(crate) fn signer(
     service: &str,
     region: &str,
     profile: Option<&str>,
+    sources: Sources,
 ) -> std::result::Result<Signer<Credential>, ProviderError> {
     // Keys in the environment count more than a profile there.
     let of_environment = std::env::var("AWS_PROFILE").ok().filter(|name| !name.is_empty());
     let of_environment = of_environment.filter(|_| std::env::var_os("AWS_ACCESS_KEY_ID").is_none());
     profile.or(of_environment.as_deref()).map_or(Ok(()), exists)?;
+
+    // A web identity takes its endpoint from the profile, which only this variable can name.
+    let mut variables = StaticEnv { home_dir: OsEnv.home_dir(), envs: OsEnv.vars() };
+    if let Some(profile) = profile {
+        variables.envs.insert("AWS_PROFILE".to_owned(), profile.to_owned());
+    }
+
     let context = Context::new()
         .with_crypto(Ring)
-        .with_env(OsEnv)
+        .with_env(variables)
         .with_file_read(TokioFileRead)
         .with_http_send(Web(client))
         .with_command_execute(Programs);
-    let credentials = DefaultCredentialProvider::builder();
-    let credentials = match profile {
-        // A profile that somebody chose counts more than variables.
-        Some(profile) => credentials.with_profile(profile).no_env(),
-        None => credentials,
-    };
-    Ok(Signer::new(context, Expiring(credentials.build()), RequestSigner::new(service, region)))
+    Ok(Signer::new(context, Expiring(sources), RequestSigner::new(service, region)))
 }
 
 /// With a misspelled profile, the search would go on to the role of the instance, which may be in another account.

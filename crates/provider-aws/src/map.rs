@@ -433,6 +433,7 @@ mod tests {
                         cannot_end: None,
                     },
                 ],
+                open_launches: [],
                 strays: [],
                 skipped: [
                     "instance i-4: tag \"ostler-attempt\" is missing",

@@ -6,6 +6,7 @@ use crate::check;
 use crate::events::Events;
 use crate::group::Groups;
 use crate::launch::{self, Launch, Template};
+use crate::login::Sources;
 use crate::map::{self, Instance, Ours, Reservation};
 use crate::market;
 use crate::runs::Runs;
@@ -16,7 +17,8 @@ use ostler_model::{
     Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId,
 };
 use ostler_provider::{
-    Capabilities, DryRun, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, now, tags,
+    Capabilities, DryRun, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool, now,
+    tags,
 };
 use parking_lot::Mutex;
 use serde::de::IgnoredAny;
@@ -90,7 +92,8 @@ impl AwsProvider {
     /// # Errors
     /// `OSTLER-P823` if the system's certificates cannot be read.
     pub fn open(config: AwsConfig) -> Result<Self, ProviderError> {
-        let api = |service| Api::new(service, &config);
+        let sources = Sources::new(config.profile.as_deref());
+        let api = |service| Api::new(service, &config, &sources);
         let ec2 = Arc::new(api(EC2)?);
         Ok(Self {
             runs: Runs::new(ec2.clone()),
@@ -303,6 +306,16 @@ impl Provider for AwsProvider {
         }
         known.launched.insert(token.clone(), id.clone());
         Ok(id)
+    }
+
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        let groups = self.pools.lock().clone();
+        for (group, (workload, pool)) in groups {
+            if workload == launch.workload && pool == launch.pool {
+                return self.groups.cancel(&group, &launch.token, PATIENCE).await;
+            }
+        }
+        Ok(())
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
