@@ -1,10 +1,13 @@
 """A stand-in for AWS, until standard input ends: moto, with some of what it lacks.
 
+- A request that does not fit botocore's models is refused, and makes the exit status 1.
 - A client token makes its instances once, and instances run their user data, also those of Auto Scaling groups.
 - `x1.32xlarge` is out of stock, and so is `m5.large` in the first subnet. The first launch of a `t3.nano` loses its answer.
 - It is also the metadata service from which an instance gets its credentials.
 - `/interrupt/INSTANCE` announces the end of an instance, and `/machines` lists those that run something.
 - `/group/NAME` makes an Auto Scaling group of instances that run the request's body. The group `starved` gets none.
+- From `/stall/NAME` until `/resume/NAME`, an empty group launches nothing.
+- `/expose/NAME/INSTANCE` takes the scale-in protection from an instance of a group.
 - `/fill/COUNT` makes many instances of a site `full`. From then on, pages are as large as AWS's.
 - The launch template `eks` has a network interface, as those of eksctl do. A subnet or security group beside an interface is refused.
 - A `t3.small` ends while it starts, as with a KMS key that may not be used. Unknown instance types are refused.
@@ -38,13 +41,15 @@ from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_ba
 from werkzeug.serving import WSGIRequestHandler, make_server
 
 import boto3
+from models import request_faults
 
 runpy.run_path(os.path.join(os.path.dirname(__file__), "../../../../tools/moto/fast_tags.py"))
 moto = DomainDispatcherApplication(create_backend_app)
 launching = threading.Lock()
 launched, lost, interrupted, machines = {}, set(), {}, {}
-scripts, starved, spot_prices = {}, [], {}
+scripts, starved, stalled, spot_prices = {}, [], {}, {}
 denied, lagging, stillborn = set(), threading.Event(), set()
+malformed = set()
 out_of_stock = {("x1.32xlarge", None)}
 home = tempfile.TemporaryDirectory()
 # Calls at once, and then per second. EC2 documents them for each kind of call.
@@ -71,6 +76,12 @@ def app(environ, start):
         denied.update(rest[0].split(","))
     elif command == "spot":
         spot_prices[rest[0]] = float(rest[1])
+    elif command == "stall":
+        stalled[rest[0]] = 0
+    elif command == "resume":
+        scaling.set_desired_capacity(AutoScalingGroupName=rest[0], DesiredCapacity=stalled.pop(rest[0]))
+    elif command == "expose":
+        scaling.set_instance_protection(AutoScalingGroupName=rest[0], InstanceIds=rest[1:], ProtectedFromScaleIn=False)
     elif command == "lag":
         lagging.set()
     elif command == "latest":
@@ -145,6 +156,10 @@ def metadata(path):
 def call(environ, query):
     action = query.get("Action")
     counted[action] += 1
+    is_own = "Boto3" in environ.get("HTTP_USER_AGENT", "")
+    if action and not is_own and (faults := request_faults(query)):
+        malformed.update(faults)
+        return refusal("ValidationError", faults[0], "400 Bad Request")
     if is_too_often(action):
         counted["refused"] += 1
         return refusal("RequestLimitExceeded", "Request limit exceeded.")
@@ -167,7 +182,12 @@ def call(environ, query):
         query["MaxResults"] = str(1000 // PAGE) if counted["fill"] else "1000" if scripts else "2"
     if query.get("AutoScalingGroupName") == "starved" and action in ("SetDesiredCapacity", "DescribeScalingActivities"):
         return starve(query)
+    if action == "SetDesiredCapacity" and query["AutoScalingGroupName"] in stalled:
+        stalled[query["AutoScalingGroupName"]] = int(query["DesiredCapacity"])
+        return "200 OK", b"<Answer/>"
     status, answer = forward(environ, query)
+    if desired := stalled.get(query.get("AutoScalingGroupNames.member.1")):
+        answer = answer.replace(b"<DesiredCapacity>0<", b"<DesiredCapacity>%d<" % desired)
     if query.get("AutoScalingGroupNames.member.1") == "starved" and starved:
         answer = answer.replace(b"<DesiredCapacity>0<", b"<DesiredCapacity>%d<" % starved[-1])
     if action == "TerminateInstances" and status.startswith("200"):
@@ -353,3 +373,4 @@ print(json.dumps({"url": url, "subnets": subnets, "image": image, "variables": v
 sys.stdin.read()
 for instance in list(machines):
     end(instance)
+sys.exit("\n".join(sorted(malformed)) or None)

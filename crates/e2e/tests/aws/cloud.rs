@@ -1,4 +1,3 @@
-use ostler_testkit::ray::{NEWEST, environment};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -17,6 +16,13 @@ pub(crate) struct Cloud {
     pub(crate) variables: BTreeMap<String, String>,
 }
 
+/// The Python that has moto and botocore.
+pub(crate) fn python() -> Command {
+    let python = ostler_testkit::cache().join("moto/bin/python");
+    assert!(python.exists(), "there is no stand-in for AWS: run `make moto-env`");
+    Command::new(python)
+}
+
 /// Ends with this.
 pub(crate) struct Running {
     pub(crate) cloud: Cloud,
@@ -25,9 +31,7 @@ pub(crate) struct Running {
 
 impl Running {
     pub(crate) fn start() -> Self {
-        let python = environment(NEWEST).parent().expect("a cache").join("moto/bin/python");
-        assert!(python.exists(), "there is no stand-in for AWS: run `make moto-env`");
-        let mut process = Command::new(python)
+        let mut process = python()
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/aws/cloud.py"))
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/providers/aws.md"))
             .stdin(Stdio::piped())
@@ -58,7 +62,9 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         drop(self.process.stdin.take());
-        let _ = self.process.wait();
+        // A signal at the interpreter's exit says nothing about the requests.
+        let has_faults = self.process.wait().is_ok_and(|status| status.code() == Some(1));
+        assert!(!has_faults || std::thread::panicking(), "the requests above do not fit botocore's models");
     }
 }
 
@@ -77,6 +83,16 @@ impl Cloud {
     /// Makes an Auto Scaling group whose instances run this.
     pub(crate) fn make_group(&self, name: &str, script: &str) {
         ureq::post(format!("{}/group/{name}", self.url)).send(script).expect("it is made");
+    }
+
+    /// Takes the scale-in protection from an instance of a group.
+    pub(crate) fn expose(&self, group: &str, instance: &str) {
+        self.get(&format!("expose/{group}/{instance}"));
+    }
+
+    /// While an empty group is stalled, its desired capacity can be set, but it launches nothing.
+    pub(crate) fn stall(&self, group: &str, is_stalled: bool) {
+        self.get(&format!("{}/{group}", if is_stalled { "stall" } else { "resume" }));
     }
 
     /// From now on, this type has this spot price, and all others one by their size.

@@ -121,6 +121,13 @@ impl conformance::Subject for Grouped {
         self.0.deny(if is_denied { "TerminateInstanceInAutoScalingGroup" } else { "" });
         is_denied
     }
+    async fn stall(&self, is_stalled: bool) -> bool {
+        self.0.stall("workers", is_stalled);
+        true
+    }
+    fn stores_open_launches(&self) -> bool {
+        false
+    }
     async fn foreign_lives(&self) -> bool {
         conformance::Subject::foreign_lives(&self.0).await
     }

@@ -4,6 +4,7 @@ mod cloud;
 mod contract;
 mod faults;
 mod groups;
+mod models;
 mod neighbours;
 #[allow(dead_code, reason = "the tests of Kubernetes nodes use all of it")]
 #[path = "../kubernetes/ostler.rs"]
