@@ -6,10 +6,11 @@
 The image has two layers: what Debian contributes (the C library, the certificate authorities and a static bash, because KubeRay up to 1.6 starts the autoscaler with
 bash), and Ostler with a program called `ray`. The same input gives the same image.
 """
-import gzip, hashlib, io, json, os, platform, subprocess, sys, tarfile
+import gzip, hashlib, io, json, os, platform, subprocess, sys, tarfile, tomllib
 from pathlib import Path
 
 HERE = Path(__file__).parent
+VERSION = tomllib.loads((HERE / "../../Cargo.toml").read_text())["workspace"]["package"]["version"]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostler" / "image-packages"
 # A binary that is linked for an old glibc also asks for the libraries that newer ones have merged into libc.
 MERGED = ["libpthread.so.", "libdl.so.", "librt.so.", "libutil.so."]
@@ -43,6 +44,8 @@ def debian_files():
     names = sorted(name for name in tarfile.open(fileobj=io.BytesIO(unpacked)).getnames() if name.endswith(".crt"))
     files[AUTHORITIES] = (0o644, b"".join(tarfile_contents(unpacked, name) for name in names))
     files["bin/bash"] = "bash-static"
+    # A `command` that is a text runs in this shell.
+    files["bin/sh"] = "bash-static"
     files["etc/nsswitch.conf"] = (0o644, b"hosts: files dns\n")
     return files
 
@@ -115,8 +118,8 @@ def main(binary, archive):
         "layers": [blob(gzip.compress(data, LEVEL, mtime=0), "layer.v1.tar+gzip") for data in layers],
     }
     reference = blob(json.dumps(manifest).encode(), "manifest.v1+json")
-    # The second name is for containerd, and with it kind.
-    names = {"org.opencontainers.image.ref.name": "latest", "io.containerd.image.name": "docker.io/library/ostler:latest"}
+    # The second name is for containerd, and with it kind. It is the one that the chart and the manifests run.
+    names = {"org.opencontainers.image.ref.name": "latest", "io.containerd.image.name": f"docker.io/library/ostler:{VERSION}"}
     reference["annotations"] = names
     files = {"oci-layout": {"imageLayoutVersion": "1.0.0"}, "index.json": {"schemaVersion": 2, "manifests": [reference]}}
     files = {name: json.dumps(value).encode() for name, value in files.items()}

@@ -18,6 +18,11 @@ tools/dist/unpack-image.py "$dir"/*-image.tar "$work/image"
 unshare --map-root-user "$(command -v chroot)" "$work/image" /bin/bash -c -- 'PATH=/usr/local/bin; ray kuberay-autoscaler --help' >/dev/null
 "${PYTHON:-python3}" tools/dist/test_https.py "$work/image"
 
+# The image has a shell for commands, and is loaded under the name that the manifests run.
+unshare --map-root-user "$(command -v chroot)" "$work/image" /bin/sh -c '/usr/local/bin/ostler --version'
+image=$(sed -n 's/^ *image: //p' deploy/ostler.yaml)
+tar -xOf "$dir"/*-image.tar index.json | grep -qF "/$image\""
+
 for bin in "$work/venv/bin" "$work/tarball"; do
     ostler() { env -i PATH="$bin" HOME="$work" ostler "$@"; }
     ostler --version

@@ -136,11 +136,6 @@ fn the_chart_makes_the_objects_of_the_manifests() {
     let annotations =
         deployment["spec"]["template"]["metadata"]["annotations"].as_object_mut().expect("some");
     assert!(annotations.remove("checksum/config").is_some());
-    let container = &mut deployment["spec"]["template"]["spec"]["containers"][0];
-    let version = concat!("ostler:", env!("CARGO_PKG_VERSION"));
-    assert_eq!(container["image"], json!(version), "the chart's version is the program's");
-    container["image"] = json!("ostler:latest");
-    assert!(container.as_object_mut().expect("a container").remove("imagePullPolicy").is_some());
 
     let service = chart.get_mut("Service ostler/ostler").expect("a Service");
     for labels in ["/metadata/labels", "/spec/selector"] {
@@ -188,7 +183,7 @@ fn reused_values_get_the_defaults_that_they_lack() {
     let more = "{api: {tokenSecret: mine}, permissions: {surge: true}, serviceMonitor: {enabled: true}, \
                 alerts: {enabled: true}, dashboard: {enabled: true}}";
 
-    for release in ["0.1.0", "0.2.0", "0.3.0"] {
+    for release in ["0.1.0", "0.2.0", "0.3.0", "0.4.0"] {
         let old = text(&format!("xtask/tests/chart-values/{release}.yaml"));
         std::fs::write(reusing.chart.join("values.yaml"), &old).expect("a file");
         let file = format!("--values={}", reusing.chart.join("values.yaml").display());
@@ -281,6 +276,45 @@ fn values_are_honoured() {
     assert!(!on_disk["Role mine/ostler"].to_string().contains("-records"), "no right that is not used");
 }
 
+/// With `latest`, a kubelet would ask a public registry even for an image that has been loaded.
+#[test]
+fn manifests_run_the_loaded_image_of_this_version() {
+    for file in ["deploy/ostler.yaml", "deploy/polars.yaml"] {
+        let objects = objects(&text(file));
+        let mut containers =
+            objects.values().map(|object| &object["spec"]["template"]["spec"]["containers"][0]);
+        let container = containers.find(|container| container["name"] == "ostler").expect("it runs Ostler");
+
+        assert_eq!(container["image"], concat!("ostler:", env!("CARGO_PKG_VERSION")), "{file}");
+        assert_eq!(container["imagePullPolicy"], "IfNotPresent", "{file}");
+    }
+}
+
+#[test]
+fn variables_and_a_cloud_identity_apply_in_every_mode() {
+    let Some(helm) = Helm::built() else { return };
+    let annotations = json!({"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/ostler"});
+    let proxy =
+        json!({"name": "HTTPS_PROXY", "valueFrom": {"secretKeyRef": {"name": "proxy", "key": "url"}}});
+
+    for (mode, count) in [("shadow: false", 2), ("shadow: true", 1), ("record: true", 1)] {
+        let values = format!("{mode}\nenv: [{proxy}]\nserviceAccount: {{annotations: {annotations}}}");
+        let chart = helm.renders("mine", Some(&values));
+        let container = &chart["Deployment mine/ostler"]["spec"]["template"]["spec"]["containers"][0];
+        let variables = container["env"].as_array().expect("a list");
+
+        assert_eq!((variables.len(), variables.last()), (count, Some(&proxy)), "{mode}");
+        assert_eq!(chart["ServiceAccount mine/ostler"]["metadata"]["annotations"], annotations, "{mode}");
+    }
+}
+
+/// Argo CD renders the chart without a cluster, and applies every difference.
+#[test]
+fn with_its_own_token_the_chart_always_renders_the_same() {
+    let Some(helm) = Helm::built() else { return };
+    assert_eq!(helm.renders("mine", Some(VALUES)), helm.renders("mine", Some(VALUES)));
+}
+
 #[test]
 fn a_shadow_runs_alone() {
     let Some(helm) = Helm::built() else { return };
@@ -309,6 +343,9 @@ fn a_recorder_may_only_read_and_keeps_its_recording_on_a_volume() {
             "ServiceAccount"
         ]
     );
+
+    let claim = &chart["PersistentVolumeClaim mine/ostler"];
+    assert_eq!(claim["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
 
     let role = chart.values().find(|object| object["kind"] == "ClusterRole").expect("it is listed");
     let rules = role["rules"].as_array().expect("a list");
@@ -341,6 +378,7 @@ fn a_configuration_that_makes_no_sense_is_refused() {
         ("persistence: {enabled: true}", "only one replica can use the volume"),
         ("config: 'workloads: {a: {kind: ray}}'", "there is no standby"),
         ("replica: 2", "replica"),
+        ("env: {HTTPS_PROXY: proxy}", "env"),
     ] {
         let said = helm.run(&["template", "ostler"], Some(values)).expect_err("it is refused");
         assert!(said.contains(why), "{said}");

@@ -25,6 +25,7 @@ shadow: false
 
 # Only record the cluster for `ostler savings --from` (docs/guides/savings.md), with rights to read and nothing else. `config` is
 # not used. The recording is on a volume as `persistence` describes it, whether that is enabled or not.
+# Give it 2Gi. Helm never deletes that volume.
 record: false
 
 # One replica leads, and another one takes over when it stops. A shadow runs alone, and so does an Ostler without a Kubernetes
@@ -33,6 +34,7 @@ replicas: 2
 
 # The records are in ConfigMaps of the release's namespace, so no volume is needed. Providers that keep files, such as `exec` and `ssh`,
 # need one, and then the records are on it as well. Only one replica can use it.
+# These providers also need an image with the programs that they run.
 persistence:
   enabled: false
   size: 1Gi
@@ -43,6 +45,13 @@ persistence:
 api:
   listen: "0.0.0.0:8270"           # "[::]:8270" in an IPv6 cluster
   tokenSecret: ""                  # a Secret with the key `token`; the chart creates one if this is empty
+                                   # Argo CD and `helm template` need it: they would render a new token each time
+
+serviceAccount:
+  annotations: {}                  # eks.amazonaws.com/role-arn: arn:aws:iam::111122223333:role/ostler
+
+# More environment variables of the container, written as in a pod.
+env: []                            # - {name: HTTPS_PROXY, value: "http://proxy.example:3128"}
 
 # Permissions for moves without an eviction (docs/guides/moves.md).
 permissions:

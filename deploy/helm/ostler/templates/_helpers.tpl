@@ -7,6 +7,8 @@ as well. Every template includes this first. The first release ran one replica, 
   "record" false
   "replicas" 1
   "api" (dict "listen" "0.0.0.0:8270" "tokenSecret" "")
+  "serviceAccount" (dict "annotations" dict)
+  "env" list
   "permissions" (dict "annotatePods" true "surge" false)
   "serviceMonitor" (dict "enabled" false "interval" "30s" "labels" dict)
   "alerts" (dict "enabled" false "labels" dict)
@@ -146,6 +148,12 @@ kind: PersistentVolumeClaim
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
+  {{- if .Values.record }}
+  # The recording outlives the switch to live scaling.
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+  {{- end }}
 spec:
   accessModes: [{{ .Values.persistence.accessMode }}]
   {{- with .Values.persistence.storageClassName }}

@@ -46,6 +46,10 @@ spec:
         ostler.dev/do-not-disrupt: "true"
         {{- end }}
         checksum/config: {{ sha256sum $config }}
+        {{- with .Values.serviceAccount.annotations }}
+        # A pod gets the cloud identity of its account only when it is created.
+        checksum/account: {{ toJson . | sha256sum }}
+        {{- end }}
     spec:
       {{- include "ostler.pod" . | nindent 6 }}
       {{- if gt $replicas 1 }}
@@ -69,10 +73,15 @@ spec:
             {{- if .Values.shadow }}
             - --shadow
             {{- end }}
-          {{- if include "ostler.in_cluster" . }}
-          # For `ostler journal` and `ostler explain` in this container.
+          {{- if or (include "ostler.in_cluster" .) .Values.env }}
           env:
+            {{- if include "ostler.in_cluster" . }}
+            # For `ostler journal` and `ostler explain` in this container.
             - {name: OSTLER_STORE, value: "kubernetes:{{ .Release.Namespace }}/{{ .Release.Name }}"}
+            {{- end }}
+            {{- with .Values.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           {{- end }}
           ports:
             - {name: api, containerPort: {{ include "ostler.port" . }}}

@@ -24,6 +24,9 @@ spec:
         - name: ostler
           {{- include "ostler.container" . | nindent 10 }}
           args: [record, /var/lib/ostler/recording, --log-format, json]
+          {{- with .Values.env }}
+          env: {{- toYaml . | nindent 12 }}
+          {{- end }}
           volumeMounts:
             - {name: store, mountPath: /var/lib/ostler}
       volumes:
