@@ -16,7 +16,7 @@ use ostler_model::{
     WorkloadPolicy,
 };
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
-use ostler_provider::{LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ServedPool};
+use ostler_provider::{LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ServedPool, Taints};
 use ostler_workload::Workload;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,6 +113,11 @@ impl LaunchContext {
         let pool = &self.pool.offering;
         let mut environment = self.environment.clone();
         environment.extend(self.name_variable.map(|name| (name.to_owned(), instance.to_string())));
+        let taints = match &pool.node {
+            Some(node) => Taints { permanent: node.taints.clone(), startup: node.startup_taints.clone() },
+            None => Taints::default(),
+        };
+
         LaunchSpec {
             workload: pool.pool.workload.clone(),
             pool: pool.id.clone(),
@@ -122,6 +127,7 @@ impl LaunchContext {
             instance_type: pool.instance_type.clone(),
             resources: pool.resources.clone(),
             labels: pool.labels.clone(),
+            taints,
             tags: self.pool.tags.clone(),
             template: self.pool.template.clone(),
             environment,

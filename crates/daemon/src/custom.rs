@@ -39,3 +39,42 @@ fn open(calls: &CallsConfig, backend: Backend, access: Access) -> Opened {
     });
     Ok(Arc::new(opened?))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connections::LaunchContext;
+    use crate::reload::tests::configuration;
+    use ostler_config::ProviderConfig;
+    use serde_json::Value;
+
+    fn first_block<'a>(text: &'a str, language: &str) -> &'a str {
+        text.split("```").find_map(|block| block.strip_prefix(language)).expect("a block")
+    }
+
+    #[tokio::test]
+    async fn the_launch_request_of_a_kubernetes_pool_is_that_of_the_manual() {
+        let page = include_str!("../../../docs/providers/custom.md");
+        let (_, section) = page.split_once("## Kubernetes nodes").expect("the section");
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut all = configuration(first_block(section, "yaml"));
+        let Some(ProviderConfig::Exec(mut config)) = all.providers.remove("mine") else {
+            panic!("no command")
+        };
+        config.command = Command::Shell(r#"cat >request; echo '{"id": "vm"}'; :"#.to_owned());
+        config.working_dir = dir.path().into();
+        config.calls.state_dir = dir.path().join("state");
+
+        let provider = command(&config, Access::ReadWrite).expect("a good configuration");
+        let pool = all.workloads[0].pools[0].clone();
+        let context = LaunchContext { provider, pool, environment: Default::default(), name_variable: None };
+        context.provider.launch(&context.spec("i".into(), 1), &"i.1".into()).await.expect("a machine");
+
+        let sent = std::fs::read(dir.path().join("request")).expect("a request");
+        let sent: Value = serde_json::from_slice(&sent).expect("JSON");
+        let documented: Value = serde_json::from_str(first_block(section, "json")).expect("JSON");
+        for (key, value) in documented.as_object().expect("an object") {
+            assert_eq!(sent[key], *value, "{key}");
+        }
+    }
+}

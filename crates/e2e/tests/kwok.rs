@@ -97,6 +97,7 @@ fn spec(site: &str, instance: &str) -> LaunchSpec {
         instance_type: "m.large".into(),
         resources: Resources::from_iter([amount("cpu", 4), amount("memory", 1 << 34), amount("pods", 110)]),
         labels: Labels::from([("place".into(), site.into())]),
+        taints: Default::default(),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         template: json!({"boot": "0s"}),
         environment: BTreeMap::new(),

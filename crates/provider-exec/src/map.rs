@@ -17,7 +17,7 @@ pub(crate) fn launch_request(
     token: &LaunchToken,
     tags: &BTreeMap<String, String>,
 ) -> String {
-    let request = json!({
+    let mut request = json!({
         "token": token.as_str(),
         "workload": spec.workload,
         "pool": spec.pool,
@@ -29,6 +29,13 @@ pub(crate) fn launch_request(
         "environment": spec.environment,
         "tags": tags,
     });
+
+    // A provider may refuse fields that it does not know, so pools without taints send none.
+    for (key, taints) in [("taints", &spec.taints.permanent), ("startup_taints", &spec.taints.startup)] {
+        if !taints.is_empty() {
+            request[key] = taints.iter().map(ToString::to_string).collect();
+        }
+    }
     request.to_string()
 }
 

@@ -115,6 +115,7 @@ async fn launch_all(provider: &Arc<KwokProvider>, count: usize) -> Vec<CloudId> 
         instance_type: String::new(),
         resources: Resources(amounts.into()),
         labels: Labels::new(),
+        taints: Default::default(),
         tags: BTreeMap::new(),
         template: json!({"boot": "2s"}),
         environment: BTreeMap::new(),

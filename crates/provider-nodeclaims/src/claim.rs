@@ -288,6 +288,7 @@ mod tests {
             ]
             .map(|(key, value)| (key.into(), value.into()))
             .into(),
+            taints: Default::default(),
             tags: BTreeMap::new(),
             template: json!({"node_class": class, "taints": ["dedicated=x:NoSchedule"]}),
             environment: BTreeMap::new(),

@@ -144,6 +144,7 @@ mod tests {
             instance_type: String::new(),
             resources: Default::default(),
             labels: Default::default(),
+            taints: Default::default(),
             tags: [("team", "blue"), ("cost center", "4 711")].map(|(k, v)| (k.into(), v.into())).into(),
             template: Value::Null,
             environment: environment.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),

@@ -91,6 +91,7 @@ mod tests {
             instance_type: "big".into(),
             resources: amounts.into_iter().collect(),
             labels: [("zone".into(), "a".into()), ("team".into(), "blue".into())].into(),
+            taints: Default::default(),
             tags: BTreeMap::new(),
             template,
             environment: BTreeMap::from([

@@ -2,6 +2,7 @@
 
 use crate::error::ProviderError;
 use async_trait::async_trait;
+use ostler_model::kube::Taint;
 use ostler_model::{
     CloudId, CloudInstance, InstanceId, Labels, LaunchToken, Millis, Node, NodeKind, OfferingId, Price,
     Resources, WorkloadId,
@@ -181,6 +182,7 @@ impl ServedPool {
             instance_type: String::new(),
             resources: Resources::default(),
             labels: Labels::default(),
+            taints: Taints::default(),
             tags: BTreeMap::new(),
             template: self.template.clone(),
             environment: BTreeMap::new(),
@@ -254,6 +256,8 @@ pub struct LaunchSpec {
     pub resources: Resources,
     /// Labels that the workload's node must have.
     pub labels: Labels,
+    /// Taints that a Kubernetes node must register with.
+    pub taints: Taints,
     /// The user's tags, which every machine must carry. Those that begin with [`tags::PREFIX`](crate::tags::PREFIX) are
     /// refused.
     pub tags: BTreeMap<String, String>,
@@ -262,6 +266,15 @@ pub struct LaunchSpec {
     /// What programs on the machine must know to join (e.g. `RAY_ADDRESS`). May hold secrets: a provider passes
     /// them on, and never logs or stores them.
     pub environment: BTreeMap<String, String>,
+}
+
+/// The taints of a pool's nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Taints {
+    /// Those that stay.
+    pub permanent: Vec<Taint>,
+    /// Those that something in the cluster removes once the node has started.
+    pub startup: Vec<Taint>,
 }
 
 impl fmt::Debug for LaunchSpec {

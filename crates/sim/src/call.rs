@@ -199,6 +199,7 @@ impl World {
             instance_type: pool.instance_type.clone(),
             resources: pool.resources.clone(),
             labels: pool.labels.clone(),
+            taints: Default::default(),
             tags: BTreeMap::new(),
             template: template.unwrap_or_default(),
             environment: BTreeMap::new(),

@@ -108,6 +108,7 @@ fn spec(instance: &str, class: &str) -> LaunchSpec {
             (SITE.into(), KUBELETS.into()),
             ("karpenter.sh/capacity-type".into(), "spot".into()),
         ]),
+        taints: Default::default(),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         template: template(class),
         environment: BTreeMap::new(),

@@ -117,6 +117,7 @@ fn spec(instance: &str, template: Value) -> LaunchSpec {
         instance_type: String::new(),
         resources: Default::default(),
         labels: Default::default(),
+        taints: Default::default(),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         template,
         environment: BTreeMap::new(),

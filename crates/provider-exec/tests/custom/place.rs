@@ -105,6 +105,7 @@ fn spec(instance: &str) -> LaunchSpec {
         instance_type: "small".into(),
         resources: Default::default(),
         labels: Default::default(),
+        taints: Default::default(),
         tags: BTreeMap::from([("team".into(), "blue \"and\" green".into())]),
         template: json!({"command": "exec sleep 600"}),
         environment: BTreeMap::from([("JOIN_SECRET".into(), "a-secret".into())]),

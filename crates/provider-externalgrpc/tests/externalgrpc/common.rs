@@ -98,6 +98,7 @@ pub(crate) fn spec(instance: &str) -> LaunchSpec {
         instance_type: "small".into(),
         resources: Default::default(),
         labels: Default::default(),
+        taints: Default::default(),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         template: serde_json::json!({"group": "g"}),
         environment: BTreeMap::from([("JOIN_SECRET".into(), "a-secret".into())]),

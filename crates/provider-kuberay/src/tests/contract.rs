@@ -35,6 +35,7 @@ pub(super) fn spec(pool: &str, instance: &str) -> LaunchSpec {
         instance_type: String::new(),
         resources: Default::default(),
         labels: Default::default(),
+        taints: Default::default(),
         tags: Default::default(),
         template: json!(null),
         environment: Default::default(),

@@ -81,6 +81,7 @@ pub fn spec(instance: &str) -> LaunchSpec {
         instance_type: "small".into(),
         resources: Default::default(),
         labels: Default::default(),
+        taints: Default::default(),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         template: serde_json::Value::Null,
         environment: BTreeMap::from([("JOIN_SECRET".into(), "a-secret".into())]),

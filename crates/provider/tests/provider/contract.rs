@@ -14,6 +14,7 @@ fn spec() -> LaunchSpec {
         instance_type: "m".into(),
         resources: Default::default(),
         labels: Default::default(),
+        taints: Default::default(),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         template: serde_json::Value::Null,
         environment: BTreeMap::from([("RAY_AUTH_TOKEN".into(), "a-secret".into())]),

@@ -20,6 +20,7 @@ fn spec(pool: &str, instance: &str) -> LaunchSpec {
         instance_type: String::new(),
         resources: Default::default(),
         labels: Default::default(),
+        taints: Default::default(),
         tags: BTreeMap::from([("team".into(), "blue".into())]),
         template: serde_json::Value::Null,
         environment: BTreeMap::new(),

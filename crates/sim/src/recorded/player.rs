@@ -226,6 +226,7 @@ impl<'t> Part<'t> {
             instance_type: pool.instance_type.clone(),
             resources: pool.resources.clone(),
             labels: pool.labels.clone(),
+            taints: Default::default(),
             tags: BTreeMap::new(),
             template: serde_json::Value::Null,
             environment: BTreeMap::new(),

@@ -30,6 +30,7 @@ fn spec(pool: &str, instance: &str) -> LaunchSpec {
         instance_type: String::new(),
         resources: Default::default(),
         labels: Default::default(),
+        taints: Default::default(),
         tags: BTreeMap::from([("cost center".into(), "4 711".into())]),
         template: Value::Null,
         environment: BTreeMap::new(),
