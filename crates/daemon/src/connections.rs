@@ -88,6 +88,8 @@ struct Parts {
     workloads: BTreeMap<WorkloadId, Connected>,
     pokes: BTreeMap<Source, Arc<Notify>>,
     shutdown: Option<Shutdown>,
+    /// A launch may leave the listing before its cancellation is complete.
+    to_cancel: BTreeSet<(ProviderId, OpenLaunch)>,
 }
 
 /// Every machine is to end.
@@ -257,13 +259,20 @@ impl Connections {
         self.parts.lock().shutdown.is_some()
     }
 
-    /// Cancels launches that have no machine yet, and takes them out of the set.
-    ///
-    /// # Errors
-    /// [`DaemonError::Unusable`] if some are left.
-    pub async fn cancel(&self, launches: &mut BTreeSet<(ProviderId, OpenLaunch)>) -> Result<(), DaemonError> {
+    /// Cancels the open launches of the configured workloads.
+    async fn cancel_open_launches(&self) -> Result<(), DaemonError> {
+        for (id, listing) in self.listings().await? {
+            let mut parts = self.parts.lock();
+            for launch in listing.open_launches {
+                if parts.workloads.contains_key(&launch.workload) {
+                    parts.to_cancel.insert((id.clone(), launch));
+                }
+            }
+        }
+
+        let launches = self.parts.lock().to_cancel.clone();
         let mut calls = tokio::task::JoinSet::new();
-        for (id, launch) in launches.clone() {
+        for (id, launch) in launches {
             let Some(provider) = self.provider(&id) else { continue };
             calls.spawn(async move { (provider.cancel(&launch).await, id, launch) });
         }
@@ -275,7 +284,7 @@ impl Connections {
                     format!("provider {id} may still create a machine for pool {}: {failure}", launch.pool);
                 result = Err(DaemonError::Unusable(message));
             } else {
-                launches.remove(&(id, launch));
+                self.parts.lock().to_cancel.remove(&(id, launch));
             }
         }
         result
@@ -292,11 +301,19 @@ impl Connections {
             .unwrap_or_default()
     }
 
-    /// What every provider lists now.
+    /// What every provider lists now. During a shutdown, open launches are cancelled first, so that no
+    /// machine can come after this listing.
     ///
     /// # Errors
-    /// [`DaemonError::Unusable`] if a provider cannot be listed.
+    /// [`DaemonError::Unusable`] if a provider cannot be listed, or a launch cannot be cancelled.
     pub async fn list_all(&self) -> Result<BTreeMap<ProviderId, Listing>, DaemonError> {
+        if self.is_shutting_down() {
+            self.cancel_open_launches().await?;
+        }
+        self.listings().await
+    }
+
+    async fn listings(&self) -> Result<BTreeMap<ProviderId, Listing>, DaemonError> {
         let providers = self.parts.lock().calls.clone();
         let mut listings = BTreeMap::new();
         for (id, provider) in providers {

@@ -11,7 +11,7 @@ use ostler_daemon::{
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, ProviderId, WorkloadId,
 };
-use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError};
+use ostler_provider::{Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError};
 use ostler_store::SqliteStore;
 use ostler_testkit::polars::http;
 use ostler_testkit::ports::free_address;
@@ -32,11 +32,17 @@ struct Scripted {
     hangs: watch::Sender<bool>,
     chooses: bool,
     machines: Mutex<BTreeMap<CloudId, CloudInstance>>,
+    open_launches: Mutex<Vec<OpenLaunch>>,
 }
 
 impl Scripted {
     fn new(hangs: bool, chooses: bool) -> Arc<Self> {
-        Arc::new(Self { hangs: watch::Sender::new(hangs), chooses, machines: Mutex::default() })
+        Arc::new(Self {
+            hangs: watch::Sender::new(hangs),
+            chooses,
+            machines: Mutex::default(),
+            open_launches: Mutex::default(),
+        })
     }
 
     /// A call that is caught fails once the provider has recovered, as if its deadline had come just then.
@@ -73,7 +79,12 @@ impl Provider for Scripted {
 
     async fn list(&self) -> Result<Listing, ProviderError> {
         self.answers().await?;
-        Ok(Listing { instances: self.machines().values().cloned().collect(), ..Listing::default() })
+        let open_launches = self.open_launches.lock().expect("nobody panics").clone();
+        Ok(Listing {
+            instances: self.machines().values().cloned().collect(),
+            open_launches,
+            ..Listing::default()
+        })
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
@@ -96,6 +107,11 @@ impl Provider for Scripted {
         };
         self.machines().insert(id.clone(), machine);
         Ok(id)
+    }
+
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        self.open_launches.lock().expect("nobody panics").retain(|open| open != launch);
+        Ok(())
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
@@ -331,4 +347,26 @@ async fn a_provider_that_chooses_itself_is_not_asked_to_spare_anybody() {
     daemon.until_shown(&mut client, (4, 4)).await;
     assert_eq!(daemon.rest("POST", "/scale_to", "{\"amount\": 1}").await.0, 204);
     daemon.until_shown(&mut client, (1, 1)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_cancels_the_open_launches_of_its_workloads() {
+    let text = "
+workloads: {ours: {kind: polars, rest: {listen: '127.0.0.1:0'}, pools: {worker: {provider: here, max: 1}}}}
+providers: {here: {type: process, command: 'true'}}
+";
+    let read = |_: &Path| Err("no files here".to_owned());
+    let loaded = load(text, Path::new("/x/ostler.yaml"), &|_| None, &read, &Overrides::default());
+    let open =
+        |workload: &str| OpenLaunch { workload: workload.into(), pool: "worker".into(), token: "i.1".into() };
+    let provider = Scripted::new(false, false);
+    provider.open_launches.lock().expect("nobody panics").extend([open("ours"), open("theirs")]);
+
+    let outside = Arc::new(Outside(RealOutside::default(), provider));
+    let connections = Connections::new(outside, loaded.expect("no mistakes").configuration).expect("usable");
+    let listed = async || connections.list_all().await.expect("a listing")["here"].open_launches.clone();
+    assert_eq!(listed().await, [open("ours"), open("theirs")]);
+
+    connections.shut_down(true);
+    assert_eq!(listed().await, [open("theirs")]);
 }
