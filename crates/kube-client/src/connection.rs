@@ -1,7 +1,8 @@
 //! Where the API server is, and who we are.
 
 use crate::error::{Cause, KubeError, chain};
-use crate::read_only;
+use crate::session::Session;
+use crate::{proxy, read_only};
 use kube::client::ClientBuilder;
 use kube::config::Kubeconfig;
 use kube::{Client, Config};
@@ -41,8 +42,13 @@ impl Connection {
     /// # Errors
     /// [`Cause::Config`]
     pub fn client(&self) -> Result<Client, KubeError> {
-        let builder = ClientBuilder::try_from(self.config()?);
-        let builder = builder.map_err(|error| invalid("the kubeconfig", &chain(&error)))?;
+        let pinned = Self { context: self.context_name(), ..self.clone() };
+        let config = pinned.config()?;
+        let session =
+            Session::open(pinned, &config).map_err(|error| invalid("the kubeconfig", &chain(&*error)))?;
+
+        let service = tower::service_fn(move |request| session.clone().send(request));
+        let builder = ClientBuilder::new(service, config.default_namespace);
         Ok(match self.access {
             Access::ReadOnly => builder.with_layer(&FilterLayer::new(read_only::admit)).build(),
             Access::ReadWrite => builder.build(),
@@ -85,8 +91,23 @@ impl Connection {
         if self.context.is_some() {
             file.current_context.clone_from(&self.context);
         }
-        Config::try_from(file).map_err(|error| invalid(&place, &chain(&error)))
+
+        // kube falls back on `HTTPS_PROXY` for every server.
+        let has_own_proxy = own_proxy(&file).is_some();
+        let mut config = Config::try_from(file).map_err(|error| invalid(&place, &chain(&error)))?;
+        if !has_own_proxy && !proxy::applies_to(&config.cluster_url) {
+            config.proxy_url = None;
+        }
+        Ok(config)
     }
+}
+
+/// Returns the `proxy-url` of the current context's cluster.
+fn own_proxy(file: &Kubeconfig) -> Option<&str> {
+    let current = file.current_context.as_ref()?;
+    let context = file.contexts.iter().find(|named| named.name == *current)?.context.as_ref()?;
+    let cluster = file.clusters.iter().find(|named| named.name == context.cluster)?.cluster.as_ref()?;
+    cluster.proxy_url.as_deref().filter(|url| !url.is_empty())
 }
 
 fn invalid(what: &str, error: &dyn Display) -> KubeError {

@@ -1,7 +1,10 @@
 //! What the errors of an API server mean.
 
 use kube::Error;
+use kube::client::AuthError;
 use ostler_model::FailureClass;
+use std::io;
+use std::time::Duration;
 
 /// The API server's messages can contain whole objects.
 const REASON_MAX: usize = 1000;
@@ -91,6 +94,62 @@ impl KubeError {
     }
 }
 
+/// A request that got no HTTP answer.
+#[derive(Debug, thiserror::Error)]
+#[error("the request to the API server at {route} failed: {cause}; {remedy}")]
+pub(crate) struct Unanswered {
+    route: String,
+    cause: String,
+    remedy: Remedy,
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum Remedy {
+    #[error("check the address, and that routes, firewalls and network policies let Ostler reach it")]
+    Network,
+    #[error("check the certificate authority and the client certificate")]
+    Certificates,
+    #[error("check the kubeconfig's credential plug-in, or log in again")]
+    Login,
+}
+
+impl Unanswered {
+    pub(crate) fn failed(route: &str, error: &Error) -> Self {
+        let remedy = if is_caused_by::<AuthError>(error) {
+            Remedy::Login
+        } else if is_tls_failure(error) {
+            Remedy::Certificates
+        } else {
+            Remedy::Network
+        };
+        Self { route: route.to_owned(), cause: reason(error), remedy }
+    }
+
+    pub(crate) fn timed_out(route: &str, deadline: Duration) -> Self {
+        let cause = format!("no answer within {} s", deadline.as_secs());
+        Self { route: route.to_owned(), cause, remedy: Remedy::Network }
+    }
+}
+
+/// Returns whether the server was asked and gave no sign of life. A refusal or a certificate is such a sign.
+pub fn is_silence(error: &Error) -> bool {
+    let Error::Service(inner) = error else { return false };
+    inner.downcast_ref::<Unanswered>().is_some_and(|unanswered| unanswered.remedy == Remedy::Network)
+}
+
+/// Returns whether TLS failed, as it does when either side rejects the other's certificate.
+pub(crate) fn is_tls_failure(error: &Error) -> bool {
+    is_caused_by::<rustls::Error>(error)
+}
+
+fn is_caused_by<E: std::error::Error + 'static>(error: &(dyn std::error::Error + 'static)) -> bool {
+    // The `source` of an IO error skips the error that it wraps.
+    if let Some(wrapped) = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        return is_caused_by::<E>(wrapped);
+    }
+    error.is::<E>() || error.source().is_some_and(is_caused_by::<E>)
+}
+
 /// The HTTP status of the API server's answer.
 pub fn status(error: &Error) -> Option<u16> {
     match error {
@@ -103,6 +162,7 @@ pub fn status(error: &Error) -> Option<u16> {
 pub fn reason(error: &Error) -> String {
     match error {
         Error::Api(status) => status.message.chars().take(REASON_MAX).collect(),
+        Error::Service(inner) => chain(&**inner),
         _ => chain(error),
     }
 }

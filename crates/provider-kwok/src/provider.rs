@@ -43,9 +43,8 @@ impl KwokProvider {
             ProviderError::new(FailureClass::Permanent, "OSTLER-P202", why.to_string())
         };
         let site = checked(site)?;
-        let config = connection.config().map_err(|why| unusable(&why))?;
         let client = connection.client().map_err(|why| unusable(&why))?;
-        let kubelet = connection.access.may_write().then(|| Kubelet::start_apart(&site, config));
+        let kubelet = connection.access.may_write().then(|| Kubelet::start_apart(&site, connection.clone()));
         let kubelet = kubelet.transpose().map_err(|why| unusable(&why))?;
         Ok(Self { client, site, _kubelet: kubelet })
     }

@@ -10,7 +10,8 @@ use act::Hands;
 use k8s_openapi::api::core::v1::Node;
 use kube::runtime::watcher::{self, Event};
 use kube::runtime::{WatchStreamExt, watcher as watch};
-use kube::{Api, Client, Config, ResourceExt};
+use kube::{Api, Client, ResourceExt};
+use ostler_kube_client::Connection;
 use ostler_model::{Millis, Timestamp};
 use pod::Pod;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,13 +54,13 @@ impl Kubelet {
     ///
     /// # Errors
     /// No thread, or no runtime on it.
-    pub(crate) fn start_apart(site: &str, way: Config) -> std::io::Result<Self> {
+    pub(crate) fn start_apart(site: &str, connection: Connection) -> std::io::Result<Self> {
         let (leash, end) = oneshot::channel();
         let site = site.to_owned();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         std::thread::Builder::new().name("kwok-kubelet".to_owned()).spawn(move || {
             runtime.block_on(async move {
-                match Client::try_from(way) {
+                match connection.client() {
                     Ok(client) => run_until(end, Hands { client, site }).await,
                     Err(error) => tracing::error!(%error, "cannot start the kubelet of simulated nodes"),
                 }
