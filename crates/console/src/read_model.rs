@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::path::PathBuf;
+use std::time::Duration;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The source of everything that the API serves.
@@ -101,6 +102,8 @@ pub struct Counters {
     pub drains_rejected: BTreeMap<String, u64>,
     /// Evictions and waits, by Kubernetes workload.
     pub pods: BTreeMap<String, PodCounts>,
+    /// How long ago each kind of object was last known to be current, by workload.
+    pub ages: BTreeMap<String, Vec<(&'static str, Duration)>>,
     /// By workload in shadow mode, and pool.
     pub shadow: BTreeMap<(String, String), ShadowCount>,
     /// The latest estimate for each workload in shadow mode.

@@ -314,6 +314,9 @@ async fn metrics_for_a_scraper() {
         # TYPE ostler_workload_up gauge
         ostler_workload_up{workload="batch"} 0.0
         ostler_workload_up{workload="demo"} 1.0
+        # HELP ostler_workload_cache_age_seconds Seconds since the Kubernetes objects of this kind were last known to be current. 0 while their watch is open.
+        # TYPE ostler_workload_cache_age_seconds gauge
+        ostler_workload_cache_age_seconds{workload="demo",kind="Pod"} 2.0
         # HELP ostler_workload_observed_timestamp_seconds Start time of the last observation of the workload.
         # TYPE ostler_workload_observed_timestamp_seconds gauge
         ostler_workload_observed_timestamp_seconds{workload="batch"} 1790007498.0

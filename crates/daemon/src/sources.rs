@@ -74,15 +74,15 @@ async fn poll(source: Source, poke: Arc<Notify>, connections: Arc<Connections>, 
         if inputs.send(input).await.is_err() {
             return;
         }
-        let wait = pace.wait(interval(&source, &connections));
+        let next = tokio::time::Instant::now() + pace.wait(interval(&source, &connections));
         tokio::select! {
-            () = tokio::time::sleep(wait) => {}
+            () = tokio::time::sleep_until(next) => {}
             () = woken(&source, &poke, &connections) => {
                 // While it fails, a poke does not help.
                 if pace.failures == 0 {
                     pace.hurry = HURRY.len();
                 } else {
-                    tokio::time::sleep(wait).await;
+                    tokio::time::sleep_until(next).await;
                 }
             }
         }

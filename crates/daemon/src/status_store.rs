@@ -441,7 +441,11 @@ impl ReadModel for StatusStore {
             .workloads
             .keys()
             .filter_map(|id| Some((id.to_string(), self.connections.workload(id)?.workload.pod_counts()?)));
-        Counters { pods: pods.collect(), ..state.counters.clone() }
+        let ages = state
+            .workloads
+            .keys()
+            .filter_map(|id| Some((id.to_string(), self.connections.workload(id)?.workload.ages())));
+        Counters { pods: pods.collect(), ages: ages.collect(), ..state.counters.clone() }
     }
 
     fn alive(&self) -> Result<(), String> {

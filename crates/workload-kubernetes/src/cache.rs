@@ -2,8 +2,11 @@
 
 use crate::counts::Counts;
 use crate::drain::plain;
-use crate::map::{Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, Shared};
-use crate::object::GROUPS;
+use crate::freshness::Freshness;
+use crate::map::{
+    Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, ScalableFacts, ScalableRef, Shared,
+};
+use crate::object::{GROUPS, NODES, PODS};
 use crate::replicas::{self, Apps};
 use ostler_model::kube::Eviction;
 use ostler_model::kube::moves::Surge;
@@ -15,8 +18,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// A watch that has said nothing bad for this long is well again: it is tried more often than that.
-const WELL_AFTER: Duration = Duration::from_secs(12);
+/// An eviction cannot be undone, so it needs newer pods and nodes than a plan does.
+pub(crate) const EVICTION_AGE_MAX: Duration = Duration::from_secs(3);
 /// What must be known beside all kinds before a look answers.
 const RELEASE: &str = "the API server's version";
 
@@ -28,7 +31,7 @@ pub(crate) struct Cache {
     counts: Mutex<Counts>,
     /// By whose rules objects are read.
     release: tokio::sync::watch::Sender<Release>,
-    /// The API server's silence for which a look still answers.
+    /// The API server's silence, and the age of any kind, up to which a look still answers.
     outage: Duration,
     /// Something that matters has changed.
     pub(crate) changed: Notify,
@@ -57,19 +60,24 @@ struct State {
     version: i64,
     /// Kinds whose first list is not complete.
     waiting: BTreeSet<&'static str>,
-    troubles: BTreeMap<&'static str, Trouble>,
+    freshness: Freshness,
     /// Why PodGroups may not be read. Ostler can do without them, and earlier releases were not granted the permission.
     groups_denied: Option<String>,
     heard: Instant,
     session: String,
 }
 
-/// A watch fails.
-#[derive(Debug)]
-struct Trouble {
-    since: Instant,
-    last: Instant,
-    error: WorkloadError,
+impl State {
+    /// A first list may take as long as it needs, and nothing waits for PodGroups that may not be read.
+    fn can_age(&self, kind: &str) -> bool {
+        let is_left_out = kind == GROUPS[0].name && self.groups_denied.is_some();
+        !self.waiting.contains(kind) && !is_left_out
+    }
+
+    fn set_current(&mut self, kind: &'static str) {
+        self.freshness.set_current(kind);
+        self.groups_denied.take_if(|_| kind == GROUPS[0].name);
+    }
 }
 
 impl Cache {
@@ -78,7 +86,7 @@ impl Cache {
             facts: Arc::default(),
             version: 0,
             waiting: kinds.into_iter().chain([RELEASE]).collect(),
-            troubles: BTreeMap::new(),
+            freshness: Freshness::default(),
             groups_denied: None,
             heard: Instant::now(),
             session: String::new(),
@@ -171,26 +179,66 @@ impl Cache {
     /// count once these are others.
     pub(crate) fn complete(&self, kind: &'static str, release: Option<Release>) {
         let mut state = self.lock();
-        state.troubles.remove(kind);
-        state.groups_denied.take_if(|_| kind == GROUPS[0].name);
+        state.set_current(kind);
         let current = release.is_none_or(|release| release == self.release());
         if current && state.waiting.remove(kind) && state.waiting.is_empty() {
             self.synced.notify_waiters();
         }
     }
 
+    /// A list that `began` then is complete.
+    pub(crate) fn listed(&self, kind: &'static str, release: Option<Release>, began: Instant) {
+        let mut state = self.lock();
+        if state.can_age(kind) {
+            return state.freshness.set_listed(kind, began);
+        }
+
+        drop(state);
+        self.complete(kind, release);
+    }
+
+    /// A page has arrived, so earlier failures no longer count against a first list.
+    pub(crate) fn list_advanced(&self, kind: &'static str) {
+        let mut state = self.lock();
+        if state.waiting.contains(kind) {
+            state.freshness.set_current(kind);
+        }
+    }
+
+    /// The kind's watch is open, and has sent what was missed.
+    pub(crate) fn caught_up(&self, kind: &'static str) {
+        self.lock().set_current(kind);
+    }
+
+    /// The kind has no open watch.
+    pub(crate) fn fell_behind(&self, kind: &'static str) {
+        let mut state = self.lock();
+        if state.can_age(kind) {
+            state.freshness.set_behind(kind, None);
+        }
+    }
+
+    /// Returns how long ago the kind was last known to be current.
+    pub(crate) fn age(&self, kind: &str) -> Duration {
+        self.lock().freshness.age(kind)
+    }
+
+    pub(crate) fn is_current_enough_to_evict(&self) -> bool {
+        let state = self.lock();
+        let age = state.freshness.age(PODS.name).max(state.freshness.age(NODES.name));
+        age < EVICTION_AGE_MAX && self.trouble(&state).is_ok()
+    }
+
     /// A watch has failed.
     pub(crate) fn failed(&self, kind: &'static str, error: WorkloadError) {
-        let (mut state, now) = (self.lock(), Instant::now());
+        let mut state = self.lock();
         if kind == GROUPS[0].name && error.class == FailureClass::Denied {
             state.groups_denied = Some(error.message);
-            state.troubles.remove(kind);
+            state.freshness.set_current(kind);
             state.waiting.remove(kind);
             return self.synced.notify_waiters();
         }
-        let before = state.troubles.get(kind).filter(|trouble| now - trouble.last < WELL_AFTER);
-        let since = before.map_or(now, |trouble| trouble.since);
-        state.troubles.insert(kind, Trouble { since, last: now, error });
+        state.freshness.set_behind(kind, Some(error));
         drop(state);
         self.synced.notify_waiters();
     }
@@ -213,7 +261,7 @@ impl Cache {
         }
     }
 
-    /// All facts, once every kind has been listed; an error if the API server has been away for too long.
+    /// All facts, once every kind has been listed; an error if any of them may be too old.
     pub(crate) async fn known(&self) -> Result<Known, WorkloadError> {
         loop {
             let news = self.synced.notified();
@@ -236,17 +284,18 @@ impl Cache {
     }
 
     fn trouble(&self, state: &State) -> Result<(), WorkloadError> {
-        let (now, patience) = (Instant::now(), self.outage);
-        let bad = state.troubles.values().find(|t| now - t.last < WELL_AFTER && now - t.since >= patience);
-        let denied = |error: &WorkloadError| error.class == FailureClass::Denied;
         // What is forbidden will not be allowed by waiting, as long as there is nothing to answer from.
-        let forbidden =
-            state.troubles.iter().find(|(kind, t)| state.waiting.contains(*kind) && denied(&t.error));
-        if let Some(trouble) = forbidden.map(|(_, trouble)| trouble).or(bad) {
-            return Err(trouble.error.clone());
+        if let Some(denial) = state.waiting.iter().find_map(|kind| state.freshness.denial(kind)) {
+            return Err(denial.clone());
         }
-        let silence = now - state.heard;
-        if silence >= patience {
+        state.freshness.check(self.outage)?;
+
+        let silence = state.heard.elapsed();
+        if silence >= self.outage {
+            // A failed request names the address and the cause.
+            if let Some(error) = state.freshness.any_error() {
+                return Err(error.clone());
+            }
             return Err(WorkloadError::new(
                 FailureClass::Transient,
                 "kubernetes.away",
@@ -262,9 +311,14 @@ impl Cache {
     }
 
     /// What CapacityBuffers are to be like.
-    pub(crate) fn wanted_scalables(&self) -> BTreeSet<crate::map::ScalableRef> {
+    pub(crate) fn wanted_scalables(&self) -> BTreeSet<ScalableRef> {
         let state = self.lock();
         state.facts.buffers.good.values().filter_map(|buffer| buffer.scalable.clone()).collect()
+    }
+
+    /// Returns one of those, as it was last read.
+    pub(crate) fn scalable(&self, to: &ScalableRef) -> Option<Arc<ScalableFacts>> {
+        self.lock().facts.scalables.get(to).cloned()
     }
 
     /// Nodes that are to be emptied, and what is on them, as far as it does not belong to them; pods that

@@ -26,7 +26,7 @@ pub struct Config {
     pub batch_idle: Duration,
     /// … and at the latest so long after the first change.
     pub batch_max: Duration,
-    /// An API server that has been away for longer than this makes a look fail.
+    /// A look fails once the API server has been silent, or any kind has not been current, for this long.
     pub outage: Duration,
     /// Which pods may be moved.
     pub rules: DrainRules,

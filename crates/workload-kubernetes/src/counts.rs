@@ -2,7 +2,6 @@
 
 use crate::map::moment;
 use crate::object::Object;
-use kube::runtime::watcher::Event;
 use ostler_model::Timestamp;
 use ostler_model::kube::PodCounts;
 use std::collections::HashSet;
@@ -15,18 +14,16 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    /// Takes in an event of the watch of pods.
-    pub(crate) fn see(&mut self, event: &Event<Object>, now: Timestamp) {
-        match event {
-            // Nothing tells which pods were deleted while the watch was broken.
-            Event::Init => self.waiting.clear(),
-            Event::InitApply(pod) | Event::Apply(pod) => self.changed(pod, now),
-            Event::Delete(pod) => drop(self.waiting.remove(uid(pod))),
-            Event::InitDone => {}
-        }
+    /// Nothing tells which pods were deleted while the watch was broken.
+    pub(crate) fn forget_waiting(&mut self) {
+        self.waiting.clear();
     }
 
-    fn changed(&mut self, pod: &Object, now: Timestamp) {
+    pub(crate) fn deleted(&mut self, pod: &Object) {
+        self.waiting.remove(uid(pod));
+    }
+
+    pub(crate) fn changed(&mut self, pod: &Object, now: Timestamp) {
         let status = &pod.value["status"];
         if status["phase"] != "Running" {
             let mut conditions = status["conditions"].as_array().into_iter().flatten();

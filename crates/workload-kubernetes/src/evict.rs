@@ -8,13 +8,15 @@
 //!
 //! A drain by choice leaves each app a ready replica (`replicas`), and its time begins anew with each eviction.
 //!
+//! While the cache is not current, only machines that will be taken away are emptied.
+//!
 //! Ray workers (`workers`) and lone replicas (`surge`) leave in ways of their own, and are only waited for.
 //!
 //! A machine that will be taken away does not go back to work: pods that may not be moved run there to the end. The others are
 //! evicted together, because there may be time for only one grace period.
 
 use crate::balancers::Balancers;
-use crate::cache::{Cache, DrainFacts};
+use crate::cache::{Cache, DrainFacts, EVICTION_AGE_MAX};
 use crate::config::Config;
 use crate::drain::{Marks, Rules, plain};
 use crate::map::{NodeFacts, PodFacts};
@@ -25,7 +27,7 @@ use crate::retries::Retries;
 use k8s_openapi::api::core::v1 as core;
 use kube::Client;
 use kube::api::Api;
-use ostler_kube_client::{evict, reason, status};
+use ostler_kube_client::{evict, reason, retry_after, status};
 use ostler_model::kube::EvictionBlocker;
 use ostler_model::kube::moves::Surge;
 use ostler_model::{Backoff, Millis, Motive, NodeId, Timestamp};
@@ -64,6 +66,8 @@ const SPARE: Millis = Millis::secs(5);
 struct Try {
     under_way: bool,
     is_accepted: bool,
+    /// The answer was lost. The pod counts as evicted until `next`, when the cache shows whether it was.
+    is_in_doubt: bool,
     next: Instant,
     refusals: u32,
     why: Option<String>,
@@ -131,6 +135,7 @@ impl Evictor {
     fn tick(&mut self) -> bool {
         let at = Instant::now();
         self.given_back.retain(|_, since| at - *since < GIVEN_BACK);
+        let is_current = self.cache.is_current_enough_to_evict();
         let mut drains = self.cache.drains();
         let draining: BTreeSet<NodeId> = drains.iter().map(|drain| drain.node.node.id.clone()).collect();
         self.still_marked.retain(|node| drains.iter().any(|drain| drain.node.node.id == *node));
@@ -148,11 +153,17 @@ impl Evictor {
             drains.iter().flat_map(|drain| &drain.pods).map(|pod| &pod.uid).collect();
         self.tries.retain(|uid, _| there.contains(uid));
         self.progress.retain(|node, _| drains.iter().any(|drain| drain.node.node.id == *node));
+        for state in self.tries.values_mut() {
+            state.is_in_doubt &= at < state.next;
+        }
         let is_evicted = |pod: &PodFacts| self.tries.get(&pod.uid).is_some_and(Try::may_be_accepted);
         self.replicas.observe(&self.cache.apps(&drains), &draining, is_evicted, now());
 
         let mut due = Vec::new();
         for drain in &drains {
+            if !is_current && !drain.node.is_reclaimed() {
+                continue;
+            }
             if let Some(why) = self.verdict(drain, now()) {
                 self.give_back(&drain.node.node.id, &why);
                 continue;
@@ -298,8 +309,14 @@ impl Evictor {
     }
 
     fn evict(&mut self, pod: &PodFacts) {
-        let new =
-            || Try { under_way: false, is_accepted: false, next: Instant::now(), refusals: 0, why: None };
+        let new = || Try {
+            under_way: false,
+            is_accepted: false,
+            is_in_doubt: false,
+            next: Instant::now(),
+            refusals: 0,
+            why: None,
+        };
         let state = self.tries.entry(pod.uid.clone()).or_insert_with(new);
         if state.under_way || self.calls.len() >= CALLS_AT_ONCE {
             return;
@@ -346,21 +363,20 @@ impl Evictor {
 
 impl Try {
     const fn may_be_accepted(&self) -> bool {
-        self.under_way || self.is_accepted
+        self.under_way || self.is_accepted || self.is_in_doubt
     }
 
     fn refused(&mut self, error: &kube::Error) {
         self.refusals = self.refusals.saturating_add(1);
-        self.next = Instant::now() + retry_after(error).unwrap_or(BACKOFF.pause(self.refusals));
+        self.is_in_doubt = matches!(status(error), None | Some(502 | 504));
+
+        let asked = retry_after(error).map(|asked| asked.min(Duration::from_millis(BACKOFF.most.0)));
+        let pause = asked.unwrap_or(BACKOFF.pause(self.refusals));
+        self.next = Instant::now() + if self.is_in_doubt { pause.max(EVICTION_AGE_MAX) } else { pause };
+
         // A pod that is gone, or another of the same name, shows in the cache soon.
         self.why = (!matches!(status(error), Some(404 | 409))).then(|| words(error));
     }
-}
-
-fn retry_after(error: &kube::Error) -> Option<Duration> {
-    let kube::Error::Api(status) = error else { return None };
-    let seconds = status.details.as_ref()?.retry_after_seconds;
-    (seconds > 0).then(|| Duration::from_secs(u64::from(seconds).min(BACKOFF.most.0 / 1000)))
 }
 
 /// What the API server says, with the budget that it names.

@@ -22,6 +22,7 @@ use ostler_workload::{
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A Kubernetes cluster, through its API server. Dropping it ends its tasks.
 pub struct KubernetesWorkload {
@@ -135,6 +136,10 @@ impl Workload for KubernetesWorkload {
 
     fn pod_counts(&self) -> Option<PodCounts> {
         Some(self.cache.counts().pods)
+    }
+
+    fn ages(&self) -> Vec<(&'static str, Duration)> {
+        watch::kinds().map(|kind| (kind, self.cache.age(kind))).collect()
     }
 
     fn warnings(&self) -> Vec<String> {

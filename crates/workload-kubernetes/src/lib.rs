@@ -14,6 +14,8 @@ mod deletion_costs;
 mod drain;
 mod error;
 mod evict;
+mod follow;
+mod freshness;
 pub mod identify;
 mod kubernetes;
 pub mod lease;

@@ -1,38 +1,28 @@
-//! Watches: one task for each kind keeps the cache up. A list replaces all that is known of the kind, so a
-//! restart of the API server and a history that is gone (410) are survived by listing again.
+//! Starts the tasks that keep the cache up: one that follows each kind, and a heartbeat.
 
 use crate::cache::Cache;
 use crate::config::Config;
 use crate::error::explain;
-use crate::map::{self, Facts, Key, Named, Odd, Release};
+use crate::follow::{BY_RELEASE, Follow, pause_after};
+use crate::map::{self, Facts, Named, Release};
 use crate::object::{self, Kind, Object};
 
 use kube::Client;
 use kube::api::Api;
-use kube::runtime::utils::Backoff;
-use kube::runtime::watcher::{self, Event};
-use kube::runtime::{WatchStreamExt, watcher as watch};
-use ostler_kube_client::{reason, status};
-use ostler_model::{FailureClass, Millis, NodeId};
-use ostler_workload::WorkloadError;
+use ostler_kube_client::{reason, retry_after, status};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio_stream::StreamExt;
 
-/// The API server ends a watch after this long, in seconds, and we make a new one: a connection that died
-/// without a word costs no more.
-const WATCH_SECS: u32 = 60;
 /// Between two questions whether the API server is there, and for how long the answer is waited for.
 const HEARTBEAT: Duration = Duration::from_secs(3);
 /// Between two looks for a kind that the cluster does not have.
 const DISCOVER: Duration = Duration::from_secs(60);
 /// What CapacityBuffers are like is read again after this, since it is not watched.
 const SCALABLES: Duration = Duration::from_secs(30);
-const BACKOFF: ostler_model::Backoff = ostler_model::Backoff { first: Millis(200), most: Millis::secs(5) };
-const BACKOFF_MIN: Duration = Duration::from_millis(BACKOFF.first.0);
-const BACKOFF_MAX: Duration = Duration::from_millis(BACKOFF.most.0);
+/// Before a kind that was not found is asked for again.
+const AFTER_NOT_FOUND: Duration = Duration::from_secs(2);
 
 /// Ends the tasks when it is dropped.
 pub(crate) type Tasks = JoinSet<()>;
@@ -63,21 +53,6 @@ pub(crate) const KINDS: &[Kind] = &[
 /// Names of kinds that must have been listed before a look answers.
 pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
     KINDS.iter().chain(&object::GROUPS[..1]).map(|kind| kind.name)
-}
-
-/// Kinds that are read differently from release to release.
-const BY_RELEASE: [&str; 3] = [object::PODS.name, object::DAEMONS.name, object::TEMPLATES.name];
-
-type Read<T> = Arc<dyn Fn(Value, Release) -> Result<Option<T>, String> + Send + Sync>;
-
-/// Pods that have ended are of no interest, and there may be many.
-const ALIVE: &str = "status.phase!=Succeeded,status.phase!=Failed";
-
-/// How a kind is read, and where its facts are.
-struct Follow<T> {
-    kind: Kind,
-    read: Read<T>,
-    field: fn(&mut Facts) -> &mut Named<T>,
 }
 
 /// Starts all watches.
@@ -169,132 +144,14 @@ impl Starter<'_> {
             loop {
                 let release = *releases.borrow_and_update();
                 tokio::select! {
-                    () = follow.until_gone(&client, &cache, release) => tokio::time::sleep(BACKOFF_MAX).await,
+                    () = follow.until_gone(&client, &cache, release) => {
+                        tokio::time::sleep(AFTER_NOT_FOUND).await;
+                    }
                     // All of it is read again, by the rules of another release.
                     _ = releases.changed(), if BY_RELEASE.contains(&follow.kind.name) => {}
                 }
             }
         });
-    }
-}
-
-impl<T: PartialEq + Send + Sync + 'static> Follow<T> {
-    /// Follows until the kind itself is gone (its CRD removed). Otherwise it never ends.
-    async fn until_gone(&self, client: &Client, cache: &Cache, release: Release) {
-        let api: Api<Object> = Api::all_with(client.clone(), &self.kind.resource());
-        let mut how = watcher::Config::default().timeout(WATCH_SECS);
-        if self.kind == object::PODS {
-            how = how.fields(ALIVE);
-        }
-        let stream = watch(api, how).backoff(Pace::default());
-        let mut stream = std::pin::pin!(stream);
-        let mut listed = Named::default();
-        while let Some(event) = stream.next().await {
-            match event {
-                Ok(event) => {
-                    cache.heard();
-                    if self.kind == object::PODS {
-                        cache.counts().see(&event, crate::now());
-                    }
-                    self.take(event, &mut listed, cache, release);
-                }
-                Err(error) => {
-                    if self.blame(&error, cache) {
-                        return;
-                    }
-                }
-            }
-        }
-    }
-
-    fn take(&self, event: Event<Object>, listed: &mut Named<T>, cache: &Cache, release: Release) {
-        match event {
-            Event::Init => *listed = Named::default(),
-            Event::InitApply(object) => {
-                let (key, read) = self.read(object, release);
-                listed.set(key, read);
-            }
-            Event::InitDone => {
-                let new = std::mem::take(listed);
-                cache.change(|facts| {
-                    let known = (self.field)(facts);
-                    let changed = *known != new;
-                    // What is the same stays the same in memory.
-                    if changed {
-                        *known = new;
-                    }
-                    changed
-                });
-                let by_release = BY_RELEASE.contains(&self.kind.name);
-                cache.complete(self.kind.name, by_release.then_some(release));
-                self.told(cache);
-            }
-            Event::Apply(object) => {
-                let (key, read) = self.read(object, release);
-                cache.change(|facts| (self.field)(facts).set(key, read));
-                self.told(cache);
-            }
-            Event::Delete(object) => {
-                let key = object.key();
-                cache.change(|facts| (self.field)(facts).set(key, Ok(None)));
-                self.told(cache);
-            }
-        }
-    }
-
-    fn told(&self, cache: &Cache) {
-        if self.kind.plural == object::BUFFERS[0].plural {
-            cache.for_scalables.notify_one();
-        }
-    }
-
-    fn read(&self, object: Object, release: Release) -> (Key, Result<Option<T>, Odd>) {
-        let key = object.key();
-        let on = object.text("/spec/nodeName").filter(|name| !name.is_empty()).map(NodeId::from);
-        (key, (self.read)(object.value, release).map_err(|why| (why.into(), on)))
-    }
-
-    /// Notes what went wrong; `true` if the kind is not there any more.
-    fn blame(&self, error: &watcher::Error, cache: &Cache) -> bool {
-        use watcher::Error::{
-            InitialListFailed, NoResourceVersion, WatchError, WatchFailed, WatchStartFailed,
-        };
-        let what = format!("list and watch {}", self.kind.plural);
-        let error = match error {
-            WatchError(status) if status.code == 410 => return false, // it is listed again
-            WatchError(status) => explain(&what, &kube::Error::Api(status.clone())),
-            InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => {
-                let gone = status(error) == Some(404);
-                cache.failed(self.kind.name, explain(&what, error));
-                return gone;
-            }
-            NoResourceVersion => WorkloadError::new(
-                FailureClass::Transient,
-                "kubernetes.odd",
-                format!("cannot {what}: its list has no version"),
-            ),
-        };
-        tracing::debug!(kind = self.kind.name, %error, "a watch failed; trying again");
-        cache.failed(self.kind.name, error);
-        false
-    }
-}
-
-/// How soon a watch that failed is tried again.
-#[derive(Debug, Default)]
-struct Pace(u32);
-
-impl Iterator for Pace {
-    type Item = Duration;
-    fn next(&mut self) -> Option<Duration> {
-        self.0 = self.0.saturating_add(1);
-        Some(BACKOFF.pause(self.0))
-    }
-}
-
-impl Backoff for Pace {
-    fn reset(&mut self) {
-        self.0 = 0;
     }
 }
 
@@ -305,23 +162,29 @@ async fn optional<T: PartialEq + Send + Sync + 'static>(
     versions: &[Kind],
     mut follow: Follow<T>,
 ) {
+    let mut failures = 0_u32;
     loop {
-        match known(&client, versions).await {
+        let found = known(&client, versions).await;
+        failures = if found.is_ok() { 0 } else { failures.saturating_add(1) };
+
+        let pause = match found {
             Ok(Some(kind)) => {
                 follow.kind = kind;
                 follow.until_gone(&client, &cache, cache.release()).await;
-                cache.change(|facts| std::mem::take((follow.field)(facts)) != Named::default());
-                tokio::time::sleep(BACKOFF_MIN).await;
+                AFTER_NOT_FOUND
             }
+            // Only this shows that the objects are gone. After a 404, another version may still serve them.
             Ok(None) => {
+                cache.change(|facts| std::mem::take((follow.field)(facts)) != Named::default());
                 cache.complete(follow.kind.name, None);
-                tokio::time::sleep(DISCOVER).await;
+                DISCOVER
             }
             Err(error) => {
                 cache.failed(follow.kind.name, explain("list its API groups", &error));
-                tokio::time::sleep(BACKOFF_MAX).await;
+                pause_after(&error, failures)
             }
-        }
+        };
+        tokio::time::sleep(pause).await;
     }
 }
 
@@ -352,6 +215,14 @@ async fn scalables(client: Client, cache: Arc<Cache>) {
             let facts = match api.get_opt(&to.name).await {
                 Ok(Some(object)) => map::scalable(object.value, cache.release()),
                 Ok(None) => continue,
+                Err(error) if matches!(status(&error), None | Some(429 | 500..)) => {
+                    // Without the last answer, the buffer's nodes would seem unneeded.
+                    if let Some(known) = cache.scalable(&to) {
+                        read.insert(to, known);
+                        continue;
+                    }
+                    Err(reason(&error))
+                }
                 Err(error) => Err(reason(&error)),
             };
             match facts {
@@ -372,7 +243,10 @@ async fn scalables(client: Client, cache: Arc<Cache>) {
 /// Asks whether the API server is there, and which release it is: watches can be silent for long, and be dead.
 async fn heartbeat(client: Client, cache: Arc<Cache>) {
     loop {
-        match tokio::time::timeout(HEARTBEAT, client.apiserver_version()).await {
+        let answer = tokio::time::timeout(HEARTBEAT, client.apiserver_version()).await;
+        let asked_pause = if let Ok(Err(error)) = &answer { retry_after(error) } else { None };
+
+        match answer {
             Ok(Ok(version)) => {
                 cache.heard();
                 cache.release_is(Release::of(&version.minor), BY_RELEASE);
@@ -382,7 +256,7 @@ async fn heartbeat(client: Client, cache: Arc<Cache>) {
             Ok(Err(kube::Error::SerdeError(_))) => cache.release_is(cache.release(), []),
             Ok(Err(_)) | Err(_) => {}
         }
-        tokio::time::sleep(HEARTBEAT).await;
+        tokio::time::sleep(HEARTBEAT.max(asked_pause.unwrap_or_default())).await;
     }
 }
 

@@ -41,10 +41,22 @@ struct Script {
     forbidden: BTreeSet<String>,
     missing: BTreeSet<String>,
     silent: bool,
+    /// What happens to the next lists of pods.
+    pod_list_faults: Vec<ListFault>,
+    pod_lists_asked_at: Vec<std::time::Instant>,
+    /// Evictions are answered with 504.
+    loses_evictions: bool,
+    evictions_asked_at: Vec<std::time::Instant>,
     /// The UID that each eviction required, read as the API server reads it.
     evictions: Vec<Option<String>>,
     /// The minor version that it says it is; empty is a new one.
     minor: &'static str,
+}
+
+enum ListFault {
+    Hang,
+    Throttle,
+    Fail,
 }
 
 impl Server {
@@ -97,6 +109,32 @@ impl Server {
         }
     }
 
+    /// Ends the watch of pods with a 410. The lists that follow meet these faults, the last one first.
+    async fn expire_pods(&self, faults: Vec<ListFault>) {
+        self.script().pod_list_faults = faults;
+        let gone = json!({"kind": "Status", "status": "Failure", "code": 410, "reason": "Expired"});
+        self.send(PODS, &event("ERROR", &gone)).await;
+    }
+
+    /// Marks a node for a drain that saves money, or with `reclaimed`, because its machine is taken away.
+    async fn mark(&self, node: &str, taint: &str) {
+        let marks =
+            json!({"ostler.dev/evict-until": "2100-01-01T00:00:00Z", "ostler.dev/drain-saving": "true"});
+        let node = json!({
+            "metadata": {"name": node, "resourceVersion": "9", "annotations": marks},
+            "spec": {"taints": [{"key": "ostler.dev/drain", "value": taint, "effect": "NoSchedule"}]},
+        });
+        self.send("/api/v1/nodes", &event("MODIFIED", &node)).await;
+    }
+
+    fn was_evicted(&self, uid: &str) -> bool {
+        self.script().evictions.contains(&Some(uid.to_owned()))
+    }
+
+    fn age_of_pods(&self) -> Duration {
+        BTreeMap::from_iter(self.workload.ages())["Pod"]
+    }
+
     async fn sees(&self, what: &str, is: impl Fn(&Result<WorkloadState, WorkloadError>) -> bool) {
         let begun = std::time::Instant::now();
         loop {
@@ -124,6 +162,21 @@ async fn answer(State(script): State<Arc<Mutex<Script>>>, uri: Uri, body: Bytes)
         (StatusCode::from_u16(code).expect("a code"), axum::Json(status)).into_response()
     };
     let (path, query) = (uri.path(), uri.query().unwrap_or_default());
+    if path == PODS && !query.contains("watch=true") {
+        let fault = {
+            let mut script = script.lock().expect("no panic before");
+            script.pod_lists_asked_at.push(std::time::Instant::now());
+            script.pod_list_faults.pop()
+        };
+        match fault {
+            Some(ListFault::Hang) => std::future::pending().await,
+            Some(ListFault::Throttle) => {
+                return (StatusCode::TOO_MANY_REQUESTS, [("retry-after", "6")], "busy").into_response();
+            }
+            Some(ListFault::Fail) => return status(500, "InternalError"),
+            None => {}
+        }
+    }
     if path == "/version" {
         let names = [
             "major",
@@ -156,7 +209,8 @@ async fn answer(State(script): State<Arc<Mutex<Script>>>, uri: Uri, body: Bytes)
     if path.ends_with("/eviction") {
         let eviction: Eviction = serde_json::from_slice(&body).expect("an Eviction");
         script.evictions.push(eviction.delete_options.and_then(|options| options.preconditions?.uid));
-        return status(409, "Conflict");
+        script.evictions_asked_at.push(std::time::Instant::now());
+        return if script.loses_evictions { status(504, "Timeout") } else { status(409, "Conflict") };
     }
     if script.forbidden.contains(path) {
         return status(403, "Forbidden");
@@ -404,4 +458,66 @@ async fn a_node_names_its_claim_in_an_annotation_or_a_label() {
             .sees(place, |seen| seen.as_ref().is_ok_and(is_named) && cluster(seen).nodes[0].held.is_none())
             .await;
     }
+}
+
+/// A ready pod whose name is its UID.
+fn replica(name: &str, app: &str, node: &str) -> Value {
+    let owner =
+        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": app, "uid": app, "controller": true});
+    let mut pod = pod(name, "1");
+    pod["metadata"]["uid"] = json!(name);
+    pod["metadata"]["ownerReferences"] = json!([owner]);
+    pod["spec"]["nodeName"] = json!(node);
+    pod["status"] = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
+    pod
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unanswered_list_holds_plans_and_evictions_until_it_is_repeated() {
+    let all = vec![replica("web-0", "web", "n1"), replica("db-0", "db", "n2")];
+    let server = Server::with(all, Script::default(), Duration::from_secs(4)).await;
+    server.sees("a look", Result::is_ok).await;
+
+    server.expire_pods(vec![ListFault::Hang]).await;
+    server
+        .sees("old pods", |seen| seen.as_ref().is_err_and(|e| e.message.contains("no current Pod objects")))
+        .await;
+    assert!(server.age_of_pods() >= Duration::from_secs(4));
+
+    // The server refuses each eviction, so a second one shows that the evictor has gone over both nodes.
+    server.mark("n1", "").await;
+    server.mark("n2", "reclaimed").await;
+    server.sees("two evictions", |_| server.script().evictions.len() >= 2).await;
+    assert!(server.was_evicted("db-0") && !server.was_evicted("web-0"));
+
+    server.sees("the drain going on", |seen| seen.is_ok() && server.was_evicted("web-0")).await;
+    server.sees("current pods", |_| server.age_of_pods().is_zero()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_lists_are_repeated_ever_later_and_not_before_the_server_asks() {
+    use ListFault::{Fail, Throttle};
+    let server = Server::start(Vec::new()).await;
+    server.sees("a look", Result::is_ok).await;
+
+    server.expire_pods(vec![Fail, Fail, Throttle]).await;
+    server.sees("four more lists", |_| server.script().pod_lists_asked_at.len() == 5).await;
+
+    let asked_at = server.script().pod_lists_asked_at.clone();
+    for (pair, least) in asked_at[1..].windows(2).zip([6000, 800, 1600]) {
+        assert!(pair[1] - pair[0] >= Duration::from_millis(least), "{asked_at:?}");
+    }
+}
+
+/// The first replica may be gone, although the watch does not show it yet.
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_lost_answer_the_other_replica_waits_for_the_watch() {
+    let all = vec![replica("web-0", "web", "n1"), replica("web-1", "web", "n1")];
+    let server = Server::with(all, Script { loses_evictions: true, ..Script::default() }, PATIENCE).await;
+    server.sees("a look", Result::is_ok).await;
+
+    server.mark("n1", "").await;
+    server.sees("two evictions", |_| server.script().evictions.len() >= 2).await;
+    let asked_at = server.script().evictions_asked_at.clone();
+    assert!(asked_at[1] - asked_at[0] >= Duration::from_secs(3), "{asked_at:?}");
 }

@@ -33,6 +33,7 @@ use ostler_model::{CloudInstance, NodeId, ProviderId, WorkloadState};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// One thing that asks for capacity.
 ///
@@ -105,6 +106,11 @@ pub trait Workload: Send + Sync + Debug {
     /// What happened to pods, if the workload has any. Answers at once.
     fn pod_counts(&self) -> Option<PodCounts> {
         None
+    }
+
+    /// How long ago each kind of cached object was last known to be current. Answers at once.
+    fn ages(&self) -> Vec<(&'static str, Duration)> {
+        Vec::new()
     }
 
     /// Requests for a number of workers, if the workload makes any.

@@ -9,6 +9,7 @@ use ostler_model::kube::PodCounts;
 use ostler_model::{CloudInstance, NodeId, ProviderId, WorkloadState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Passes on only the calls that observe. A method that is added to [`Workload`] does not reach the inner workload until
 /// it is added here.
@@ -61,6 +62,10 @@ impl Workload for ReadOnlyWorkload {
 
     fn pod_counts(&self) -> Option<PodCounts> {
         self.inner.pod_counts()
+    }
+
+    fn ages(&self) -> Vec<(&'static str, Duration)> {
+        self.inner.ages()
     }
 
     fn scale_requests(&self) -> Option<&ScaleRequests> {

@@ -56,6 +56,13 @@ metrics! {
             s.add(&[workload.workload.as_str()], f64::from(up));
         }
     };
+    "ostler_workload_cache_age_seconds" Gauge ["workload", "kind"] "Seconds since the Kubernetes objects of this kind were last known to be current. 0 while their watch is open." => |f, s| {
+        for (workload, ages) in &f.counters.ages {
+            for (kind, age) in ages {
+                s.add(&[workload, kind], age.as_secs_f64());
+            }
+        }
+    };
     "ostler_workload_observed_timestamp_seconds" Gauge ["workload"] "Start time of the last observation of the workload." => |f, s| {
         for workload in &f.status.workloads {
             if let Some(at) = workload.observed_at {

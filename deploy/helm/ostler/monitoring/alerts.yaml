@@ -12,6 +12,11 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "Ostler cannot observe workload {{ $labels.workload }}, so it does not scale it."}
+      - alert: OstlerCacheOftenStale
+        expr: max by (workload) (max_over_time(ostler_workload_cache_age_seconds[5m])) > 15
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Ostler's view of workload {{ $labels.workload }} keeps falling behind, which pauses scaling."}
       - alert: OstlerCannotReachProvider
         expr: ostler_provider_up == 0
         for: 10m
