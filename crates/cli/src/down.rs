@@ -55,6 +55,9 @@ impl DownArgs {
             Some(Objection::OtherCluster(why) | Objection::NodesElsewhere(why)) if !self.cluster_gone => {
                 Err(Trouble::OtherCluster { why, options: self.configuration.to_shell() })
             }
+            Some(Objection::Unchecked(why)) if !self.cluster_gone => {
+                Err(Trouble::Unchecked { why, options: self.configuration.to_shell() })
+            }
             _ => Ok(()),
         }
     }
@@ -75,6 +78,7 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
     // Nothing is stopped or written before these checks. The store is checked again once it is ours alone.
     let targets = runtime()?.block_on(Targets::find(&configuration));
     targets.names().for_each(|name| say(&name));
+    args.heed(targets.unidentified())?;
     if configuration.store.kubernetes.is_none()
         && let Ok(store) = SqliteStore::open_to_read(&configuration.store.path)
     {
@@ -140,7 +144,8 @@ async fn end(
     connections.shut_down(!args.now);
     let is_launching = inventory.records().any(|(_, record)| record.attempt() > 0 && is_open_launch(record));
     let appears_within = if is_launching { connections.appears_within() } else { Millis(0) };
-    let watch = Watch { connections: connections.clone(), workloads, grace, appears_within };
+    let must_drain = !args.now && !args.cluster_gone;
+    let watch = Watch { connections: connections.clone(), workloads, grace, must_drain, appears_within };
     let options = Options {
         connections,
         store,

@@ -98,6 +98,16 @@ pub(crate) enum Trouble {
          --cluster-gone` [OSTLER-U017]"
     )]
     OtherCluster { why: String, options: String },
+    #[error(
+        "nothing was terminated: {why}. Repeat the command once that is resolved. If the machines' own \
+         cluster no longer exists, run `ostler down {options} --now --cluster-gone` [OSTLER-U018]"
+    )]
+    Unchecked { why: String, options: String },
+    #[error(
+        "cannot tell whether Ostler is still running: {failure}. If the cluster no longer exists, remove \
+         `lease` from the configuration [OSTLER-U018]"
+    )]
+    NoLease { failure: String },
     #[error("{}: {error}", path.display())]
     BadRecording { path: PathBuf, error: WireError },
     #[error(transparent)]

@@ -23,13 +23,20 @@ pub(crate) async fn with_leases<T>(
     let held =
         match tokio::time::timeout(wait, ostler_daemon::lead(configuration, &heartbeat, &standby)).await {
             Ok(held) => held.map_err(trouble)?,
-            Err(_) => return Err(Trouble::StillRunning { holder: "it holds the Lease".to_owned() }),
+            Err(_) => return Err(why_not_leading(&standby)),
         };
     let result = work(&held, heartbeat).await;
     for lease in held {
         lease.release().await;
     }
     result
+}
+
+fn why_not_leading(standby: &Standby) -> Trouble {
+    match standby.failure() {
+        Some(failure) => Trouble::NoLease { failure },
+        None => Trouble::StillRunning { holder: "it holds the Lease".to_owned() },
+    }
 }
 
 /// Opens the store and becomes its only writer.

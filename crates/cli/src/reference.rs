@@ -42,6 +42,10 @@ const ERRORS: &[(&str, &str)] = &[
     ("OSTLER-U016", "The running Ostler did not accept the action."),
     ("OSTLER-U017", "`ostler down` was pointed at another cluster than the one that the machines joined."),
     (
+        "OSTLER-U018",
+        "The command changed nothing, because it could not make its safety checks in the cluster.",
+    ),
+    (
         "OSTLER-U030",
         "A manifest or a list of prices cannot be used. The message names the place and the cause.",
     ),

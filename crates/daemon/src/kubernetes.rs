@@ -125,7 +125,7 @@ pub async fn lead(
         let heartbeat = heartbeat.clone();
         let alive = move || heartbeat.hangs_for().is_none();
         let client = client_with(workload, kind, workload.access());
-        let got = lease.hold(&client, |leader| standby.follow(leader), alive).await;
+        let got = lease.hold(&client, |wait| standby.note(wait), alive).await;
         let got = got.map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", workload.id)))?;
         tracing::info!(workload = %workload.id, term = got.term(), "this Ostler holds the Lease");
         held.push(got);

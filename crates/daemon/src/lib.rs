@@ -76,4 +76,4 @@ pub use standby::Standby;
 pub use status_store::StatusStore;
 pub use store_writer::{acquire, lease, open_store};
 pub use takeover::Takeover;
-pub use teardown::{Objection, Targets};
+pub use teardown::{Objection, Targets, is_refusal};

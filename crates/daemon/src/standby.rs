@@ -5,6 +5,7 @@ use crate::status_store::StatusStore;
 use ostler_console::{Admin, Counters, JournalLine, ReadModel};
 use ostler_model::Timestamp;
 use ostler_wire::Status;
+use ostler_workload_kubernetes::lease::Wait;
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -14,13 +15,20 @@ use std::sync::{Arc, OnceLock};
 pub struct Standby {
     started_at: Timestamp,
     leader: Mutex<Option<String>>,
+    failure: Mutex<Option<String>>,
     status: OnceLock<Arc<StatusStore>>,
     store: Option<PathBuf>,
 }
 
 impl Default for Standby {
     fn default() -> Self {
-        Self { started_at: now(), leader: Mutex::default(), status: OnceLock::new(), store: None }
+        Self {
+            started_at: now(),
+            leader: Mutex::default(),
+            failure: Mutex::default(),
+            status: OnceLock::new(),
+            store: None,
+        }
     }
 }
 
@@ -30,10 +38,24 @@ impl Standby {
         Self { store, ..Self::default() }
     }
 
-    /// Another Ostler holds the Lease.
-    pub(crate) fn follow(&self, leader: &str) {
-        tracing::info!(%leader, "standing by");
-        *self.leader.lock() = Some(leader.to_owned());
+    /// Records why this Ostler does not lead yet.
+    pub(crate) fn note(&self, wait: Wait) {
+        match wait {
+            Wait::Holder(leader) => {
+                tracing::info!(%leader, "standing by");
+                *self.leader.lock() = Some(leader);
+                *self.failure.lock() = None;
+            }
+            Wait::Failure(error) => {
+                tracing::warn!(%error, "cannot read the Lease, trying again");
+                *self.failure.lock() = Some(error);
+            }
+        }
+    }
+
+    /// Returns why the last request for the Lease failed, if it did.
+    pub fn failure(&self) -> Option<String> {
+        self.failure.lock().clone()
     }
 
     /// This Ostler leads now. From here on, `status` answers.
@@ -42,6 +64,10 @@ impl Standby {
     }
 
     fn notice(&self) -> String {
+        if let Some(failure) = self.failure() {
+            return format!("Waiting for the API server: {failure}");
+        }
+
         match &*self.leader.lock() {
             Some(leader) => format!("Standing by: {leader} leads"),
             None => "Starting".to_owned(),

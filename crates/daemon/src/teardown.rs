@@ -1,5 +1,6 @@
 //! Which clusters `ostler down` is about to empty, and what speaks against that. Nothing here changes a cluster.
 
+use crate::clock::duration;
 use crate::connections::Connections;
 use crate::error::DaemonError;
 use crate::inventory::Inventory;
@@ -7,17 +8,20 @@ use crate::kubernetes;
 use crate::sources::{first_look, within};
 use crate::store_writer::decode;
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
-use ostler_model::{Millis, WorkloadId, WorkloadState};
+use ostler_model::{Failure, FailureClass, Millis, WorkloadId, WorkloadState};
 use ostler_planner::{HoldReason, Vocabulary, plan};
 use ostler_store::Store;
 use ostler_workload::Workload;
 use ostler_workload_kubernetes::{Config, identify};
 use ostler_workload_ray::ask_former_head;
+use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 /// The signature of an Ostler that has died counts in Ray's GCS for up to 20 seconds.
 const SIGNATURE_FADES: Duration = Duration::from_secs(25);
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+/// A cluster counts as gone only after so many requests in a row have got no answer.
+const ATTEMPTS: u32 = 4;
 /// For finding the Leases and waiting until those of dead Ostlers have run out.
 const LEASES_WITHIN: Millis = Millis::secs(60);
 
@@ -30,6 +34,8 @@ pub enum Objection {
     NodesElsewhere(String),
     /// Who is at work in the cluster.
     OtherOstler(String),
+    /// The cluster exists, but one of these checks could not be made.
+    Unchecked(String),
 }
 
 /// The Ray and Kubernetes clusters of a configuration. Polars has no cluster that could be asked.
@@ -51,8 +57,10 @@ struct Kubernetes {
     config: Config,
     /// The Lease that the configuration names.
     lease: Option<String>,
-    /// `None` if the cluster does not answer.
-    id: Option<String>,
+    /// `None` if the cluster does not answer, and an error if it answers with something else.
+    id: Result<Option<String>, Failure>,
+    /// How long one request for the id may take.
+    deadline: Duration,
 }
 
 impl Targets {
@@ -70,10 +78,18 @@ impl Targets {
         self.clusters.iter().map(|target| format!("Workload {} is {}.", target.workload, target.name))
     }
 
+    /// Has a Kubernetes cluster answered without telling its id? All other checks need that id.
+    pub fn unidentified(&self) -> Option<Objection> {
+        self.clusters.iter().find_map(|target| {
+            let failure = target.kubernetes.as_ref()?.id.as_ref().err()?;
+            Some(target.is_unchecked(failure))
+        })
+    }
+
     /// Does the store have machines in another Kubernetes cluster?
     pub fn against_store(&self, store: &dyn Store) -> Option<Objection> {
         self.clusters.iter().find_map(|target| {
-            let id = target.kubernetes.as_ref()?.id.as_ref()?;
+            let id = target.cluster_id()?;
             let (records, memory) = decode(&target.workload, &store.load(&target.workload).ok()?);
             let has_machines = records.iter().any(|record| record.state().cloud().is_some());
             let is_other = !memory.session.is_empty() && memory.session != *id;
@@ -86,15 +102,23 @@ impl Targets {
     /// # Errors
     /// [`DaemonError::Unusable`] if a cluster that has just answered cannot be asked.
     pub async fn against_leases(&self) -> Result<Option<Objection>, DaemonError> {
+        let mut unchecked = None;
         for target in &self.clusters {
-            let Some(Kubernetes { config, lease, id: Some(_) }) = &target.kubernetes else { continue };
-            let found = within(LEASES_WITHIN, identify::live_ostler(config, lease.as_deref())).await;
-            let failed = |failure| DaemonError::Unusable(format!("workload {}: {failure}", target.workload));
-            if let Some(holder) = found.map_err(failed)? {
-                return Ok(Some(target.is_taken(&holder)));
+            let Some(Kubernetes { config, lease, id: Ok(Some(_)), .. }) = &target.kubernetes else {
+                continue;
+            };
+            match within(LEASES_WITHIN, identify::live_ostler(config, lease.as_deref())).await {
+                Ok(None) => {}
+                Ok(Some(holder)) => return Ok(Some(target.is_taken(&holder))),
+                Err(failure) if failure.class == FailureClass::Denied => {
+                    unchecked = Some(target.is_unchecked(&failure));
+                }
+                Err(failure) => {
+                    return Err(DaemonError::Unusable(format!("workload {}: {failure}", target.workload)));
+                }
             }
         }
-        Ok(None)
+        Ok(unchecked)
     }
 
     /// Observes each cluster that has machines at stake, and asks the planner whether they belong to it.
@@ -104,11 +128,22 @@ impl Targets {
         connections: &Connections,
     ) -> Option<Objection> {
         let mut objections = Vec::new();
-        for target in self.clusters.iter().filter(|target| target.answers() && target.has_machines(inventory))
-        {
+        for target in self.clusters.iter().filter(|target| target.has_machines(inventory)) {
+            if target.kubernetes.is_some() && target.cluster_id().is_none() {
+                objections.extend(target.against_late_answer().await);
+                continue;
+            }
+
             let Some(connected) = connections.workload(&target.workload) else { continue };
-            // The machines of a cluster that is gone must still be able to end.
-            let Some(state) = observe(&*connected.workload).await else { continue };
+            let state = match observe(&*connected.workload).await {
+                Ok(state) => state,
+                Err(failure) if target.cluster_id().is_some() || is_refusal(&failure) => {
+                    objections.push(target.is_unchecked(&failure));
+                    continue;
+                }
+                // The machines of a cluster that is gone must still be able to end.
+                Err(_) => continue,
+            };
             if let Some(other) = other_ostler(&state) {
                 return Some(target.is_taken(other));
             }
@@ -118,13 +153,30 @@ impl Targets {
     }
 }
 
+/// Returns whether a failed observation proves that the cluster exists.
+pub fn is_refusal(failure: &Failure) -> bool {
+    matches!(failure.class, FailureClass::Denied | FailureClass::Throttled)
+}
+
+async fn look_with_retries(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
+    for _ in 1..ATTEMPTS {
+        match first_look(workload).await {
+            Err(failure) if failure.class == FailureClass::Transient => {
+                tokio::time::sleep(BETWEEN_LOOKS).await
+            }
+            result => return result,
+        }
+    }
+    first_look(workload).await
+}
+
 /// Waits until the signature of an Ostler that has died has faded.
-async fn observe(workload: &dyn Workload) -> Option<WorkloadState> {
+async fn observe(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
     let begun = Instant::now();
     loop {
-        let state = first_look(workload).await.ok()?;
+        let state = look_with_retries(workload).await?;
         if other_ostler(&state).is_none() || begun.elapsed() > SIGNATURE_FADES {
-            return Some(state);
+            return Ok(state);
         }
         tokio::time::sleep(BETWEEN_LOOKS).await;
     }
@@ -147,20 +199,34 @@ impl Target {
                 let config = kubernetes::client(workload, kind);
                 // A kubeconfig that cannot be used is reported when the workload is connected.
                 let address = identify::address(&config).ok()?;
-                let id = within(limit, identify::cluster_id(&config)).await.ok();
+                let deadline = duration(limit);
+                let id = identify::cluster_id(&config, ATTEMPTS, deadline).await.map_err(Into::into);
                 let context = config.connection.context_name().map(|name| format!("context {name}, "));
-                let answer = id.as_ref().map_or("no answer".to_owned(), |id| format!("id {id}"));
+                let answer = match &id {
+                    Ok(Some(id)) => format!("id {id}"),
+                    Ok(None) => "no answer".to_owned(),
+                    Err(_) => "id unknown".to_owned(),
+                };
                 let name =
                     format!("the Kubernetes cluster at {address} ({}{answer})", context.unwrap_or_default());
                 let lease = kind.lease.as_ref().map(|lease| lease.name.clone());
-                (name, Some(Kubernetes { config, lease, id }))
+                (name, Some(Kubernetes { config, lease, id, deadline }))
             }
         };
         Some(Self { workload: workload.id.clone(), name, kubernetes })
     }
 
-    fn answers(&self) -> bool {
-        self.kubernetes.as_ref().is_none_or(|cluster| cluster.id.is_some())
+    fn cluster_id(&self) -> Option<&String> {
+        self.kubernetes.as_ref()?.id.as_ref().ok()?.as_ref()
+    }
+
+    /// Asks a silent cluster once more. If it is back, the checks that were skipped must be made after all.
+    async fn against_late_answer(&self) -> Option<Objection> {
+        let Kubernetes { config, deadline, .. } = self.kubernetes.as_ref()?;
+        match identify::cluster_id(config, 1, *deadline).await {
+            Ok(None) => None,
+            _ => Some(self.is_unchecked(&"it did not answer at first, but does now")),
+        }
     }
 
     fn has_machines(&self, inventory: &Inventory) -> bool {
@@ -202,6 +268,10 @@ impl Target {
             "workload {workload} leads to {name}, but the store belongs to another cluster ({former}). {remedy}, or pass \
              this cluster's store with --store"
         ))
+    }
+
+    fn is_unchecked(&self, cause: &dyn Display) -> Objection {
+        Objection::Unchecked(format!("cannot check what runs in {}: {cause}", self.name))
     }
 
     fn is_taken(&self, holder: &str) -> Objection {
@@ -248,6 +318,6 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_cluster_that_takes_long_to_list_is_not_taken_for_gone() {
-        assert!(observe(&LargeCluster).await.is_some());
+        assert!(observe(&LargeCluster).await.is_ok());
     }
 }

@@ -2,13 +2,14 @@
 
 use crate::config::Config;
 use crate::error::{explain, translate};
+use crate::follow::pause_after;
 use crate::lease::RELEASE;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::status;
+use ostler_kube_client::{is_silence, status};
 use ostler_workload::WorkloadError;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 /// What the Lease is called unless the configuration says otherwise.
 const USUAL_NAME: &str = "ostler";
 const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
+const BETWEEN_ATTEMPTS: Duration = Duration::from_secs(1);
 /// A Lease that lasts longer than this is judged by its timestamp instead of being waited for.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// How far the clock of a Lease's holder may be behind ours.
@@ -27,20 +29,39 @@ const SKEW_MAX: Duration = Duration::from_secs(300);
 /// `kubernetes.config`
 pub fn address(config: &Config) -> Result<String, WorkloadError> {
     let url = config.connection.config().map_err(translate)?.cluster_url;
-    // The whole URL may hold a password.
-    let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
-    Ok(format!("{}{port}{}", url.host().unwrap_or_default(), url.path().trim_end_matches('/')))
+    Ok(ostler_kube_client::address(&url))
 }
 
-/// The id of the cluster, which is the UID of its namespace `kube-system`.
+/// Returns the id of the cluster, which is the UID of its namespace `kube-system`, or `None` if no attempt
+/// gets any answer within `deadline`.
 ///
 /// # Errors
-/// The API server cannot be asked.
-pub async fn cluster_id(config: &Config) -> Result<String, WorkloadError> {
+/// The credentials cannot be had, or a server is there and does not tell.
+pub async fn cluster_id(
+    config: &Config,
+    attempts: u32,
+    deadline: Duration,
+) -> Result<Option<String>, WorkloadError> {
     let namespaces: Api<Namespace> = Api::all(config.connection.client().map_err(translate)?);
     let system = ListParams::default().fields("metadata.name=kube-system");
-    let found = namespaces.list(&system).await.map_err(|error| explain("list namespaces", &error))?;
-    Ok(found.items.first().and_then(ResourceExt::uid).unwrap_or_default())
+
+    let mut refusal = None;
+    for attempt in 1..=attempts {
+        let error = match tokio::time::timeout(deadline, namespaces.list(&system)).await {
+            Ok(Ok(found)) => {
+                return Ok(Some(found.items.first().and_then(ResourceExt::uid).unwrap_or_default()));
+            }
+            Ok(Err(error)) => error,
+            Err(_) => continue,
+        };
+        if !is_silence(&error) {
+            refusal = Some(explain("list namespaces", &error));
+        }
+        if attempt < attempts {
+            tokio::time::sleep(pause_after(&error, attempt).max(BETWEEN_ATTEMPTS)).await;
+        }
+    }
+    refusal.map_or(Ok(None), Err)
 }
 
 /// Says who holds which Lease, if an Ostler renews one. The Lease called `own` in the configured namespace does not count.
@@ -54,7 +75,11 @@ pub async fn live_ostler(config: &Config, own: Option<&str>) -> Result<Option<St
         lease.metadata.name.as_deref() == own && lease.namespace().is_none_or(|its| its == config.namespace)
     };
 
-    let mut leases = leases(&client, &config.namespace).await.map_err(failed)?;
+    let mut leases = match leases(&client, &config.namespace).await {
+        // The account may be limited to its own Lease, which the caller is about to take.
+        Err(error) if status(&error) == Some(403) && own.is_some() => Vec::new(),
+        found => found.map_err(failed)?,
+    };
     leases.retain(|lease| is_of_an_ostler(lease) && !is_own(lease) && !has_run_out(lease, SKEW_MAX));
     let begun = Instant::now();
     for lease in leases {
@@ -74,10 +99,7 @@ async fn leases(client: &Client, namespace: &str) -> Result<Vec<Lease>, kube::Er
         Err(error) if status(&error) == Some(403) => {}
         listed => return listed.map(|list| list.items),
     }
-    match Api::<Lease>::namespaced(client.clone(), namespace).get_opt(USUAL_NAME).await {
-        Err(error) if status(&error) == Some(403) => Ok(Vec::new()),
-        found => found.map(Vec::from_iter),
-    }
+    Api::<Lease>::namespaced(client.clone(), namespace).get_opt(USUAL_NAME).await.map(Vec::from_iter)
 }
 
 /// Watches a Lease that was read at `begun` until it changes or runs out.

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff;
 use kube::ResourceExt;
 use kube::api::{Api, PostParams};
-use ostler_kube_client::status;
+use ostler_kube_client::{reason, retry_after, status};
 use ostler_model::FailureClass;
 use ostler_workload::WorkloadError;
 use rustix::time::{ClockId, clock_gettime};
@@ -60,6 +60,15 @@ pub enum Loss {
     Taken,
     /// It could not be renewed in time. Maybe nobody has it.
     NotRenewed,
+}
+
+/// Why a Lease is not ours yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Wait {
+    /// This other holder renews it.
+    Holder(String),
+    /// The API server cannot be asked, for this reason.
+    Failure(String),
 }
 
 /// Whether a Lease is ours still, by our own clock.
@@ -127,18 +136,26 @@ struct Seen {
 }
 
 impl Lease {
-    /// Waits until the Lease is ours, and renews it for as long as its holder is `alive`. Each other holder that it waits for is
-    /// reported to `waits_for` once. Trouble with the API server is waited out; what waiting does not help is an error.
+    /// Waits until the Lease is ours, and renews it for as long as its holder is `alive`. Each new reason
+    /// to wait is reported to `waits_for` once. Trouble with the API server is waited out; what waiting does
+    /// not help is an error.
     pub async fn hold(
         &self,
         config: &Config,
-        waits_for: impl Fn(&str),
+        waits_for: impl Fn(Wait),
         alive: impl Fn() -> bool + Send + 'static,
     ) -> Result<Held, WorkloadError> {
         let client = config.connection.client().map_err(translate)?;
         let leases = Api::namespaced(client, &config.namespace);
         let mut seen: Option<Seen> = None;
-        let mut leader = String::new();
+        let mut reported = None;
+        let mut report = move |wait: Wait| {
+            if reported.replace(wait.clone()).as_ref() != Some(&wait) {
+                waits_for(wait);
+            }
+        };
+        let what = format!("use Lease {} in namespace {}", self.name, config.namespace);
+
         loop {
             let asked = (Instant::now(), since_boot());
             let tried = match leases.get_opt(&self.name).await {
@@ -151,19 +168,17 @@ impl Lease {
             match tried {
                 Ok(Some(object)) => return Ok(self.keep(leases, object, asked, alive)),
                 Ok(None) => {
-                    if let Some(seen) = seen.as_ref().filter(|seen| seen.holder != leader) {
-                        leader.clone_from(&seen.holder);
-                        waits_for(&leader);
+                    if let Some(seen) = &seen {
+                        report(Wait::Holder(seen.holder.clone()));
                     }
                 }
                 Err(error) if matches!(status(&error), Some(401 | 403 | 404 | 422)) => {
-                    return Err(explain(
-                        &format!("use Lease {} in namespace {}", self.name, config.namespace),
-                        &error,
-                    ));
+                    return Err(explain(&what, &error));
                 }
                 Err(error) => {
-                    tracing::warn!(lease = self.name, %error, "cannot read the Lease, trying again")
+                    report(Wait::Failure(explain(&what, &error).message));
+                    tokio::time::sleep(retry_after(&error).unwrap_or(LOOK)).await;
+                    continue;
                 }
             }
             let left = seen.as_ref().map_or(LOOK, |seen| seen.ends.saturating_duration_since(Instant::now()));
@@ -327,7 +342,11 @@ impl Renewing {
                     return Loss::Taken;
                 }
                 Err(error) => {
-                    tracing::warn!(lease = self.lease.name, %error, "cannot renew the Lease, trying again");
+                    tracing::warn!(
+                        lease = self.lease.name,
+                        error = reason(&error),
+                        "cannot renew the Lease, trying again"
+                    );
                     wait = AGAIN.min(end.saturating_duration_since(Instant::now()));
                 }
             }

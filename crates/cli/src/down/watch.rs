@@ -2,7 +2,7 @@
 
 use crate::exit::say;
 use ostler_console::{MachineView, ReadModel, view};
-use ostler_daemon::{Connections, StatusStore};
+use ostler_daemon::{Connections, StatusStore, is_refusal};
 use ostler_lifecycle::StateName;
 use ostler_model::{CloudId, CloudInstance, CloudPhase, Millis, NodeKind, WorkloadId};
 use ostler_planner::Report;
@@ -16,12 +16,16 @@ const POLL: Duration = Duration::from_millis(200);
 const CONFIRM_AGAIN: Duration = Duration::from_secs(2);
 /// After running work has had its time, providers get this long to end the last machine.
 const PATIENCE: Duration = Duration::from_secs(300);
+/// A cluster that refuses to be observed this shortly before the deadline stops the shutdown.
+const LAST_CHANCE: Duration = Duration::from_secs(10);
 
 pub(super) struct Watch {
     pub(super) connections: Arc<Connections>,
     pub(super) workloads: BTreeSet<WorkloadId>,
     /// How long running work may take.
     pub(super) grace: Millis,
+    /// The operator has not agreed to terminate machines whose cluster does not let Ostler drain them.
+    pub(super) must_drain: bool,
     /// For so long, a machine may still appear for a launch that was in progress when Ostler stopped.
     pub(super) appears_within: Millis,
 }
@@ -65,6 +69,10 @@ impl Watch {
             let with_unowned = reports.filter(|(_, report)| !report.unowned.is_empty());
             outcome.unowned =
                 with_unowned.map(|(workload, report)| (workload.clone(), report.clone())).collect();
+            if let Some(refusal) = self.reason_to_stop(&status, begun.elapsed()) {
+                return say(&refusal);
+            }
+
             let progress = if !outcome.left.is_empty() {
                 progress(
                     &status,
@@ -85,6 +93,19 @@ impl Watch {
                 said = progress;
             }
         }
+    }
+
+    /// At the deadline, machines are terminated even if none of their pods could be evicted.
+    fn reason_to_stop(&self, status: &Status, elapsed: Duration) -> Option<String> {
+        let time_left = Duration::from_millis(self.grace.0).checked_sub(elapsed)?;
+        if !self.must_drain || time_left > LAST_CHANCE || remaining(status).is_empty() {
+            return None;
+        }
+
+        status.workloads.iter().find_map(|workload| {
+            let refusal = workload.failure.as_ref().filter(|failure| is_refusal(failure))?;
+            Some(format!("stopping, because workload {} cannot be drained: {refusal}", workload.workload))
+        })
     }
 
     /// Lists every provider once more. The records alone do not know of a machine that has just appeared.

@@ -1,6 +1,7 @@
 //! Scripts of the command line: the real binary with arguments → stdout, stderr and exit code, as golden text.
 
 mod acting;
+mod api_server;
 mod asking;
 mod background;
 mod calling;
