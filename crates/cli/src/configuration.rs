@@ -92,7 +92,7 @@ impl Files {
         };
         let Loaded { configuration, warnings } = loaded.map_err(|mistakes| mistakes.to_string())?;
         for warning in warnings {
-            warning.to_string().lines().for_each(|line| tracing::warn!("{line}"));
+            crate::run::warn_in_lines(&warning.to_string());
         }
         Ok(configuration)
     }

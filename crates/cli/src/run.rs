@@ -16,6 +16,7 @@ use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -229,6 +230,18 @@ pub(crate) fn signalled() -> Result<impl Future<Output = ()>, Trouble> {
     })
 }
 
+static LOG_IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Logs a warning of several lines: as one JSON record, or line by line in text, which escapes line breaks.
+pub(crate) fn warn_in_lines(warning: &str) {
+    if LOG_IS_JSON.load(Ordering::Relaxed) {
+        return tracing::warn!("{warning}");
+    }
+    for line in warning.lines() {
+        tracing::warn!("{line}");
+    }
+}
+
 /// The log goes to stderr; `OSTLER_LOG` sets its filter. Names and messages come from outside: escaped, they cannot
 /// forge a line or steer a terminal.
 pub(crate) fn start_log(format: Format, filter: &str) {
@@ -240,6 +253,7 @@ pub(crate) fn start_log(format: Format, filter: &str) {
     let builder = fmt().with_env_filter(filter).with_writer(std::io::stderr).with_target(false);
     // Ostler outlives its terminal, and reporting a failed write to the same stderr would panic.
     let builder = builder.log_internal_errors(false);
+    LOG_IS_JSON.store(matches!(format, Format::Json), Ordering::Relaxed);
     match format {
         Format::Text => {
             let fields = fmt::format::debug_fn(|out, field, value| {
