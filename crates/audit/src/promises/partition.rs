@@ -57,8 +57,10 @@ fn is_partitioned(world: &World<'_>, policy: &KubePolicy, cluster: &Cluster) -> 
     let missing = snapshot.instances.iter().filter(is_missing).count();
 
     let at_first = snapshot.memory.kube.partition.map_or(usize::MAX, |partition| partition.nodes as usize);
-    let lost = cluster.lost_nodes() + missing;
-    policy.is_too_many_lost(lost, at_first.min(cluster.nodes.len() + missing).max(lost))
+    let departed = snapshot.departed_machines().len();
+    let lost = cluster.lost_nodes().saturating_sub(departed) + missing;
+    let nodes = cluster.nodes.len().saturating_sub(departed) + missing;
+    policy.is_too_many_lost(lost, at_first.min(nodes).max(lost))
 }
 
 /// A partition that the last plan still saw has ended just now.

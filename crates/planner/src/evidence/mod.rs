@@ -8,8 +8,10 @@
 //! their machines. A drain of a Ray node cannot be taken back either, so it is asked for here too.
 
 pub(crate) mod cluster;
+mod departed;
 pub(crate) mod members;
 pub(crate) mod partition;
+mod unmatched;
 
 use crate::draft::{Draft, Serial};
 use crate::fleet;
@@ -78,7 +80,7 @@ pub(crate) enum Hold {
     JoinedElsewhere(String),
     /// Nothing ties it to the observed cluster.
     Unconfirmed,
-    /// This live node has its address.
+    /// This live node may run on it.
     Occupied(NodeId),
     /// Pods run on its node.
     HasPods,
@@ -182,6 +184,11 @@ fn without_a_node(draft: &Draft<'_>, instance: &Instance, intent: Intent) -> Res
     // A worker may share the head's host. Only the provider knows whether its start commands would stop the head.
     if let Some(node) =
         draft.members().occupant(instance).filter(|node| !(node.head && intent == Intent::SetUp))
+    {
+        return Err(Hold::Occupied(node.id.clone()));
+    }
+    if intent != Intent::SetUp
+        && let Some(node) = unmatched::possible_node(draft, instance)
     {
         return Err(Hold::Occupied(node.id.clone()));
     }

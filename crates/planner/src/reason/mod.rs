@@ -104,7 +104,7 @@ pub enum Reason {
         /// How long it had.
         after: Millis,
     },
-    /// No node has joined for the machine, but a live one has its address.
+    /// No node has joined for the machine, but a live one may run on it.
     NodeUnmatched {
         /// That node.
         node: NodeId,

@@ -63,7 +63,7 @@ impl Reason {
                 let option =
                     if words == Vocabulary::Ray { "`RAY_CLOUD_INSTANCE_ID`" } else { "`--provider-id`" };
                 format!(
-                    "a machine stays because {node} {other} has its address and may run on it; start {node}s with {option}, \
+                    "a machine stays because {node} {other} may run on it; start {node}s with {option}, \
                      or terminate the machine at its provider"
                 )
             }

@@ -1,6 +1,7 @@
 //! Nodes that do not name their machine, such as Ray nodes without `RAY_CLOUD_INSTANCE_ID`.
 
-use crate::scenario::after;
+use crate::scenario::{after, changed, cluster};
+use ostler_model::Millis;
 
 /// Its node should have joined an hour ago.
 const LATE: &str = "pool a CPU=4 cpu=4 pods=10\ninst i1 a allocated age=9000 address=10.0.0.1";
@@ -56,4 +57,22 @@ fn dead_nodes_and_nodes_of_other_machines_spare_nothing() {
 fn an_address_proves_no_ownership() {
     let theirs = "machine c9 a for=i-0badcafe-7.1 address=10.0.0.9";
     assert_eq!(codes(&["policy shared=p", "pool a CPU=4", theirs, "node n9 a address=10.0.0.9"]), [""; 0]);
+}
+
+#[test]
+fn a_kubernetes_node_without_a_provider_id_spares_the_machines_launched_before_it() {
+    let is_spared = |node: &str, joined_ago| {
+        let plan = changed(&format!("policy kubernetes\n{LATE}\n{node}"), |snapshot| {
+            cluster(snapshot).nodes[0].created_at = snapshot.now - Millis::secs(joined_ago);
+        });
+        let is_held = plan.report.held.iter().any(|held| held.reason.code() == "node_unmatched");
+        assert_ne!(is_held, plan.steps.iter().any(|step| step.reason.code() == "node_never_joined"));
+        is_held
+    };
+
+    // The machine c-i1 was launched 9,000 seconds ago, and no node has its address.
+    assert!(is_spared("node n1 - cpu=4", 8000));
+    assert!(is_spared("node c-i1 - cpu=4 cloud=misspelt", 8000));
+    assert!(!is_spared("node n1 - cpu=4", 9500));
+    assert!(!is_spared("node n1 - cpu=4 cloud=other", 8000));
 }

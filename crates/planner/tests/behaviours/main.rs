@@ -7,6 +7,7 @@ mod scenario;
 mod actions;
 mod addresses;
 mod decisions;
+mod departed;
 mod docs;
 mod evidence;
 mod faults;
