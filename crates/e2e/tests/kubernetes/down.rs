@@ -1,8 +1,12 @@
-//! `ostler down` with the file of one cluster and the kubeconfig of another.
+//! `ostler down` with the file of one cluster and the kubeconfig of another, or in a cluster that refuses it.
 
-use crate::make::{Deployment, Pool};
+use crate::faulty_proxy::{Fault, Proxy, Symptom};
+use crate::make::{Deployment, Pool, budget};
 use crate::ostler::Ostler;
+use crate::watch::is_marked;
 use crate::world::World;
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, ListParams};
 use ostler_model::{Millis, Timestamp};
 use ostler_store::{Commit, SqliteStore, Store};
 use serde_json::json;
@@ -68,4 +72,35 @@ async fn down_ends_no_machine_of_another_cluster() {
     assert!(code == Some(0) && said.contains("2 machines terminated"), "{said}");
     world.until("no node is left", |seen| seen.nodes.is_empty()).await;
     world.finish(&["web"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn down_stops_if_the_cluster_begins_to_refuse_during_the_drain() {
+    let pools = [Pool::of("general", 1)];
+    let mut world = World::new(&pools).await;
+    world.apply(budget("web", 1)).await;
+    world.deploy(Deployment::of("web", 1, "3")).await;
+    world.until("a node is there", |seen| seen.running("web") == 1).await;
+    world.ostler.stop();
+
+    let (switch, fault) = tokio::sync::watch::channel(None);
+    let kubeconfig = world.ostler.path("proxied");
+    Proxy { upstream: world.client.clone(), fault, spares: |_| false }.start(&kubeconfig).await;
+    let nodes: Api<Node> = Api::all(world.client.clone());
+    tokio::spawn(async move {
+        while !nodes.list(&ListParams::default()).await.expect("a list").iter().any(is_marked) {
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+        switch.send_replace(Some(Fault {
+            symptom: Symptom::Forbidden,
+            path: "/pods",
+            expires_watches: false,
+        }));
+    });
+
+    let knobs = json!({"kubeconfig": kubeconfig, "drain": {"timeout": "40s"}});
+    world.ostler.configure(world.config(&pools, knobs));
+    let (code, said) = down(&world.ostler, &[]);
+    assert!(code == Some(1) && said.contains("cannot be drained"), "{said}");
+    assert_eq!(world.see(|seen| (seen.pool("general").len(), seen.running("web"))), (1, 1));
 }
