@@ -66,7 +66,7 @@ mod tests {
         config.calls.state_dir = dir.path().join("state");
 
         let provider = command(&config, Access::ReadWrite).expect("a good configuration");
-        let pool = all.workloads[0].pools[0].clone();
+        let pool = all.workloads[0].offerings[0].clone();
         let context = LaunchContext { provider, pool, environment: Default::default(), name_variable: None };
         context.provider.launch(&context.spec("i".into(), 1), &"i.1".into()).await.expect("a machine");
 

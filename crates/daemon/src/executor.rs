@@ -126,7 +126,7 @@ impl Executor {
         let limit = self.timeouts(workload).map_or(Millis(0), |timeouts| timeouts.request);
         let current = || {
             let may_act = self.claims.hold() && !self.connections.is_shutting_down();
-            self.connections.provider(&context.pool.pool.provider).filter(|_| may_act)
+            self.connections.provider(&context.pool.offering.pool.provider).filter(|_| may_act)
         };
         launch::until_decided(current, &spec, token, limit).await?;
         Ok(EffectOutcome::Launched { listed_by: now() + provider.capabilities().appears_within })

@@ -1,6 +1,7 @@
 //! What every policy answers: machines to launch, machines to end, and why demand has no place.
 
 use crate::fleet::MachineIx;
+use alloc::boxed::Box;
 use alloc::string::String;
 use ostler_model::{EndCause, LaunchCause, OfferingIx, Quantity, Total};
 use serde::{Deserialize, Serialize};
@@ -35,7 +36,7 @@ pub enum Unfit {
         has: Quantity,
         /// What the pool declares, if that would be enough and its nodes have been observed to have less.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        declared: Option<Quantity>,
+        declared: Option<Box<Quantity>>,
     },
     /// A whole machine would do, were it not for what its DaemonSets take.
     TakenByDaemons {
@@ -46,7 +47,7 @@ pub enum Unfit {
         has: Quantity,
         /// What the pool declares, if that would be enough and its nodes have been observed to have less.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        declared: Option<Quantity>,
+        declared: Option<Box<Quantity>>,
         /// What their pods take of it.
         taken: Quantity,
         /// Which, those that take the most first.

@@ -84,7 +84,7 @@ impl TargetStatus<'_> {
             let keep =
                 stays == Some(WorkerStays::Kept) || self.memory.overrides.protected.contains(instance.id());
             workers.push(Worker {
-                offering: OfferingIx::find(&self.offerings, |offering| offering.id == *instance.offering()),
+                offering: OfferingIx::find(self.offerings, |offering| offering.id == *instance.offering()),
                 stage,
                 keep,
                 may_be_busy: stays.is_some(),

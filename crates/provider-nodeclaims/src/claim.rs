@@ -5,7 +5,9 @@ use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value, taint};
 use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, ZONE};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Offering, OfferingId};
+use ostler_model::{
+    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Offering, OfferingId,
+};
 use ostler_provider::{LaunchSpec, OpenLaunch, ProviderError, tags};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

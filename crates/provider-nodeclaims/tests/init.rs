@@ -360,14 +360,14 @@ fn disks_and_pod_limits_come_from_the_node_class() {
 }
 
 /// The conversion of a NodePool with these instance types, and one offering of each type.
-fn with_class(spec: &Value, instance_types: &[&str]) -> (String, Vec<Pool>) {
+fn with_class(spec: &Value, instance_types: &[&str]) -> (String, Vec<Offering>) {
     let class = json!({"kind": "EC2NodeClass", "metadata": {"name": "default"}, "spec": spec});
     let pool = requiring(&[
         ("node.kubernetes.io/instance-type", "In", instance_types),
         ("karpenter.sh/capacity-type", "In", &["on-demand"]),
     ]);
     let (converted, workload) = convert(&[pool, class], "");
-    (converted.text, workload.pools.into_iter().map(|one| one.pool).collect())
+    (converted.text, workload.offerings.into_iter().map(|one| one.offering).collect())
 }
 
 #[test]
@@ -408,7 +408,7 @@ fn reservations_apply_to_every_disk_and_exclude_types_that_are_too_small() {
     });
     let (text, pools) = with_class(&spec, &["t3.small", "r6g.medium", "m6i.large", "m6id.large"]);
 
-    let disk = |pool: &Pool| pool.resources.get("ephemeral-storage").to_f64() as u64 >> 30;
+    let disk = |pool: &Offering| pool.resources.get("ephemeral-storage").to_f64() as u64 >> 30;
     let disks: Vec<_> = pools.iter().map(|pool| (&*pool.instance_type, disk(pool))).collect();
     assert_eq!(disks, [("m6i.large", 79), ("m6id.large", 87)]);
     assert!(text.contains("kubeReserved.memory"), "{text}");

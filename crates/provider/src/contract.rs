@@ -298,7 +298,7 @@ pub struct OpenLaunch {
     /// Whose machine it will be.
     pub workload: WorkloadId,
     /// The pool that it counts for.
-    pub pool: PoolId,
+    pub pool: OfferingId,
     /// The token of the launch.
     pub token: LaunchToken,
 }

@@ -1,6 +1,6 @@
 //! What Ostler remembers about one group. Providers store it, so a change of its fields is a change of their formats.
 
-use ostler_model::{CloudId, InstanceId, LaunchToken, PoolId, Timestamp, WorkloadId};
+use ostler_model::{CloudId, InstanceId, LaunchToken, OfferingId, Timestamp, WorkloadId};
 use ostler_provider::OpenLaunch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -84,7 +84,7 @@ impl Ledger {
     }
 
     /// The launches that wait, for the listing of the group's pool.
-    pub fn open_launches(&self, workload: &WorkloadId, pool: &PoolId) -> Vec<OpenLaunch> {
+    pub fn open_launches(&self, workload: &WorkloadId, pool: &OfferingId) -> Vec<OpenLaunch> {
         let open = |waiting: &Waiting| OpenLaunch {
             workload: workload.clone(),
             pool: pool.clone(),

@@ -46,7 +46,7 @@ impl DrainCause {
         match Motive::of(cause) {
             Motive::Saving => Self::Saving,
             Motive::Renewal => {
-                let rules = policy.kubernetes().and_then(|policy| policy.rules(&pool));
+                let rules = policy.kubernetes().and_then(|policy| policy.rules(pool));
                 Self::Renewal { goes_first: rules.is_some_and(|rules| rules.drain_first) }
             }
             Motive::Order => Self::Preemption,

@@ -177,7 +177,7 @@ fn template(kind: &Type) -> Result<KubeNode, String> {
 fn pool(kind: &Type, template: &KubeNode) -> OfferingOption {
     OfferingOption {
         id: (*kind.name).into(),
-        pool: ostler_model::Pool::named(&(*kind.name)).into(),
+        pool: ostler_model::Pool::named(&kind.name).into(),
         template: template.clone(),
         price: Price((kind.price * 1e6).round() as u64),
         min: kind.min,

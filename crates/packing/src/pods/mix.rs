@@ -59,7 +59,7 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
             *pending.entry(pod.spec).or_default() += count;
         }
     }
-    let mut classes: BTreeMap<(Bits, Bits<usize>), Vec<(u32, u128)>> = BTreeMap::new();
+    let mut classes: BTreeMap<(Bits, Bits<usize>), Vec<_>> = BTreeMap::new();
     for (spec, count) in counts {
         if sim.is_expendable(spec) || sim.ledger.spec(spec).is_none_or(needs_hosts) {
             continue;

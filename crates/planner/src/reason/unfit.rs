@@ -1,6 +1,7 @@
 //! Why pools cannot take some demand.
 
 use super::Vocabulary;
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -87,9 +88,10 @@ impl Vocabulary {
     /// Why one pool cannot take it: `at its maximum of 3 nodes`.
     pub fn unfit(self, unfit: &Unfit) -> String {
         let amount = |resource: &str, quantity| self.amount(resource, quantity);
-        let instead_of = |resource: &str, declared: &Option<Quantity>| {
+        let instead_of = |resource: &str, declared: &Option<Box<Quantity>>| {
             declared
-                .map(|declared| format!(" instead of the declared {}", amount(resource, declared)))
+                .as_deref()
+                .map(|&declared| format!(" instead of the declared {}", amount(resource, declared)))
                 .unwrap_or_default()
         };
         match unfit {

@@ -3,8 +3,8 @@
 use super::Source;
 use super::types::InstanceTypes;
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Capacity, Catalogue, Excluded, Kubelet, PricedType, Operator, Requirement, Shape, Wish,
-    listed,
+    AWS, CAPACITY_TYPE, Capacity, Catalogue, Excluded, Kubelet, Operator, PricedType, Requirement, Shape,
+    Wish, listed,
 };
 use ostler_model::Resources;
 use ostler_model::kube::INSTANCE_TYPE;

@@ -80,5 +80,6 @@ fn add_declared_amount(draft: &Draft<'_>, (id, why): &mut (OfferingId, Unfit)) {
     *declared = draft
         .offering(id)
         .map(|offering| offering.resources.get(resource))
-        .filter(|&amount| amount >= needed);
+        .filter(|&amount| amount >= needed)
+        .map(Into::into);
 }
