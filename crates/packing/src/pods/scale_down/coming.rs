@@ -27,7 +27,9 @@ pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, review: &m
         }
         let has_waited = review.starts_waiting(sim, machine, record.price, 100) && !is_held;
         let verdict = &mut review.machines[machine].verdict;
-        if has_waited || record.stage == Stage::Queued {
+        // A ready node that is still settling needs a drain, and so must wait for the minimums and the budgets.
+        let is_ready = sim.problem.node(machine).is_some_and(|node| node.ready);
+        if has_waited && !is_ready || record.stage == Stage::Queued {
             *verdict = Verdict::Drain;
             review.sizes.take_coming(offering);
             review.removals.push(Removal { machine, cause: EndCause::PendingIdle });
