@@ -150,6 +150,6 @@ fn a_pod_that_fits_no_real_node_is_explained_with_both_amounts() {
     });
     assert_eq!(
         ostler_planner::Vocabulary::Kubernetes.unfits(&plan.report.unplaced[0].why),
-        ["a: not enough cpu (3 requested, 2 per node instead of the declared 4)"]
+        ["a: not enough cpu (3 requested, 2 per node instead of the declared 4)", "head: no pods"]
     );
 }
