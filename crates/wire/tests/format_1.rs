@@ -5,7 +5,7 @@ use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, OfferingId, Price, WorkloadId};
 use ostler_planner::{Memory, Report, plan};
 use ostler_store::{HISTORY_KEPT, History, SqliteStore, Store};
-use ostler_wire::{Recording, memory_from_text, record_from_text};
+use ostler_wire::{Recording, memory_from_text, memory_to_text, record_from_text};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
@@ -186,4 +186,15 @@ fn a_replacement_that_is_under_way_is_finished() {
     }
     assert_eq!(Vec::from_iter(states.into_values()), ["terminated", "running"]);
     assert_eq!(memory.kube.changes, []);
+}
+
+/// These fields are optional, and releases up to 0.4.0 pass over them.
+#[test]
+fn additions_to_the_memory_are_kept_whole() {
+    let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("JSON");
+    for name in ["pool-backoff", "attach-limits", "features"] {
+        let text = std::fs::read_to_string(file(&format!("additions/{name}.json"))).expect("a sample");
+        let memory: Memory = memory_from_text(&text).expect("it can be read");
+        assert_eq!(json(&memory_to_text(&memory)), json(&text), "{name}");
+    }
 }
