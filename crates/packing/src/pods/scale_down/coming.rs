@@ -27,9 +27,11 @@ pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, review: &m
         }
         let has_waited = review.starts_waiting(sim, machine, record.price, 100) && !is_held;
         let verdict = &mut review.machines[machine].verdict;
-        // A ready node that is still settling needs a drain, and so must wait for the minimums and the budgets.
+        // A ready node that is still settling needs a drain. Where drains are limited, it waits until it counts as up.
         let is_ready = sim.problem.node(machine).is_some_and(|node| node.ready);
-        if has_waited && !is_ready || record.stage == Stage::Queued {
+        let is_limited =
+            sim.problem.offerings[offering].pool.min > 0 || !sim.problem.policy.budgets.is_empty();
+        if has_waited && !(is_ready && is_limited) || record.stage == Stage::Queued {
             *verdict = Verdict::Drain;
             review.sizes.take_coming(offering);
             review.removals.push(Removal { machine, cause: EndCause::PendingIdle });
