@@ -125,9 +125,10 @@ impl PoolBackoff {
     fn count_failure(&mut self, offering: &Offering, newest: Serial, policy: &Policy, now: Timestamp) {
         if now >= self.until(policy) {
             self.rounds = if self.is_recent(policy, now) { self.rounds.saturating_add(1) } else { 1 };
-            // A round that has taken more than its share leaves fewer probes to the next one.
+            // A launch is repeated several times after a transient failure, so there a long round shortens the next one.
+            let excess = self.failures_in_round.saturating_sub(FAILURES_PER_ROUND).min(FAILURES_PER_ROUND);
             self.failures_in_round =
-                self.failures_in_round.saturating_sub(FAILURES_PER_ROUND).min(FAILURES_PER_ROUND);
+                if self.last_failure.class == FailureClass::Transient { excess } else { 0 };
         } else if self.defers(offering) {
             // The work fits no offering that differs in this attribute.
             self.to_vary.remove(0);
