@@ -156,7 +156,7 @@ impl TargetStatus<'_> {
         let ok = |look: &Observed<_>| look.result.is_ok();
         match of {
             Some(offering) => self.listings.get(&offering.pool.provider).is_some_and(ok),
-            // Whoever has the machines of an offering that is gone: all must be seen.
+            // Any provider may have the machines of a removed offering, so all listings must have succeeded.
             None => !self.listings.is_empty() && self.listings.values().all(ok),
         }
     }

@@ -22,8 +22,8 @@ use ostler_model::{
 
 /// Decides as Ray 2.60.0 would.
 ///
-/// The pending-idle timeout is told since when *some* machine on its way is not needed, offering by offering; Ray keeps
-/// one time for each. It is off by default.
+/// The pending-idle timeout runs for each offering, from when one of its starting machines became unneeded. Ray has
+/// a timer for each machine. The timeout is off by default.
 pub fn decide(problem: &Problem) -> Decision {
     let names = GangLabels::of(problem);
     let input = input(problem, &names);
