@@ -65,7 +65,15 @@ impl PoolBackoff {
     pub(crate) fn closes(&self, offering: &Offering) -> bool {
         // An offering that fails alone has its own back-off.
         let has_failed_with_others = self.failed.len() > 1 && self.failure_of(&offering.id).is_some();
-        has_failed_with_others || self.failures_in_round >= FAILURES_PER_ROUND && self.covers(offering)
+        has_failed_with_others || self.failures_in_round >= FAILURES_PER_ROUND && self.suspects(offering)
+    }
+
+    /// A launch that fails transiently has taken several calls, so other kinds of machines wait for the next round too.
+    fn suspects(&self, offering: &Offering) -> bool {
+        match self.last_failure.class {
+            FailureClass::Transient => !self.works(&offering.id, &Attributes::of(offering)),
+            _ => self.covers(offering),
+        }
     }
 
     /// Whether another offering would make a better probe in this round.
@@ -125,10 +133,7 @@ impl PoolBackoff {
     fn count_failure(&mut self, offering: &Offering, newest: Serial, policy: &Policy, now: Timestamp) {
         if now >= self.until(policy) {
             self.rounds = if self.is_recent(policy, now) { self.rounds.saturating_add(1) } else { 1 };
-            // A launch is repeated several times after a transient failure, so there a long round shortens the next one.
-            let excess = self.failures_in_round.saturating_sub(FAILURES_PER_ROUND).min(FAILURES_PER_ROUND);
-            self.failures_in_round =
-                if self.last_failure.class == FailureClass::Transient { excess } else { 0 };
+            self.failures_in_round = 0;
         } else if self.defers(offering) {
             // The work fits no offering that differs in this attribute.
             self.to_vary.remove(0);
