@@ -24,16 +24,19 @@ pub(super) enum Way {
     Scored,
     /// All at once at the lowest price.
     Packed,
-    /// As `Scored`, but `STRICT_PACK` groups come first: others may take a piece of the only machines that hold them.
-    StrictPackFirst,
+    /// As `Scored`, but groups of this strategy come first. Others may take a piece of the only machines that hold them.
+    First(Strategy),
 }
 
 impl Way {
     /// Those that are worth trying after `Scored`.
     pub(super) fn others(world: &World<'_>) -> impl Iterator<Item = Self> {
         let gangs = &world.problem.gangs;
-        let packs = gangs.iter().filter(|gang| gang.strategy == Strategy::StrictPack).count();
-        [Self::Packed].into_iter().chain((1..gangs.len()).contains(&packs).then_some(Self::StrictPackFirst))
+        let has_rivals = |&strategy: &Strategy| {
+            (1..gangs.len()).contains(&gangs.iter().filter(|gang| gang.strategy == strategy).count())
+        };
+        let packs = [Strategy::StrictPack, Strategy::Pack].into_iter().filter(has_rivals);
+        [Self::Packed].into_iter().chain(packs.map(Self::First))
     }
 }
 
@@ -54,7 +57,7 @@ pub(super) fn run(world: &World<'_>, way: Way, standing: &Rc<Standing>, free: &[
             run.tasks(Vec::new());
         }
     } else {
-        let is_first = |strategy| way == Way::StrictPackFirst && strategy == Strategy::StrictPack;
+        let is_first = |strategy| way == Way::First(strategy);
         gang::place_all(&mut run, is_first);
         gang::place_all(&mut run, |strategy| !is_first(strategy));
         run.tasks(Vec::new());
