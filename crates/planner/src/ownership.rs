@@ -78,7 +78,7 @@ impl<'a> TargetStatus<'a> {
     }
 
     fn unproven(&self) -> Vec<(&'a ProviderId, &'a CloudInstance)> {
-        if self.policy.ownership.shared.is_empty() {
+        if !may_lack_proof(self.policy, self.memory) {
             return Vec::new();
         }
         let state = self.state.and_then(|observed| observed.result.as_ref().ok());
@@ -90,6 +90,7 @@ impl<'a> TargetStatus<'a> {
         };
         let needs_proof = |(provider, machine): &(&ProviderId, &CloudInstance)| {
             self.policy.ownership.needs_proof(provider, machine) && !has_our_name(machine)
+                || name(machine).is_some_and(|name| self.is_of_the_original(name))
         };
         let mut machines: Vec<_> = self.machines().filter(needs_proof).collect();
         if machines.is_empty() {
@@ -112,7 +113,14 @@ impl<'a> TargetStatus<'a> {
     fn proven_names(&self) -> BTreeSet<&'a InstanceId> {
         let requests = self.memory.polars.target.iter().map(|target| &target.request);
         let listed = requests.flat_map(|request| request.keep.iter().chain(&request.delete));
-        self.instances.iter().map(|instance| instance.name()).chain(listed).collect()
+        let recorded = self.instances.iter().map(|instance| instance.name());
+        recorded.filter(|name| !self.is_of_the_original(name)).chain(listed).collect()
+    }
+
+    /// Whether the store that this one is a copy of has launched the worker. It may serve the original's scheduler.
+    fn is_of_the_original(&self, name: &InstanceId) -> bool {
+        seed_of_the_original(self.policy, self.memory)
+            .is_some_and(|seed| IdParts::of(name).is_some_and(|parts| parts.seed == seed))
     }
 
     /// The machines whose nodes are in the cluster. Polars has no such list: its nodes are made from the listings.
@@ -132,6 +140,15 @@ impl<'a> TargetStatus<'a> {
         };
         state.nodes.iter().filter_map(machine).collect()
     }
+}
+
+fn may_lack_proof(policy: &Policy, memory: &Memory) -> bool {
+    !policy.ownership.shared.is_empty() || seed_of_the_original(policy, memory).is_some()
+}
+
+/// Only Polars needs this. In Ray and Kubernetes, a machine's node shows which cluster it serves.
+fn seed_of_the_original(policy: &Policy, memory: &Memory) -> Option<u32> {
+    policy.polars().and(memory.identity.former_seed)
 }
 
 fn name(machine: &CloudInstance) -> Option<&InstanceId> {
@@ -154,7 +171,7 @@ fn reported(unproven: &[(&ProviderId, &CloudInstance)]) -> Vec<UnownedMachine> {
 /// The snapshot without the machines that lack proof, and those of them that are reported. A disputed cluster proves
 /// nothing: its machines would stay on record after the mistake is corrected.
 pub(crate) fn separate<'s>(snapshot: &'s Snapshot, view: &View) -> (Cow<'s, Snapshot>, Vec<UnownedMachine>) {
-    if snapshot.policy.ownership.shared.is_empty() {
+    if !may_lack_proof(&snapshot.policy, &snapshot.memory) {
         return (Cow::Borrowed(snapshot), Vec::new());
     }
     let state = snapshot.state.as_ref().filter(|_| !matches!(view, View::Disputed(_)));
