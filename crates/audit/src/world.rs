@@ -121,7 +121,7 @@ impl<'a> World<'a> {
     }
 
     /// The offerings of the configuration, then those that have left it and that the store knows.
-    pub(crate) fn all_pools(&self) -> impl Iterator<Item = &'a Offering> {
+    pub(crate) fn all_offerings(&self) -> impl Iterator<Item = &'a Offering> {
         let configured: BTreeSet<&OfferingId> =
             self.snapshot.offerings.iter().map(|offering| &offering.id).collect();
         let known = self.snapshot.memory.known_offerings.values();

@@ -1,5 +1,6 @@
 //! The working copy that the steps change.
 
+use crate::evidence::departed;
 use crate::evidence::members::Members;
 use crate::evidence::{Evidence, Hold, Intent, evidence};
 use crate::goes_at::GoesAt;
@@ -36,7 +37,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) looks: Looks<'a>,
     /// The pools of the snapshot's offerings.
     pub(crate) pools: Pools,
-    nodes: BTreeMap<&'a NodeId, &'a Node>,
+    pub(crate) nodes: BTreeMap<&'a NodeId, &'a Node>,
     /// Few plans need it.
     members: OnceCell<Members<'a>>,
     /// Machines that wait for an operator, and why.
@@ -103,8 +104,12 @@ impl<'a> Draft<'a> {
         }
         let Some(instance) = self.instances.get_mut(&serial) else { return };
         let (id, offering) = (instance.id().clone(), instance.offering().clone());
+        let node = instance.state().node().cloned();
         match instance.transition(&event, now) {
             Ok(()) => {
+                if let Some(node) = node.filter(|_| instance.state().node().is_none()) {
+                    departed::note_release(self, &node);
+                }
                 self.changed.insert(serial);
                 self.steps.push(Step { instance: id, pool: offering, event: Some(event), reason });
             }

@@ -53,7 +53,7 @@ fn pool_over(world: &World<'_>, id: &OfferingId) -> Option<String> {
     let (name, max) = (&pool.name, pool.max?);
     let is_member = |offering: &&Offering| offering.pool.name == *name && !offering.pool.is_plain();
     let members: BTreeSet<&OfferingId> =
-        world.all_pools().filter(is_member).map(|offering| &offering.id).collect();
+        world.all_offerings().filter(is_member).map(|offering| &offering.id).collect();
     let machines = World::machines(world.after.values().filter(|i| members.contains(i.offering())), None);
     (machines > u64::from(max)).then(|| format!("group {name} has {machines} machines, at most {max}"))
 }
@@ -63,7 +63,7 @@ fn own_limit_exceeded(world: &World<'_>, id: &OfferingId) -> Option<String> {
     offering.pool.limits.iter().next()?;
     let live: BTreeSet<&OfferingId> = world.after.values().map(Instance::offering).collect();
     let offerings =
-        world.all_pools().filter(|one| one.pool.name == offering.pool.name && live.contains(&one.id));
+        world.all_offerings().filter(|one| one.pool.name == offering.pool.name && live.contains(&one.id));
     let counts: Vec<_> =
         offerings.map(|one| (one, World::machines(world.after.values(), Some(&one.id)))).collect();
     let total = |resource: &str| -> i128 {
@@ -80,7 +80,7 @@ fn limits_exceeded(world: &World<'_>, launched: &BTreeSet<&OfferingId>) -> Vec<S
     let snapshot = world.snapshot;
     let Some(limits) = &snapshot.policy.limits else { return Vec::new() };
     let count = |offering: &Offering| i128::from(World::machines(world.after.values(), Some(&offering.id)));
-    let offerings: Vec<_> = world.all_pools().map(|offering| (offering, count(offering))).collect();
+    let offerings: Vec<_> = world.all_offerings().map(|offering| (offering, count(offering))).collect();
     let exceeds = |most: i128, each: &dyn Fn(&Offering) -> i128| {
         offerings.iter().any(|(offering, _)| launched.contains(&offering.id) && each(offering) > 0)
             && offerings.iter().map(|(offering, count)| each(offering) * count).sum::<i128>() > most

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::kube::{Cluster, KubePolicy};
+use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{CloudPhase, EndCause, Timestamp};
 
 /// Kubernetes nodes that are given up for being not ready or missing, during a partition or before their time.
@@ -57,10 +57,23 @@ fn is_partitioned(world: &World<'_>, policy: &KubePolicy, cluster: &Cluster) -> 
     let missing = snapshot.instances.iter().filter(is_missing).count();
 
     let at_first = snapshot.memory.kube.partition.map_or(usize::MAX, |partition| partition.nodes as usize);
-    let departed = snapshot.departed_machines().len();
+    let departed = cluster.nodes.iter().filter(|node| node.is_lost() && has_no_machine(world, node)).count();
     let lost = cluster.lost_nodes().saturating_sub(departed) + missing;
     let nodes = cluster.nodes.len().saturating_sub(departed) + missing;
     policy.is_too_many_lost(lost, at_first.min(nodes).max(lost))
+}
+
+/// Whether the node was Ostler's, and its machine has ended.
+fn has_no_machine(world: &World<'_>, object: &KubeNode) -> bool {
+    let Some(node) = world.nodes.get(&object.id) else { return false };
+    let Some(cloud) = &node.cloud else { return false };
+
+    let was_released = world.snapshot.memory.kube.nodes.get(&node.id).released_at.is_some();
+    let is_open =
+        |record: &Instance| !record.state().name().is_final() && record.state().cloud() == Some(cloud);
+    (object.draining || was_released || node.pool.is_some())
+        && world.machines_by_id.keys().all(|(listed, _)| *listed != cloud)
+        && !world.snapshot.instances.iter().any(is_open)
 }
 
 /// A partition that the last plan still saw has ended just now.

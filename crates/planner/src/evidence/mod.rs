@@ -8,7 +8,7 @@
 //! their machines. A drain of a Ray node cannot be taken back either, so it is asked for here too.
 
 pub(crate) mod cluster;
-mod departed;
+pub(crate) mod departed;
 pub(crate) mod members;
 pub(crate) mod partition;
 mod unmatched;

@@ -3,6 +3,7 @@
 //! While that lasts, none of them is given up. Afterwards each gets its whole time again, because a partition does not heal
 //! everywhere at the same moment.
 
+use super::departed;
 use super::{Evidence, Hold};
 use crate::draft::Draft;
 use crate::memory::KubeMemory;
@@ -44,19 +45,12 @@ pub(super) fn is_suspected(draft: &Draft<'_>) -> bool {
 
 fn count(draft: &Draft<'_>, policy: &KubePolicy, cluster: &Cluster, at_once: bool) -> Option<Partition> {
     let missing = draft.instances.values().filter(|record| is_cut_off(draft, record, at_once)).count();
-    let departed = count_departed(draft);
+    let departed = departed::nodes(draft).len();
     let lost = cluster.lost_nodes().saturating_sub(departed) + missing;
 
     let at_first = draft.memory.kube.partition.map_or(usize::MAX, |partition| partition.nodes as usize);
     let nodes = at_first.min(cluster.nodes.len().saturating_sub(departed) + missing).max(lost);
     policy.is_too_many_lost(lost, nodes).then_some(Partition { lost: lost as u32, nodes: nodes as u32 })
-}
-
-fn count_departed(draft: &Draft<'_>) -> usize {
-    // Machines without proof of ownership exist, but were taken out of the draft's listings.
-    let mut departed = draft.snapshot.departed_machines();
-    departed.retain(|&machine| draft.report.unowned.iter().all(|unowned| unowned.cloud != *machine));
-    departed.len()
 }
 
 /// Is the record's Node object gone, although its machine runs?

@@ -17,6 +17,8 @@ pub struct NodeMemory {
     pub drain_failed_at: Option<Timestamp>,
     /// How often drains have failed. This is kept for longer, so that the wait can grow.
     pub failed_drains: Option<FailedDrains>,
+    /// When its record let go of it without a drain. Nothing on the Node object shows that it was Ostler's.
+    pub released_at: Option<Timestamp>,
 }
 
 static NOTHING: NodeMemory = NodeMemory {
@@ -26,6 +28,7 @@ static NOTHING: NodeMemory = NodeMemory {
     most_devices: None,
     drain_failed_at: None,
     failed_drains: None,
+    released_at: None,
 };
 
 /// The records of all nodes. An empty record is dropped, so that equal memories compare as equal.

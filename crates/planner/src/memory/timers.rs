@@ -172,8 +172,15 @@ impl KubeMemory {
 
 impl NodeMemory {
     fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
-        let Self { unneeded, unready_since, broken_since, drain_failed_at, failed_drains, most_devices: _ } =
-            self;
+        let Self {
+            unneeded,
+            unready_since,
+            broken_since,
+            drain_failed_at,
+            failed_drains,
+            released_at,
+            most_devices: _,
+        } = self;
 
         // A timer that runs down ends in the future, so `not_after` would erase it. It caps its time itself.
         if let Some(Clock::Runs { since }) = unneeded.as_mut().map(|timer| &mut timer.clock) {
@@ -182,7 +189,11 @@ impl NodeMemory {
         for time in unready_since.iter_mut().chain(broken_since) {
             visit(Counts::Observed, time);
         }
-        for time in drain_failed_at.iter_mut().chain(failed_drains.as_mut().map(|failed| &mut failed.at)) {
+        for time in drain_failed_at
+            .iter_mut()
+            .chain(released_at)
+            .chain(failed_drains.as_mut().map(|failed| &mut failed.at))
+        {
             visit(Counts::Always, time);
         }
     }

@@ -260,6 +260,14 @@ pub enum Reason {
     },
     /// One machine is launched to see whether the nodes of a pool are still worse than it declares.
     PoolTried,
+    /// The node of a running machine is not ready.
+    NodeUnready,
+    /// Node objects have outlived their machines.
+    NodesLeftOver {
+        count: u32,
+        /// The first few.
+        nodes: alloc::vec::Vec<String>,
+    },
     /// Several drains of a node have failed in a row.
     DrainsKeepFailing {
         times: u32,

@@ -168,6 +168,12 @@ impl Reason {
                 format!("its nodes {}", parts.join("; "))
             }
             Self::PoolTried => "launching one machine to see whether new nodes are as configured".to_string(),
+            Self::NodeUnready => "its machine runs, but the node is not ready".to_string(),
+            Self::NodesLeftOver { count, nodes } => format!(
+                "{} left over from machines that have ended; run `kubectl delete node {}`",
+                Vocabulary::Kubernetes.nodes((*count).into()),
+                nodes.join(" ")
+            ),
             Self::DrainsKeepFailing { times, until } => format!(
                 "{times} drains in a row have failed; trying again in {}. If its pods need longer to move, raise \
                  `drain.timeout`",

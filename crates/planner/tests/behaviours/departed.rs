@@ -3,14 +3,20 @@
 use crate::scenario::{changed, cluster};
 use ostler_model::Millis;
 
+fn lose_nodes(snapshot: &mut ostler_planner::Snapshot) {
+    let now = snapshot.now;
+    for node in &mut cluster(snapshot).nodes {
+        node.ready = false;
+        node.created_at = ostler_model::Timestamp(0);
+        node.ready_since = now - Millis::secs(60);
+    }
+}
+
 /// Do these nodes count as an outage, if they and the node of one more machine are not ready?
 fn is_outage(nodes: &str) -> bool {
     let text = format!("policy kubernetes\npool a cpu=4 pods=10\ninst i1 a running\n{nodes}");
     let plan = changed(&text, |snapshot| {
-        for node in &mut cluster(snapshot).nodes {
-            node.ready = false;
-            node.ready_since = node.created_at + Millis::secs(3000);
-        }
+        lose_nodes(snapshot);
     });
     plan.memory.is_some_and(|memory| memory.kube.partition.is_some())
 }
@@ -25,4 +31,24 @@ fn nodes_whose_machines_may_exist_still_count() {
     assert!(is_outage("inst i2 a running"));
     assert!(is_outage("node foreign - cloud=theirs"));
     assert!(is_outage("node unmatched a"));
+}
+
+#[test]
+fn a_node_whose_machine_has_vanished_is_remembered_and_named() {
+    let pool = "policy kubernetes\npool a cpu=4 pods=10";
+    let mut left_over = None;
+    let first = changed(&format!("{pool}\ninst i1 a running"), |snapshot| {
+        lose_nodes(snapshot);
+        snapshot.listings.values_mut().for_each(|listing| listing.result = Ok(Vec::new()));
+        let node = &snapshot.state.as_ref().unwrap().result.as_ref().unwrap().nodes[0];
+        left_over = Some(node.id.to_string());
+    });
+
+    let name = left_over.unwrap();
+    let next = changed(&format!("{pool}\nnode {name} - cloud=gone"), |snapshot| {
+        lose_nodes(snapshot);
+        snapshot.memory = first.memory.clone().unwrap();
+    });
+    let warnings: Vec<_> = next.report.warnings.into_iter().map(|note| note.reason).collect();
+    assert_eq!(warnings, [ostler_planner::Reason::NodesLeftOver { count: 1, nodes: vec![name] }]);
 }

@@ -71,7 +71,8 @@ fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<I
             return Some((pod, Keep::CannotJudge { what }));
         }
         let by = bound.blocker.or_else(|| match *facts.budgets.covering(bound.spec) {
-            _ if bound.surges => None,
+            // The pods of a lost node are not evicted, and they are the ones that have used their budget up.
+            _ if bound.surges || facts.sim.lost[machine] => None,
             [] => None,
             [budget] => (cluster.budgets[budget].allowed == 0).then_some(EvictionBlocker::Budget),
             _ => Some(EvictionBlocker::Budgets),

@@ -47,6 +47,7 @@ pub(super) fn machines<'a>(
                 review.could_go(sim, removal, &moves);
                 sim.takes[removal.machine] = false;
             }
+            Err(_) if is_given_up(sim, removal) => review.could_go(sim, removal, &[]),
             Err((machine, stuck)) => {
                 before.into_iter().for_each(|(node, takes)| mover.targets.reopen(sim, node, takes));
                 review.mark_stuck(sim, machine, stuck);
@@ -70,6 +71,7 @@ impl Search<'_, '_> {
             Ok(trial) => drop(self.mover.keep(self.sim, trial)),
             // Its replacement was chosen for the scheduler's placement, so only that counts.
             Err(_) if self.sim.machine(machine).is_being_replaced() => {}
+            Err(_) if is_given_up(self.sim, Removal { machine, cause }) => {}
             Err((_, stuck)) => {
                 self.review.mark_stuck(self.sim, machine, stuck);
                 return false;
@@ -195,6 +197,11 @@ impl Search<'_, '_> {
         };
         Some(Verdict::Needed(blocker().unwrap_or(keep)))
     }
+}
+
+/// The pods of a lost node need no place. They are created again, and get a new node, only once it is gone.
+fn is_given_up(sim: &Simulation<'_>, removal: Removal) -> bool {
+    removal.cause == EndCause::Unready && sim.lost[removal.machine]
 }
 
 fn cause(sim: &Simulation<'_>, machine: MachineIx) -> EndCause {

@@ -33,6 +33,8 @@ pub(in crate::memory) struct StoredKube {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     broken_since: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    released_at: BTreeMap<NodeId, Timestamp>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     devices: BTreeMap<NodeId, Resources>,
     drain_failed: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -107,6 +109,7 @@ impl From<KubeMemory> for StoredKube {
             long_waits: column(nodes, |node| node.unneeded?.long_wait),
             unready_since: column(nodes, |node| node.unready_since),
             broken_since: column(nodes, |node| node.broken_since),
+            released_at: column(nodes, |node| node.released_at),
             devices: column(nodes, |node| node.most_devices.clone()),
             drain_failed: column(nodes, |node| node.drain_failed_at),
             failed_drains: column(nodes, |node| node.failed_drains),
@@ -144,6 +147,7 @@ impl From<StoredKube> for KubeMemory {
         nodes.set_all(|node| &mut node.unneeded, timers);
         nodes.set_all(|node| &mut node.unready_since, stored.unready_since);
         nodes.set_all(|node| &mut node.broken_since, stored.broken_since);
+        nodes.set_all(|node| &mut node.released_at, stored.released_at);
         nodes.set_all(|node| &mut node.most_devices, stored.devices);
         nodes.set_all(|node| &mut node.drain_failed_at, stored.drain_failed);
         nodes.set_all(|node| &mut node.failed_drains, stored.failed_drains);

@@ -25,6 +25,7 @@ pub(crate) use offerings::could_take_pods_of;
 pub(crate) use promise::Promises;
 
 use crate::draft::{Draft, Serial};
+use crate::evidence::departed;
 use crate::evidence::partition::Partition;
 use crate::headroom;
 use crate::plan::Subject;
@@ -48,6 +49,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     learn::from_ready_nodes(draft, policy, cluster);
     failed_drains::review(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);
+    departed::review(draft, cluster);
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }

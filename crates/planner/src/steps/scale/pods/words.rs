@@ -16,6 +16,7 @@ use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{LaunchCause, NodeId, Offering};
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::MachineIx;
+use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Decision, Keep, Overdue, Place, Problem, Unplaced};
 
 /// The most pods that a report names. The others are only counted.
@@ -29,6 +30,7 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
             draft.explain(serial, None, Some(Reason::NodeKept { why: why.clone() }));
         }
     }
+    warn_of_unready_nodes(draft, &question.problem);
     for Overdue { machine, cause, pod, by } in &decision.overdue {
         let node = NodeId::new(&*question.problem.machines[*machine].name);
         draft.warn(Subject::Node(node), Reason::Overdue { cause: *cause, pod: pod.to_string(), by: *by });
@@ -66,6 +68,19 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     }
     draft.report.unplaced.sort_by(|a, b| (&a.demand, a.count).cmp(&(&b.demand, b.count)));
     draft.report.pods = Some(pods(question, decision));
+}
+
+/// If too many nodes are not ready, one warning stands for all.
+fn warn_of_unready_nodes(draft: &mut Draft<'_>, problem: &Problem<'_>) {
+    if problem.too_many_unready {
+        return;
+    }
+
+    for machine in problem.machines.iter().filter(|machine| machine.stage == Stage::Up) {
+        if machine.unready_since.is_some() {
+            draft.warn(Subject::Node(NodeId::new(&*machine.name)), Reason::NodeUnready);
+        }
+    }
 }
 
 /// The workload taints the nodes that the report calls closed.
