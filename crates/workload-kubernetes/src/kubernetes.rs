@@ -149,7 +149,13 @@ impl Workload for KubernetesWorkload {
             self.workers.warning(),
             self.deletion_costs.warning(),
         ];
-        general.into_iter().flatten().chain(self.surge_warnings.lock().clone()).collect()
+        let unstarted = self.cache.read(|facts| facts.warnings_of_unstarted_pods(crate::now()));
+        general
+            .into_iter()
+            .flatten()
+            .chain(unstarted.unwrap_or_default())
+            .chain(self.surge_warnings.lock().clone())
+            .collect()
     }
 
     fn changes(&self) -> Option<Arc<ChangeSignal>> {

@@ -26,6 +26,7 @@ mod requests;
 mod selector;
 mod shared;
 mod specs;
+mod unstarted;
 mod volume;
 
 pub use capacity::{CapacityFacts, capacity, csi_driver};

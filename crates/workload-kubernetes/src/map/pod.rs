@@ -49,6 +49,8 @@ pub struct PodFacts {
     pub gone_by: Option<Timestamp>,
     /// Its condition `Ready` is true.
     pub is_ready: bool,
+    /// Why the kubelet has not started its containers, and since when it has tried.
+    pub unstarted: Option<Box<(Arc<str>, Timestamp)>>,
     /// It waits, and not for want of room.
     pub waits: Option<Arc<str>>,
     /// It brings no node before this.
@@ -97,6 +99,7 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
     let owner = owner(&metadata, node.as_ref());
     let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
     let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
+    let waiting_reason = status.as_ref().and_then(super::unstarted::waiting_reason);
     let facts = PodFacts {
         uid: metadata.uid.as_deref().unwrap_or_default().into(),
         devices: device_claims(&spec, status.as_ref()),
@@ -111,6 +114,7 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
         owner: owner.map(Arc::new),
         eviction: eviction(&metadata, &spec, started.unwrap_or(created_at)),
         is_ready,
+        unstarted: waiting_reason.map(|reason| Box::new((reason, started.unwrap_or(created_at)))),
         gone_by: time(metadata.deletion_timestamp.as_ref()),
         not_before: delay.filter(|_| node.is_none()).map(|delay| created_at + delay),
         nominated: nominated.filter(|_| node.is_none()),

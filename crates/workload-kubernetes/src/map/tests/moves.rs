@@ -112,3 +112,21 @@ fn volumes_and_affinity_can_block_a_second_pod() {
         assert_eq!(facts.blocks_a_second(&pod).is_some(), blocks, "{spec}");
     }
 }
+
+#[test]
+fn a_job_that_does_not_start_is_named() {
+    let warnings = |restart_policy: &str, reason: &str, waited: u64| {
+        let mut pod = object(json!({}), json!({"nodeName": "n1", "restartPolicy": restart_policy}));
+        let container = json!({"name": "c", "state": {"waiting": {"reason": reason}}});
+        pod["status"] = json!({"phase": "Pending", "startTime": "1970-01-01T00:00:00Z", "containerStatuses": [container]});
+        facts(vec![pod]).warnings_of_unstarted_pods(Timestamp(waited * 1000)).concat()
+    };
+
+    assert!(
+        warnings("Never", "ErrImagePull", 5)
+            .contains("a/p has not started since 1970-01-01T00:00:00Z (ImagePullBackOff)")
+    );
+    assert!(warnings("Never", "ContainerCreating", 900).contains("node n1"));
+    assert_eq!(warnings("Never", "ContainerCreating", 5), "");
+    assert_eq!(warnings("Always", "ErrImagePull", 900), "");
+}
