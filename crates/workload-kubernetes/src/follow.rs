@@ -29,7 +29,7 @@ const DEADLINE: Duration = Duration::from_secs(30);
 const WATCH_SECS: u32 = 60;
 /// The same for pods, whose readiness decides whether another replica may be evicted.
 const POD_WATCH_SECS: u32 = 10;
-/// A watch that stays silent for this much longer is replaced.
+/// A watch that stays silent for this much longer is replaced by a new list.
 const WATCH_MARGIN: Duration = Duration::from_secs(5);
 /// A new watch first sends what was missed, or an error if that history is gone. It gets this long to do so.
 const CATCH_UP: Duration = Duration::from_secs(1);
@@ -170,7 +170,8 @@ impl<T: PartialEq + Send + Sync + 'static> Follower<'_, T> {
         events: &mut (impl Stream<Item = kube::Result<WatchEvent<Object>>> + Unpin),
         silence_max: Duration,
     ) -> kube::Result<()> {
-        while let Ok(Some(event)) = timeout(silence_max, events.next()).await {
+        while let Ok(event) = timeout(silence_max, events.next()).await {
+            let Some(event) = event else { return Ok(()) };
             match event {
                 // Even a malformed object is an event, so this line hides no change.
                 Err(kube::Error::SerdeError(error)) => tracing::debug!(%error, "skipping a line of a watch"),
@@ -178,6 +179,9 @@ impl<T: PartialEq + Send + Sync + 'static> Follower<'_, T> {
             }
             self.cache.heard();
         }
+
+        // The server would have ended the watch by now. A proxy that holds its events back may do so with the next one too.
+        self.version = None;
         Ok(())
     }
 

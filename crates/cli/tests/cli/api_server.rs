@@ -205,3 +205,15 @@ fn the_proxy_of_the_environment_is_used_only_for_remote_servers() {
     let route = format!("cluster.invalid (through the proxy {})", proxy.address);
     assert!(said.contains(&route) && !said.contains("secret"), "{said}");
 }
+
+#[test]
+fn a_watch_that_neither_speaks_nor_ends_is_replaced_by_a_list() {
+    let (cloud, server) = (Cloud::new(), Server::start());
+    let mut site = site(&cloud, &server.cluster());
+    site.start();
+    site.until("a plan", || site.report()["pools"][0]["states"]["allocated"] == 1);
+    server.heard.lock().clear();
+
+    let is_list = |line: &str| line.contains("/api/v1/pods?") && !line.contains("watch=true");
+    site.until("another list", || server.heard.lock().lines().any(is_list));
+}
