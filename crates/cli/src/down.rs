@@ -79,6 +79,9 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let targets = runtime()?.block_on(Targets::find(&configuration));
     targets.names().for_each(|name| say(&name));
     args.heed(targets.unidentified())?;
+    if args.cluster_gone {
+        targets.drop_unreachable_leases(&mut configuration);
+    }
     if configuration.store.kubernetes.is_none()
         && let Ok(store) = SqliteStore::open_to_read(&configuration.store.path)
     {

@@ -260,8 +260,11 @@ impl Connections {
     }
 
     /// Cancels the open launches of the configured workloads.
-    async fn cancel_open_launches(&self) -> Result<(), DaemonError> {
-        for (id, listing) in self.listings().await? {
+    ///
+    /// # Errors
+    /// [`DaemonError::Unusable`] if a provider cannot be listed, or a launch cannot be cancelled.
+    pub async fn cancel_open_launches(&self) -> Result<(), DaemonError> {
+        for (id, listing) in self.list_all().await? {
             let mut parts = self.parts.lock();
             for launch in listing.open_launches {
                 if parts.workloads.contains_key(&launch.workload) {
@@ -301,19 +304,11 @@ impl Connections {
             .unwrap_or_default()
     }
 
-    /// What every provider lists now. During a shutdown, open launches are cancelled first, so that no
-    /// machine can come after this listing.
+    /// What every provider lists now.
     ///
     /// # Errors
-    /// [`DaemonError::Unusable`] if a provider cannot be listed, or a launch cannot be cancelled.
+    /// [`DaemonError::Unusable`] if a provider cannot be listed.
     pub async fn list_all(&self) -> Result<BTreeMap<ProviderId, Listing>, DaemonError> {
-        if self.is_shutting_down() {
-            self.cancel_open_launches().await?;
-        }
-        self.listings().await
-    }
-
-    async fn listings(&self) -> Result<BTreeMap<ProviderId, Listing>, DaemonError> {
         let providers = self.parts.lock().calls.clone();
         let mut listings = BTreeMap::new();
         for (id, provider) in providers {

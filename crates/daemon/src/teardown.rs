@@ -86,6 +86,19 @@ impl Targets {
         })
     }
 
+    /// Drops the Leases of clusters that do not answer. Nobody can hold a Lease in a cluster that is gone.
+    pub fn drop_unreachable_leases(&self, configuration: &mut Configuration) {
+        for workload in &mut configuration.workloads {
+            let target = self.clusters.iter().find(|target| target.workload == workload.id);
+            if let Some(Kubernetes { id: Ok(None), .. }) =
+                target.and_then(|target| target.kubernetes.as_ref())
+                && let WorkloadKind::Kubernetes(kind) = &mut workload.kind
+            {
+                kind.lease = None;
+            }
+        }
+    }
+
     /// Does the store have machines in another Kubernetes cluster?
     pub fn against_store(&self, store: &dyn Store) -> Option<Objection> {
         self.clusters.iter().find_map(|target| {

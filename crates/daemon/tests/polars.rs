@@ -367,6 +367,6 @@ providers: {here: {type: process, command: 'true'}}
     let listed = async || connections.list_all().await.expect("a listing")["here"].open_launches.clone();
     assert_eq!(listed().await, [open("ours"), open("theirs")]);
 
-    connections.shut_down(true);
+    connections.cancel_open_launches().await.expect("they are cancelled");
     assert_eq!(listed().await, [open("theirs")]);
 }

@@ -9,7 +9,7 @@ use crate::launch::Launch;
 use crate::map::{GROUP, Instance, Reservation};
 use api::{AutoScaling, Description, Role, missing};
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, OfferingId, WorkloadId};
-use ostler_provider::{Listing, ProviderError, now};
+use ostler_provider::{Listing, OpenLaunch, ProviderError, now};
 use ostler_replicas::{Ledger, Scaler};
 use parking_lot::Mutex;
 use scale::Scaled;
@@ -17,6 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+
+/// The token of desired capacity that has neither an instance nor a known launch. The ledger does not survive a restart.
+const UNFILLED: &str = "unfilled-capacity";
 
 #[derive(Debug)]
 pub(crate) struct Groups {
@@ -35,6 +38,12 @@ struct Known {
 }
 
 impl Known {
+    fn unfilled_capacity(&self, group: &Description) -> i64 {
+        let instances = group.members().iter().filter(|member| member.role() == Role::Counted).count();
+        let explained = (instances + self.ledger.lock().waiting.len()) as i64;
+        group.desired_capacity - explained.max(group.min_size)
+    }
+
     /// Why no instance of the group is terminated for the time being.
     fn blocker(&self, group: &Description) -> Option<String> {
         let name = &group.name;
@@ -157,6 +166,13 @@ impl Groups {
             }
             if let Some((workload, pool)) = pools.get(&group.name) {
                 listing.open_launches.extend(known.ledger.lock().open_launches(workload, pool));
+                if known.unfilled_capacity(&group) > 0 {
+                    listing.open_launches.push(OpenLaunch {
+                        workload: workload.clone(),
+                        pool: pool.clone(),
+                        token: UNFILLED.into(),
+                    });
+                }
             }
             let blocker = known.blocker(&group);
             roles

@@ -53,10 +53,6 @@ pub trait Subject: Send + Sync {
         let _ = is_stalled;
         false
     }
-    /// Whether the provider has somewhere to store a launch that has no machine yet.
-    fn stores_open_launches(&self) -> bool {
-        true
-    }
     /// Lets time pass.
     async fn pause(&self, span: Millis) {
         tokio::time::sleep(Duration::from_millis(span.0)).await;

@@ -110,6 +110,8 @@ impl Watch {
 
     /// Lists every provider once more. The records alone do not know of a machine that has just appeared.
     async fn confirm(&self, outcome: &mut Outcome) -> Result<(), String> {
+        // After this, no machine can come that the listing lacks.
+        self.connections.cancel_open_launches().await.map_err(|error| error.to_string())?;
         let listings = self.connections.list_all().await.map_err(|error| error.to_string())?;
         outcome.unreadable = listings.values().flat_map(|listing| listing.skipped.clone()).collect();
         let unowned = outcome.unowned.iter().flat_map(|(_, report)| &report.unowned);

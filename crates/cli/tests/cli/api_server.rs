@@ -217,3 +217,14 @@ fn a_watch_that_neither_speaks_nor_ends_is_replaced_by_a_list() {
     let is_list = |line: &str| line.contains("/api/v1/pods?") && !line.contains("watch=true");
     site.until("another list", || server.heard.lock().lines().any(is_list));
 }
+
+#[test]
+fn down_needs_no_lease_in_a_cluster_that_is_gone() {
+    let (cloud, server) = (Cloud::new(), Server::start());
+    let site = site_with_a_machine(&cloud, &server);
+    site.edit("kind: kubernetes", "kind: kubernetes\n    lease: {name: ostler}");
+
+    server.refuse("", NO_ANSWER, ALWAYS);
+    let (code, said) = site.call("down -f ostler.yaml --yes --now --cluster-gone");
+    assert!(code == 0 && cloud.machines().is_empty(), "{said}");
+}

@@ -125,9 +125,6 @@ impl conformance::Subject for Grouped {
         self.0.stall("workers", is_stalled);
         true
     }
-    fn stores_open_launches(&self) -> bool {
-        false
-    }
     async fn foreign_lives(&self) -> bool {
         conformance::Subject::foreign_lives(&self.0).await
     }

@@ -51,6 +51,9 @@ impl Service for Scaled<'_> {
         if let Some(newest) = ledger.waiting.last().filter(|_| counted < group.replicas) {
             group.failure = scaling.failure(self.name, newest.since).await?;
         }
+        if requests.cancellations.contains(&LaunchToken::from(super::UNFILLED)) {
+            ledger.surplus = ledger.surplus.max(self.known.unfilled_capacity(&described));
+        }
         let mut possible = requests.clone();
         let mut terminations = self.hold_back(&described, &ledger, counted, &mut possible).await;
 

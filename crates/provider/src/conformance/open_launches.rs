@@ -19,13 +19,18 @@ impl Suite<'_> {
                 assert!(answer.is_err(), "a stalled launch has no machine: {answer:?}");
             }
         }
-        if self.subject.stores_open_launches() {
-            self.restart().await;
-        }
         assert!(is_open(&self.list().await), "a launch stays open when its caller is gone");
 
+        // A service that has nowhere to store the token still knows that it owes a machine.
+        self.restart().await;
+        let owed = self.list().await.open_launches;
+        assert!(
+            owed.len() == 1 && owed[0].pool == open.pool,
+            "a launch stays open after a restart: {owed:?}"
+        );
+
         for _ in 0..2 {
-            self.cancel(&open).await;
+            self.cancel(&owed[0]).await;
         }
         assert_eq!(self.list().await.open_launches, [], "a cancelled launch is no longer open");
         self.subject.stall(false).await;
