@@ -118,6 +118,19 @@ ray-env: ## The Python environments with the real Rays, outside of the clone
 	$(call step,Ray environments)
 	tools/ray-env/make.sh
 
+TRIAL := $(CARGO_TARGET_DIR)/trial-nodes
+trial-nodes: helm ## Run the image and the chart on virtual machines with real kubelets, as root (OSTLER=PATH for a binary that is built)
+	$(call step,the disk of a node)
+	tools/trial-nodes/build.sh $(CACHE)/trial-nodes
+	$(call step,building the image)
+	$(if $(OSTLER),,cargo build --release --bin ostler)
+	rm -rf $(TRIAL) && mkdir -p $(TRIAL)
+	strip -o $(TRIAL)/ostler $(or $(OSTLER),$(RELEASE)/ostler)
+	GZIP_LEVEL=0 tools/dist/image.py $(TRIAL)/ostler $(TRIAL)/ostler.tar
+	$(call step,the trial)
+	unshare --net --pid --kill-child --mount-proc $(PYTHON) -B tools/trial-nodes/trial.py \
+		$(CACHE)/trial-nodes "$$(tools/helm/build.sh --where)" $(TRIAL)/ostler.tar $(TRIAL)
+
 fuzz-ray: ray-env ## Compare ray-exact with the real Ray on random inputs (SEEDS=FROM..TO or MINUTES=N)
 	$(call step,building the oracle)
 	cargo build --release --bin xtask
