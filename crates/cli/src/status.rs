@@ -148,6 +148,7 @@ fn workload_text(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut
     out.lines(workload.would.iter().take(limit).map(indented))?;
     out.lines(left_off(workload.would.len(), limit))?;
     out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
+    out.lines(workload.pinned.iter().map(indented))?;
     let (offering, nodes) =
         (workload.pool_term.to_uppercase(), format!("{}S", workload.node_term.to_uppercase()));
     let offerings = workload.pools.iter().map(|one| match pool_of(one, &workload.pools) {

@@ -15,6 +15,7 @@ mod left_alone;
 mod metrics;
 mod page;
 mod picture;
+mod pinned;
 mod problem;
 mod read_model;
 mod routes;

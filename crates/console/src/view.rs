@@ -61,6 +61,9 @@ pub struct WorkloadView {
     /// The room that is kept free, and what it costs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headroom: Option<String>,
+    /// What the nodes cost that a pod keeps, for each reason.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pinned: Vec<String>,
     pub pools: Vec<PoolView>,
     pub machines: Vec<MachineView>,
     pub nodes: Vec<NodeView>,
@@ -217,6 +220,7 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
         target: report.and_then(|report| Some(target_text(report.target.as_ref()?, now, language))),
         last_launch: report.and_then(|report| Some(report.last_launch?.text(words))),
         headroom: report.and_then(|report| Some(report.headroom.as_ref()?.text(words))),
+        pinned: report.into_iter().flat_map(crate::pinned::lines).collect(),
         pools: report.iter().flat_map(|r| &r.pools).map(pool).collect(),
         machines: report.iter().flat_map(|r| &r.instances).map(machine).collect(),
         nodes: workload.nodes.iter().map(|line| node_view(line, words, language)).collect(),

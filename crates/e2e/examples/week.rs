@@ -161,6 +161,7 @@ impl Generated {
         for (service, spec) in specs[..SERVICES].iter().enumerate() {
             let name = format!("service-{service}");
             let budget = Budget {
+                always_allows_unhealthy: false,
                 namespace: spec.namespace.clone(),
                 name: name.as_str().into(),
                 selector: selector(spec),

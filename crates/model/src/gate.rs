@@ -110,7 +110,9 @@ impl Pod {
         if rules.let_jobs_finish && self.may_finish(rules.motive) {
             return Some(EvictionBlocker::MustComplete);
         }
-        if self.eviction.local_storage && !rules.evict_local_storage && !is_lost_anyway {
+        let may_lose_storage =
+            rules.evict_local_storage || rules.evict_empty_dir && self.eviction.only_empty_dir;
+        if self.eviction.local_storage && !may_lose_storage && !is_lost_anyway {
             return Some(EvictionBlocker::LocalStorage);
         }
         None

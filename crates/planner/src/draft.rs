@@ -212,7 +212,10 @@ impl<'a> Draft<'a> {
     }
 
     pub(crate) fn close(&mut self, serial: Serial, why: Closed) {
-        self.explained.entry(serial).or_default().closed = Some(why);
+        let closed = &mut self.explained.entry(serial).or_default().closed;
+        if !matches!(closed, Some(Closed::Due { signals_operators: true, .. })) {
+            *closed = Some(why);
+        }
     }
 
     pub(crate) fn wastes(&mut self, serial: Serial, waste: Waste) {

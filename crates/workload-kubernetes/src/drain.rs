@@ -26,8 +26,7 @@ use kube::api::{Api, ListParams, Patch, PatchParams};
 use ostler_kube_client::status;
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{
-    CLOSED_TAINTS, DrainRules, EvictionBlocker, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer,
-    HandoverQuestion, Pod,
+    DrainRules, EvictionBlocker, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, Pod,
 };
 use ostler_model::{Motive, NodeId, Timestamp};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
@@ -143,7 +142,12 @@ impl Marks {
     pub(crate) async fn close(&self, node: &NodeId, keys: &[&str]) -> Result<(), kube::Error> {
         let change = |object: &Object| {
             let mut all = taints(object);
-            all.retain(|taint| !CLOSED_TAINTS.iter().any(|key| taint["key"] == *key));
+            all.retain(|taint| {
+                !map::is_closing(
+                    taint["key"].as_str().unwrap_or_default(),
+                    taint["effect"] == "PreferNoSchedule",
+                )
+            });
             all.extend(keys.iter().map(|key| json!({"key": key, "effect": "PreferNoSchedule"})));
             (all != taints(object)).then(|| json!({"spec": {"taints": all}}))
         };

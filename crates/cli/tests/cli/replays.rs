@@ -150,6 +150,7 @@ fn pods_that_may_not_move_keep_their_nodes() {
 fn a_budget_that_allows_nothing_keeps_the_nodes() {
     let mut cluster = one_pod_on_each("plain", 6, &spec("web", 500));
     cluster.0.budgets.push(Budget {
+        always_allows_unhealthy: false,
         namespace: "default".into(),
         name: "web".into(),
         selector: app("web"),

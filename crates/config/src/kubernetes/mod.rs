@@ -191,8 +191,10 @@ settings! {
         while_pending: WhilePending = "reachable";
         /// How long a pending pod keeps the nodes that it could run on, with `while_pending: reachable`.
         pending_hold: Millis [0..=DAY] = "15min";
-        /// Move pods with local storage, which they lose.
+        /// Move pods with `emptyDir` or `hostPath` volumes, whose data they lose.
         local_storage: bool = false;
+        /// Move pods with `emptyDir` volumes, whose data they lose. Pods with a `hostPath` volume need `local_storage`.
+        empty_dir: bool = false;
         /// Evict pods without a controller. Nothing creates them again.
         uncontrolled: bool = false;
         /// Keep a node until the pods on it that run to completion have finished: those of Jobs and RayClusters, and all whose
@@ -495,6 +497,7 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
         budgets: down.budgets.0.iter().map(|(_, budget)| drain_budget(budget)).collect(),
         drain: DrainRules {
             evict_local_storage: down.local_storage,
+            evict_empty_dir: down.empty_dir,
             evict_uncontrolled: down.uncontrolled,
             let_jobs_finish: down.let_jobs_finish,
             ..DrainRules::default()

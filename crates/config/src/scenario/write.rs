@@ -142,6 +142,8 @@ fn kubernetes(policy: &Policy, kube: &KubePolicy) -> Json {
             "while_pending": kube.while_pending,
             "pending_hold": write_span(kube.pending_hold),
             "local_storage": kube.drain.evict_local_storage,
+            "empty_dir": kube.drain.evict_empty_dir,
+            "deletion_costs": kube.deletion_costs,
             "uncontrolled": kube.drain.evict_uncontrolled,
             "let_jobs_finish": kube.drain.let_jobs_finish,
             "budgets": budgets,

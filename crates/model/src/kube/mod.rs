@@ -68,6 +68,10 @@ pub const ZONE: &str = "topology.kubernetes.io/zone";
 /// The taints of closed nodes, with the effect `PreferNoSchedule`. The scheduler prefers the node that has fewer of them.
 pub const CLOSED_TAINTS: [&str; 3] = ["ostler.dev/closed", "ostler.dev/closed-2", "ostler.dev/closed-3"];
 
+/// The key of the taint that a cordon sets. Database operators move their primary away from a node that has it, and with the
+/// effect `PreferNoSchedule` it makes no pod wait.
+pub const CORDON_TAINT: &str = "node.kubernetes.io/unschedulable";
+
 /// One cluster at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Cluster {
@@ -160,6 +164,9 @@ pub struct Budget {
     pub selector: Option<LabelSelector>,
     /// How many pods may be evicted at the moment.
     pub allowed: u32,
+    /// Its `unhealthyPodEvictionPolicy` is `AlwaysAllow`.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub always_allows_unhealthy: bool,
 }
 
 impl Budget {

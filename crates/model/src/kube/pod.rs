@@ -236,6 +236,12 @@ pub struct Owner {
 pub struct Eviction {
     /// It has storage that would be lost (`emptyDir` not in memory, `hostPath`).
     pub local_storage: bool,
+    /// None of that storage is a `hostPath`.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub only_empty_dir: bool,
+    /// It is not ready, and its PodDisruptionBudget always allows the eviction of such pods.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_exempt_from_budget: bool,
     /// An annotation allows (`true`) or forbids (`false`) eviction.
     pub safe: Option<bool>,
     /// Do not evict it before this time (`do-not-disrupt` with a duration).

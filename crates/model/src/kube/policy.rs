@@ -140,6 +140,9 @@ pub enum WhilePending {
 pub struct DrainRules {
     /// Pods with local storage may be.
     pub evict_local_storage: bool,
+    /// Pods whose local storage is only `emptyDir` may be.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub evict_empty_dir: bool,
     /// Pods without a controller may be.
     pub evict_uncontrolled: bool,
     /// Pods that run to completion may finish first.

@@ -9,8 +9,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    CLOSED_TAINTS, Cluster, Disruption, DrainRules, EvictionBlocker, KubeNode, KubePolicy, Pod, PodSpec,
-    PoolRules, Provisioning,
+    CLOSED_TAINTS, CORDON_TAINT, Cluster, Disruption, DrainRules, EvictionBlocker, KubeNode, KubePolicy, Pod,
+    PodSpec, PoolRules, Provisioning,
 };
 use ostler_model::{ChangeIx, EndCause, Millis, Motive, OfferingId, OfferingIx, Pool, Price, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -391,6 +391,9 @@ pub enum Closed {
     Due {
         /// Why it is to go.
         cause: EndCause,
+        /// Only a PodDisruptionBudget keeps it, which the pod's operator may lift once it knows.
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        signals_operators: bool,
     },
     /// Its pods cannot be moved, and would run on cheaper nodes.
     Overpriced {
@@ -420,6 +423,7 @@ impl Closed {
     /// The keys of the taints that the node should have.
     pub fn taints(self) -> &'static [&'static str] {
         let count = match self {
+            Self::Due { signals_operators: true, .. } => return &[CLOSED_TAINTS[0], CORDON_TAINT],
             Self::Reserved { rank } | Self::Spare { rank } => rank,
             Self::Overpriced { last: true, .. } => CLOSED_TAINTS.len(),
             _ => 1,

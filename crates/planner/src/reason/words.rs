@@ -116,7 +116,7 @@ impl Reason {
             Self::Kept { why } => words.keep(*why).to_string(),
             Self::NodeKept { why } => words.node_stays(why),
             Self::NodeClosed { why: Closed::Unneeded } => "closed to new pods: it is not needed".to_string(),
-            Self::NodeClosed { why: Closed::Due { cause } } => {
+            Self::NodeClosed { why: Closed::Due { cause, .. } } => {
                 format!("closed to new pods: {}", words.end_cause(*cause))
             }
             Self::NodeClosed { why: Closed::Reserved { .. } } => {

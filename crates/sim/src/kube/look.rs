@@ -146,6 +146,7 @@ impl VirtualKube {
                 name: name.clone(),
                 selector: Some(LabelSelector { labels, ..LabelSelector::default() }),
                 allowed: u32::try_from(self.available(name, now).saturating_sub(least)).unwrap_or(u32::MAX),
+                always_allows_unhealthy: false,
             })
         };
         self.apps.iter().filter_map(budget).chain(self.shared_budgets_now(now)).collect()

@@ -267,7 +267,7 @@ impl PodLife {
         }
 
         // Simulated Ray workers do not leave when they are asked, so they are ordinary pods of their RayCluster.
-        self.eviction = Eviction { worker: None, ..pod.eviction };
+        self.eviction = Eviction { worker: None, is_exempt_from_budget: false, ..pod.eviction };
         if self.spec == *spec {
             return;
         }

@@ -94,3 +94,23 @@ fn with_deletion_costs_a_shrinking_app_empties_the_closed_node() {
         assert_eq!(pods(&world).iter().filter(|(_, node)| *node == old).count(), left);
     }
 }
+
+#[test]
+fn only_a_node_that_must_be_removed_signals_the_operator_of_a_guarded_pod() {
+    for max_age in [None, Some(Millis::secs(600))] {
+        let mut world = on_a_dear_node(App { min_available: Some(1), ..App::new("web", 1, 500, 512) });
+        world.kube().pools.insert("large".into(), PoolRules { max_age, ..PoolRules::default() });
+        world.run(HOUR);
+
+        let signals =
+            world.cluster().closed.values().any(|taints| taints.contains(&ostler_model::kube::CORDON_TAINT));
+        assert_eq!((signals, world.cluster().evictions), (max_age.is_some(), 0), "{}", world.picture());
+    }
+}
+
+#[test]
+fn a_pod_that_is_exempt_from_its_budget_keeps_no_node() {
+    let mut app = App { min_available: Some(1), ..App::new("web", 1, 500, 512) };
+    app.eviction.is_exempt_from_budget = true;
+    on_a_dear_node(app).until("its node is drained", HOUR, |world| world.cluster().is_draining());
+}

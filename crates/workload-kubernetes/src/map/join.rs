@@ -106,6 +106,7 @@ impl Joiner {
         for (pod, origin) in pods.iter_mut().zip(&origins).filter(|_| !facts.surges.is_empty()) {
             pod.eviction.surge = facts.surge_of(&origin.facts, Surge::Impossible);
         }
+        exempt_from_budgets(facts, &mut pods, &origins);
         let mut templates = self.kinds(facts, &mut origins, now);
         skipped.extend(templates.odd);
         let (specs, places) = self.specs.list();
@@ -366,4 +367,16 @@ fn room<'a>(key: &Key, buffer: &BufferFacts, facts: &'a Facts) -> Result<(&'a Te
         (None, None) => return Err("it refers to neither a PodTemplate nor a scalable workload".to_owned()),
     };
     Ok((template, buffer.count(&template.spec, replicas)))
+}
+
+fn exempt_from_budgets(facts: &Facts, pods: &mut [Pod], origins: &[Origin]) {
+    let budgets = facts.budgets.iter().map(|(_, budget)| budget);
+    let lenient: Vec<_> = budgets.filter(|budget| budget.always_allows_unhealthy).collect();
+
+    for (pod, Origin { facts, .. }) in pods.iter_mut().zip(origins) {
+        pod.eviction.is_exempt_from_budget = !lenient.is_empty()
+            && !facts.is_ready
+            && pod.node.is_some()
+            && lenient.iter().any(|budget| budget.covers(&facts.spec));
+    }
 }

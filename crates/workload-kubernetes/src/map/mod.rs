@@ -40,6 +40,7 @@ pub use group::pod_group;
 pub use join::{Joiner, workload_state};
 pub use moves::SurgeFacts;
 pub use names::*;
+pub(crate) use node::is_closing;
 pub(crate) use node::moment;
 pub use node::{NodeFacts, node};
 pub use pod::{Claim, PodFacts, pod};

@@ -13,8 +13,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff;
 use ostler_kube_client::MACHINE;
 use ostler_model::kube::{
-    CLOSED_TAINTS, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, INSTANCE_TYPE,
-    KubeNode, Taint,
+    CLOSED_TAINTS, CORDON_TAINT, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion,
+    INSTANCE_TYPE, KubeNode, Taint, TaintEffect,
 };
 use ostler_model::{CloudId, Motive, NodeId, OfferingId, Timestamp};
 use serde_json::Value;
@@ -73,9 +73,10 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     let drain = all.iter().find(|taint| &*taint.key == DRAIN_TAINT);
     let draining = drain.is_some();
     let motive = drain.map_or(Motive::Order, |taint| motive(&metadata, taint));
-    let closed =
-        CLOSED_TAINTS.into_iter().filter(|key| all.iter().any(|taint| *taint.key == **key)).collect();
-    let is_ours = |taint: &Taint| &*taint.key == DRAIN_TAINT || CLOSED_TAINTS.contains(&&*taint.key);
+    let closes = |taint: &Taint| is_closing(&taint.key, taint.effect == TaintEffect::PreferNoSchedule);
+    let keys = CLOSED_TAINTS.into_iter().chain([CORDON_TAINT]);
+    let closed = keys.filter(|key| all.iter().any(|taint| *taint.key == **key && closes(taint))).collect();
+    let is_ours = |taint: &Taint| &*taint.key == DRAIN_TAINT || closes(taint);
     let mut taints: Vec<Taint> = all.into_iter().filter(|taint| !is_ours(taint)).collect();
     taints.sort();
     let allocatable = counted(&amounts(status.allocatable.as_ref())?);
@@ -123,6 +124,11 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
         starting,
         node,
     })
+}
+
+/// Whether this is one of the taints of a closed node. A real cordon has the effect `NoSchedule`.
+pub(crate) fn is_closing(key: &str, is_preference: bool) -> bool {
+    CLOSED_TAINTS.contains(&key) || key == CORDON_TAINT && is_preference
 }
 
 fn motive(meta: &ObjectMeta, drain: &Taint) -> Motive {

@@ -246,8 +246,11 @@ fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Evic
         _ => None,
     };
     let grace = spec.termination_grace_period_seconds.and_then(|secs| u64::try_from(secs).ok());
+    let lost = lost_volumes(meta, spec);
     Eviction {
-        local_storage: loses_storage(meta, spec),
+        local_storage: !lost.is_empty(),
+        only_empty_dir: !lost.is_empty() && lost.iter().all(|volume| volume.host_path.is_none()),
+        is_exempt_from_budget: false,
         safe,
         not_before: keep.and_then(duration).map(|span| started + span),
         window: annotation(meta, DISRUPTION_WINDOW)
@@ -261,15 +264,20 @@ fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Evic
     }
 }
 
-/// Has it storage that is lost with it, beside what an annotation gives up?
-fn loses_storage(meta: &ObjectMeta, spec: &core::PodSpec) -> bool {
+/// The volumes that are lost with it, except for those that an annotation gives up.
+fn lost_volumes<'s>(meta: &ObjectMeta, spec: &'s core::PodSpec) -> Vec<&'s core::Volume> {
     let given_up = annotation(meta, SAFE_VOLUMES).unwrap_or_default();
     let given_up: BTreeSet<_> = given_up.split(',').map(str::trim).collect();
     let local = |volume: &&core::Volume| {
         let on_disk = |dir: &core::EmptyDirVolumeSource| dir.medium.as_deref() != Some("Memory");
         volume.host_path.is_some() || volume.empty_dir.as_ref().is_some_and(on_disk)
     };
-    spec.volumes.iter().flatten().filter(local).any(|volume| !given_up.contains(volume.name.as_str()))
+    spec.volumes
+        .iter()
+        .flatten()
+        .filter(local)
+        .filter(|volume| !given_up.contains(volume.name.as_str()))
+        .collect()
 }
 
 /// Claims of volumes, each once.

@@ -27,11 +27,13 @@ const PLACES_MAX: u32 = 100_000;
 pub fn budget(object: Value) -> Result<Budget, String> {
     let policy::PodDisruptionBudget { metadata, spec, status } = typed(object)?;
     let (namespace, name) = (namespace_of(&metadata), name_of(&metadata)?);
+    let unhealthy = spec.as_ref().and_then(|spec| spec.unhealthy_pod_eviction_policy.as_deref());
+    let always_allows_unhealthy = unhealthy == Some("AlwaysAllow");
     let selector = spec.and_then(|spec| spec.selector).map(label_selector).transpose()?;
     let status = status.filter(|status| status.observed_generation >= metadata.generation);
     let allowed =
         status.map_or(0, |status| u32::try_from(status.disruptions_allowed.unwrap_or(0)).unwrap_or(0));
-    Ok(Budget { namespace, name, selector, allowed })
+    Ok(Budget { namespace, name, selector, allowed, always_allows_unhealthy })
 }
 
 /// Reads the labels of a Namespace.

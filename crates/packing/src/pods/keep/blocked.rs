@@ -74,6 +74,7 @@ fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<I
             // The pods of a lost node are not evicted, and they are the ones that have used their budget up.
             _ if bound.surges || facts.sim.lost[machine] => None,
             [] => None,
+            [_] if pod.eviction.is_exempt_from_budget => None,
             [budget] => (cluster.budgets[budget].allowed == 0).then_some(EvictionBlocker::Budget),
             _ => Some(EvictionBlocker::Budgets),
         })?;

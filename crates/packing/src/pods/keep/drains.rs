@@ -46,8 +46,9 @@ impl<'a> Drains<'a> {
         machine: MachineIx,
         cause: EndCause,
     ) -> Result<(), Keep> {
-        let mut pods = sim.movable(machine).filter(|pod| !pod.surges).map(|pod| pod.whole(sim.problem));
+        let pods = sim.movable(machine).filter(|pod| !pod.surges).map(|pod| pod.whole(sim.problem));
         let waiting = pods
+            .filter(|pod| !pod.eviction.is_exempt_from_budget)
             .find(|pod| self.covering.covering(pod.spec).iter().any(|&budget| self.disruptions[budget] == 0));
         if let Some(pod) = waiting.filter(|_| cause != EndCause::Unready) {
             return Err(Keep::Blocked { pod: pod.name.clone(), by: EvictionBlocker::Budget });

@@ -9,7 +9,7 @@ use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::kube::{CLOSED_TAINTS, ZONE};
+use ostler_model::kube::{CLOSED_TAINTS, EvictionBlocker, ZONE};
 
 /// New nodes get different ranks if one costs less than this percentage of the other.
 const RANK_STEP_PERCENT: u64 = 80;
@@ -66,7 +66,9 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
         return None;
     }
     if let Some(cause) = standing.due {
-        return Some(Closed::Due { cause });
+        let signals_operators =
+            waits_for_a_budget(sim, review, machine) && review.drains.allow(sim, machine, cause);
+        return Some(Closed::Due { cause, signals_operators });
     }
     if is_pinned && review.worth.of_overpriced(sim, machine).is_some() {
         let worth = u32::try_from(standing.yields / 1_000).unwrap_or(u32::MAX);
@@ -80,6 +82,13 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
     let goes_soon = ends.into_iter().flatten().any(|until| until.since(problem.now).0 <= unneeded.0 / 4);
     // Changes are tried with all unneeded nodes closed.
     (goes_soon || is_unneeded && (pods_move || record.is_being_replaced())).then_some(Closed::Unneeded)
+}
+
+fn waits_for_a_budget(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx) -> bool {
+    matches!(
+        review.machines[machine].verdict.reason(),
+        Some(Keep::Blocked { by: EvictionBlocker::Budget, .. })
+    ) && sim.movable(machine).all(|pod| pod.blocker.is_none())
 }
 
 /// The node that yields the least in each zone, among those with a mix of small pods that Ostler may consolidate.

@@ -196,6 +196,7 @@ impl World {
     /// `budget web allowed=0`: of the pods of that app.
     fn budget(&mut self, app: &str, words: &Words<'_>) {
         self.cluster.budgets.push(Budget {
+            always_allows_unhealthy: false,
             namespace: "default".into(),
             name: app.into(),
             selector: Some(of_app(app)),

@@ -19,7 +19,9 @@ pub(super) fn deployment(name: &str, app: &RecordedApp, draft: &mut Draft) -> Op
     if let Some(safe) = app.eviction.safe {
         template["metadata"]["annotations"] = json!({ "ostler.dev/safe-to-evict": safe.to_string() });
     }
-    if app.eviction.local_storage {
+    if app.eviction.only_empty_dir {
+        template["spec"]["volumes"] = json!([{ "name": "local", "emptyDir": { "sizeLimit": "1Gi" } }]);
+    } else if app.eviction.local_storage {
         template["spec"]["volumes"] = json!([{ "name": "local", "hostPath": { "path": "/local" } }]);
     }
     if app.eviction.window.is_some() || app.eviction.not_before.is_some() || app.eviction.on_completion {

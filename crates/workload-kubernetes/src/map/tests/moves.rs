@@ -130,3 +130,37 @@ fn a_job_that_does_not_start_is_named() {
     assert_eq!(warnings("Never", "ContainerCreating", 5), "");
     assert_eq!(warnings("Always", "ErrImagePull", 900), "");
 }
+
+#[test]
+fn empty_dir_does_not_cover_a_host_path() {
+    let blocker = |volumes: Value, evict_empty_dir: bool| {
+        let state = workload_state(
+            &facts(vec![object(json!({}), json!({"volumes": volumes}))]),
+            &BTreeMap::new(),
+            NOW,
+        );
+        state.cluster.expect("a cluster").pods[0]
+            .eviction_blocker(&DrainRules { evict_empty_dir, ..DrainRules::default() }, NOW)
+    };
+    let scratch = json!({"name": "scratch", "emptyDir": {}});
+    let host = json!({"name": "host", "hostPath": {"path": "/data"}});
+
+    assert_eq!(blocker(json!([scratch]), true), None);
+    assert_eq!(blocker(json!([scratch]), false), Some(EvictionBlocker::LocalStorage));
+    assert_eq!(blocker(json!([scratch, host]), true), Some(EvictionBlocker::LocalStorage));
+}
+
+#[test]
+fn only_unready_pods_under_always_allow_are_exempt_from_their_budget() {
+    let is_exempt = |ready: &str, policy: &str| {
+        let mut pod = object(json!({}), json!({"nodeName": "n1"}));
+        pod["status"]["conditions"][0]["status"] = ready.into();
+        let budget = json!({"kind": "PodDisruptionBudget", "metadata": {"namespace": "a", "name": "web"},
+            "spec": {"selector": {"matchLabels": {"app": "web"}}, "unhealthyPodEvictionPolicy": policy}});
+        let state = workload_state(&facts(vec![pod, budget]), &BTreeMap::new(), NOW);
+        state.cluster.expect("a cluster").pods[0].eviction.is_exempt_from_budget
+    };
+
+    assert!(is_exempt("False", "AlwaysAllow"));
+    assert!(!is_exempt("True", "AlwaysAllow") && !is_exempt("False", "IfHealthyBudget"));
+}

@@ -138,7 +138,7 @@ impl Broken {
         for (machine, serial) in problem.machines.iter().zip(&question.serials) {
             let is_broken = machine.node.is_some_and(|node| self.0.contains(&problem.cluster.nodes[node].id));
             if let Some(serial) = serial.filter(|_| is_broken && machine.keep.is_none()) {
-                draft.close(serial, Closed::Due { cause: EndCause::Broken });
+                draft.close(serial, Closed::Due { cause: EndCause::Broken, signals_operators: false });
             }
         }
     }
