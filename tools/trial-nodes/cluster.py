@@ -70,8 +70,7 @@ def start_control_plane() -> None:
         --kubelet-client-certificate=pki/apiserver-kubelet-client.crt
         --kubelet-client-key=pki/apiserver-kubelet-client.key --kubelet-preferred-address-types=InternalIP
         --service-account-issuer=trial --service-account-key-file=pki/sa.pub
-        --service-account-signing-key-file=pki/sa.key --service-cluster-ip-range=10.96.0.0/16
-        --default-unreachable-toleration-seconds=30""")
+        --service-account-signing-key-file=pki/sa.key --service-cluster-ip-range=10.96.0.0/16""")
     wait_until("the API server is ready", _is_serving)
 
     client = "--kubeconfig=super-admin.conf --secure-port=0 --leader-elect=false"

@@ -55,7 +55,9 @@ class Machine:
                 archive.add(file, Path(file).name)
         run("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", disks / "root.img", home / "disk")
 
-        options = f"""-accel tcg,tb-size=256 -cpu qemu64 -m {request["template"]["memory"]} -nodefaults -display none
+        template = request["template"]
+        options = f"""-accel tcg,tb-size=256 -cpu qemu64 -smp {template.get("cpus", 1)} -m {template["memory"]}
+            -nodefaults -display none
             -drive file={home}/disk,if=none,id=root,cache=unsafe -device nvme,drive=root,serial=root
             -drive file={home}/files.tar,if=virtio,format=raw,readonly=on
             -netdev tap,id=net,ifname=tap{number},script=no,downscript=no

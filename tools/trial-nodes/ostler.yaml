@@ -2,7 +2,7 @@
 workloads:
   trial:
     kind: kubernetes
-    scale_down: {unneeded: 10s, empty: 10s, unready: 1min}
+    scale_down: {unneeded: 10s, empty: 10s, unready: 90s}
     pools:
       small:
         provider: vms

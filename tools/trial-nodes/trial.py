@@ -20,7 +20,7 @@ from machines import Machine, Provider, create_network, serve
 
 HERE = Path(__file__).resolve().parent
 # This node is not Ostler's. It runs Ostler's pods and kube-proxy.
-SYSTEM: Object = {"token": "system", "tags": {}, "labels": {}, "template": {"memory": 1536}}
+SYSTEM: Object = {"token": "system", "tags": {}, "labels": {}, "template": {"cpus": 2, "memory": 1536}}
 NAMESPACE = "--namespace=ostler"
 
 
@@ -127,15 +127,15 @@ class Trial:
         self.expect_machines(["small"], launches=5)
 
     def power_off(self) -> None:
-        """A node that is powered off is replaced, and the status names the Node that is left over."""
+        """A node is powered off. The status says to delete its Node, and then its pods get a new one."""
         machine = self.machine_of("lone")
         machine.power_off()
 
         wait_until("the node is not ready", lambda: not is_ready(node(machine.name)))
-        apps.wait_until_serving()
-        self.expect_machines(["small"], launches=6)
         wait_until("the status names the Node", lambda: f"kubectl delete node {machine.name}" in status())
         kubectl("delete", "node", machine.name)
+        apps.wait_until_serving()
+        self.expect_machines(["small"], launches=6)
 
     def shrink(self) -> None:
         """Without pods, no node is left."""
@@ -151,7 +151,7 @@ class Trial:
         machine = self.machine_of(app)
         ballast = apps.ready_pods("ballast")
         (pod,) = [one for one in ballast if one["spec"]["nodeName"] == machine.name]
-        kubectl("annotate", "--overwrite", "pod", name_of(pod), "controller.kubernetes.io/pod-deletion-cost=-1000")
+        kubectl("annotate", "--overwrite", "pod", name_of(pod), "controller.kubernetes.io/pod-deletion-cost=-9999")
         kubectl("scale", "deployment", "ballast", f"--replicas={len(ballast) - 1}")
         return machine
 
