@@ -174,6 +174,10 @@ pub(super) fn try_a_pool(
     question: &Question,
     decision: &Decision,
 ) {
+    if is_at_max_workers(question, decision) {
+        return;
+    }
+
     let lists = [
         (LaunchCause::Demand, &decision.unplaced_tasks),
         (LaunchCause::Gang, &decision.unplaced_gangs),
@@ -187,6 +191,13 @@ pub(super) fn try_a_pool(
             fits_only_as_declared(policy, offering, &real_resources(draft, &samples, offering), &waiting)
         });
     }
+}
+
+/// Nodes that Ostler has not launched count too, although they have no record.
+fn is_at_max_workers(Question { problem, .. }: &Question, decision: &Decision) -> bool {
+    let present = problem.machines.iter().filter(|machine| machine.stage.is_coming() || machine.up.is_some());
+    let launched = decision.launches.iter().map(|launch| launch.count).fold(0, u64::saturating_add);
+    problem.max_machines.is_some_and(|max| launched.saturating_add(present.count() as u64) >= max)
 }
 
 fn fits_only_as_declared(
