@@ -51,7 +51,25 @@ async fn start_behind_proxies(fault: watch::Receiver<Option<Fault>>) -> World {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_struggling_api_server_costs_no_work_and_no_machine() {
+    struggle(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nor_does_a_second_series_of_faults() {
+    struggle(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nor_does_a_third_series_of_faults() {
+    struggle(2).await;
+}
+
+async fn struggle(series: usize) {
     let mut random = Random::seeded();
+    // Each series takes another stretch of the seed's numbers.
+    for _ in 0..100 * series {
+        random.below(2);
+    }
     let (switch, fault) = watch::channel(None);
     let mut world = start_behind_proxies(fault).await;
 
