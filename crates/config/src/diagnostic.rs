@@ -31,7 +31,7 @@ macro_rules! codes {
 }
 
 codes! {
-    TooLarge "C001" "The file is larger than 4 MiB, is nested deeper than 64 levels, or has more than 200,000 values once its aliases are unfolded.";
+    TooLarge "C001" "The file is larger than 4 MiB, is nested deeper than 64 levels, or has more than 500,000 values once its aliases are unfolded.";
     BrokenYaml "C002" "The file is not valid YAML.";
     NotOneDocument "C003" "The file is empty, or contains more than one YAML document.";
     Unreadable "C004" "A file named in the configuration cannot be read.";

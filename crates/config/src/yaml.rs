@@ -19,7 +19,7 @@ pub(crate) const MAX_BYTES: usize = 4 << 20;
 /// Deepest nesting. `ostler.yaml` needs 8 levels, a pod template about 15.
 const MAX_DEPTH: usize = 64;
 /// Most values, as written and once all aliases are unfolded: ten lines of nested aliases can stand for billions.
-pub(crate) const MAX_VALUES: usize = 200_000;
+pub(crate) const MAX_VALUES: usize = 500_000;
 /// Each so many bytes of a text count as one more value, or a few thousand aliases of a long text would fill the memory.
 const TEXT_BYTES: usize = 100;
 
@@ -215,7 +215,7 @@ fn with_spaced_comments(text: &str) -> Cow<'_, str> {
 
 fn too_many_values(file: &File<'_>, at: Place) {
     let message = format!("with all aliases unfolded, the file is larger than {MAX_VALUES} values");
-    file.error(Code::TooLarge, at, message, "use fewer aliases (`*name`)");
+    file.error(Code::TooLarge, at, message, "shorten it, and use fewer aliases (`*name`) if it has any");
 }
 
 fn too_deep(file: &File<'_>, at: Place) {

@@ -147,7 +147,7 @@ fn bombs_are_refused_before_they_unfold() {
         ("depth", format!("a: {}", "[".repeat(100_000))),
         ("block depth", (0..2000).map(|n| format!("{}a:\n", " ".repeat(n))).collect()),
         ("size", format!("a: {}", "x".repeat(5 << 20))),
-        ("values", format!("a: [{}]", "1,".repeat(300_000))),
+        ("values", format!("a: [{}]", "1,".repeat(600_000))),
         ("keys", (0..300_000).map(|n| format!("k{n}: 1\n")).collect()),
         ("self", "a: &a [*a]\n".to_owned()),
         ("text", format!("a: &a {}\nb: [{}]\n", "x".repeat(1 << 20), "*a, ".repeat(4000))),
