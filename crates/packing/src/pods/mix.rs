@@ -145,8 +145,9 @@ impl Class<'_, '_> {
                 .or_default()
                 .push(offering);
         }
-        // What the last machines have to spare. The share is from simulated days, in which zones lend each other room.
-        let unfilled = (2 + zones.len() as u128) * WHOLE_NODE / 10;
+        // What the last machines have to spare. The share is from simulated days. Half of it gives larger nodes, which cost
+        // no less and rarely become empty without evictions.
+        let unfilled = (2 + zones.len() as u128) * WHOLE_NODE / 5;
         let alone: BTreeMap<u32, u128> =
             self.pods.iter().map(|&(spec, _)| (spec, self.alone(spec))).collect();
         let bill = |class: &Class<'_, '_>, offering: OfferingIx| {
