@@ -6,6 +6,8 @@ providers:
 workloads:
   prod:
     kind: kubernetes
+    # The case needs the layout that the controller leaves by itself.
+    scale_down: {deletion_costs: false}
     pools:
       nodes:
         provider: cloud

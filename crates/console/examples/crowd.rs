@@ -85,6 +85,7 @@ impl ReadModel for Crowd {
         let at = Timestamp(1_790_000_000_000 + self.0.elapsed().as_millis() as u64);
         let nodes = (0..MACHINES).filter(|n| n % 50 != 7).map(|n| self.node(n));
         let report = Report {
+            emptying: Vec::new(),
             unowned: Vec::new(),
             held: Vec::new(),
             at,

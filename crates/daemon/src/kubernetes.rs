@@ -61,7 +61,7 @@ pub(crate) fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config
         rules: kube.drain,
         expendable_below: kube.expendable_below,
         conditions: kube.repair.conditions,
-        deletion_costs: kube.deletion_costs,
+        deletion_costs: kube.deletion_costs.then_some(kube.unneeded),
         shadow: kube.shadow,
         ..Config::default()
     }

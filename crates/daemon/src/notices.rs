@@ -64,8 +64,7 @@ pub(crate) fn nodes(report: &Report) -> Vec<NodeNotice> {
 pub(crate) fn closing(report: &Report) -> Vec<Closing> {
     let ours = report.instances.iter().filter(|_| report.pods.is_some());
     ours.filter_map(|one| {
-        let (taints, deletion_cost) = (one.taints(), one.deletion_cost());
-        Some(Closing { cloud: one.cloud.clone()?, node: one.node.clone(), taints, deletion_cost })
+        Some(Closing { cloud: one.cloud.clone()?, node: one.node.clone(), taints: one.taints() })
     })
     .collect()
 }

@@ -122,6 +122,7 @@ pub(crate) fn published<'i>(
         pods: notices::pods(state, report),
         nodes: notices::nodes(report),
         closing: notices::closing(report),
+        emptying: report.node_order(),
         requests: report.pods.iter().flat_map(|pods| pods.requests.clone()).collect(),
         status: notices::status(report),
         former_head: match &report.hold {

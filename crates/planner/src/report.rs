@@ -71,6 +71,9 @@ pub struct Report {
     /// The same for programs.
     #[serde(default, skip_serializing_if = "WouldChange::is_empty")]
     pub would_change: WouldChange,
+    /// The order in which nodes should become empty. It is for the workload, and is not published.
+    #[serde(skip)]
+    pub emptying: Vec<NodeId>,
 }
 
 /// What a shadow would launch and remove now.
@@ -257,6 +260,7 @@ impl Report {
             headroom: None,
             would: Vec::new(),
             would_change: WouldChange::default(),
+            emptying: Vec::new(),
         }
     }
 
@@ -279,7 +283,12 @@ impl Report {
             headroom: None,
             would: Vec::new(),
             would_change: WouldChange::default(),
+            emptying: Vec::new(),
         }
+    }
+
+    pub fn node_order(&self) -> ostler_model::kube::deletion_costs::NodeOrder {
+        self.emptying.iter().cloned().zip(0..).collect()
     }
 
     /// What a machine of this offering costs for an hour; zero if that is not known.
@@ -320,11 +329,6 @@ impl InstanceReport {
     /// The keys of the taints that its node should have because it is closed.
     pub fn taints(&self) -> &'static [&'static str] {
         if let Some(Reason::NodeClosed { why }) = self.closed { why.taints() } else { &[] }
-    }
-
-    /// The `pod-deletion-cost` that its pods should have because it is closed.
-    pub const fn deletion_cost(&self) -> i32 {
-        if let Some(Reason::NodeClosed { why }) = self.closed { why.deletion_cost() } else { 0 }
     }
 }
 

@@ -5,6 +5,7 @@ use crate::kube::Spending;
 use crate::world::{START, World};
 use ostler_model::{Millis, Price};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// The score of one run.
@@ -41,6 +42,9 @@ pub struct Score {
     pub spending: Option<Spending<Price>>,
     /// Pods that Ostler evicted.
     pub evictions: u64,
+    /// The same by cause: `removal` or `replacement` if it was to save money, or else why the node had to be removed.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub evictions_by_cause: BTreeMap<String, u64>,
     /// How much of the machines was in use, in percent; zero unless [`World::measure_use`] is set.
     pub utilization: u64,
     /// Requests that failed since Ostler ended their machine.
@@ -65,6 +69,11 @@ impl Score {
         let clusters = || sites().filter_map(|site| site.cluster.kube());
         let spent = |price_ms: u128| Price(u64::try_from(price_ms / HOUR).unwrap_or(u64::MAX));
         let (is_kubernetes, spending) = (clusters().count() == world.sites.len(), world.tally.spending_ms);
+        let mut evictions_by_cause = BTreeMap::new();
+        for (cause, count) in clusters().flat_map(|cluster| &cluster.evictions_by_cause) {
+            *evictions_by_cause.entry(cause.clone()).or_default() += count;
+        }
+
         Self {
             simulated: world.now.since(START),
             served: requests.len() as u64 - waiting,
@@ -86,6 +95,7 @@ impl Score {
             floor: is_kubernetes.then(|| spent(world.tally.floor_ms)),
             spending: is_kubernetes.then(|| spending.with(spending, |part, _| spent(part))),
             evictions: clusters().map(|cluster| cluster.evictions as u64).sum(),
+            evictions_by_cause,
             utilization: world.tally.used / world.tally.machine_ms.max(1) / 10,
             failures_by_us: failures(true),
             failures_by_world: failures(false),
@@ -131,6 +141,11 @@ impl fmt::Display for Score {
                 writeln!(f, "spent on   {spending}")?;
             }
             writeln!(f, "evictions  {}", self.evictions)?;
+            let causes: Vec<String> =
+                self.evictions_by_cause.iter().map(|(cause, count)| format!("{cause} {count}")).collect();
+            if !causes.is_empty() {
+                writeln!(f, "by cause   {}", causes.join(", "))?;
+            }
         }
         writeln!(f, "failures   {} by Ostler, {} by others", self.failures_by_us, self.failures_by_world)
     }

@@ -34,8 +34,8 @@ pub struct Config {
     pub expendable_below: i32,
     /// The conditions of nodes that count as broken, as `TYPE=STATUS`.
     pub conditions: BTreeSet<Arc<str>>,
-    /// The pods of closed nodes get a `pod-deletion-cost`.
-    pub deletion_costs: bool,
+    /// If replicas get a `pod-deletion-cost`, this is `scale_down.unneeded`, which sets the pace of the writes.
+    pub deletion_costs: Option<Millis>,
     /// Nothing is done by itself: nodes that are to be emptied are left to whoever marked them.
     pub shadow: bool,
 }
@@ -57,7 +57,7 @@ impl Default for Config {
             rules: DrainRules { let_jobs_finish: true, ..DrainRules::default() },
             expendable_below: i32::MIN,
             conditions: BTreeSet::new(),
-            deletion_costs: false,
+            deletion_costs: None,
             shadow: false,
         }
     }

@@ -1,4 +1,4 @@
-//! Gives the pods of closed nodes a low `pod-deletion-cost`, so that a Deployment that shrinks empties those nodes first.
+//! Writes the [deletion costs](ostler_model::kube::deletion_costs) with which a shrinking Deployment empties nodes.
 //!
 //! The annotation is written with server-side apply and without force. So the API server itself refuses to change or to remove a
 //! value that somebody else has set, however late Ostler hears of it.
@@ -6,49 +6,54 @@
 use crate::cache::Cache;
 use crate::error::explain;
 use crate::map::{DELETION_COST, Facts, OWN_DELETION_COST, PodFacts};
+use crate::now;
 use crate::object::{self, Object};
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_kube_client::status;
-use ostler_model::{Backoff, Millis, NodeId};
-use ostler_workload::Closing;
+use ostler_model::kube::deletion_costs::{NodeOrder, Replica, WriteBudget};
+use ostler_model::{Backoff, Millis};
 use parking_lot::Mutex;
 use serde_json::json;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// So many pods are annotated in a round, and rounds are at least [`BETWEEN_ROUNDS`] apart.
-const WRITES_IN_A_ROUND: usize = 20;
-const BETWEEN_ROUNDS: Duration = Duration::from_secs(1);
+const WRITES_AT_ONCE: usize = 20;
+/// This pause follows each such batch, except when Ostler stops.
+const BETWEEN_BATCHES: Duration = Duration::from_secs(1);
+/// A round reads all pods, so a large cluster waits so long for each of them before the next one.
+const PAUSE_PER_POD: Duration = Duration::from_micros(300);
+const FORBIDDEN: &str = "deletion costs are not set, because Ostler may not patch pods. Allow that for fewer evictions, or set `scale_down.deletion_costs: false`";
 /// After a round with a failure. All pods wait together, because there can be thousands and no cost is urgent.
 const BACKOFF: Backoff = Backoff { first: Millis::secs(10), most: Millis::secs(120) };
 /// An apply removes what the same manager has applied before, so no other write uses this one.
 const MANAGER: &str = "ostler-deletion-cost";
 
-/// The cost of the pods on each node that has one.
-type Costs = BTreeMap<NodeId, i32>;
+type Write = (Arc<PodFacts>, i32);
 
 pub(crate) struct DeletionCosts {
     client: Client,
     cache: Arc<Cache>,
-    /// If not, only the costs of an earlier run are removed.
-    is_on: bool,
-    /// `None` before the first plan.
-    wanted: Mutex<Option<Costs>>,
+    /// `scale_down.unneeded`. Without it, costs are turned off, and those of an earlier run are removed.
+    unneeded: Option<Millis>,
+    /// `None` before the first plan, and once Ostler stops.
+    order: Mutex<Option<Arc<NodeOrder>>>,
     warning: Mutex<Option<String>>,
 }
 
 impl DeletionCosts {
-    pub(crate) fn new(client: Client, cache: Arc<Cache>, is_on: bool) -> Self {
-        Self { client, cache, is_on, wanted: Mutex::default(), warning: Mutex::default() }
+    pub(crate) fn new(client: Client, cache: Arc<Cache>, unneeded: Option<Millis>) -> Self {
+        Self { client, cache, unneeded, order: Mutex::default(), warning: Mutex::default() }
     }
 
-    pub(crate) fn want(&self, closing: &[Closing]) {
-        let closed = closing.iter().filter(|one| self.is_on && one.deletion_cost != 0);
-        let costs = closed.filter_map(|one| Some((one.node.clone()?, one.deletion_cost))).collect();
-        *self.wanted.lock() = Some(costs);
-        self.cache.for_deletion_costs.notify_one();
+    pub(crate) fn want(&self, order: &NodeOrder) {
+        let mut known = self.order.lock();
+        if known.as_deref() != Some(order) {
+            *known = Some(Arc::new(order.clone()));
+            self.cache.for_deletion_costs.notify_one();
+        }
     }
 
     pub(crate) fn warning(&self) -> Option<String> {
@@ -57,34 +62,66 @@ impl DeletionCosts {
 
     /// Runs until it is dropped, or until it is off and has removed all costs.
     pub(crate) async fn run(self: Arc<Self>) {
-        // A write may have no effect, or the watch may not show it yet. Neither must cause another one.
-        let mut written: BTreeMap<Arc<str>, i32> = BTreeMap::new();
+        let mut budget = WriteBudget::default();
         let mut failures = 0_u32;
         loop {
             self.cache.for_deletion_costs.notified().await;
-            let Some(costs) = self.wanted.lock().clone() else { continue };
-            let Some(mut due) = self.cache.read(|facts| differences(facts, &costs)) else { continue };
-            if due.is_empty() && !self.is_on {
-                *self.warning.lock() = None;
-                return;
-            }
-            written = due.iter().filter_map(|(pod, _)| written.remove_entry(&pod.uid)).collect();
-            due.retain(|(pod, cost)| written.get(&pod.uid) != Some(cost));
-            due.sort_by_key(|&(_, cost)| cost);
-            let mut failure = None;
-            for (pod, cost) in due.iter().take(WRITES_IN_A_ROUND) {
-                match self.apply(pod, *cost).await {
-                    Ok(()) => drop(written.insert(pod.uid.clone(), *cost)),
-                    Err(why) => failure = Some(format!("deletion costs are not up to date: {why}")),
-                }
-            }
-            if !due.is_empty() {
-                self.cache.for_deletion_costs.notify_one();
-            }
+            let Some(order) = self.order.lock().clone() else { continue };
+            let Ok(known) = self.cache.known().await else { continue };
+
+            let writes = match self.unneeded {
+                Some(unneeded) => budget.take_writes(&replica_sets(&known.facts), &order, unneeded, now()),
+                None => removals(&known.facts),
+            };
+            let pause = PAUSE_PER_POD * known.facts.pods.good.len() as u32 + BETWEEN_BATCHES;
+            drop(known);
+
+            let failure = self.write_slowly(&writes).await.err();
             failures = if failure.is_some() { failures.saturating_add(1) } else { 0 };
             *self.warning.lock() = failure;
-            tokio::time::sleep(BACKOFF.pause(failures).max(BETWEEN_ROUNDS)).await;
+            if writes.is_empty() && self.unneeded.is_none() {
+                return;
+            }
+
+            let until_allowed = Duration::from_millis(budget.wait(now()).0);
+            if failures > 0 || !until_allowed.is_zero() {
+                self.cache.for_deletion_costs.notify_one();
+            }
+            tokio::time::sleep(BACKOFF.pause(failures).max(until_allowed).max(pause)).await;
         }
+    }
+
+    /// Removes Ostler's costs. Without updates, they would in time unbalance the zones.
+    pub(crate) async fn leave(self: &Arc<Self>) {
+        if self.order.lock().take().is_none() {
+            return;
+        }
+
+        for batch in self.cache.read(removals).unwrap_or_default().chunks(WRITES_AT_ONCE) {
+            if let Err(why) = self.write_together(batch).await {
+                return tracing::warn!("{why}");
+            }
+        }
+    }
+
+    async fn write_slowly(self: &Arc<Self>, writes: &[Write]) -> Result<(), String> {
+        for batch in writes.chunks(WRITES_AT_ONCE) {
+            if self.order.lock().is_none() {
+                break;
+            }
+            self.write_together(batch).await?;
+            tokio::time::sleep(BETWEEN_BATCHES).await;
+        }
+        Ok(())
+    }
+
+    async fn write_together(self: &Arc<Self>, writes: &[Write]) -> Result<(), String> {
+        let mut calls = tokio::task::JoinSet::new();
+        for (pod, cost) in writes.iter().cloned() {
+            let this = self.clone();
+            calls.spawn(async move { this.apply(&pod, cost).await });
+        }
+        calls.join_all().await.into_iter().collect()
     }
 
     async fn apply(&self, pod: &PodFacts, cost: i32) -> Result<(), String> {
@@ -97,23 +134,44 @@ impl DeletionCosts {
         let pods: Api<Object> =
             Api::namespaced_with(self.client.clone(), namespace, &object::PODS.resource());
         match pods.patch(name, &PatchParams::apply(MANAGER), &Patch::Apply(patch)).await {
+            Err(error) if status(&error) == Some(403) => Err(FORBIDDEN.to_owned()),
             Err(error) if !matches!(status(&error), Some(404 | 409)) => {
-                Err(explain(&format!("annotate pod {namespace}/{name}"), &error).to_string())
+                let why = explain(&format!("annotate pod {namespace}/{name}"), &error);
+                Err(format!("deletion costs are not up to date: {why}"))
             }
             _ => Ok(()),
         }
     }
 }
 
-/// The pods that have another cost than they should, each with that one. A drain removes the pods of its node anyway.
-fn differences(facts: &Facts, costs: &Costs) -> Vec<(Arc<PodFacts>, i32)> {
-    let is_drained =
-        |node: &NodeId| facts.nodes.get("", node.as_str()).is_some_and(|node| node.evict_until.is_some());
-    let differs = |pod: &Arc<PodFacts>| {
-        let (has, node) = (pod.deletion_cost?, pod.node.as_ref()?);
-        let is_replica = || pod.owner.as_ref().is_some_and(|owner| &*owner.kind == "ReplicaSet");
-        let cost = costs.get(node).copied().filter(|_| is_replica() && !pod.spec.is_spread()).unwrap_or(0);
-        (cost != has && pod.gone_by.is_none() && !is_drained(node)).then(|| (pod.clone(), cost))
-    };
-    facts.pods.good.values().filter_map(differs).collect()
+/// A drain removes the pods of its node anyway, so those are left out.
+fn replica_sets(facts: &Facts) -> Vec<Vec<Replica<'_, Arc<PodFacts>>>> {
+    let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for pod in facts.pods.good.values().filter(|pod| pod.gone_by.is_none()) {
+        if let Some(owner) = pod.owner.as_ref().filter(|owner| &*owner.kind == "ReplicaSet")
+            && let Some(node) = &pod.node
+            && let Some(host) = facts.nodes.get("", node.as_str()).filter(|host| host.evict_until.is_none())
+        {
+            let replica = Replica {
+                pod: pod.clone(),
+                spec: &pod.spec,
+                node,
+                node_labels: &host.node.labels,
+                cost: pod.deletion_cost,
+            };
+            sets.entry(&owner.uid).or_default().push(replica);
+        }
+    }
+
+    // Of equal replicas the first is chosen. The oldest should stay, because the scheduler has spread them evenly.
+    for set in sets.values_mut() {
+        set.sort_by_key(|replica| Reverse(replica.pod.created_at));
+    }
+    sets.into_values().collect()
+}
+
+fn removals(facts: &Facts) -> Vec<Write> {
+    let has_our_cost =
+        |pod: &&Arc<PodFacts>| pod.deletion_cost.is_some_and(|cost| cost != 0) && pod.gone_by.is_none();
+    facts.pods.good.values().filter(has_our_cost).map(|pod| (pod.clone(), 0)).collect()
 }

@@ -117,7 +117,7 @@ impl Workload for KubernetesWorkload {
 
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
         self.closer.iter().for_each(|closer| closer.want(&status.closing));
-        self.deletion_costs.want(&status.closing);
+        self.deletion_costs.want(&status.emptying);
         self.workers.plan(&status.pods);
         let answered = requests::answer(&self.client, &self.cache, &status.requests, &self.unanswered).await;
         self.publisher.publish(status).await.and(answered)
@@ -130,7 +130,7 @@ impl Workload for KubernetesWorkload {
 
     async fn leave(&self) {
         if let Some(closer) = &self.closer {
-            closer.leave().await;
+            tokio::join!(closer.leave(), self.deletion_costs.leave());
         }
     }
 

@@ -30,6 +30,8 @@ pub struct Published {
     pub nodes: Vec<NodeNotice>,
     /// Ostler's machines in a Kubernetes cluster, each with the taints of a closed node that it should have.
     pub closing: Vec<Closing>,
+    /// The order in which those nodes should become empty.
+    pub emptying: ostler_model::kube::deletion_costs::NodeOrder,
     /// The answer to each ProvisioningRequest, by its unique id.
     pub requests: Vec<(String, Provisioning)>,
     /// `HOST:PORT` of an earlier head's raylet. The next observations are to say whether it still listens.
@@ -47,8 +49,6 @@ pub struct Closing {
     pub node: Option<NodeId>,
     /// The keys of its taints; none if it is open.
     pub taints: &'static [&'static str],
-    /// The `pod-deletion-cost` of its pods, if those are set; 0 if it is open.
-    pub deletion_cost: i32,
 }
 
 /// What is planned for a pod that waits.

@@ -181,9 +181,9 @@ settings! {
         consolidate: bool = true;
         /// Give nodes that should go the taint `ostler.dev/closed:PreferNoSchedule`, so that new pods go elsewhere.
         close: bool = true;
-        /// Set `pod-deletion-cost` on the pods of closed nodes, so that shrinking Deployments empty those nodes first. See
+        /// Set `pod-deletion-cost` on a few replicas of each Deployment, so that it empties nodes when it shrinks. See
         /// `docs/guides/moves.md`.
-        deletion_costs: bool = false;
+        deletion_costs: bool = true;
         /// The least that a replacement must save, as a percentage of the price of what it replaces.
         min_saving: u32 [0..=100] = 15;
         /// Pending pods keep the nodes that they could run on (`reachable`), or all nodes (`strict`). Nodes above a

@@ -166,50 +166,63 @@ async fn a_node_that_loses_its_gpu_or_reports_a_fault_is_replaced() {
 
 /// A fault closes a node for as long as the test wants.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_shrinking_deployment_empties_the_closed_node() {
+async fn a_shrinking_deployment_deletes_replicas_in_the_order_of_their_costs() {
     const COST: &str = "controller.kubernetes.io/pod-deletion-cost";
     let pools = [Pool::of("general", 2)];
     let mut world = World::without_ostler(&pools).await;
     let (_, _, mut config) = as_the_account(&world, &pools).await;
     config["workloads"]["prod"]["repair"] = json!({"after": "1h", "conditions": ["KernelDeadlock=True"]});
-    config["workloads"]["prod"]["scale_down"] = json!({"unneeded": "1h", "deletion_costs": true});
+    config["workloads"]["prod"]["scale_down"] = json!({"unneeded": "10min"});
     start(&mut world, config.clone());
-    let spread = json!([{"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "ScheduleAnyway",
-        "labelSelector": {"matchLabels": {"app": "spread"}}}]);
     world.deploy(Deployment::of("web", 2, "1500m")).await;
-    world.deploy(Deployment::of("own", 1, "10m").annotated(COST, "5")).await;
-    world.deploy(Deployment::of("spread", 1, "10m").with("topologySpreadConstraints", spread)).await;
+    world.deploy(Deployment::of("own", 2, "10m").annotated(COST, "5")).await;
     for app in ["plain", "changed"] {
-        world.deploy(Deployment::of(app, 1, "10m")).await;
+        world.deploy(Deployment::of(app, 2, "10m")).await;
     }
-    let (changed, old) = placed(&mut world, "changed").await;
+    world.until("web runs on one node", |seen| seen.running("web") == 2).await;
+    let old = world.see(|seen| node_of(seen.app("web")[0]).expect("a node").to_owned());
+    report(&world, &old, json!({"conditions": [{"type": "KernelDeadlock", "status": "True"}]})).await;
     world.scale("web", 4).await;
     world.until("web runs on two nodes", |seen| seen.running("web") == 4).await;
-    let costs = |seen: &Seen, app: &str| -> Vec<String> {
-        seen.app(app).iter().filter_map(|pod| pod.annotations().get(COST).cloned()).collect()
-    };
-    let fault = |status: &str| json!({"conditions": [{"type": "KernelDeadlock", "status": status}]});
 
-    report(&world, &old, fault("True")).await;
-    let have_costs = |seen: &Seen| {
-        costs(seen, "web") == ["-2"; 2] && costs(seen, "plain") == ["-2"] && costs(seen, "changed") == ["-2"]
+    // The costs of an app's pods, the lowest first, each with its pod and whether that is on the old node.
+    let costs = |seen: &Seen, app: &str| {
+        let mut costs: Vec<(i32, String, bool)> = Vec::new();
+        for pod in seen.app(app) {
+            let Some(cost) = pod.annotations().get(COST) else { continue };
+            costs.push((cost.parse().expect("a number"), pod.name_any(), node_of(pod) == Some(&old)));
+        }
+        costs.sort();
+        costs
     };
-    world.until("the pods of the closed node have a cost", have_costs).await;
-    world.scale("web", 2).await;
-    let has_left = |seen: &Seen| seen.app("web").iter().all(|pod| node_of(pod) != Some(&old));
-    world.until("web has left it", has_left).await;
+
+    // Without costs, the controller would delete the youngest pod, which is on the new node.
+    let is_in_order = |seen: &Seen| costs(seen, "web").iter().map(|one| one.2).eq([true, false, true]);
+    world.until("the closed node comes first, but the replicas stay apart", is_in_order).await;
+    let victims = world.see(|seen| costs(seen, "web"));
+    for (replicas, (_, victim, _)) in [3, 2].into_iter().zip(victims) {
+        world.scale("web", replicas).await;
+        world
+            .until("the victim is deleted", |seen| seen.app("web").iter().all(|pod| pod.name_any() != victim))
+            .await;
+    }
+
+    let have_costs = |seen: &Seen| costs(seen, "changed").len() == 1 && costs(seen, "plain").len() == 1;
+    world.until("the others have a cost", have_costs).await;
+    let (_, changed, _) = world.see(|seen| costs(seen, "changed")).remove(0);
     let theirs = Patch::Merge(json!({"metadata": {"annotations": {COST: "7"}}}));
     world.api_of("v1", "Pod").patch(&changed, &PatchParams::default(), &theirs).await.expect("it is written");
 
-    report(&world, &old, fault("False")).await;
-    world.until("an open node's pods have no cost", |seen| costs(seen, "plain").is_empty()).await;
-    report(&world, &old, fault("True")).await;
-    world.until("it is closed again", |seen| costs(seen, "plain") == ["-2"]).await;
+    world.ostler.stop();
+    world.until("stopping removes them", |seen| costs(seen, "plain").is_empty()).await;
+    start(&mut world, config.clone());
+    world.until("they are back", have_costs).await;
+
     world.kill();
     config["workloads"]["prod"]["scale_down"]["deletion_costs"] = false.into();
     start(&mut world, config);
     world.until("turning them off removes them", |seen| costs(seen, "plain").is_empty()).await;
-    let others = world.see(|seen| ["own", "changed", "spread"].map(|app| costs(seen, app).concat()));
-    assert_eq!(others, ["5", "7", ""]);
+    let others = world.see(|seen| [costs(seen, "own"), costs(seen, "changed")].concat());
+    assert_eq!(Vec::from_iter(others.iter().map(|one| one.0)), [5, 5, 7]);
     world.finish(&[]).await;
 }

@@ -7,6 +7,7 @@
 mod budget;
 mod cost;
 mod counts;
+pub mod deletion_costs;
 mod handover;
 mod labels;
 pub mod moves;

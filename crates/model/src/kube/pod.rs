@@ -265,11 +265,6 @@ pub struct Eviction {
 }
 
 impl PodSpec {
-    /// Does it ask to be apart from its replicas? A ReplicaSet helps with that as it shrinks, unless a deletion cost decides.
-    pub const fn is_spread(&self) -> bool {
-        !(self.spread.is_empty() && self.soft_spread.is_empty() && self.avoids.is_empty())
-    }
-
     /// Pods are evicted by rising priority. Of equal ones, those with the fewest places to go to are first: those that
     /// depend on other pods or on ports, then the largest.
     pub fn eviction_order(&self) -> (i32, Reverse<(bool, [Quantity; 3])>) {

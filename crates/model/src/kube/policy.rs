@@ -51,7 +51,7 @@ pub struct KubePolicy {
     /// Keep new pods off nodes that should go.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub close: bool,
-    /// Have shrinking Deployments delete their pods on closed nodes first.
+    /// Have shrinking Deployments delete their pods first on the nodes that should become empty.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub deletion_costs: bool,
     /// A replacement must save at least this percentage of what it replaces.
@@ -259,7 +259,7 @@ impl Default for KubePolicy {
             scale_down: true,
             consolidate: true,
             close: true,
-            deletion_costs: false,
+            deletion_costs: true,
             min_saving_percent: 15,
             while_pending: WhilePending::Reachable,
             pending_hold: default_pending_hold(),

@@ -312,6 +312,8 @@ pub struct Decision {
     pub with_headroom: BTreeSet<MachineIx>,
     /// Machines that should get no more pods, and why.
     pub closed: Vec<(MachineIx, Closed)>,
+    /// The machines that Ostler may remove, in the order in which they should become empty.
+    pub emptying: Vec<MachineIx>,
     /// What new machines are for. The next plan starts from it, because it might not find as tight a packing again.
     pub seats: Vec<(Place, Seats)>,
     /// Where pending pods would go, by place in [`Cluster::pods`].
@@ -403,9 +405,14 @@ pub enum Closed {
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         last: bool,
     },
-    /// It is the emptiest of its zone, and takes only what fits on no other. So small pods fill the gaps on those, and the
+    /// It is among the emptiest of its zone, and takes only what fits on no other. So small pods fill the gaps on those, and the
     /// free room stays in one piece.
     Emptiest,
+    /// It is among the first of its zone that should become empty, and other closed nodes should be filled before it.
+    Emptying {
+        /// How many taints it has.
+        rank: usize,
+    },
     /// It starts together with cheaper nodes, which the scheduler should fill first. Otherwise it gives the room that
     /// was bought for large pods to small ones.
     Reserved {
@@ -423,21 +430,14 @@ impl Closed {
     /// The keys of the taints that the node should have.
     pub fn taints(self) -> &'static [&'static str] {
         let count = match self {
-            Self::Due { signals_operators: true, .. } => return &[CLOSED_TAINTS[0], CORDON_TAINT],
-            Self::Reserved { rank } | Self::Spare { rank } => rank,
-            Self::Overpriced { last: true, .. } => CLOSED_TAINTS.len(),
+            Self::Due { signals_operators: true, .. } => {
+                return &[CLOSED_TAINTS[0], CLOSED_TAINTS[1], CLOSED_TAINTS[2], CORDON_TAINT];
+            }
+            Self::Emptying { rank } | Self::Reserved { rank } | Self::Spare { rank } => rank,
+            Self::Unneeded | Self::Due { .. } | Self::Overpriced { last: true, .. } => CLOSED_TAINTS.len(),
             _ => 1,
         };
         &CLOSED_TAINTS[..count.min(CLOSED_TAINTS.len())]
-    }
-
-    /// The `pod-deletion-cost` of the node's pods. A ReplicaSet deletes the lowest first, and other pods have 0.
-    pub const fn deletion_cost(self) -> i32 {
-        match self {
-            Self::Unneeded | Self::Due { .. } | Self::Overpriced { .. } => -2,
-            Self::Emptiest => -1,
-            Self::Reserved { .. } | Self::Spare { .. } => 0,
-        }
     }
 }
 

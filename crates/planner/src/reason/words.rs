@@ -126,8 +126,9 @@ impl Reason {
             Self::NodeClosed { why: Closed::Spare { .. } } => {
                 "closed as a spare node, so that it takes only pods that fit on no other".to_string()
             }
-            Self::NodeClosed { why: Closed::Emptiest } => {
-                "closed as the emptiest node of its zone, so that the others are filled first".to_string()
+            Self::NodeClosed { why: Closed::Emptiest | Closed::Emptying { .. } } => {
+                "closed as one of the emptiest nodes of its zone, so that the others are filled first"
+                    .to_string()
             }
             Self::NodeClosed { why: Closed::Overpriced { worth, .. } } => {
                 format!("closed to new pods: its pods could run for {worth}% of its price")

@@ -133,6 +133,7 @@ pub struct PodState {
     pub(super) available_at: Option<Timestamp>,
     /// Where it is.
     pub node: Option<NodeId>,
+    pub(super) deletion_cost: i32,
 }
 
 impl PodState {
@@ -234,6 +235,7 @@ impl VirtualKube {
             old_spec: None,
             available_at: None,
             node: None,
+            deletion_cost: 0,
         };
         self.pods.insert(name.clone(), pod);
         self.touch();
@@ -288,21 +290,9 @@ impl VirtualKube {
             pods.iter().for_each(|(_, pod)| *replicas.entry(&pod.node).or_default() += 1);
             pods.sort_by_key(|(_, pod)| {
                 let crowding = Reverse((replicas[&pod.node], pod.number));
-                (
-                    Reverse(pod.ordinal),
-                    pod.node.is_some(),
-                    pod.is_available(now),
-                    self.deletion_cost(pod),
-                    crowding,
-                )
+                (Reverse(pod.ordinal), pod.node.is_some(), pod.is_available(now), pod.deletion_cost, crowding)
             });
         }
         pods.into_iter().take(count).map(|(name, _)| name.clone())
-    }
-
-    fn deletion_cost(&self, pod: &PodState) -> i32 {
-        let is_replica = self.apps.get(&pod.app).is_some_and(|app| app.owner == Some("ReplicaSet"));
-        let node = pod.node.as_ref().filter(|_| is_replica && !self.spec_of(pod).is_spread());
-        node.and_then(|node| self.deletion_costs.get(node)).copied().unwrap_or(0)
     }
 }

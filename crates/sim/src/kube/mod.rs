@@ -4,6 +4,7 @@
 mod app;
 pub(crate) mod apply;
 mod bench;
+mod deletion_costs;
 mod look;
 mod nodes;
 mod partition;
@@ -62,6 +63,12 @@ pub struct VirtualKube {
     pub conditions: BTreeMap<NodeId, Arc<str>>,
     /// Evictions and surges so far.
     pub evictions: usize,
+    /// The same, by why their node was removed.
+    pub evictions_by_cause: BTreeMap<String, u64>,
+    /// How often the deletion cost of a pod was written.
+    pub cost_writes: usize,
+    /// The nodes for which a replacement has been launched.
+    replaced: BTreeSet<NodeId>,
     /// The taints of the nodes that Ostler has closed, also of those that have yet to join.
     pub closed: ClosedNodes,
     /// How often a node was closed or opened. Each time takes a write to the API server.
@@ -87,8 +94,7 @@ pub struct VirtualKube {
     terminating: BTreeMap<Arc<str>, Terminating>,
     /// The pods whose successor has been started.
     surging: BTreeSet<Arc<str>>,
-    /// The `pod-deletion-cost` of the pods on closed nodes.
-    deletion_costs: BTreeMap<NodeId, i32>,
+    write_budget: ostler_model::kube::deletion_costs::WriteBudget,
     /// Nodes with our taint.
     draining: BTreeMap<NodeId, Drain>,
     members: BTreeMap<CloudId, Member>,
@@ -363,8 +369,10 @@ impl VirtualKube {
         times.filter(|at| *at > now).min().unwrap_or(Timestamp(u64::MAX))
     }
 
-    /// Taints exactly the nodes that the report calls closed, and sets the deletion costs of their pods.
+    /// Taints exactly the nodes that the report calls closed, and sets deletion costs.
     pub(crate) fn close(&mut self, now: Timestamp, report: &Report) {
+        self.note_replacements(report);
+
         // A node that Ostler has given up goes on counting for as long as it is missing.
         self.partition.recorded.retain(|node| self.deleted.contains_key(node));
         self.partition.recorded.extend(report.instances.iter().filter_map(|record| record.node.clone()));
@@ -379,10 +387,7 @@ impl VirtualKube {
             let nodes = self.members.values().map(|member| &member.node);
             self.taint_changes += nodes.filter(|node| closed.get(*node) != self.closed.get(*node)).count();
             self.closed = closed;
-            let costly = report.instances.iter().filter(|_| self.policy.deletion_costs);
-            let costs = costly.filter_map(|one| Some((one.node.clone()?, one.deletion_cost())));
-            let kept = self.deletion_costs.extract_if(.., |node, _| self.draining.contains_key(node));
-            self.deletion_costs = costs.chain(kept).collect();
+            self.write_deletion_costs(now, report);
         }
     }
 

@@ -8,6 +8,8 @@ use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Labels, Millis, Motive, NodeId, Offering, Quantity,
     Resources, Timestamp,
 };
+use ostler_packing::pods::problem::Keep;
+use ostler_planner::{Reason, Report};
 use ostler_workload::DrainCause;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -193,7 +195,7 @@ impl VirtualKube {
         }
         leaving.sort_by_key(|(name, _)| self.spec_of(&self.pods[name]).eviction_order());
         for (name, node) in leaving {
-            if !self.surge(now, &name) {
+            if !self.surge(now, &name, &node) {
                 self.evict_pod(now, &name, &node);
             }
         }
@@ -218,7 +220,7 @@ impl VirtualKube {
         }
 
         self.terminate(now, name);
-        self.evictions += 1;
+        self.count_eviction(node);
         self.fewest.entry(pod.app.clone()).and_modify(|fewest| *fewest = left.min(*fewest));
         if drain.cause.motive().is_choice() {
             self.draining.insert(node.clone(), Drain { until: now + drain.timeout, ..drain });
@@ -228,6 +230,32 @@ impl VirtualKube {
         if pod.old_spec.is_none() && self.apps.contains_key(&pod.app) {
             self.create(now, &pod.app);
         }
+    }
+
+    /// A drain does not say whether another node was launched for it.
+    pub(super) fn note_replacements(&mut self, report: &Report) {
+        for record in &report.instances {
+            let (Some(node), Some(Reason::NodeKept { why })) = (&record.node, &record.reason) else {
+                continue;
+            };
+            if *why == Keep::ReplacementComing {
+                self.replaced.insert(node.clone());
+            } else if *why != Keep::Leaving && record.waste.is_none() {
+                self.replaced.remove(node);
+            }
+        }
+    }
+
+    pub(super) fn count_eviction(&mut self, node: &NodeId) {
+        let cause = match self.draining[node].reason {
+            EndCause::Underused | EndCause::Consolidated if self.replaced.contains(node) => {
+                "replacement".to_owned()
+            }
+            EndCause::Underused | EndCause::Consolidated => "removal".to_owned(),
+            cause => cause.to_string(),
+        };
+        self.evictions += 1;
+        *self.evictions_by_cause.entry(cause).or_default() += 1;
     }
 
     /// Is the pod an available one of several, of which another could become available first?

@@ -1,8 +1,8 @@
 //! Lone replicas that move by a rolling update, as `workload-kubernetes` begins and undoes it.
 
 use super::{App, PodState, VirtualKube};
-use ostler_model::Timestamp;
 use ostler_model::kube::moves::Surge;
+use ostler_model::{NodeId, Timestamp};
 use std::sync::Arc;
 
 impl VirtualKube {
@@ -19,7 +19,7 @@ impl VirtualKube {
     }
 
     /// Starts the successor of a pod that has to leave. Returns whether the pod waits for that, instead of being evicted.
-    pub(super) fn surge(&mut self, now: Timestamp, name: &Arc<str>) -> bool {
+    pub(super) fn surge(&mut self, now: Timestamp, name: &Arc<str>, node: &NodeId) -> bool {
         let pod = &self.pods[name];
         let Some(app) = self.apps.get(&pod.app).filter(|_| pod.is_available(now)) else { return false };
         match self.surge_of(name, pod, app) {
@@ -27,7 +27,7 @@ impl VirtualKube {
                 let spec = Arc::new(app.spec.clone());
                 self.pods.entry(name.clone()).and_modify(|pod| pod.old_spec = Some(spec));
                 self.surging.insert(name.clone());
-                self.evictions += 1;
+                self.count_eviction(node);
                 self.touch();
                 true
             }

@@ -75,8 +75,8 @@ fn an_old_node_waits_for_a_worker_that_has_not_left_in_time() {
 }
 
 #[test]
-fn with_deletion_costs_a_shrinking_app_empties_the_closed_node() {
-    for (deletion_costs, left) in [(true, 0), (false, 2)] {
+fn with_deletion_costs_a_shrinking_app_leaves_the_closed_node_first() {
+    for (deletion_costs, left) in [(true, 1), (false, 2)] {
         let mut world = KubeWorld::new();
         world.pool("small", 4, 16, 200, 2);
         world.kube().deletion_costs = deletion_costs;
@@ -89,8 +89,8 @@ fn with_deletion_costs_a_shrinking_app_empties_the_closed_node() {
         let old = pods(&world)[0].1.clone();
         world.cluster_mut().conditions.extend(old.clone().map(|node| (node, "KernelDeadlock=True".into())));
         world.until("it is closed", HOUR, |world| !world.cluster().closed.is_empty());
-        world.scale("web", 2);
-        world.until("it has shrunk", HOUR, |world| pods(world).len() == 2);
+        world.scale("web", 3);
+        world.until("it has shrunk", HOUR, |world| pods(world).len() == 3);
         assert_eq!(pods(&world).iter().filter(|(_, node)| *node == old).count(), left);
     }
 }

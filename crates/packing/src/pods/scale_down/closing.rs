@@ -91,7 +91,7 @@ fn waits_for_a_budget(sim: &Simulation<'_>, review: &Review<'_>, machine: Machin
     ) && sim.movable(machine).all(|pod| pod.blocker.is_none())
 }
 
-/// The node that yields the least in each zone, among those with a mix of small pods that Ostler may consolidate.
+/// The nodes of each zone that should become empty first, among those with a mix of small pods that Ostler may consolidate.
 pub(super) fn emptiest(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
@@ -113,16 +113,25 @@ pub(super) fn emptiest(
             specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.offerings.clone())).max()
         {
             let zone = clusters.entry(offerings).or_default().entry(node.labels.get(ZONE)).or_default();
-            zone.push((review.machines[machine].yields, &node.id, machine));
+            zone.push((review.fullness(sim, machine), &node.id, machine));
         }
     }
     let large =
         clusters.into_values().filter(|zones| zones.values().map(Vec::len).sum::<usize>() >= FEWEST_NODES);
-    let zones = large.flat_map(BTreeMap::into_values).filter(|nodes| nodes.len() > 1);
-    let last = zones
-        .filter_map(|nodes| nodes.into_iter().min())
-        .filter(|&(yields, ..)| yields < FULL_YIELD_MILLIPERCENT);
-    last.map(|(.., machine)| (machine, Closed::Emptiest)).collect()
+    // Spare nodes must be taken after all of these.
+    let ranks = if problem.auto_headroom.is_empty() { CLOSED_TAINTS.len() } else { 1 };
+
+    let mut closed = BTreeMap::new();
+    for mut zone in large.flat_map(BTreeMap::into_values) {
+        // The fullest node of each zone stays open.
+        zone.sort_unstable();
+        zone.pop();
+        zone.retain(|&(.., machine)| review.machines[machine].yields < FULL_YIELD_MILLIPERCENT);
+        for ((.., machine), rank) in zone.into_iter().zip((1..=ranks).rev()) {
+            closed.insert(machine, if rank == 1 { Closed::Emptiest } else { Closed::Emptying { rank } });
+        }
+    }
+    closed
 }
 
 /// Ranks the new machines that pending pods wait for, with the ranks at the largest steps between their prices. A machine

@@ -37,6 +37,7 @@ pub(super) fn shrink(sim: &mut Simulation<'_>, grown: &Grown, decision: &mut Dec
     coming::unneeded(sim, decision, &mut review);
     replace::machines(sim, &mut probes, &mut mover, &mut review, decision);
     decision.closed = closing::machines(sim, &mut probes, &review, &mover.received, decision);
+    decision.emptying = review.emptying_order(sim, &decision.closed);
     review.write_to(decision);
     decision.used =
         decision.unneeded.iter().copied().filter(|&machine| !used::is_little(sim, machine)).collect();

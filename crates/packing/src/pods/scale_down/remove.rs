@@ -34,8 +34,9 @@ pub(super) fn machines<'a>(
     let proposed = search.proposed;
     sim.back_to(&start);
     if !proposed.is_empty() {
-        let emptiest = closing::emptiest(sim, probes, review).into_keys();
-        mover.targets.closed = emptiest.filter_map(|machine| sim.nodes[machine]).collect();
+        let emptiest = closing::emptiest(sim, probes, review).into_iter();
+        mover.targets.closed =
+            emptiest.filter_map(|(machine, why)| Some((sim.nodes[machine]?, why.taints().len()))).collect();
     }
     let close =
         |one: &Removal| sim.nodes[one.machine].map(|node| (node, mover.targets.set(node, Takes::None)));

@@ -11,7 +11,7 @@ use crate::pods::problem::Keep;
 use crate::pods::scale_up::has_room;
 use crate::pods::simulation::{Simulation, What};
 use alloc::collections::btree_map::Entry;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::PoolIx;
@@ -58,8 +58,8 @@ pub(super) struct Targets {
     takes: Vec<Takes>,
     /// The nodes that a change would add. They come before all others.
     pub(super) added: Vec<NodeIx>,
-    /// The nodes that will be closed while the pods move. The scheduler takes them only if no other has room.
-    pub(super) closed: BTreeSet<NodeIx>,
+    /// How many taints each closed node will have while the pods move. The scheduler prefers the node with the fewest.
+    pub(super) closed: BTreeMap<NodeIx, usize>,
     /// Specs that ask the same of a node have the same number.
     sort_of: Vec<usize>,
     /// For each number, one of its specs and the targets that may still have room for it. So a pod that fits nowhere
@@ -107,7 +107,7 @@ impl Targets {
             order,
             takes,
             added: Vec::new(),
-            closed: BTreeSet::new(),
+            closed: BTreeMap::new(),
             sort_of: (0..sim.rank.len() as u32).map(sort_of).collect(),
             shortlists: BTreeMap::new(),
             window: WINDOW,
@@ -170,7 +170,7 @@ impl Targets {
         let at_risk = spread_out.at_risk(sim, spec);
         let listed = self.shortlists.get(&self.sort_of[spec as usize]).into_iter().flat_map(|(_, list)| list);
         let added = self.added.iter().filter(|&&node| ledger.static_fit(spec, node));
-        let (mut best, mut seen) = (None::<((bool, i64), NodeIx)>, 0);
+        let (mut best, mut seen) = (None, 0);
         for &node in added.chain(listed) {
             // Outdated machines come last, and take only what no other does.
             let is_outdated =
@@ -197,7 +197,7 @@ impl Targets {
                     continue;
                 }
             }
-            let score = (!self.closed.contains(&node), score(ledger, spec, node));
+            let score = (Reverse(self.closed.get(&node)), score(ledger, spec, node));
             best = best.filter(|&(most, _)| most >= score).or(Some((score, node)));
             seen += 1;
         }

@@ -4,7 +4,9 @@ use super::change::Stuck;
 use super::parts::Parts;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
+use crate::fleet::Stage;
 use crate::pods::keep::{self, Facts, Sizes, drains::Drains, used};
+use crate::pods::problem::Closed;
 use crate::pods::problem::{Decision, Keep, Overdue, Turn, Waste};
 use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
@@ -12,7 +14,7 @@ use crate::pods::simulation::Simulation;
 use crate::pods::worth::Worth;
 use alloc::vec::Vec;
 use ostler_model::kube::EvictionBlocker;
-use ostler_model::{EndCause, Millis, Price};
+use ostler_model::{EndCause, Millis, Price, Timestamp};
 
 /// Of machines that yield about the same, the one with fewer pods goes first. Each pod counts like so much more yield.
 const YIELD_PER_POD_MILLIPERCENT: u64 = 400;
@@ -143,14 +145,43 @@ impl<'a> Review<'a> {
     pub(super) fn rank<'s>(&self, sim: &Simulation<'s>, machine: MachineIx) -> impl Ord + use<'s> {
         let (record, standing) = (sim.machine(machine), &self.machines[machine]);
         let since = record.unneeded_since.filter(|&since| since < sim.problem.now);
-        let is_waiting = since.is_some();
-        let is_held = standing.blocker.is_some() && !(is_waiting && keep::blockers_are_new(sim, machine));
-        let yields =
-            standing.yields.saturating_add(YIELD_PER_POD_MILLIPERCENT * sim.movable(machine).count() as u64);
-        // Otherwise similar nodes would take turns at being unneeded, and none would be so for long enough.
-        let yields = if is_waiting { yields / 2 } else { yields };
+        let is_held = standing.blocker.is_some()
+            && !since.is_some_and(|since| is_only_interrupted(sim, machine, since));
+        let yields = self.fullness(sim, machine);
         let loss = sim.problem.node(machine).map(|node| sim.ledger.loss(sim.specs_on(machine), node));
         (!record.is_being_replaced(), is_held, yields, since, loss, &*record.name)
+    }
+
+    /// Removals, taints and deletion costs all take the machine first that has the least of this.
+    pub(super) fn fullness(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
+        let pods = sim.movable(machine).count() as u64;
+        let fullness = self.machines[machine].yields.saturating_add(YIELD_PER_POD_MILLIPERCENT * pods);
+
+        // Otherwise similar nodes would take turns at being unneeded, and none would be so for long enough.
+        let is_waiting = sim.machine(machine).unneeded_since.is_some_and(|since| since < sim.problem.now);
+        if is_waiting { fullness / 2 } else { fullness }
+    }
+
+    /// Machines that are about to be removed come first, and those that a rule keeps are left out.
+    pub(super) fn emptying_order(
+        &self,
+        sim: &Simulation<'_>,
+        closed: &[(MachineIx, Closed)],
+    ) -> Vec<MachineIx> {
+        let leaves_soon = |machine: MachineIx| {
+            let at = closed.binary_search_by_key(&machine, |&(one, _)| one);
+            at.is_ok_and(|at| matches!(closed[at].1, Closed::Unneeded | Closed::Due { .. }))
+        };
+
+        let mut order = sim.order.clone();
+        order.retain(|&machine| match &self.machines[machine].verdict {
+            Verdict::Fixed(keep) => {
+                matches!(keep, Keep::NeededByPending | Keep::Blocked { by: EvictionBlocker::Budget, .. })
+            }
+            _ => sim.machine(machine).stage == Stage::Up,
+        });
+        order.sort_by_cached_key(|&machine| (!leaves_soon(machine), self.fullness(sim, machine)));
+        order
     }
 
     /// The machine could go and its pods move like this. It goes now, or its verdict says what it waits for.
@@ -293,4 +324,11 @@ fn yields(sim: &Simulation<'_>, worth: &Worth, machine: MachineIx) -> u64 {
         }
         None => used::share(sim, machine).into(),
     }
+}
+
+/// A protected pod that was there before the wait began is no interruption, unless it ends by itself.
+fn is_only_interrupted(sim: &Simulation<'_>, machine: MachineIx, since: Timestamp) -> bool {
+    let mut blockers = sim.movable(machine).filter(|pod| pod.blocker.is_some());
+    keep::blockers_are_new(sim, machine)
+        && blockers.all(|pod| pod.must_complete() || pod.whole(sim.problem).created_at > since)
 }

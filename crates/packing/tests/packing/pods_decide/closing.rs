@@ -29,7 +29,7 @@ const JOBS: &str = "policy unneeded=600
 
 #[test]
 fn nodes_that_should_go_are_closed_alike_and_only_shortly_before_they_go() {
-    assert_eq!(closed(&World::of(JOBS)), [("half", 1), ("lonely", 1), ("empty", 1), ("old", 1)]);
+    assert_eq!(closed(&World::of(JOBS)), [("half", 1), ("lonely", 1), ("empty", 3), ("old", 3)]);
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_setting_turns_closing_off() {
 #[test]
 fn without_prices_no_node_is_overpriced() {
     let world = World::of(&JOBS.replace("price=10", "price=0").replace("price=1\n", "price=0\n"));
-    assert_eq!(closed(&world), [("empty", 1), ("old", 1)]);
+    assert_eq!(closed(&world), [("empty", 3), ("old", 3)]);
 }
 
 #[test]
@@ -87,5 +87,18 @@ fn the_emptiest_node_of_a_mix_is_closed() {
     world.cluster.pods.retain(|pod| pod.node.is_some());
     let on_n4 = world.cluster.pods.iter().position(|pod| pod.node == Some("n4".into())).expect("it has pods");
     world.cluster.pods.drain(on_n4..on_n4 + 2);
-    assert_eq!(closed(&world), [("n4", 1)]);
+    assert_eq!(closed(&world), [("n4", 3)]);
+}
+
+#[test]
+fn a_pinned_node_does_not_claim_the_room_of_one_that_can_be_removed() {
+    let world = World::of(
+        "pool n cpu=4 mem=16
+         node pinned n unneeded=60
+         node free n
+         pods 1 a cpu=1 mem=1 on=pinned unsafe
+         pods 1 b cpu=1 mem=1 on=free",
+    );
+    let said = text(&world, &decide(&world.problem()));
+    assert!(said.starts_with("remove free as underused"), "{said}");
 }

@@ -233,6 +233,7 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.placed = expected.placed.iter().map(|&(pod, at)| (pods - 1 - pod, place(at))).collect();
     expected.seats.iter_mut().for_each(|one| one.0 = place(one.0));
     expected.closed.iter_mut().for_each(|one| one.0 = machine(one.0));
+    expected.emptying.iter_mut().for_each(|one| *one = machine(*one));
     expected.seats.sort();
     expected.closed.sort();
     expected.moved = expected.moved.iter().map(|&(pod, at)| (pods - 1 - pod, machine(at))).collect();

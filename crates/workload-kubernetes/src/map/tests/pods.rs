@@ -459,7 +459,7 @@ spec: {nodeName: n1, containers: [{name: c}]}
             spec 0 {requests: {pods: 1}, scheduler: default-scheduler}
             spec 1 {namespace: kube-system, requests: {pods: 1}, scheduler: default-scheduler}
             pod {eviction: {grace: 30000}, name: a-forbidden, node: n1}
-            pod {eviction: {grace: 30000, local_storage: yes, safe: yes}, name: b-allowed, node: n1}
+            pod {eviction: {grace: 30000, local_storage: yes, only_empty_dir: yes, safe: yes}, name: b-allowed, node: n1}
             pod {eviction: {grace: 3600000, on_completion: yes}, name: c-completes, node: n1}
             pod {eviction: {grace: 30000}, name: d-karpenter, node: n1}
             pod {created_at: 1767225600000, eviction: {grace: 30000, not_before: 1767226560000}, name: e-for-a-while, node: n1}

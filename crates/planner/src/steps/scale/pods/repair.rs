@@ -135,6 +135,7 @@ impl Broken {
         if self.0.is_empty() || !(problem.policy.close && problem.policy.scale_down) {
             return;
         }
+        draft.report.emptying.sort_by_key(|node| !self.0.contains(node));
         for (machine, serial) in problem.machines.iter().zip(&question.serials) {
             let is_broken = machine.node.is_some_and(|node| self.0.contains(&problem.cluster.nodes[node].id));
             if let Some(serial) = serial.filter(|_| is_broken && machine.keep.is_none()) {

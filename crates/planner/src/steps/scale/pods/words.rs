@@ -88,6 +88,9 @@ pub(super) fn closed(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     for &(machine, why) in &decision.closed {
         question.serials[machine].into_iter().for_each(|serial| draft.close(serial, why));
     }
+
+    let name = |&machine: &MachineIx| NodeId::new(question.problem.machines[machine].name.clone());
+    draft.report.emptying = decision.emptying.iter().map(name).collect();
 }
 
 fn in_our_words(mut left: Unplaced) -> Unplaced {
