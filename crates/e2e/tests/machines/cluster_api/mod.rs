@@ -224,8 +224,15 @@ async fn nodes_come_and_go_with_their_machines() {
     let node_of = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default();
     let chosen = all.iter().find(|pod| before.contains(&node_of(pod))).expect("five of them");
     let (pod, node) = (chosen.name_any(), node_of(chosen));
-    let first =
-        ["annotate", "-n", cluster.namespace, "pod", &pod, "controller.kubernetes.io/pod-deletion-cost=-1"];
+    let first = [
+        "annotate",
+        "-n",
+        cluster.namespace,
+        "--overwrite",
+        "pod",
+        &pod,
+        "controller.kubernetes.io/pod-deletion-cost=-100",
+    ];
     assert!(cluster.lab.kubectl(&first).status.success());
     // Marks like the one that a crash leaves before the number of replicas is lowered.
     let marks =
