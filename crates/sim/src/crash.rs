@@ -86,6 +86,11 @@ impl Simulation {
                 if let AnyCluster::Polars(polars) = &mut site.cluster {
                     polars.request_lost = true;
                 }
+                if let AnyCluster::Kube(kube) = &mut site.cluster {
+                    kube.forget_nodes_except(
+                        &site.records.values().filter_map(|record| record.state().node()).collect(),
+                    );
+                }
             }
         }
         self.crash(Vec::new());

@@ -71,6 +71,11 @@ impl VirtualKube {
         }
     }
 
+    /// A new or an older store can miss only the nodes that it has records of.
+    pub(crate) fn forget_nodes_except(&mut self, recorded: &BTreeSet<&NodeId>) {
+        self.partition.recorded.retain(|node| recorded.contains(node));
+    }
+
     /// Ostler observes the cluster.
     pub(super) fn note_observation(&mut self, now: Timestamp) {
         if self.lost.is_empty() || !self.is_partitioned(now) {
