@@ -222,3 +222,31 @@ fn something_is_left_over() {
     assert_eq!(judge(&simulation.world), Err("settled"));
     assert_eq!(judge(&at(60).world), Ok(()));
 }
+
+#[test]
+fn machines_come_and_go_beside_a_cron_job() {
+    let text = "
+end: 1h
+speed: {poll: 5s}
+providers: {cloud: {}}
+workloads:
+  train:
+    kind: kubernetes
+    pools:
+      a: {provider: cloud, resources: {cpu: 4, memory: 8Gi}, min: 1, max: 1}
+      b: {provider: cloud, resources: {cpu: 4, memory: 8Gi}, max: 3}
+timeline:
+  - {at: 5min, every: 1min, event: pods, app: tick, replicas: 1, job: true, requests: {cpu: 100m}}
+  - {at: 330s, every: 1min, event: pods, app: tick, replicas: 0, job: true}
+";
+    let mut simulation = Simulation::new(load_scenario(text, Path::new("scenario")).expect("it is in order"));
+    let mut found = pass(&mut simulation, 340);
+    for attempt in 1..=4 {
+        launch(&mut simulation, "b", attempt);
+        pass(&mut simulation, 1).expect("it comes");
+        let cloud = site(&mut simulation).machines.last().expect("a machine").id.clone();
+        act(&mut simulation, "b", Act::Terminate { cloud, cause: EndCause::Idle });
+        found = pass(&mut simulation, 59);
+    }
+    assert_eq!(found, Err("wasted".to_owned()));
+}

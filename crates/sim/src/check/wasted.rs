@@ -55,9 +55,17 @@ impl Check for Wasted {
             }
             let most = site.pool(&pool).map_or(0, |pool| pool.max);
             let demand = demand(world, site, world.ended[&machine]);
-            let removed = self.removed.entry((id, pool.clone(), demand)).or_insert(0);
-            *removed += 1;
-            if *removed > most {
+            let for_this_demand = *self
+                .removed
+                .entry((id.clone(), pool.clone(), demand))
+                .and_modify(|count| *count += 1)
+                .or_insert(1);
+            let of_pool =
+                self.removed.iter().filter(|((workload, other, _), _)| *workload == id && *other == pool);
+            let removed: u32 = of_pool.map(|(_, count)| count).sum();
+            if for_this_demand > most
+                || removed.saturating_sub(most) as usize > requests_that_waited(world, site)
+            {
                 return Err(format!(
                     "{removed} machines of {pool} were launched, and removed without any work"
                 ));
@@ -75,4 +83,10 @@ fn demand(world: &World, site: &Site, cause: EndCause) -> Option<usize> {
         Some(cluster) if cause == EndCause::Idle => Some(requests().saturating_sub(cluster.evictions)),
         _ => (cause == EndCause::NeverNeeded).then(requests),
     }
+}
+
+/// Each may explain one machine that goes unused. A pod that finds room at once, such as that of a small CronJob, explains none.
+fn requests_that_waited(world: &World, site: &Site) -> usize {
+    let waited = site.cluster.served(world.now).iter().filter(|request| request.waited.0 > 0).count();
+    waited + site.cluster.kube().map_or(0, |cluster| cluster.abandoned.len())
 }
