@@ -8,6 +8,7 @@ mod decision;
 pub mod nodes;
 mod queue;
 pub mod random;
+pub mod replica_set;
 mod scheduler;
 mod scoring;
 mod spreading;

@@ -24,6 +24,7 @@ mod moves;
 mod ostler;
 mod provisioning;
 mod removal;
+mod replica_set;
 mod rights;
 mod savings;
 mod setbacks;

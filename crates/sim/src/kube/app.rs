@@ -2,6 +2,7 @@
 
 use super::VirtualKube;
 use ostler_config::scenario::{DaemonSet, Pods};
+use ostler_kube_sim::replica_set::{Replica, sort_for_deletion};
 use ostler_model::kube::{
     AffinityTerm, Eviction, LabelSelector, Owner, PODS, PodSpec, Spread, Taint, Toleration,
 };
@@ -251,9 +252,7 @@ impl VirtualKube {
 
     /// Records how many pods of each app are available.
     pub(super) fn count(&mut self, now: Timestamp) {
-        let mut available: BTreeMap<&str, usize> = BTreeMap::new();
-        let pods = self.pods.values().filter(|pod| pod.is_available(now));
-        pods.for_each(|pod| *available.entry(&pod.app).or_default() += 1);
+        let available = available_by_app(&self.pods, now);
         for (name, app) in &self.apps {
             let available = available.get(&**name).copied().unwrap_or(0);
             if available >= app.replicas || self.fewest.contains_key(name) {
@@ -277,8 +276,6 @@ impl VirtualKube {
         self.pods.values().filter(|pod| pod.node.is_none()).count()
     }
 
-    /// A ReplicaSet deletes pending pods first, then those that are starting, then those with the lowest deletion cost, then those
-    /// that share their node with the most replicas, then the youngest.
     fn first_to_go(
         &self,
         mut pods: Vec<(&Arc<str>, &PodState)>,
@@ -286,13 +283,26 @@ impl VirtualKube {
         now: Timestamp,
     ) -> impl Iterator<Item = Arc<str>> {
         if count > 0 {
-            let mut replicas: BTreeMap<&Option<NodeId>, usize> = BTreeMap::new();
-            pods.iter().for_each(|(_, pod)| *replicas.entry(&pod.node).or_default() += 1);
-            pods.sort_by_key(|(_, pod)| {
-                let crowding = Reverse((replicas[&pod.node], pod.number));
-                (Reverse(pod.ordinal), pod.node.is_some(), pod.is_available(now), pod.deletion_cost, crowding)
+            sort_for_deletion(&mut pods, |&(_, pod)| Replica {
+                node: pod.node.as_ref().map(NodeId::as_str),
+                is_ready: pod.is_available(now),
+                deletion_cost: pod.deletion_cost,
+                number: pod.number,
             });
+            // A StatefulSet deletes its last pod first.
+            pods.sort_by_key(|(_, pod)| Reverse(pod.ordinal));
         }
         pods.into_iter().take(count).map(|(name, _)| name.clone())
     }
+}
+
+pub(super) fn available_by_app(pods: &BTreeMap<Arc<str>, PodState>, now: Timestamp) -> BTreeMap<&str, usize> {
+    // The pods of an app follow each other, which saves most lookups.
+    let apps: Vec<&Arc<str>> =
+        pods.values().filter(|pod| pod.is_available(now)).map(|pod| &pod.app).collect();
+    let mut available = BTreeMap::new();
+    for same in apps.chunk_by(|a, b| a == b) {
+        *available.entry(&**same[0]).or_default() += same.len();
+    }
+    available
 }

@@ -1,5 +1,6 @@
 //! The cluster as Ostler sees it.
 
+use super::app::available_by_app;
 use super::nodes::Member;
 use super::{App, PodState, VirtualKube};
 use ostler_kube_sim::nodes::daemon_pod;
@@ -7,6 +8,7 @@ use ostler_model::kube::{
     Budget, Cluster, Daemon, Eviction, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
 };
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -138,6 +140,7 @@ impl VirtualKube {
     }
 
     fn budgets(&self, now: Timestamp) -> Vec<Budget> {
+        let available = LazyCell::new(|| available_by_app(&self.pods, now));
         let budget = |(name, app): (&Arc<str>, &App)| {
             let least = app.min_available?;
             let labels = app.spec.labels.clone();
@@ -145,7 +148,8 @@ impl VirtualKube {
                 namespace: app.spec.namespace.clone(),
                 name: name.clone(),
                 selector: Some(LabelSelector { labels, ..LabelSelector::default() }),
-                allowed: u32::try_from(self.available(name, now).saturating_sub(least)).unwrap_or(u32::MAX),
+                allowed: u32::try_from(available.get(&**name).unwrap_or(&0).saturating_sub(least))
+                    .unwrap_or(u32::MAX),
                 always_allows_unhealthy: false,
             })
         };
