@@ -64,6 +64,9 @@ impl DeletionCosts {
     pub(crate) async fn run(self: Arc<Self>) {
         let mut budget = WriteBudget::default();
         let mut failures = 0_u32;
+        // The budget must not notice if the clock is set.
+        let (started_at, started) = (now(), tokio::time::Instant::now());
+        let now = || started_at + Millis::secs(started.elapsed().as_secs());
         loop {
             self.cache.for_deletion_costs.notified().await;
             let Some(order) = self.order.lock().clone() else { continue };
@@ -105,14 +108,16 @@ impl DeletionCosts {
     }
 
     async fn write_slowly(self: &Arc<Self>, writes: &[Write]) -> Result<(), String> {
+        let mut result = Ok(());
         for batch in writes.chunks(WRITES_AT_ONCE) {
             if self.order.lock().is_none() {
                 break;
             }
-            self.write_together(batch).await?;
+            // An admission policy may refuse the pods of one namespace, which must not hold up the others.
+            result = result.and(self.write_together(batch).await);
             tokio::time::sleep(BETWEEN_BATCHES).await;
         }
-        Ok(())
+        result
     }
 
     async fn write_together(self: &Arc<Self>, writes: &[Write]) -> Result<(), String> {
@@ -134,7 +139,9 @@ impl DeletionCosts {
         let pods: Api<Object> =
             Api::namespaced_with(self.client.clone(), namespace, &object::PODS.resource());
         match pods.patch(name, &PatchParams::apply(MANAGER), &Patch::Apply(patch)).await {
-            Err(error) if status(&error) == Some(403) => Err(FORBIDDEN.to_owned()),
+            Err(error) if status(&error) == Some(403) && !error.to_string().contains("denied") => {
+                Err(FORBIDDEN.to_owned())
+            }
             Err(error) if !matches!(status(&error), Some(404 | 409)) => {
                 let why = explain(&format!("annotate pod {namespace}/{name}"), &error);
                 Err(format!("deletion costs are not up to date: {why}"))

@@ -226,3 +226,27 @@ async fn a_shrinking_deployment_deletes_replicas_in_the_order_of_their_costs() {
     assert_eq!(Vec::from_iter(others.iter().map(|one| one.0)), [5, 5, 7]);
     world.finish(&[]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_the_permission_for_costs_ostler_says_so_and_works_on() {
+    let pools = [Pool::of("general", 2)];
+    let mut world = World::without_ostler(&pools).await;
+    let manifest = include_str!("../../../../deploy/rbac.yaml")
+        .replace("name: ostler\n", "name: no-costs\n")
+        .replace("namespace: ostler\n", "namespace: no-costs\n");
+    let file = world.ostler.path("rbac.yaml");
+    std::fs::write(&file, manifest.replace("[pods]\n  verbs: [patch]", "[pods]\n  verbs: [list]"))
+        .expect("a file");
+    assert!(world.lab.kubectl(&["apply", "-f", &file.display().to_string()]).status.success());
+    let mut config = world.config(&pools, json!({"namespace": "no-costs"}));
+    config["workloads"]["prod"]["kubeconfig"] = json!(world.lab.kubeconfig_of("no-costs", "no-costs").await);
+    start(&mut world, config);
+
+    world.deploy(Deployment::of("web", 2, "1500m").annotated("karpenter.sh/do-not-disrupt", "true")).await;
+    world.until_ostler_says("status", "Ostler may not patch pods").await;
+    world.scale("web", 4).await;
+    world.until("web runs on two nodes", |seen| seen.running("web") == 4).await;
+    world.until_ostler_says("status", "Pinned: 2 nodes").await;
+    assert!(world.ostler.times_said("Ostler may not patch pods") <= 1, "{}", world.ostler.log());
+    world.finish(&[]).await;
+}
