@@ -25,6 +25,7 @@ var asked = map[string]bool{
 	"NodeName": true, "NodeUnschedulable": true, "TaintToleration": true, "NodeAffinity": true, "NodePorts": true,
 	"NodeResourcesFit": true, "VolumeRestrictions": true, "NodeVolumeLimits": true, "VolumeBinding": true,
 	"VolumeZone": true, "PodTopologySpread": true, "InterPodAffinity": true, "NodeDeclaredFeatures": true,
+	"NodeResourcesBalancedAllocation": true,
 }
 
 // profile is the default one with only those plug-ins, less those that are off.
@@ -103,6 +104,11 @@ func judge(parent context.Context, w *world) ([][]string, error) {
 			return nil, fmt.Errorf("pod %s: %w", pod.Name, err)
 		}
 		verdicts = append(verdicts, row)
+		if len(w.ReplicaSets) > 0 {
+			if err := w.score(ctx, f, snapshot, pod, row); err != nil {
+				return nil, fmt.Errorf("pod %s: %w", pod.Name, err)
+			}
+		}
 	}
 	return verdicts, nil
 }

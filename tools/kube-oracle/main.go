@@ -29,12 +29,17 @@ func main() {
 	cases := flag.Int("cases", 20000, "pairs of a pod and a node, at least")
 	small := flag.Bool("small", false, "small worlds, for cases to keep")
 	seeds := flag.String("seeds", "", "the worlds with these seeds, and no others (100003,100017)")
+	scores := flag.Bool("scores", false, "ordinary clusters of ReplicaSets, with the score of each node")
 	flag.Parse()
+	generate := newWorld
+	if *scores {
+		generate = newServicesWorld
+	}
 	next := from(*seed)
 	if *seeds != "" {
 		next, *cases = each(strings.Split(*seeds, ",")), math.MaxInt
 	}
-	if err := run(next, *cases, *small); err != nil {
+	if err := run(next, *cases, *small, generate); err != nil {
 		fmt.Fprintln(os.Stderr, "kube-oracle:", err)
 		os.Exit(1)
 	}
@@ -58,7 +63,7 @@ func each(seeds []string) iter.Seq2[int64, error] {
 	}
 }
 
-func run(seeds iter.Seq2[int64, error], cases int, small bool) error {
+func run(seeds iter.Seq2[int64, error], cases int, small bool, generate func(int64, bool) *world) error {
 	metrics.Register()
 	// The plug-ins log what they find odd, such as taints that are no numbers; here much is odd on purpose.
 	klog.SetLogger(klog.Logger{})
@@ -73,7 +78,7 @@ func run(seeds iter.Seq2[int64, error], cases int, small bool) error {
 		if err != nil {
 			return err
 		}
-		w, err := read(newWorld(seed, small))
+		w, err := read(generate(seed, small))
 		if err != nil {
 			return fmt.Errorf("seed %d: %w", seed, err)
 		}

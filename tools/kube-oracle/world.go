@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -27,6 +28,10 @@ type world struct {
 	Claims     []*v1.PersistentVolumeClaim `json:"claims"`
 	Classes    []*storagev1.StorageClass   `json:"classes"`
 	Verdicts   [][]string                  `json:"verdicts"`
+
+	// Only the worlds of `--scores` have these.
+	ReplicaSets []*appsv1.ReplicaSet `json:"replicasets,omitempty"`
+	Scores      []map[string]int64   `json:"scores,omitempty"`
 
 	r *rand.Rand
 	// What most of the pods of this world ask for; "" is a bit of everything.
@@ -55,6 +60,9 @@ func (w *world) split() (placed, waiting []*v1.Pod) {
 
 func (w *world) objects() []runtime.Object {
 	var all []runtime.Object
+	for _, one := range w.ReplicaSets {
+		all = append(all, one)
+	}
 	for _, one := range w.Namespaces {
 		all = append(all, one)
 	}

@@ -105,11 +105,11 @@ fn filters(why: &Unfit) -> &'static [&'static str] {
     }
 }
 
-fn list<'c>(case: &'c Value, field: &str) -> &'c [Value] {
+pub(crate) fn list<'c>(case: &'c Value, field: &str) -> &'c [Value] {
     case[field].as_array().map_or(&[], |list| list)
 }
 
-fn name(object: &Value) -> &str {
+pub(crate) fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or("")
 }
 
@@ -138,7 +138,7 @@ fn spec_of(cluster: &Cluster, probe: &Value) -> Option<u32> {
 }
 
 /// The objects of a case as one look at a cluster, its probes among the waiting pods.
-fn cluster(case: &Value) -> Result<Cluster, String> {
+pub(crate) fn cluster(case: &Value) -> Result<Cluster, String> {
     let release = release(case);
     let read = |object: Value| {
         map::pod(object, release).and_then(|pod| pod.ok_or_else(|| "it has ended".to_owned()))

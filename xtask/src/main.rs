@@ -1,10 +1,12 @@
 //! Chores of the project: `cargo xtask --help`.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "what a chore finds goes to the terminal")]
 
+mod ablate;
 mod bad_days;
 mod bench;
 mod karpenter;
 mod kube_case;
+mod kube_scores;
 mod kube_weigh;
 mod oracle;
 mod pairs;
@@ -31,6 +33,8 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Chore {
+    /// Turn off one rule of the Kubernetes planner at a time, and print what that does to simulated days.
+    Ablate(ablate::Ablate),
     /// Play days on which many things break at once, and print the shortest history of each failure.
     BadDays(bad_days::BadDays),
     /// Play random days twice with one difference, and check that more choice never hurts.
@@ -56,6 +60,7 @@ enum Chore {
 
 fn main() -> ExitCode {
     let outcome = match Cli::parse().chore {
+        Chore::Ablate(ablate) => ablate::run(&ablate),
         Chore::BadDays(bad_days) => bad_days::run(&bad_days),
         Chore::Pairs(pairs) => Ok(pairs::run(&pairs)),
         Chore::PlanHashes(hashes) => plan_hashes::run(&hashes),

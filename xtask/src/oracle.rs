@@ -1,5 +1,6 @@
 //! `cargo xtask oracle`: decisions, compared with recorded ones.
 
+use crate::kube_scores::Agreement;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -80,6 +81,7 @@ fn ray(file: &Path, policy: Policy) -> Result<bool, String> {
 fn kube(file: &Path, weigh: bool) -> Result<bool, String> {
     let at = file.display();
     let (mut sum, mut weights) = (Outcome::default(), Weights::new());
+    let mut agreement = Agreement::default();
     for line in lines(file)? {
         let (number, line) = line?;
         let odd = |why: String| format!("{at} line {number}: no case: {why} [XTASK-CASES-FORMAT]");
@@ -92,6 +94,7 @@ fn kube(file: &Path, weigh: bool) -> Result<bool, String> {
             println!("{line}");
         }
         sum.add(outcome);
+        agreement.add(&case).map_err(odd)?;
         if weigh {
             weights.add(&case, number).map_err(odd)?;
         }
@@ -100,6 +103,9 @@ fn kube(file: &Path, weigh: bool) -> Result<bool, String> {
         println!("{weights}");
     }
     println!("{} fit; noes: {:?}; not judged: {}", sum.fits, sum.noes, sum.unjudged);
+    if agreement.choices > 0 {
+        println!("{agreement}");
+    }
     let failed = sum.differences.len();
     println!("{} passed, {failed} failed", sum.pairs - failed);
     Ok(failed == 0)

@@ -157,6 +157,16 @@ impl Simulation {
         Self { checks: Vec::new(), checks_again: false, ..Self::new(scenario) }
     }
 
+    /// Leaves out the floor and the spending of Kubernetes clusters, which take much of the time.
+    pub fn without_books(mut self) -> Self {
+        for site in self.world.sites.values_mut() {
+            if let AnyCluster::Kube(cluster) = &mut site.cluster {
+                cluster.skips_books = true;
+            }
+        }
+        self
+    }
+
     /// The same, with the scenario's start at another time of the calendar than [`START`].
     pub(crate) fn beginning_at(mut self, origin: Timestamp) -> Self {
         let later = origin.since(START);

@@ -473,6 +473,7 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
     let down = &settings.scale_down;
     let usual = KubePolicy::default();
     KubePolicy {
+        ablated_rules: Vec::new(),
         expander: settings.expander,
         cost: settings.cost.policy(),
         utilization_threshold_percent: down.utilization_threshold,

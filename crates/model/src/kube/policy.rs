@@ -87,6 +87,9 @@ pub struct KubePolicy {
     pub pools: BTreeMap<PoolRef, PoolRules>,
     /// Only report what would be done.
     pub shadow: bool,
+    /// The rules of the planner that `cargo xtask ablate` has turned off. This is no setting.
+    #[serde(skip)]
+    pub ablated_rules: Vec<Arc<str>>,
 }
 
 /// When the nodes of one pool are removed.
@@ -274,6 +277,7 @@ impl Default for KubePolicy {
             headroom: Vec::new(),
             pools: BTreeMap::new(),
             shadow: false,
+            ablated_rules: Vec::new(),
         }
     }
 }

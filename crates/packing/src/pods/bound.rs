@@ -17,6 +17,8 @@ pub(super) struct BoundPod {
     pub(super) blocker: Option<EvictionBlocker>,
     /// Its successor starts first. That takes no eviction, so no PodDisruptionBudget applies.
     pub(super) surges: bool,
+    /// It is not ready, and its PodDisruptionBudget lets such pods be evicted at any time.
+    pub(super) is_exempt_from_budget: bool,
 }
 
 /// What becomes of a pod if its machine goes.
@@ -60,7 +62,15 @@ impl Simulation<'_> {
                 () => Role::Movable,
             };
             let (blocker, surges) = (problem.blocker_on(machine, pod), pod.eviction.surge.is_some());
-            self.pods[machine].push(BoundPod { at, spec: pod.spec, role, blocker, surges });
+            let is_exempt_from_budget = pod.eviction.is_exempt_from_budget;
+            self.pods[machine].push(BoundPod {
+                at,
+                spec: pod.spec,
+                role,
+                blocker,
+                surges,
+                is_exempt_from_budget,
+            });
         }
         for pods in &mut self.pods {
             pods.sort_by_key(|pod| (&pod.whole(problem).name, &pod.whole(problem).uid));
@@ -77,9 +87,15 @@ impl Simulation<'_> {
         self.movable(machine).map(|pod| pod.spec)
     }
 
+    /// The same for those whose eviction counts toward a PodDisruptionBudget.
+    pub(super) fn budgeted_specs_on(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
+        self.movable(machine).filter(|pod| !pod.is_exempt_from_budget).map(|pod| pod.spec)
+    }
+
     /// Has a pod like one of them been moved in vain?
     pub(super) fn has_bounced(&self, machine: MachineIx) -> bool {
-        !self.problem.bounced.is_empty()
+        self.problem.tuning.moves_again_only_for_less
+            && !self.problem.bounced.is_empty()
             && self.specs_on(machine).any(|spec| self.problem.bounced.contains(&spec))
     }
 

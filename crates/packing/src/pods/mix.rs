@@ -26,12 +26,6 @@ const FEWEST_NODES: u128 = 2;
 /// An offering suits the mix if the same pods cost at most so many percent more on its full machines than on the best ones.
 const TOLERANCE_PERCENT: u128 = 2;
 
-/// Pending pods that fill so many nodes are a burst. The scheduler then has enough empty nodes to sort them a little.
-const BURST_NODES: u128 = 16;
-
-/// Such sorting strands room, so a second shape for a burst has to be so many percent cheaper for its pods.
-const BURST_SAVING_PERCENT: u128 = 10;
-
 /// Numbers of nodes are fractions, in so many parts.
 const WHOLE_NODE: u128 = 1 << 10;
 
@@ -47,7 +41,7 @@ pub(super) struct Mix {
 /// The mix of each spec that is part of one. `open` are the offerings that can launch a machine.
 pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<u32, Mix> {
     let problem = sim.problem;
-    if problem.policy.expander != Expander::Cost {
+    if problem.policy.expander != Expander::Cost || !problem.tuning.buys_for_the_mix {
         return BTreeMap::new();
     }
     // Jobs may use the machines of a mix, but they end and so do not shape it.
@@ -71,10 +65,15 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
     }
     let mut mixes = BTreeMap::new();
     for ((offerings, _), pods) in classes {
-        let pending: Vec<_> =
-            pods.iter().filter_map(|&(spec, _)| Some((spec, *pending.get(&spec)?))).collect();
+        let waiting: u128 = pods.iter().filter_map(|(spec, _)| pending.get(spec)).sum();
+        let is_base_load = 2 * waiting > pods.iter().map(|(_, count)| count).sum();
+        let unfilled_percent = if is_base_load {
+            problem.tuning.base_unfilled_percent
+        } else {
+            problem.tuning.peak_unfilled_percent
+        };
         let class = Class { sim, probes, offerings: &offerings, pods: &pods };
-        let Some((mix, best)) = class.mix(&Class { pods: &pending, ..class }) else { continue };
+        let Some((mix, best)) = class.mix(unfilled_percent) else { continue };
         let fitting = pods.iter().filter(|(spec, _)| has_room(sim.ledger.request(*spec), &probes.free[best]));
         mixes.extend(fitting.map(|&(spec, _)| (spec, mix.clone())));
     }
@@ -91,7 +90,6 @@ pub(super) fn needs_hosts(spec: &PodSpec) -> bool {
 }
 
 /// Pods that can run on the same offerings, and ask for the same resources.
-#[derive(Clone, Copy)]
 struct Class<'c, 'a> {
     sim: &'c Simulation<'a>,
     probes: &'c Probes,
@@ -137,7 +135,7 @@ impl Load {
 
 impl Class<'_, '_> {
     /// Also returns the best offering. Prices differ between zones, and pods may need each zone, so each has its own best size.
-    fn mix(&self, pending: &Self) -> Option<(Mix, OfferingIx)> {
+    fn mix(&self, unfilled_percent: u128) -> Option<(Mix, OfferingIx)> {
         let mut zones: BTreeMap<_, Vec<OfferingIx>> = BTreeMap::new();
         for offering in self.offerings.iter() {
             zones
@@ -145,29 +143,20 @@ impl Class<'_, '_> {
                 .or_default()
                 .push(offering);
         }
-        // What the last machines have to spare. The share is from simulated days. Half of it gives larger nodes, which cost
-        // no less and rarely become empty without evictions.
-        let unfilled = (2 + zones.len() as u128) * WHOLE_NODE / 5;
+        // The last machine of each zone has room to spare, and so do about two more while the load changes.
+        let unfilled = (2 + zones.len() as u128) * WHOLE_NODE * unfilled_percent / 100;
         let alone: BTreeMap<u32, u128> =
             self.pods.iter().map(|&(spec, _)| (spec, self.alone(spec))).collect();
-        let bill = |class: &Class<'_, '_>, offering: OfferingIx| {
-            let nodes = class.load(offering).nodes(&self.probes.free[offering], true) + unfilled;
-            let too_large = class.pods.iter().filter(|(spec, _)| !self.fits(*spec, offering));
+        let bill = |offering: OfferingIx| {
+            let nodes = self.load(offering).nodes(&self.probes.free[offering], true) + unfilled;
+            let too_large = self.pods.iter().filter(|(spec, _)| !self.fits(*spec, offering));
             nodes * self.price(offering)
                 + too_large.map(|(spec, count)| count * alone[spec] * WHOLE_NODE).sum::<u128>()
         };
         let (mut mix, mut cheapest) = (Mix::default(), Vec::new());
         for offerings in zones.into_values() {
-            let (lowest, best) = offerings.iter().map(|&offering| (bill(self, offering), offering)).min()?;
+            let (lowest, best) = offerings.iter().map(|&offering| (bill(offering), offering)).min()?;
             self.add_like(best, &offerings, &mut mix);
-            if let Some(pods) = pending.lopsided_part_of_a_burst(best) {
-                let part = Class { pods: &pods, ..*self };
-                let (lower, second) =
-                    offerings.iter().map(|&offering| (bill(&part, offering), offering)).min()?;
-                if lower * 100 <= bill(&part, best) * (100 - BURST_SAVING_PERCENT) {
-                    part.add_like(second, &offerings, &mut mix);
-                }
-            }
             cheapest.push((lowest, best));
         }
         let (_, best) = cheapest.into_iter().min()?;
@@ -175,24 +164,6 @@ impl Class<'_, '_> {
         let nodes = load.nodes(&self.probes.free[best], true);
         let is_mixed = nodes >= FEWEST_NODES * WHOLE_NODE && load.pods * WHOLE_NODE >= FEWEST_PODS * nodes;
         (is_mixed && self.price(best) > 0).then_some((mix, best))
-    }
-
-    /// On this offering, a burst runs out of either cores or memory. The pods that ask for more than their share of that may have
-    /// machines of a second shape.
-    fn lopsided_part_of_a_burst(&self, offering: OfferingIx) -> Option<Vec<(u32, u128)>> {
-        let (load, room) = (self.load(offering), &self.probes.free[offering]);
-        if load.nodes(room, true) < BURST_NODES * WHOLE_NODE {
-            return None;
-        }
-        // Compares the ratios of cores to memory.
-        let beside_the_mean = |amounts: &[i64]| {
-            let [cpu, memory] = [0, 1].map(|column| u128::from(amounts[column].max(0).unsigned_abs()));
-            (cpu * load.sum[1]).cmp(&(memory * load.sum[0]))
-        };
-        let is_lopsided = |&(spec, _): &(u32, u128)| {
-            beside_the_mean(self.sim.ledger.request(spec)) == beside_the_mean(room).reverse()
-        };
-        Some(self.pods.iter().copied().filter(is_lopsided).collect()).filter(|pods: &Vec<_>| !pods.is_empty())
     }
 
     /// Adds those of the offerings that are as good as the best one when they are full, and not much larger.

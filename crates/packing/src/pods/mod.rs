@@ -13,12 +13,14 @@ mod keep;
 pub mod ledger;
 mod max_share;
 mod mix;
+pub mod predict;
 mod preferences;
 pub mod problem;
 mod purchase;
 mod scale_down;
 mod scale_up;
 mod simulation;
+pub mod tuning;
 mod worth;
 
 pub use binpack::floor;

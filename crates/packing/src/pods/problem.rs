@@ -1,6 +1,7 @@
 //! The question that placement answers for Kubernetes nodes, and its answer.
 
 use super::fit::{node_affinity, taints};
+use super::tuning::Tuning;
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
 use crate::quote::Quote;
@@ -24,6 +25,7 @@ pub struct Problem<'a> {
     pub cluster: &'a Cluster,
     /// The settings.
     pub policy: &'a KubePolicy,
+    pub tuning: Tuning,
     /// Offerings in the order of the configuration, which decides ties.
     pub offerings: Vec<OfferingOption>,
     /// What exists or is on its way, oldest first, including nodes that Ostler does not manage.
@@ -83,6 +85,7 @@ impl<'a> Problem<'a> {
             policy,
             offerings,
             machines,
+            tuning: Tuning::without(&policy.ablated_rules),
             max_machines: None,
             allowances: Vec::new(),
             quiet_until: None,
@@ -227,6 +230,8 @@ pub struct Machine {
     pub launched_at: Option<Timestamp>,
     /// It was launched as a replacement, whatever came of that.
     pub is_replacement: bool,
+    /// It was needed for pods that had just been moved to save money, so these are not moved again for now.
+    pub has_bounced_pods: bool,
     /// The replacement in progress that has launched this machine. It counts as needed until the old ones are gone.
     pub new_in: Option<ChangeIx>,
     /// The replacement in progress that removes this machine. Only the pods of such machines may move to new ones.
@@ -267,6 +272,7 @@ impl Machine {
             unready_since: None,
             launched_at: None,
             is_replacement: false,
+            has_bounced_pods: false,
             new_in: None,
             old_in: None,
             leaving_for: None,
@@ -419,6 +425,8 @@ pub enum Closed {
         /// After how many groups of cheaper ones it comes.
         rank: usize,
     },
+    /// A pod that is being moved would fit on it, but the pods that must run beside that one would not.
+    NoRoomForFollowers,
     /// It is empty and kept for `headroom: auto`. The scheduler would otherwise give it the next small pod.
     Spare {
         /// 1 for the cheapest of such nodes, which should be used first.
@@ -434,7 +442,10 @@ impl Closed {
                 return &[CLOSED_TAINTS[0], CLOSED_TAINTS[1], CLOSED_TAINTS[2], CORDON_TAINT];
             }
             Self::Emptying { rank } | Self::Reserved { rank } | Self::Spare { rank } => rank,
-            Self::Unneeded | Self::Due { .. } | Self::Overpriced { last: true, .. } => CLOSED_TAINTS.len(),
+            Self::Unneeded
+            | Self::Due { .. }
+            | Self::NoRoomForFollowers
+            | Self::Overpriced { last: true, .. } => CLOSED_TAINTS.len(),
             _ => 1,
         };
         &CLOSED_TAINTS[..count.min(CLOSED_TAINTS.len())]

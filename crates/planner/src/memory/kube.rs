@@ -23,6 +23,8 @@ pub struct KubeMemory {
     pub consolidations: Vec<Consolidation>,
     /// The latest consolidation has been forgotten, and those that are left are of other parts.
     pub(crate) has_only_earlier_consolidations: bool,
+    /// By the unique id of a controller whose pods were moved to save money.
+    pub last_moves: BTreeMap<Arc<str>, LastMove>,
     /// Set while too many nodes are not ready or missing.
     pub partition: Option<Partition>,
     /// When that ended, until `unready` has passed.
@@ -69,6 +71,19 @@ impl KubeMemory {
     pub(crate) fn moves(&self) -> BTreeMap<Arc<str>, Arc<str>> {
         self.changes.iter().flat_map(|change| change.moves.clone()).collect()
     }
+}
+
+/// When the pods of one controller were last moved, and what came of such moves.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct LastMove {
+    pub at: Timestamp,
+    /// How many pods the controller had then.
+    pub replicas: u32,
+    /// How often in a row its moved pods needed a machine again.
+    pub bounces: u32,
+    pub bounced_at: Timestamp,
+    /// The machines that they needed the last time.
+    pub machines: BTreeSet<InstanceId>,
 }
 
 /// Consolidations that began while the load and the offerings were the same.

@@ -153,7 +153,7 @@ impl KubeMemory {
     fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
         let Self {
             nodes, changes, consolidations, healed_at, recent_drains, learned, not_taken, growth, turn,
-            partition: _, seats: _, has_only_earlier_consolidations: _,
+            last_moves, partition: _, seats: _, has_only_earlier_consolidations: _,
         } = self;
         nodes.update_each(|_, node| node.each_time(visit));
 
@@ -164,6 +164,7 @@ impl KubeMemory {
         growth.times_mut()
             .chain(learned.values_mut().filter_map(|one| one.vacant_since.as_mut()))
             .chain(not_taken.iter_mut().map(|one| &mut one.at))
+            .chain(last_moves.values_mut().flat_map(|one| [&mut one.at, &mut one.bounced_at]))
             .chain(recent_drains.iter_mut().map(|one| &mut one.at))
             .chain(turn.as_mut().map(|one| &mut one.at))
             .for_each(|time| visit(Counts::Always, time));

@@ -123,6 +123,10 @@ impl Reason {
                 "closed until cheaper new nodes are filled, so that its room is left for larger pods"
                     .to_string()
             }
+            Self::NodeClosed { why: Closed::NoRoomForFollowers } => {
+                "closed while a pod moves, because it has no room for the pods that must run beside that one"
+                    .to_string()
+            }
             Self::NodeClosed { why: Closed::Spare { .. } } => {
                 "closed as a spare node, so that it takes only pods that fit on no other".to_string()
             }

@@ -391,6 +391,27 @@ impl VirtualKube {
         }
     }
 
+    /// For each app with a hard topology spread, whether a domain has more of its pods than `maxSkew` allows. The
+    /// scheduler never causes that, but deleting pods can.
+    pub fn skewed_apps(&self) -> Vec<bool> {
+        let is_skewed = |(name, app): (&Arc<str>, &App)| {
+            let rule = app.spec.spread.first()?;
+            let hosts: Vec<&NodeId> = self
+                .pods
+                .values()
+                .filter(|pod| pod.app == *name)
+                .filter_map(|pod| pod.node.as_ref())
+                .collect();
+            let mut domains = BTreeMap::new();
+            for member in self.members.values() {
+                *domains.entry(member.labels.get(&rule.topology)).or_insert(0) +=
+                    hosts.iter().filter(|&&host| *host == member.node).count();
+            }
+            Some(domains.values().max()? - domains.values().min()? > rule.max_skew as usize)
+        };
+        self.apps.iter().filter_map(is_skewed).collect()
+    }
+
     /// The hourly price of the cheapest fractions of machines that have the resources of the running pods.
     pub(crate) const fn floor(&self) -> Price {
         self.floor

@@ -49,6 +49,7 @@ fn work_gets_the_machines_that_it_needs_and_no_others() {
 #[test]
 fn kubernetes_clusters_settle_on_cheap_nodes() {
     check("consolidation", 20);
+    check("rules", 10);
 }
 
 #[test]

@@ -57,7 +57,7 @@ impl<'a> Drains<'a> {
     }
 
     fn disrupt(&mut self, sim: &Simulation<'a>, machine: MachineIx) {
-        for &budget in sim.specs_on(machine).flat_map(|spec| self.covering.covering(spec)) {
+        for &budget in sim.budgeted_specs_on(machine).flat_map(|spec| self.covering.covering(spec)) {
             self.disruptions[budget] = self.disruptions[budget].saturating_sub(1);
         }
     }

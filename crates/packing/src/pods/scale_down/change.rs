@@ -1,6 +1,5 @@
 //! Tries a change on the ledger: adds its machines, takes the others out, and finds a place for each of their pods.
 
-use super::score::{self, Score};
 use super::spread::{self, SpreadOut};
 use super::targets::{OutOfWork, Seeker, Takes, Targets};
 use super::verdict::Review;
@@ -9,6 +8,8 @@ use crate::pods::bound::BoundPod;
 use crate::pods::keep::Budgets;
 use crate::pods::ledger::NodeIx;
 use crate::pods::max_share;
+use crate::pods::predict::score::{self, Score};
+use crate::pods::predict::{Order, PodMove, Variant, predict};
 use crate::pods::problem::Change;
 use crate::pods::scale_up::Grown;
 use crate::pods::simulation::{Checkpoint, Simulation, What};
@@ -44,6 +45,13 @@ pub(super) struct Trial {
     emptied: Vec<(NodeIx, Takes)>,
     moves: Vec<(u32, NodeIx)>,
     headroom: Vec<(NodeIx, Room)>,
+}
+
+impl Trial {
+    /// The node that each moved pod gets.
+    pub(super) fn targets(&self) -> impl Iterator<Item = NodeIx> {
+        self.moves.iter().map(|&(_, node)| node)
+    }
 }
 
 /// Room for a pod: its spec, and the pool that it needs if it is headroom.
@@ -142,7 +150,7 @@ impl Mover {
         result.err()
     }
 
-    /// How many of so many pending pods of a spec would then fit on the new machines. Nothing is changed.
+    /// How many of so many pending pods of a spec would then fit beside the moved pods. Nothing is changed.
     pub(super) fn followers_after(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -152,13 +160,10 @@ impl Mover {
     ) -> usize {
         let first = sim.opened.len();
         let Ok(trial) = self.try_change(sim, change) else { return 0 };
-        let nodes: Vec<NodeIx> = sim.opened[first..].iter().map(|one| one.node).collect();
-
-        let mut served = 0;
-        while let Some(&node) = nodes.iter().find(|&&node| served < count && sim.ledger.fits(spec, node)) {
-            sim.ledger.place(spec, node);
-            served += 1;
-        }
+        let new = sim.opened[first..].iter().map(|one| one.node);
+        let nodes: Vec<NodeIx> =
+            if change.add.is_empty() { trial.targets().collect() } else { new.collect() };
+        let served = place_followers(sim, &nodes, spec, count);
         self.undo(sim, trial);
         served
     }
@@ -279,14 +284,22 @@ impl Mover {
             }
         }
 
-        for pod in self.in_waves(sim, pods).concat() {
-            let machine = hosts[&pod.at];
+        let pods = self.in_waves(sim, pods).concat();
+        let moves: Vec<_> = pods.iter().map(|pod| PodMove { spec: pod.spec, from: None }).collect();
+        let places = predict(sim, &moves, self.variant(), |sim, index, feasible| {
+            let (pod, machine) = (pods[index], hosts[&pods[index].at]);
             let seeker = seeker(sim, machine, (pod.spec, None));
-            let found = self.targets.find(sim, seeker, &SpreadOut::default(), self.score);
-            let found = found.map_err(|OutOfWork| (machine, Stuck::Work))?;
-            sim.ledger.place(pod.spec, found.ok_or((machine, Stuck::Pod(pod.at)))?);
-        }
-        Ok(())
+            self.targets
+                .filter(sim, seeker, &SpreadOut::default(), feasible)
+                .map_err(|OutOfWork| (machine, Stuck::Work))?;
+            if feasible.is_empty() { Err((machine, Stuck::Pod(pod.at))) } else { Ok(()) }
+        });
+        places.map(drop)
+    }
+
+    /// Ostler evicts the pods itself, so it knows their order.
+    const fn variant(&self) -> Variant {
+        Variant { order: Order::AsGiven, score: self.score }
     }
 
     fn empty(
@@ -323,13 +336,14 @@ impl Mover {
     /// replica of an app. These wait for pods to start, which takes an unknown time, so they come in the worst order.
     fn in_waves(&self, sim: &Simulation<'_>, mut pods: Vec<BoundPod>) -> [Vec<BoundPod>; 2] {
         let (mut of_budget, mut of_spec) = (BTreeMap::<usize, u32>::new(), BTreeMap::<u32, u32>::new());
-        let goes_at_once = |&BoundPod { spec, .. }: &BoundPod| {
+        let goes_at_once = |&BoundPod { spec, is_exempt_from_budget, .. }: &BoundPod| {
             let nth = *of_spec.entry(spec).and_modify(|count| *count += 1).or_insert(1);
             let is_last = nth > 1 && nth == self.replicas[spec as usize];
-            let is_allowed = self.budgets.covering(spec).first().is_none_or(|&budget| {
-                let before = *of_budget.entry(budget).and_modify(|count| *count += 1).or_default();
-                before < sim.problem.cluster.budgets[budget].allowed.max(1)
-            });
+            let is_allowed = is_exempt_from_budget
+                || self.budgets.covering(spec).first().is_none_or(|&budget| {
+                    let before = *of_budget.entry(budget).and_modify(|count| *count += 1).or_default();
+                    before < sim.problem.cluster.budgets[budget].allowed.max(1)
+                });
             is_allowed && !is_last
         };
         pods.sort_by_key(|pod| self.turns[pod.spec as usize]);
@@ -353,28 +367,33 @@ impl Mover {
         let pods = sim.movable(machine).filter(|pod| !(is_replaced && pod.must_complete())).collect();
         let [first, later] = self.in_waves(sim, pods);
         let (mark, spread_out) = (sim.ledger.mark(), SpreadOut::of(sim, &[machine]));
-        // Until its own eviction, a pod still counts for the topology spread of the others.
         let gone = first.len() + if vanish { later.len() } else { 0 };
         let pods = [first, later].concat();
         vacate(sim, node, pods[..gone].iter().map(|pod| pod.spec), vanish);
-        let moves = pods.into_iter().enumerate().map(|(nth, pod)| {
-            if nth >= gone {
-                sim.ledger.unplace(pod.spec, node);
-            }
+        let as_move = |(index, pod): (usize, &BoundPod)| PodMove {
+            spec: pod.spec,
+            from: (index >= gone).then_some(node),
+        };
+        let moves: Vec<_> = pods.iter().enumerate().map(as_move).collect();
+        let places = predict(sim, &moves, self.variant(), |sim, index, feasible| {
+            let pod = pods[index];
             let mut seeker = seeker(sim, machine, (pod.spec, None));
             seeker.takes_any_node |= pod.must_complete();
-            let Some(to) = self.targets.find(sim, seeker, &spread_out, self.score)? else {
-                let fits_beside_the_others = !spread_out.at_risk(sim, pod.spec).is_empty()
-                    && self.targets.find(sim, seeker, &SpreadOut::default(), self.score)?.is_some();
-                return Err(if fits_beside_the_others { Stuck::Spread(pod.at) } else { Stuck::Pod(pod.at) });
-            };
-            sim.ledger.place(pod.spec, to);
-            Ok((pod.at, to))
+            self.targets.filter(sim, seeker, &spread_out, feasible)?;
+            if !feasible.is_empty() {
+                return Ok(());
+            }
+
+            if !spread_out.at_risk(sim, pod.spec).is_empty() {
+                self.targets.filter(sim, seeker, &SpreadOut::default(), feasible)?;
+            }
+            Err(if feasible.is_empty() { Stuck::Pod(pod.at) } else { Stuck::Spread(pod.at) })
         });
-        let moves = moves.collect::<Result<Vec<_>, Stuck>>().inspect_err(|_| sim.ledger.back_to(mark))?;
+        let places = places.inspect_err(|_| sim.ledger.back_to(mark))?;
+
         // For all others it stays where it is, without its pods, until it is gone indeed.
         sim.ledger.restore_node(node);
-        Ok(moves)
+        Ok(pods.iter().map(|pod| pod.at).zip(places.into_iter().flatten()).collect())
     }
 }
 
@@ -425,6 +444,16 @@ impl Change {
     }
 }
 
+/// Returns how many of the pods have a place on these nodes.
+pub(super) fn place_followers(sim: &mut Simulation<'_>, nodes: &[NodeIx], spec: u32, count: usize) -> usize {
+    let mut served = 0;
+    while let Some(&node) = nodes.iter().find(|&&node| served < count && sim.ledger.fits(spec, node)) {
+        sim.ledger.place(spec, node);
+        served += 1;
+    }
+    served
+}
+
 fn is_follower(sim: &Simulation<'_>, spec: u32) -> bool {
     sim.ledger.spec(spec).is_some_and(|spec| !spec.affinity.is_empty())
 }
@@ -449,10 +478,5 @@ fn eviction_turns(sim: &Simulation<'_>) -> Vec<usize> {
 }
 
 fn seeker(sim: &Simulation<'_>, from: MachineIx, (spec, only): Room) -> Seeker {
-    Seeker {
-        spec,
-        only,
-        is_replaced: sim.machine(from).is_being_replaced(),
-        takes_any_node: spread::must_go(sim, from),
-    }
+    Seeker { spec, only, from, takes_any_node: spread::must_go(sim, from) }
 }

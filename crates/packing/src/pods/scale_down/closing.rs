@@ -15,8 +15,6 @@ use ostler_model::kube::{CLOSED_TAINTS, EvictionBlocker, ZONE};
 const RANK_STEP_PERCENT: u64 = 80;
 /// With fewer nodes, closing the emptiest ones would gather new replicas on the rest.
 const FEWEST_NODES: usize = 4;
-/// A node that yields this much has no room that is worth keeping in one piece.
-const FULL_YIELD_MILLIPERCENT: u64 = 95_000;
 
 pub(super) fn machines(
     sim: &mut Simulation<'_>,
@@ -28,12 +26,22 @@ pub(super) fn machines(
     if !sim.problem.policy.close {
         return Vec::new();
     }
-    let mut closed = emptiest(sim, probes, review);
     let has_pods = |machine: MachineIx| sim.movable(machine).next().is_some();
     let is_draining = |machine: MachineIx| {
         sim.machine(machine).stage.is_leaving() || review.machines[machine].verdict == Verdict::Drain
     };
     let pods_move = sim.problem.each_machine().any(|machine| is_draining(machine) && has_pods(machine));
+    let steered: Vec<MachineIx> = sim
+        .problem
+        .each_machine()
+        .filter(|&machine| is_draining(machine) && review.steering.has_leaders(machine))
+        .collect();
+    let mut closed = if steered.is_empty() {
+        emptiest(sim, probes, review)
+    } else {
+        without_room_for_followers(sim, review, &steered)
+    };
+
     let may_close = |&machine: &MachineIx| {
         let stays_open = targets.contains(&machine) && review.machines[machine].stays_open_as_target();
         sim.machine(machine).stage == Stage::Up && !stays_open
@@ -43,6 +51,22 @@ pub(super) fn machines(
     closed.extend(up.filter_map(|machine| Some((machine, why(sim, review, machine, pods_move)?))));
     closed.extend(spares(sim, review));
     closed.into_iter().collect()
+}
+
+fn without_room_for_followers(
+    sim: &Simulation<'_>,
+    review: &Review<'_>,
+    drained: &[MachineIx],
+) -> BTreeMap<MachineIx, Closed> {
+    let lacks_room = |&machine: &MachineIx| {
+        let Some(node) = sim.nodes[machine].filter(|_| sim.takes[machine]) else { return false };
+        drained.iter().any(|&from| review.steering.closes(sim, from, node))
+    };
+    sim.problem
+        .each_machine()
+        .filter(lacks_room)
+        .map(|machine| (machine, Closed::NoRoomForFollowers))
+        .collect()
 }
 
 /// Spare nodes take only the pods that fit on no other node, and the cheapest of them takes those first.
@@ -70,7 +94,10 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
             waits_for_a_budget(sim, review, machine) && review.drains.allow(sim, machine, cause);
         return Some(Closed::Due { cause, signals_operators });
     }
-    if is_pinned && review.worth.of_overpriced(sim, machine).is_some() {
+    if is_pinned
+        && problem.tuning.closes_overpriced_nodes
+        && review.worth.of_overpriced(sim, machine).is_some()
+    {
         let worth = u32::try_from(standing.yields / 1_000).unwrap_or(u32::MAX);
         return Some(Closed::Overpriced { worth, last: standing.costs_more_than_spares });
     }
@@ -79,7 +106,8 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
     let (is_unneeded, unneeded) =
         (matches!(standing.verdict, Verdict::Unneeded(_)), problem.unneeded_for(machine, false));
     let ends = [standing.waste.map(|waste| waste.until), record.unneeded_since.map(|since| since + unneeded)];
-    let goes_soon = ends.into_iter().flatten().any(|until| until.since(problem.now).0 <= unneeded.0 / 4);
+    let goes_soon = problem.tuning.closes_before_a_removal
+        && ends.into_iter().flatten().any(|until| until.since(problem.now).0 <= unneeded.0 / 4);
     // Changes are tried with all unneeded nodes closed.
     (goes_soon || is_unneeded && (pods_move || record.is_being_replaced())).then_some(Closed::Unneeded)
 }
@@ -98,7 +126,7 @@ pub(super) fn emptiest(
     review: &Review<'_>,
 ) -> BTreeMap<MachineIx, Closed> {
     let problem = sim.problem;
-    if !problem.policy.close {
+    if !problem.policy.close || !problem.tuning.closes_the_emptiest {
         return BTreeMap::new();
     }
     let mut clusters: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
@@ -126,7 +154,6 @@ pub(super) fn emptiest(
         // The fullest node of each zone stays open.
         zone.sort_unstable();
         zone.pop();
-        zone.retain(|&(.., machine)| review.machines[machine].yields < FULL_YIELD_MILLIPERCENT);
         for ((.., machine), rank) in zone.into_iter().zip((1..=ranks).rev()) {
             closed.insert(machine, if rank == 1 { Closed::Emptiest } else { Closed::Emptying { rank } });
         }
@@ -140,7 +167,9 @@ fn reserved(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Cl
     // Small machines that were bought to keep such pods apart must not fill up with others first.
     let specs =
         decision.placed.iter().filter_map(|&(pod, _)| sim.ledger.spec(sim.problem.cluster.pods[pod].spec));
-    if specs.into_iter().any(|spec| mix::needs_hosts(spec) || !spec.affinity.is_empty()) {
+    if !sim.problem.tuning.ranks_new_nodes
+        || specs.into_iter().any(|spec| mix::needs_hosts(spec) || !spec.affinity.is_empty())
+    {
         return BTreeMap::new();
     }
 

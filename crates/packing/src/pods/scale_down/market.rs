@@ -1,10 +1,10 @@
 //! New machines that can stand in for a set of old ones.
 
 use super::change::{Mover, Room, Stuck};
-use super::score::Score;
 use super::spread;
 use super::verdict::Review;
 use crate::fleet::MachineIx;
+use crate::pods::predict::score::Score;
 use crate::pods::problem::{Change, Decision};
 use crate::pods::purchase::Purchase;
 use crate::pods::scale_up::{new_nodes, pending::PendingGroup, probe::Probes};
@@ -12,10 +12,6 @@ use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis, OfferingIx};
-
-/// Among offers of one offering, each machine adds one part in so many to the price. Otherwise hundreds of tiny machines would
-/// win by a rounding error.
-const SURCHARGE_PARTS: u128 = 1_000;
 
 /// A replacement, and how it was found.
 #[derive(Clone)]
@@ -103,7 +99,7 @@ impl Market<'_> {
         change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
 
         let stuck = scores.into_iter().find_map(|score| self.mover.stuck(sim, &change, score));
-        if stuck.is_some() || change.remove.len() == 1 {
+        if stuck.is_some() || change.remove.len() == 1 || !sim.problem.tuning.allows_for_parallel_drains {
             return stuck;
         }
         self.mover.stuck_together(sim, &change)
@@ -175,8 +171,7 @@ impl Market<'_> {
                 && !(option.recently_failed || option.unavailable)
                 && suits.iter().all(|suits| suits.has(offering))
                 && asks().all(|(ask, _)| ask.iter().zip(has).all(|(ask, has)| ask <= has));
-            let price = || (count * u128::from(option.price.0)).saturating_mul(SURCHARGE_PARTS + count);
-            will_do.then(|| (price(), count, offering))
+            will_do.then(|| (count * u128::from(option.price.0), count, offering))
         };
         sim.problem.each_offering().filter_map(price).min().map(|(.., offering)| offering)
     }

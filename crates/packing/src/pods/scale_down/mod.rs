@@ -11,8 +11,8 @@ mod market;
 mod parts;
 mod remove;
 mod replace;
-pub(super) mod score;
 mod spread;
+mod steering;
 mod targets;
 mod verdict;
 

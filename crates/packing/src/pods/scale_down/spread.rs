@@ -68,7 +68,7 @@ pub(super) fn leaves_at_once(sim: &Simulation<'_>, machine: MachineIx) -> bool {
         return false;
     }
     sim.problem.cluster.budgets.iter().all(|budget| {
-        let specs = sim.specs_on(machine).filter_map(|spec| sim.ledger.spec(spec));
+        let specs = sim.budgeted_specs_on(machine).filter_map(|spec| sim.ledger.spec(spec));
         let covered = specs.filter(|spec| budget.covers(spec));
         covered.count() <= budget.allowed as usize
     })

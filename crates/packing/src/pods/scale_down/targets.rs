@@ -1,17 +1,20 @@
 //! The nodes that pods may move to.
 
-use super::score::Score;
 use super::spread::SpreadOut;
+use super::steering::Steering;
 use super::verdict::{Review, Verdict};
 use crate::fleet::MachineIx;
 use crate::pods::bound::BoundPod;
 use crate::pods::keep;
 use crate::pods::ledger::NodeIx;
+use crate::pods::predict::score::Score;
+use crate::pods::predict::{self, Feasible};
 use crate::pods::problem::Keep;
 use crate::pods::scale_up::has_room;
 use crate::pods::simulation::{Simulation, What};
 use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, VecDeque};
+use alloc::rc::Rc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::PoolIx;
@@ -40,7 +43,7 @@ pub(super) struct Seeker {
     pub(super) spec: u32,
     /// The pool that it needs, if it is headroom.
     pub(super) only: Option<PoolIx>,
-    pub(super) is_replaced: bool,
+    pub(super) from: MachineIx,
     /// It ends soon, or has to move whatever that costs.
     pub(super) takes_any_node: bool,
 }
@@ -60,6 +63,7 @@ pub(super) struct Targets {
     pub(super) added: Vec<NodeIx>,
     /// How many taints each closed node will have while the pods move. The scheduler prefers the node with the fewest.
     pub(super) closed: BTreeMap<NodeIx, usize>,
+    steering: Rc<Steering>,
     /// Specs that ask the same of a node have the same number.
     sort_of: Vec<usize>,
     /// For each number, one of its specs and the targets that may still have room for it. So a pod that fits nowhere
@@ -108,6 +112,7 @@ impl Targets {
             takes,
             added: Vec::new(),
             closed: BTreeMap::new(),
+            steering: Rc::clone(&review.steering),
             sort_of: (0..sim.rank.len() as u32).map(sort_of).collect(),
             shortlists: BTreeMap::new(),
             window: WINDOW,
@@ -165,23 +170,38 @@ impl Targets {
         spread_out: &SpreadOut,
         score: Score,
     ) -> Result<Option<NodeIx>, OutOfWork> {
+        let mut feasible = Vec::new();
+        self.filter(sim, seeker, spread_out, &mut feasible)?;
+        Ok(predict::best(&sim.ledger, seeker.spec, &feasible, score))
+    }
+
+    /// Lists the targets that are compared for such a pod.
+    pub(super) fn filter(
+        &mut self,
+        sim: &Simulation<'_>,
+        seeker: Seeker,
+        spread_out: &SpreadOut,
+        feasible: &mut Vec<Feasible>,
+    ) -> Result<(), OutOfWork> {
         let (ledger, spec) = (&sim.ledger, seeker.spec);
         let is_plain = sim.is_plain(spec) && seeker.only.is_none();
         let at_risk = spread_out.at_risk(sim, spec);
         let listed = self.shortlists.get(&self.sort_of[spec as usize]).into_iter().flat_map(|(_, list)| list);
-        let added = self.added.iter().filter(|&&node| ledger.static_fit(spec, node));
-        let (mut best, mut seen) = (None, 0);
+        // Most added nodes are soon full, which is the faster check.
+        let added =
+            self.added.iter().filter(|&&node| has_space(sim, spec, node) && ledger.static_fit(spec, node));
+        let is_steered = self.steering.has_leaders(seeker.from);
         for &node in added.chain(listed) {
             // Outdated machines come last, and take only what no other does.
             let is_outdated =
                 || matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).outdated);
-            if seen == self.window || best.is_some() && is_outdated() {
+            if feasible.len() == self.window || !feasible.is_empty() && is_outdated() {
                 break;
             }
             self.work = self.work.checked_sub(1).ok_or(OutOfWork)?;
             let is_open = match self.takes.get(node.0 as usize) {
                 Some(Takes::Any) | None => true,
-                Some(Takes::Replaced) => seeker.is_replaced,
+                Some(Takes::Replaced) => sim.machine(seeker.from).is_being_replaced(),
                 Some(Takes::Passing) => seeker.takes_any_node,
                 Some(Takes::None) => false,
             };
@@ -197,11 +217,14 @@ impl Targets {
                     continue;
                 }
             }
-            let score = (Reverse(self.closed.get(&node)), score(ledger, spec, node));
-            best = best.filter(|&(most, _)| most >= score).or(Some((score, node)));
-            seen += 1;
+            let taints = if is_steered {
+                self.steering.closes(sim, seeker.from, node).into()
+            } else {
+                self.closed.get(&node).copied().unwrap_or(0)
+            };
+            feasible.push(Feasible { node, taints });
         }
-        Ok(best.map(|(_, node)| node))
+        Ok(())
     }
 }
 

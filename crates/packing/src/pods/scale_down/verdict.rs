@@ -2,6 +2,7 @@
 
 use super::change::Stuck;
 use super::parts::Parts;
+use super::steering::Steering;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::fleet::Stage;
@@ -12,12 +13,10 @@ use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use crate::pods::worth::Worth;
+use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::kube::EvictionBlocker;
 use ostler_model::{EndCause, Millis, Price, Timestamp};
-
-/// Of machines that yield about the same, the one with fewer pods goes first. Each pod counts like so much more yield.
-const YIELD_PER_POD_MILLIPERCENT: u64 = 400;
 
 /// What becomes of a machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,6 +91,7 @@ pub(super) struct Review<'a> {
     /// Holds all machines that could go.
     pub(super) gate: Option<Keep>,
     pub(super) parts: Parts,
+    pub(super) steering: Rc<Steering>,
     pub(super) sizes: Sizes,
     pub(super) drains: Drains<'a>,
     pub(super) removals: Vec<Removal>,
@@ -130,6 +130,7 @@ impl<'a> Review<'a> {
         Self {
             machines: sim.problem.each_machine().map(standing).collect(),
             gate: keep::gate(sim.problem),
+            steering: Rc::new(Steering::of(sim)),
             parts,
             sizes: Sizes::of(sim).make_way(sim, &grown.unplaced),
             drains: Drains::of(sim, facts.budgets),
@@ -154,12 +155,11 @@ impl<'a> Review<'a> {
 
     /// Removals, taints and deletion costs all take the machine first that has the least of this.
     pub(super) fn fullness(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
-        let pods = sim.movable(machine).count() as u64;
-        let fullness = self.machines[machine].yields.saturating_add(YIELD_PER_POD_MILLIPERCENT * pods);
+        let fullness = self.machines[machine].yields;
 
         // Otherwise similar nodes would take turns at being unneeded, and none would be so for long enough.
         let is_waiting = sim.machine(machine).unneeded_since.is_some_and(|since| since < sim.problem.now);
-        if is_waiting { fullness / 2 } else { fullness }
+        if is_waiting && sim.problem.tuning.prefers_waiting_nodes { fullness / 2 } else { fullness }
     }
 
     /// Machines that are about to be removed come first, and those that a rule keeps are left out.
@@ -195,13 +195,15 @@ impl<'a> Review<'a> {
         let verdict = self.waits_for(sim, machine, cause, moves, has_waited).map(Verdict::Unneeded);
         match verdict {
             Some(verdict) => self.machines[machine].verdict = verdict,
-            None if self.drain(sim, Removal { machine, cause }) => {
-                for &(pod, to) in moves {
-                    self.moved.push((pod as usize, to));
-                    self.machines[to].expects_pods = true;
-                }
-            }
+            None if self.drain(sim, Removal { machine, cause }) => self.expect_moves(moves),
             None => {}
+        }
+    }
+
+    pub(super) fn expect_moves(&mut self, moves: &[(u32, MachineIx)]) {
+        for &(pod, to) in moves {
+            self.moved.push((pod as usize, to));
+            self.machines[to].expects_pods = true;
         }
     }
 
@@ -237,8 +239,8 @@ impl<'a> Review<'a> {
             return Some(Keep::NotLongEnough);
         }
 
-        // This change starts from those of the replaced machines. A topology spread may allow it only after them.
-        let comes_later = part.is_replacing && sim.specs_on(machine).any(|spec| !sim.is_plain(spec));
+        // This change starts from the moves of the replaced machines, which have not begun yet.
+        let comes_later = part.is_replacing && !moves.is_empty();
         (comes_later || part.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause })
     }
 
@@ -258,7 +260,9 @@ impl<'a> Review<'a> {
         let own = since + Millis(shortest.0.saturating_mul(percent) / 100);
         // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
         let steady = record.offering.and_then(|offering| problem.steady_since.get(&offering));
-        let steady = steady.filter(|_| !is_empty).map(|&since| since + shortest);
+        let steady = steady
+            .filter(|_| !is_empty && problem.tuning.waits_once_at_a_steady_load)
+            .map(|&since| since + shortest);
         let until = match problem.node(machine).filter(|node| !node.ready) {
             Some(_) => record.unready_since.unwrap_or(problem.now) + problem.policy.unready,
             None => steady.map_or(own, |steady| steady.min(own)),

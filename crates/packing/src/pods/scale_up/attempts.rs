@@ -233,7 +233,9 @@ impl Attempts {
             missing: self.levels.iter().map(missing).collect(),
             above_max_share: max_share::excess(sim, &max_share::sizes(sim)),
             price: prices.sum(),
-            is_tight: left.is_empty() && maximums::is_tight(sim, probes, self.start.opened, &self.specs()),
+            is_tight: left.is_empty()
+                && sim.problem.tuning.leaves_room_at_a_maximum
+                && maximums::is_tight(sim, probes, self.start.opened, &self.specs()),
         }
     }
 

@@ -31,11 +31,13 @@ pub(in crate::pods) fn open(
     search: Option<Millis>,
 ) {
     // Pods that arrive a few at a time would each get the smallest machine.
-    let is_growing = cause == LaunchCause::Demand && sim.problem.is_growing;
+    let is_growing =
+        cause == LaunchCause::Demand && sim.problem.is_growing && sim.problem.tuning.expects_growth;
     // The mix knows nothing of constraints. A rehearsal does, but not of the pods that come later.
     let is_constrained = pending.iter().any(|group| group.left() > 0 && !sim.is_plain(group.spec));
     // A few pods in a quiet cluster say nothing of what comes next, so they get the cheapest machines that hold them.
-    let are_few = cause == LaunchCause::Demand
+    let are_few = sim.problem.tuning.buys_exactly_for_few_pods
+        && cause == LaunchCause::Demand
         && pending.iter().map(PendingGroup::left).sum::<u64>() <= binpack::HANDFUL;
     let uses_mix = is_growing || cause == LaunchCause::Replacement || !(is_constrained || are_few);
     for group in pending.iter_mut().filter(|group| uses_mix && group.among.is_none()) {

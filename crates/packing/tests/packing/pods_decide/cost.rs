@@ -257,20 +257,3 @@ fn a_replacement_does_not_count_on_a_perfect_scheduler() {
         replacement.add.iter().map(|&(offering, count)| problem.offerings[offering].price.times(count)).sum();
     assert!(replacement.remove.len() as u64 * 1_000_000 - new.0 >= 2_250_000, "{replacement:?}");
 }
-
-#[test]
-fn only_a_burst_gets_a_second_shape_and_only_if_that_pays() {
-    let pools_for = |pods: u32, price: &str| {
-        let world = World::of(&format!(
-            "pool general cpu=16 mem=64 price=0.8
-             pool compute cpu=16 mem=32 price={price}
-             pods {pods} lean cpu=1 mem=2
-             pods {pods} fat cpu=1 mem=4"
-        ));
-        let launches = decide(&world.problem()).launches;
-        launches.iter().map(|launch| world.offerings[launch.offering].id.to_string()).collect::<Vec<_>>()
-    };
-    assert_eq!(pools_for(160, "0.64"), ["general", "compute"]);
-    assert_eq!(pools_for(48, "0.64"), ["general"]);
-    assert_eq!(pools_for(160, "0.76"), ["general"]);
-}

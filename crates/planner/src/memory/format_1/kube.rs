@@ -4,8 +4,8 @@ use crate::evidence::partition::Partition;
 use crate::headroom::Growth;
 use crate::memory::unneeded::Clock;
 use crate::memory::{
-    ActiveChange, Consolidation, FailedDrains, KubeMemory, Learned, NodeMemory, Nodes, NotTaken, TakenTurn,
-    UnneededTimer,
+    ActiveChange, Consolidation, FailedDrains, KubeMemory, LastMove, Learned, NodeMemory, Nodes, NotTaken,
+    TakenTurn, UnneededTimer,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -49,6 +49,8 @@ pub(in crate::memory) struct StoredKube {
     consolidation: Option<Consolidation>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     other_consolidations: Vec<Consolidation>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    last_moves: BTreeMap<Arc<str>, LastMove>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     moves: BTreeMap<Arc<str>, Arc<str>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -115,6 +117,7 @@ impl From<KubeMemory> for StoredKube {
             failed_drains: column(nodes, |node| node.failed_drains),
             consolidation: kube.consolidations.pop_if(|_| !kube.has_only_earlier_consolidations),
             other_consolidations: kube.consolidations,
+            last_moves: kube.last_moves,
             partition: kube.partition,
             healed_at: kube.healed_at,
             disruptions: kube.recent_drains,
@@ -157,6 +160,7 @@ impl From<StoredKube> for KubeMemory {
             has_only_earlier_consolidations: stored.consolidation.is_none()
                 && !stored.other_consolidations.is_empty(),
             consolidations: stored.other_consolidations.into_iter().chain(stored.consolidation).collect(),
+            last_moves: stored.last_moves,
             partition: stored.partition,
             healed_at: stored.healed_at,
             recent_drains: stored.disruptions,

@@ -5,8 +5,8 @@ use crate::action::Overrides;
 use crate::attributes::{Attribute, Attributes};
 use crate::evidence::partition::Partition;
 use crate::memory::{
-    Consolidation, FailedDrains, Identity, Idle, LastLaunch, Learned, NotTaken, OfferingMemory, PassedOver,
-    RefusedRequest, Smaller, TakenTurn, Trials,
+    Consolidation, FailedDrains, Identity, Idle, LastLaunch, LastMove, Learned, NotTaken, OfferingMemory,
+    PassedOver, RefusedRequest, Smaller, TakenTurn, Trials,
 };
 use crate::sizes::Measured;
 use crate::supply::health::{Losses, Refusal, Shortage};
@@ -85,6 +85,17 @@ stored_as! {
         load: [u64; 2] = load,
         pods: u64 = load_hash,
         pools: u64 = offerings,
+    }
+
+    LastMove {
+        at: Timestamp = at,
+        replicas: u32 = replicas,
+        #[serde(default, skip_serializing_if = "is_default")]
+        bounces: u32 = bounces,
+        #[serde(default, skip_serializing_if = "is_default")]
+        bounced_at: Timestamp = bounced_at,
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        machines: BTreeSet<InstanceId> = machines,
     }
 
     Idle {

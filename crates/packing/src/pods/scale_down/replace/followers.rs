@@ -2,9 +2,12 @@
 //! moves there too.
 
 use super::{SINGLE_NODES_MAX, Search, preferred};
+use crate::decision::Removal;
 use crate::decision::Unfit;
 use crate::fleet::MachineIx;
+use crate::pods::problem::Keep;
 use crate::pods::problem::{Change, Unplaced};
+use crate::pods::scale_down::change::place_followers;
 use crate::pods::scale_down::market::{Offer, Terms};
 use crate::pods::scale_down::verdict::Verdict;
 use crate::pods::scale_up::has_room;
@@ -36,9 +39,13 @@ impl Search<'_, '_> {
             offers.extend(self.market.offer(self.sim, old, terms, |_| true, None));
         }
 
-        // The scheduler does not know the offer. A larger machine than the pods need may be what draws the leader.
         for &machine in old.iter().take(LEADERS_MAX) {
-            offers.extend(self.swaps(machine, left.spec));
+            let terms = Terms { pending: Some((left.spec, count)), ..Terms::default() };
+            offers.push(Offer { change: Change::removal(machine), terms, is_searched: false });
+            // The scheduler does not know the offer. A larger machine than the pods need may be what draws the leader.
+            if self.sim.problem.tuning.tries_each_offering_for_a_leader {
+                offers.extend(self.swaps(machine, left.spec));
+            }
         }
 
         let judged = offers.into_iter().filter_map(|offer| {
@@ -46,6 +53,28 @@ impl Search<'_, '_> {
             (served > 0).then(|| ((Reverse(served), offer.change.rise(self.sim)), offer))
         });
         judged.min_by_key(|(rank, _)| *rank).map(|(_, offer)| offer)
+    }
+
+    /// Begins an offer that needs no new machine, because another node has room for the leader and its followers.
+    pub(super) fn move_leader(&mut self, Offer { change, terms, .. }: &Offer) {
+        let (machine, mover) = (change.remove[0], &mut *self.market.mover);
+        let Ok(trial) = mover.try_change(self.sim, change) else { return };
+        if !self.review.drain(self.sim, Removal { machine, cause: EndCause::Consolidated }) {
+            return mover.undo(self.sim, trial);
+        }
+
+        if let Some((spec, count)) = terms.pending {
+            place_followers(self.sim, &Vec::from_iter(trial.targets()), spec, count);
+        }
+        let moves = mover.keep(self.sim, trial);
+        self.review.expect_moves(&moves);
+        self.sim.takes[machine] = false;
+        for (_, target) in moves {
+            let verdict = &mut self.review.machines[target].verdict;
+            if *verdict == Verdict::Open {
+                *verdict = Verdict::Fixed(Keep::NeededByPending);
+            }
+        }
     }
 
     /// The machines that have a leader of such a pod, no room for it, and no reason to stay.

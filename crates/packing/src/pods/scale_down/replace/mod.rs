@@ -6,11 +6,11 @@ mod savings;
 
 use super::change::Mover;
 use super::market::{Market, Offer, Terms};
-use super::score::{self, Score};
 use super::spread;
 use super::verdict::{Review, Verdict};
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
+use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::{Decision, Keep};
 use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
@@ -40,10 +40,10 @@ pub(super) fn for_followers<'a>(
     let mover = &mut Mover::of(sim, grown, review);
     let mut search =
         Search { unsettled: unsettled(sim, review), market: Market { mover, probes }, sim, review };
-    if let Some(offer) =
-        stranded.into_iter().take(SINGLE_NODES_MAX).find_map(|left| search.for_followers(left))
-    {
-        search.begin(offer, decision);
+    match stranded.into_iter().take(SINGLE_NODES_MAX).find_map(|left| search.for_followers(left)) {
+        Some(offer) if offer.change.add.is_empty() => search.move_leader(&offer),
+        Some(offer) => search.begin(offer, decision),
+        None => {}
     }
 }
 

@@ -3,10 +3,10 @@
 
 use super::{SINGLE_NODES_MAX, Search, preferred};
 use crate::fleet::MachineIx;
+use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_down::change::{Room, Stuck};
 use crate::pods::scale_down::market::{Offer, Terms};
-use crate::pods::scale_down::score::{self, Score};
 use crate::pods::scale_down::spread;
 use crate::pods::scale_down::verdict::Verdict;
 use crate::pods::{keep, purchase};
@@ -19,28 +19,22 @@ use ostler_model::{EndCause, Millis, Price};
 const LARGEST_SET: usize = 128;
 /// How many offers are checked pod by pod.
 const FINALISTS: usize = 20;
-/// The most machines that are added to an offer which the scheduler would not fill as planned.
-const MOST_ADDED: usize = 8;
-/// Moving a pod to a new machine costs as much as running it for so many percent of `unneeded`.
-const MOVE_COST_PERCENT: u64 = 200;
 
 impl Search<'_, '_> {
     /// The offer that saves the most, once its machines have wasted what moving their pods costs.
     pub(super) fn for_savings(&mut self, mut machines: Vec<MachineIx>) -> Option<Offer> {
-        machines.retain(|&machine| self.is_candidate(machine));
+        machines.retain(|&machine| self.is_candidate(machine) && !self.sim.machine(machine).has_bounced_pods);
         let order: Vec<MachineIx> =
             machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
 
         let chosen = self.for_pinned_spread(&order, &machines).or_else(|| self.for_wasteful(&order))?;
         let ripe = self.ripe(&chosen);
 
-        // Those that have waited go ahead only if they bring most of the saving, or the rest could not be had any more.
-        let half = Price(chosen.change.saving(self.sim).0 / 2);
         let mut found = self.offers(&ripe, Some(purchase::search(self.sim.problem)));
         if ripe == chosen.change.remove {
             found.push(chosen);
         }
-        self.best(found).filter(|offer| offer.change.saving(self.sim) > half)
+        self.best(found)
     }
 
     /// The hosts that pin a spread go first, with as few wasteful ones as pay for that. The rest can then simply be removed.
@@ -127,7 +121,7 @@ impl Search<'_, '_> {
         let (price, saving) = (change.price(sim), change.saving(sim));
         let worth = change.remove.iter().filter_map(|&old| self.review.worth.of_machine(sim, old));
         let moved = worth.fold(0, u64::saturating_add).min((price - saving).0);
-        (moved.saturating_mul(MOVE_COST_PERCENT) / saving.0.max(1)).max(100)
+        (moved.saturating_mul(problem.tuning.move_cost_percent) / saving.0.max(1)).max(100)
     }
 
     /// With the cheapest mix of pools and with a single one, as far as they pay.
@@ -138,13 +132,15 @@ impl Search<'_, '_> {
         let terms = Terms { old_first, search, ..preferred(self.sim, old) };
         let worth = |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec).unwrap_or(0));
         let is_promising = |rest: &[Room]| price > 0 && rest.iter().map(worth).sum::<u128>() <= most;
+        let tuning = self.sim.problem.tuning;
         let mut offer = |terms| {
             self.market
                 .offer(self.sim, old, terms, is_promising, None)
                 .filter(|one| one.change.pays(self.sim))
         };
         let Some(mixed) = offer(terms) else { return Vec::new() };
-        let has_several = mixed.change.add.iter().map(|(_, count)| count).sum::<u64>() > 1;
+        let has_several =
+            tuning.offers_one_type && mixed.change.add.iter().map(|(_, count)| count).sum::<u64>() > 1;
         let uniform = has_several.then(|| offer(Terms { uniform: true, ..terms })).flatten();
         [Some(mixed), uniform].into_iter().flatten().collect()
     }
@@ -160,51 +156,17 @@ impl Search<'_, '_> {
         best
     }
 
-    /// Pods move one machine at a time, which packs less tightly than planned. So an offer may have to replace fewer
-    /// machines, or buy more.
-    fn made_possible(&mut self, offer: Offer, to_beat: Option<Price>) -> Option<Offer> {
-        if !self.beats(&offer, to_beat) {
-            return None;
-        }
-        let Some(first) = self.stuck(&offer) else { return Some(offer) };
-
-        self.with_fewer_old(offer.clone(), first.0, to_beat)
-            .or_else(|| self.with_more_new(offer, first, to_beat))
-    }
-
-    /// Leaves out the old machines that would be stuck, beginning with this one.
-    fn with_fewer_old(
-        &mut self,
-        mut offer: Offer,
-        mut machine: MachineIx,
-        to_beat: Option<Price>,
-    ) -> Option<Offer> {
-        loop {
-            offer.change.remove.retain(|&old| old != machine);
+    /// Pods move one machine at a time, which packs less tightly than planned. So a machine is added wherever a
+    /// pod would be stuck, for as long as the offer saves enough.
+    fn made_possible(&mut self, mut offer: Offer, to_beat: Option<Price>) -> Option<Offer> {
+        for _ in 0..=self.sim.problem.tuning.most_added_machines {
             if !self.beats(&offer, to_beat) {
                 return None;
             }
-            let Some((next, _)) = self.stuck(&offer) else { return Some(offer) };
-            machine = next;
-        }
-    }
-
-    /// Adds a machine wherever a pod would be stuck, beginning with this one.
-    fn with_more_new(
-        &mut self,
-        mut offer: Offer,
-        mut stuck: (MachineIx, Stuck),
-        to_beat: Option<Price>,
-    ) -> Option<Offer> {
-        for _ in 0..MOST_ADDED {
+            let Some(stuck) = self.stuck(&offer) else { return Some(offer) };
             let (machine, Stuck::Pod(pod)) = stuck else { return None };
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
             offer = self.market.enlarged(self.sim, &offer, machine, spec)?;
-            if !self.beats(&offer, to_beat) {
-                return None;
-            }
-            let Some(next) = self.stuck(&offer) else { return Some(offer) };
-            stuck = next;
         }
         None
     }
@@ -215,7 +177,8 @@ impl Search<'_, '_> {
 
     /// An offer must not rest on luck, since a failed one has cost a launch too.
     fn stuck(&mut self, offer: &Offer) -> Option<(MachineIx, Stuck)> {
-        let scores = core::iter::once(score::scheduler as Score).chain(score::DEVIATIONS);
+        let deviations = self.sim.problem.tuning.allows_for_deviations.then_some(score::DEVIATIONS);
+        let scores = core::iter::once(score::scheduler as Score).chain(deviations.into_iter().flatten());
         self.market.stuck(self.sim, self.review, offer, scores)
     }
 

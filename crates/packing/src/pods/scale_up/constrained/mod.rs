@@ -33,10 +33,6 @@ const ROUNDS: [Hosts; 4] = [Hosts::Later, Hosts::AsTheyAre, Hosts::AsTheyAre, Ho
 
 /// So many of the cheapest plans are rehearsed.
 const FINALISTS: usize = 12;
-/// A plan may cost so many percent more than the cheapest, if the scheduler would then need fewer further machines.
-const PREMIUM_PERCENT: u128 = 3;
-/// The same if it keeps a follower from being stranded. Beyond that, replacing the leader's node later is cheaper.
-const FOLLOWERS_PREMIUM_PERCENT: u128 = 20;
 
 /// Opens machines for the groups that are not plain. Plain ones are placed too if that is cheaper than packing them afterwards.
 pub(super) fn open(
@@ -186,8 +182,8 @@ impl Search<'_, '_> {
         let mut best = (true, u128::MAX, 0);
         for (n, one) in found[..rivals].iter().enumerate() {
             let exceeds = |premium: u128| one.score.cost() * 100 > cheapest.cost() * (100 + premium);
-            let is_dear = exceeds(PREMIUM_PERCENT);
-            if exceeds(FOLLOWERS_PREMIUM_PERCENT) || is_dear && !best.0 {
+            let is_dear = exceeds(self.sim.problem.tuning.premium_percent);
+            if exceeds(self.sim.problem.tuning.follower_premium_percent) || is_dear && !best.0 {
                 break;
             }
 

@@ -3,9 +3,11 @@
 
 use super::demand::Demand;
 use crate::pods::ledger::NodeIx;
-use crate::pods::scale_down::score;
+use crate::pods::predict::score;
+use crate::pods::predict::{Feasible, Order, PodMove, Variant, predict};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
+use core::convert::Infallible;
 use ostler_model::OfferingIx;
 
 /// What the scheduler leaves over.
@@ -17,8 +19,9 @@ pub(super) struct Leftovers {
     pub(super) any_is_stranded: bool,
 }
 
-/// Lets a model of the scheduler place so many pods of each app on empty machines of these offerings. It takes the apps one after the
-/// other, then from the last to the first, and then in turns.
+const ORDERS: [Order; 3] = [Order::AsGiven, Order::Reversed, Order::InTurns];
+
+/// Predicts how the scheduler places so many pods of each app on empty machines of these offerings.
 pub(super) fn leftovers(
     sim: &mut Simulation<'_>,
     demand: &Demand,
@@ -32,19 +35,22 @@ pub(super) fn leftovers(
         .collect();
     let empty = sim.ledger.mark();
 
-    let forward: Vec<(u64, usize)> =
-        counts.iter().zip(0..).flat_map(|(&count, app)| (0..count).map(move |nth| (nth, app))).collect();
-    let backward = forward.iter().rev().copied().collect();
-    let mut in_turns = forward.clone();
-    in_turns.sort_unstable();
-    let queues = [forward, backward, in_turns];
+    let apps: Vec<usize> =
+        counts.iter().zip(0..).flat_map(|(&count, app)| (0..count).map(move |_| app)).collect();
+    let pods: Vec<_> = apps.iter().map(|&app| PodMove { spec: demand.apps[app].spec, from: None }).collect();
+    let filter = |sim: &Simulation<'_>, pod: usize, feasible: &mut Vec<Feasible>| {
+        let app = &demand.apps[apps[pod]];
+        let fitting = app.nodes.iter().chain(&nodes).rev().filter(|&&node| sim.ledger.fits(app.spec, node));
+        feasible.extend(fitting.map(|&node| Feasible { node, taints: 0 }));
+        Ok::<(), Infallible>(())
+    };
 
     let mut found = Leftovers::default();
-    for queue in &queues {
-        let left = schedule(sim, demand, &nodes, queue.iter().map(|&(_, app)| app).collect());
-        for app in left {
+    for order in ORDERS {
+        let Ok(places) = predict(sim, &pods, Variant { order, score: score::scheduler }, filter);
+        for (&app, _) in apps.iter().zip(places).filter(|(_, place)| place.is_none()) {
             match cheapest_machine(sim, demand, app) {
-                Some(cost) => found.cost += u128::from(cost) / queues.len() as u128,
+                Some(cost) => found.cost += u128::from(cost) / ORDERS.len() as u128,
                 None => found.any_is_stranded = true,
             }
         }
@@ -53,25 +59,6 @@ pub(super) fn leftovers(
 
     sim.ledger.back_to(start);
     found
-}
-
-/// Returns the app of each pod that is left.
-fn schedule(sim: &mut Simulation<'_>, demand: &Demand, new: &[NodeIx], mut queue: Vec<usize>) -> Vec<usize> {
-    loop {
-        let before = queue.len();
-        for app in core::mem::take(&mut queue) {
-            let own = &demand.apps[app];
-            let fitting =
-                own.nodes.iter().chain(new).copied().filter(|&node| sim.ledger.fits(own.spec, node));
-            match fitting.max_by_key(|&node| score::scheduler(&sim.ledger, own.spec, node)) {
-                Some(node) => _ = sim.ledger.place(own.spec, node),
-                None => queue.push(app),
-            }
-        }
-        if queue.len() == before {
-            return queue;
-        }
-    }
 }
 
 fn cheapest_machine(sim: &mut Simulation<'_>, demand: &Demand, app: usize) -> Option<u64> {

@@ -1,5 +1,6 @@
 //! The answer carried out: drains taken back, new records, drains.
 
+use super::bounces;
 use super::problem::Question;
 use super::{consolidations, rules, together};
 use crate::draft::{Draft, Serial};
@@ -40,6 +41,9 @@ pub(super) fn carry_out(
     };
     remember_seats(draft, decision, record_at);
     draft.behind_a_probe = together::behind_a_probe(draft, question, decision, record_at);
+    bounces::notice_pending_pods(draft, &question.problem, decision, record_at);
+
+    let mut drained = Vec::new();
     let mut consolidated: Vec<MachineIx> =
         decision.replacements.iter().flat_map(|one| &one.remove).copied().collect();
     for removal in &decision.removals {
@@ -50,16 +54,16 @@ pub(super) fn carry_out(
             if ran && !runs(draft) {
                 rules::count_drain(draft, &question.problem, removal);
                 let machine = &question.problem.machines[removal.machine];
-                if matches!(removal.cause, EndCause::Underused | EndCause::Consolidated)
-                    && !machine.is_being_replaced()
-                {
-                    consolidated.push(removal.machine);
+                if matches!(removal.cause, EndCause::Underused | EndCause::Consolidated) {
+                    drained.push(removal.machine);
+                    consolidated.extend((!machine.is_being_replaced()).then_some(removal.machine));
                 }
                 draft.memory.kube.nodes.update(&NodeId::new(&*machine.name), |node| node.unneeded = None);
             }
         }
     }
     consolidations::begin(draft, &question.problem, decision, &consolidated);
+    bounces::remember_moves(draft, &question.problem, &drained);
     for replacement in &decision.replacements {
         let node = |machine: &MachineIx| {
             let node = question.problem.machines[*machine].node?;
@@ -71,6 +75,7 @@ pub(super) fn carry_out(
             let serials = launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
             new.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
         }
+        bounces::notice_replacement(draft, &question.problem, replacement, &new);
         draft.memory.kube.changes.push(ActiveChange::begin(old, new, draft.snapshot.now));
     }
 

@@ -35,7 +35,7 @@ pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
                     .map(|((n, _), _)| n),
             );
         }
-        if !part.is_moving() {
+        if !part.is_moving() && part.load() == last.load {
             steady_since.extend(
                 problem
                     .each_offering()

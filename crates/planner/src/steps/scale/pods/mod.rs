@@ -3,6 +3,7 @@
 //! [`scale`] lists the steps, and `ARCHITECTURE.md` explains them.
 
 mod answer;
+mod bounces;
 mod changes;
 mod consolidations;
 mod doubts;

@@ -1,5 +1,6 @@
 //! Describes records, nodes and offerings as a question for `packing::pods`.
 
+use super::bounces;
 use super::{consolidations, failed_drains, learn, offerings, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
@@ -15,6 +16,7 @@ use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{ChangeIx, EndCause, LaunchCause, NodeId, OfferingId, OfferingIx, Price, Timestamp};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Decision, Keep, Machine, OfferingOption, Problem, Turn};
+use ostler_packing::pods::tuning::Tuning;
 
 /// The question, and which record each of its machines is.
 pub(super) struct Question<'a> {
@@ -28,7 +30,9 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
     let snapshot = draft.snapshot;
     let mut offerings = offerings::options(draft, cluster);
     markets::level_prices(&snapshot.offerings, &mut offerings);
-    if cluster.pods.iter().any(|pod| pod.waits()) {
+    if cluster.pods.iter().any(|pod| pod.waits())
+        && Tuning::without(&policy.ablated_rules).saves_the_last_places
+    {
         for offering in places::too_small(draft) {
             offerings[offering].recently_failed = true;
         }
@@ -56,7 +60,9 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
     };
     rules::apply(&mut problem);
     consolidations::recall(draft, &mut problem);
-    Question { problem, serials }
+    let mut question = Question { problem, serials };
+    bounces::recall(draft, &mut question);
+    question
 }
 
 fn machines(
@@ -123,6 +129,7 @@ fn machines(
             price,
             outdated: is_outdated(draft, instance),
             broken: false,
+            has_bounced_pods: false,
             keep: keep(draft, policy, instance, node.map(|node| &cluster.nodes[node])),
             unneeded_since: memory.and_then(|memory| {
                 memory

@@ -4,7 +4,7 @@ use crate::pods::ledger::{Ledger, NodeIx};
 use ostler_model::kube::HOSTNAME;
 
 /// How good a node is for a pod; the highest wins.
-pub(super) type Score = fn(&Ledger<'_>, u32, NodeIx) -> i64;
+pub(in crate::pods) type Score = fn(&Ledger<'_>, u32, NodeIx) -> i64;
 
 /// CPU and memory, in 2^-20 of the node.
 fn parts(amounts: &[i64], has: &[i64]) -> [i64; 2] {
@@ -13,15 +13,12 @@ fn parts(amounts: &[i64], has: &[i64]) -> [i64; 2] {
 
 fn part(amount: i64, has: i64) -> i64 {
     let (amount, has) = (amount.min(has).max(0), has.max(1));
-    // Large plans spend much of their time here, and only amounts from 8 TiB need the slow division of 128 bits.
-    match amount.checked_mul(1 << 20) {
-        Some(scaled) => scaled / has,
-        None => ((i128::from(amount) << 20) / i128::from(has)) as i64,
-    }
+    // Large plans spend much of their time here, and dividing integers takes several times as long.
+    (amount as f64 / has as f64 * f64::from(1 << 20)) as i64
 }
 
 /// The best that could happen: the room has the proportions of the pod. This is the square of the cosine between them.
-pub(super) fn tightest(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+pub(in crate::pods) fn tightest(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
     let has = ledger.capacity(node);
     let (ask, free) = (parts(ledger.request(spec), has), parts(ledger.free(node), has));
     let dot = |a: [i64; 2], b: [i64; 2]| i128::from(a[0] * b[0] + a[1] * b[1]);
@@ -38,7 +35,8 @@ pub(in crate::pods) fn scheduler(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -
 }
 
 /// What the scheduler might do instead. It also weighs zones and images, and chooses among equal nodes at random.
-pub(super) const DEVIATIONS: [Score; 4] = [deviating::<1>, deviating::<2>, deviating::<3>, deviating::<4>];
+pub(in crate::pods) const DEVIATIONS: [Score; 4] =
+    [deviating::<1>, deviating::<2>, deviating::<3>, deviating::<4>];
 
 /// Adds or takes up to half a node. That depends only on amounts, so that the same cluster gives the same plan.
 fn deviating<const SEED: i64>(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {

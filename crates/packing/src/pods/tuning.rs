@@ -1,0 +1,126 @@
+//! The choices of the planner that rest on measurements. None of them is a setting.
+//!
+//! `cargo xtask ablate` turns off one of the [`RULES`] at a time, and shows what it is worth.
+
+use alloc::sync::Arc;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Tuning {
+    /// Machines are chosen for all pods that the scheduler will mix on them, not only for the pending ones.
+    pub buys_for_the_mix: bool,
+    /// While the cluster grows, even a few pods get a node of the usual size.
+    pub expects_growth: bool,
+    /// A few pods in a quiet cluster get the cheapest machines that hold them.
+    pub buys_exactly_for_few_pods: bool,
+    /// How much of the last nodes is expected to stay unused if most pods are pending. Less gives larger nodes.
+    pub base_unfilled_percent: u128,
+    /// The same for nodes that are added later. Small ones are more likely to become empty without evictions.
+    pub peak_unfilled_percent: u128,
+    /// A launch may cost so much more than the cheapest, if the scheduler would then need fewer further machines.
+    pub premium_percent: u128,
+    /// The same if it leaves room for a follower. Beyond that, replacing the leader's node later is cheaper.
+    pub follower_premium_percent: u128,
+    /// A launch that reaches a maximum leaves room for what the scheduler packs less tightly.
+    pub leaves_room_at_a_maximum: bool,
+    /// While the places under a maximum run out, small machines are a last resort.
+    pub saves_the_last_places: bool,
+    /// Of nodes that start together, the cheaper ones are filled first.
+    pub ranks_new_nodes: bool,
+    /// The emptiest nodes of each zone are closed.
+    pub closes_the_emptiest: bool,
+    /// A node that only unmovable pods of little worth keep is closed.
+    pub closes_overpriced_nodes: bool,
+    /// An unneeded node is closed for the last quarter of its wait.
+    pub closes_before_a_removal: bool,
+    /// While a leader moves, the nodes without room for its followers are closed.
+    pub steers_leaders: bool,
+    /// A leader's node may be replaced by a larger one than its pods need.
+    pub tries_each_offering_for_a_leader: bool,
+    /// A node that is unneeded already counts as half as full.
+    pub prefers_waiting_nodes: bool,
+    /// While the load does not change at all, one wait covers all further changes.
+    pub waits_once_at_a_steady_load: bool,
+    /// Moving a pod to a new machine costs as much as running it for this share of `unneeded`.
+    pub move_cost_percent: u64,
+    /// A replacement is also tried with machines of a single offering.
+    pub offers_one_type: bool,
+    /// So many machines may be added to a replacement that the scheduler would not fill as planned.
+    pub most_added_machines: usize,
+    /// A replacement must also work if the scheduler deviates from its model.
+    pub allows_for_deviations: bool,
+    /// A replacement must also work if all of its old nodes are drained at once.
+    pub allows_for_parallel_drains: bool,
+    /// At the same load, pods are moved again only once the bill has fallen.
+    pub moves_again_only_for_less: bool,
+    /// Moved pods that needed a machine again stay there for a while.
+    pub backs_off_after_a_bounce: bool,
+}
+
+const DEFAULT: Tuning = Tuning {
+    buys_for_the_mix: true,
+    expects_growth: true,
+    buys_exactly_for_few_pods: true,
+    base_unfilled_percent: 5,
+    peak_unfilled_percent: 40,
+    premium_percent: 3,
+    follower_premium_percent: 20,
+    leaves_room_at_a_maximum: true,
+    saves_the_last_places: true,
+    ranks_new_nodes: true,
+    closes_the_emptiest: true,
+    closes_overpriced_nodes: true,
+    closes_before_a_removal: true,
+    steers_leaders: true,
+    tries_each_offering_for_a_leader: true,
+    prefers_waiting_nodes: true,
+    waits_once_at_a_steady_load: true,
+    move_cost_percent: 200,
+    offers_one_type: true,
+    most_added_machines: 8,
+    allows_for_deviations: true,
+    allows_for_parallel_drains: true,
+    moves_again_only_for_less: true,
+    backs_off_after_a_bounce: true,
+};
+
+/// A name, and how to turn the rule off.
+pub type Rule = (&'static str, fn(&mut Tuning));
+
+/// Each of these has a scenario that fails without it.
+pub const RULES: &[Rule] = &[
+    ("mix", |tuning| tuning.buys_for_the_mix = false),
+    ("growth", |tuning| tuning.expects_growth = false),
+    ("few-pods", |tuning| tuning.buys_exactly_for_few_pods = false),
+    ("base-nodes", |tuning| tuning.base_unfilled_percent = tuning.peak_unfilled_percent),
+    ("premium", |tuning| tuning.premium_percent = 0),
+    ("follower-premium", |tuning| tuning.follower_premium_percent = tuning.premium_percent),
+    ("tight-fit", |tuning| tuning.leaves_room_at_a_maximum = false),
+    ("foresight", |tuning| tuning.saves_the_last_places = false),
+    ("reserved", |tuning| tuning.ranks_new_nodes = false),
+    ("emptiest", |tuning| tuning.closes_the_emptiest = false),
+    ("overpriced", |tuning| tuning.closes_overpriced_nodes = false),
+    ("early-closing", |tuning| tuning.closes_before_a_removal = false),
+    ("steering", |tuning| tuning.steers_leaders = false),
+    ("swaps", |tuning| tuning.tries_each_offering_for_a_leader = false),
+    ("waiting-first", |tuning| tuning.prefers_waiting_nodes = false),
+    ("steady-wait", |tuning| tuning.waits_once_at_a_steady_load = false),
+    ("move-cost", |tuning| tuning.move_cost_percent = 0),
+    ("uniform", |tuning| tuning.offers_one_type = false),
+    ("more-machines", |tuning| tuning.most_added_machines = 0),
+    ("deviations", |tuning| tuning.allows_for_deviations = false),
+    ("drains-at-once", |tuning| tuning.allows_for_parallel_drains = false),
+    ("same-bill", |tuning| tuning.moves_again_only_for_less = false),
+    ("bounces", |tuning| tuning.backs_off_after_a_bounce = false),
+];
+
+impl Tuning {
+    pub fn without(names: &[Arc<str>]) -> Self {
+        let mut tuning = DEFAULT;
+        for (name, turn_off) in RULES {
+            if names.iter().any(|one| **one == **name) {
+                turn_off(&mut tuning);
+            }
+        }
+        tuning
+    }
+}
