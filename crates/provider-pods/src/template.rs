@@ -2,6 +2,7 @@
 
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use ostler_kube_client::{is_label_value, label_value};
+use ostler_model::kube::moves::MARKS;
 use ostler_model::{CloudId, FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, ProviderError, tags, variables};
 use serde::Deserialize;
@@ -10,6 +11,8 @@ use std::collections::BTreeMap;
 
 /// The label with the pool, for `kubectl get pods -L ostler.dev/pool`.
 const POOL: &str = "ostler.dev/pool";
+/// Only the workers of a Polars cluster have this variable.
+const POLARS_WORKER: &str = "PC_CUBLET__instance_id";
 /// Variables whose names end like this hold secrets.
 const SECRETS: [&str; 3] = ["TOKEN", "PASSWORD", "SECRET"];
 
@@ -63,6 +66,12 @@ pub(crate) fn pod(
     labels.insert(POOL.to_owned(), label_value(spec.pool.as_str()));
     let mut annotations = texts("annotations");
     annotations.extend(ostler_kube_client::annotations(tags));
+    // The scheduler may start a query on a worker at any time, and the query fails if that worker is evicted.
+    if spec.environment.contains_key(POLARS_WORKER) {
+        for (key, value) in MARKS {
+            annotations.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        }
+    }
     let mut pod = DynamicObject::new(id.as_str(), kind);
     pod.metadata = ObjectMeta { labels: Some(labels), annotations: Some(annotations), ..pod.metadata };
     let mut pod_spec = template["spec"].clone();
@@ -184,6 +193,21 @@ mod tests {
             (&*annotations["note"], &*annotations["cost.center"], &*annotations[tags::SITE]),
             ("kept", "4 711", "s")
         );
+    }
+
+    #[test]
+    fn polars_workers_are_protected_unless_their_template_says_otherwise() {
+        let marks = |environment: &[(&str, &str)], own: Value| {
+            let template =
+                json!({"metadata": {"annotations": own}, "spec": {"containers": [{"name": "worker"}]}});
+            let annotations = made(&spec(environment), &template).unwrap().metadata.annotations.unwrap();
+            MARKS.map(|(key, _)| annotations.get(key).cloned().unwrap_or_default())
+        };
+        let polars = [(POLARS_WORKER, "i-1")];
+
+        assert_eq!(marks(&polars, json!({})), ["true", "false"]);
+        assert_eq!(marks(&polars, json!({"karpenter.sh/do-not-disrupt": "30m"})), ["30m", "false"]);
+        assert_eq!(marks(&[], json!({})), ["", ""]);
     }
 
     #[test]
