@@ -31,7 +31,7 @@ providers:
   here:
     type: process
     command: >-
-      exec ray start --block --address="$RAY_ADDRESS" --temp-dir="/tmp/ostler/$OSTLER_INSTANCE_ID"
+      exec ray start --block --address="$RAY_ADDRESS" --temp-dir="/tmp/ray/$OSTLER_INSTANCE_ID"
       --num-cpus="$OSTLER_NUM_CPUS" --num-gpus="$OSTLER_NUM_GPUS" --resources="$OSTLER_RESOURCES"
       ${OSTLER_MEMORY:+--memory="$OSTLER_MEMORY"}
       ${OSTLER_OBJECT_STORE_MEMORY:+--object-store-memory="$OSTLER_OBJECT_STORE_MEMORY"}

@@ -17,7 +17,7 @@ provider:
   # Starts one worker, in the foreground. Ostler sets the variables from the node type below. Workers on the same
   # machine need separate temporary directories.
   command: >-
-    exec ray start --block --address="$RAY_ADDRESS" --temp-dir="/tmp/ostler/$OSTLER_INSTANCE_ID"
+    exec ray start --block --address="$RAY_ADDRESS" --temp-dir="/tmp/ray/$OSTLER_INSTANCE_ID"
     --num-cpus="$OSTLER_NUM_CPUS" --num-gpus="$OSTLER_NUM_GPUS" --resources="$OSTLER_RESOURCES"
     ${OSTLER_MEMORY:+--memory="$OSTLER_MEMORY"}
     ${OSTLER_OBJECT_STORE_MEMORY:+--object-store-memory="$OSTLER_OBJECT_STORE_MEMORY"}

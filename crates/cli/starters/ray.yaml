@@ -25,7 +25,7 @@ providers:
     type: process
     # Starts one worker in the foreground. Ostler sets the variables from the worker's pool.
     command: >-
-      exec ray start --block --address="$RAY_ADDRESS" --temp-dir="/tmp/ostler/$OSTLER_INSTANCE_ID"
+      exec ray start --block --address="$RAY_ADDRESS" --temp-dir="/tmp/ray/$OSTLER_INSTANCE_ID"
       --num-cpus="$OSTLER_NUM_CPUS" --num-gpus="$OSTLER_NUM_GPUS" --resources="$OSTLER_RESOURCES"
 
 # To allow `ostler pause`, `drain`, `protect` and `cap`, create a token and name it here:
