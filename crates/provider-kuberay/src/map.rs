@@ -28,6 +28,9 @@ pub(crate) struct Group {
     pub(crate) suspended: bool,
     /// `scaleStrategy.workersToDelete`
     pub(crate) to_delete: Vec<String>,
+    /// `scaleStrategy.scaleGate`, with which other controllers say that the group cannot grow.
+    pub(crate) gates: Vec<String>,
+    pub(crate) has_scale_strategy: bool,
 }
 
 impl Group {
@@ -42,6 +45,8 @@ impl Group {
             hosts: spec.num_of_hosts.unwrap_or(1).max(1),
             suspended: cluster_suspended || spec.suspend.unwrap_or(false),
             to_delete: strategy.workers_to_delete.unwrap_or_default(),
+            gates: strategy.scale_gate.into_iter().flatten().map(|gate| one_line(&gate.kind)).collect(),
+            has_scale_strategy: spec.scale_strategy.is_some(),
         }
     }
 
@@ -52,7 +57,7 @@ impl Group {
 }
 
 pub(crate) fn groups(cluster: &RayCluster) -> Vec<Group> {
-    let suspended = cluster.spec.suspend.unwrap_or(false);
+    let suspended = [cluster.spec.suspend, cluster.spec.idle_suspend].contains(&Some(true));
     let groups = cluster.spec.worker_group_specs.iter().flatten();
     groups.map(|group| Group::new(group, suspended)).collect()
 }

@@ -17,6 +17,7 @@ pub(crate) struct RayCluster {
 pub(crate) struct ClusterSpec {
     pub(crate) enable_in_tree_autoscaling: Option<bool>,
     pub(crate) suspend: Option<bool>,
+    pub(crate) idle_suspend: Option<bool>,
     pub(crate) worker_group_specs: Option<Vec<WorkerGroup>>,
 }
 
@@ -36,6 +37,13 @@ pub(crate) struct WorkerGroup {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ScaleStrategy {
     pub(crate) workers_to_delete: Option<Vec<String>>,
+    pub(crate) scale_gate: Option<Vec<ScaleGate>>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct ScaleGate {
+    #[serde(rename = "type")]
+    pub(crate) kind: String,
 }
 
 #[derive(Debug, Clone, Deserialize)]

@@ -123,12 +123,19 @@ impl State {
             let text = format!("KubeRay cannot create a pod for worker group {name}: {}", trouble.text);
             error(trouble.class, NOT_CREATED, text)
         });
+        let gated = (!group.gates.is_empty()).then(|| {
+            error(
+                FailureClass::Quota,
+                FULL,
+                format!("worker group {name} has the scaleGate {}", group.gates.join(", ")),
+            )
+        });
         replicas::Group {
             min: group.min,
             max: group.max,
             hosts: group.hosts,
-            closed: group.suspended.then(suspended),
-            failure,
+            closed: group.suspended.then(suspended).or(gated.clone()),
+            failure: failure.or(gated),
             ..replicas::Group::new(group.target(), members)
         }
     }

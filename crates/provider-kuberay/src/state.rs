@@ -150,6 +150,13 @@ impl State {
         let mut changes = Vec::new();
         for (index, (group, old)) in self.groups.iter().zip(groups(cluster)).enumerate() {
             if *group != old {
+                // Creating `scaleStrategy` must not erase one that another controller has just written.
+                if !old.has_scale_strategy {
+                    changes.push(test(
+                        pointer(["metadata", "resourceVersion"]),
+                        &cluster.metadata.resource_version,
+                    ));
+                }
                 changes.extend(self.group_patch(index, group, &old));
             }
         }
@@ -184,7 +191,11 @@ impl State {
         // The operator never removes the names of pods that are gone.
         let to_delete: Vec<&String> =
             group.to_delete.iter().filter(|name| self.worker(name).is_some()).collect();
-        patch.push(add(path("scaleStrategy"), json!({ "workersToDelete": to_delete })));
+        patch.push(if old.has_scale_strategy {
+            add(path("scaleStrategy").with_trailing_token("workersToDelete"), json!(to_delete))
+        } else {
+            add(path("scaleStrategy"), json!({ "workersToDelete": to_delete }))
+        });
         patch
     }
 }

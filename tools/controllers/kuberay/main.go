@@ -1,7 +1,7 @@
 // The RayCluster controller of KubeRay, for tests: its code as released, in a small program of our own.
 //
-// The released program also serves webhooks, RayJobs and RayServices. It only compiles with an older controller-runtime, and that with an
-// older client-go; this one shares the compiled packages of tools/kube-lab, which are most of the work.
+// The released program also serves webhooks, RayJobs and RayServices. This one is faster to build, because it
+// shares the compiled packages of tools/kube-lab, which are most of the work.
 package main
 
 import (
@@ -30,6 +30,6 @@ func main() {
 	manager, err := ctrl.NewManager(config, ctrl.Options{Scheme: types, Metrics: server.Options{BindAddress: "0"}})
 	utilruntime.Must(err)
 	ctx := context.Background()
-	utilruntime.Must(ray.NewReconciler(ctx, manager, ray.RayClusterReconcilerOptions{}).SetupWithManager(manager, 1))
+	utilruntime.Must(ray.NewReconciler(manager, ray.RayClusterReconcilerOptions{}).SetupWithManager(manager, 1))
 	utilruntime.Must(manager.Start(ctx))
 }

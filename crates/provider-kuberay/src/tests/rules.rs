@@ -328,3 +328,25 @@ fn hosts_that_an_older_operator_does_not_link_are_reported() {
     }
     assert!(callers.settle().listing(&"demo".into()).warnings[0].contains("RayMultiHostIndexing"));
 }
+
+#[test]
+fn a_gated_group_does_not_grow_and_keeps_its_gate_when_it_shrinks() {
+    let strategy = json!({"scaleGate": [{"type": "queue.example/no-quota"}], "futureField": 1});
+    let mut callers =
+        Callers::new(World::new(&[("gated", json!({"replicas": 1, "scaleStrategy": strategy}))]), None);
+    callers.world.objects().reconcile();
+    callers.look();
+
+    callers.launch("gated", "a");
+    let refusals: Vec<String> = callers.look().1.into_values().map(|refusal| refusal.to_string()).collect();
+    assert_eq!(refusals, ["worker group gated has the scaleGate queue.example/no-quota [OSTLER-P505]"]);
+
+    callers.end(&callers.world.pods("gated")[0]);
+    callers.look();
+    assert_eq!(callers.world.replicas(0), 0);
+    let written = callers.world.objects().cluster["spec"]["workerGroupSpecs"][0]["scaleStrategy"].clone();
+    assert_eq!(
+        [&written["scaleGate"], &written["futureField"]],
+        [&strategy["scaleGate"], &strategy["futureField"]]
+    );
+}
