@@ -205,7 +205,13 @@ pub(crate) fn workload_view(workload: &WorkloadStatus, now: Timestamp, language:
         states: report.iter().flat_map(|report| report.states_of(pool)).collect(),
         trouble: pool_trouble(pool, words, now, language),
     };
-    let machine = |one| machine_view(one, words, now, language);
+    let is_shadow = report.is_some_and(|report| report.hold == Some(ostler_planner::HoldReason::Shadow));
+    let machine = |one: &InstanceReport| {
+        let view = machine_view(one, words, now, language);
+        // A shadow keeps no records, so each plan meets the machine for the first time.
+        let is_age_unknown = is_shadow && report.is_some_and(|report| report.at == one.since);
+        if is_age_unknown { MachineView { since: "-".to_owned(), ..view } } else { view }
+    };
     WorkloadView {
         name: workload.workload.to_string(),
         kind: workload.kind.clone(),

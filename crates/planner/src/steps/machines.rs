@@ -36,7 +36,8 @@ pub(crate) fn machines(draft: &mut Draft<'_>, state: &WorkloadState) {
 
 /// Reports machines without proof of ownership. An operator's adoption is forgotten once its machine is gone.
 fn review_unowned(draft: &mut Draft<'_>, machines: &[&CloudInstance]) {
-    if !draft.report.unowned.is_empty() {
+    // Beside a shadow, these are the machines that the other autoscaler is starting.
+    if !draft.report.unowned.is_empty() && !draft.snapshot.policy.is_shadow() {
         let reason = Reason::owner_unknown(&draft.report.unowned);
         draft.note(Subject::Workload, Severity::Warning, reason);
     }
