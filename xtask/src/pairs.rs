@@ -25,7 +25,7 @@ pub(crate) struct Pairs {
     /// How many seeds to play at a time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Only this law: consolidation, types, cronjob, restarts, served, moves, unrelated, headroom, offerings, fits, renames or group.
+    /// Only this law: consolidation, types, cronjob, restarts, served, moves, unrelated, headroom, offerings, fits, renames, group or setbacks.
     #[arg(long)]
     law: Option<String>,
     /// Only this kind of workload.
@@ -99,6 +99,9 @@ fn holds(name: &str, results: &BTreeMap<u64, &Outcome>) -> bool {
     println!(
         "  second bill over first: mean {mean:.3}, {within} within {TOLERANCE}, worst {worst:.3} (seed {seed})"
     );
+    let far_above: Vec<_> =
+        ratios.iter().filter(|(ratio, ..)| *ratio > 1.2).map(|(_, seed, _)| seed).collect();
+    println!("  {} above 1.2: {far_above:?}", far_above.len());
     let is_cheap = mean < 1.005 && within * 100 >= ratios.len() * WITHIN_PERCENT;
     if !is_cheap {
         println!("---\n{}---\n{}", days[0], days[1]);

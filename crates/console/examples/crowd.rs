@@ -86,6 +86,7 @@ impl ReadModel for Crowd {
         let nodes = (0..MACHINES).filter(|n| n % 50 != 7).map(|n| self.node(n));
         let report = Report {
             emptying: Vec::new(),
+            unneeded_launches: Vec::new(),
             unowned: Vec::new(),
             held: Vec::new(),
             at,

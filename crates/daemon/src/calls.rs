@@ -131,6 +131,11 @@ impl Calls {
         said.is_outdated || said.open_launches.contains(launch)
     }
 
+    /// Only a provider that lists a launch as open can cancel it.
+    pub(crate) fn lists_as_open(&self, launch: &OpenLaunch) -> bool {
+        self.said.lock().open_launches.contains(launch)
+    }
+
     pub(crate) async fn cancel(&self, launch: &OpenLaunch) -> Result<(), Failure> {
         let _slot = self.turn().await;
         self.call(self.deadlines.terminate, self.provider.cancel(launch)).await

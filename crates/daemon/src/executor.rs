@@ -10,12 +10,15 @@ use crate::sources::within;
 use ostler_config::Deadlines;
 use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect};
+use ostler_model::InstanceId;
 use ostler_model::{
     CloudId, ClusterMark, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, LaunchToken, Millis,
     NodeId, Offering, Timeouts, Timestamp, WorkloadId,
 };
 use ostler_provider::variables::SESSION;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};
 
@@ -30,6 +33,7 @@ pub(crate) struct Executor {
     inputs: mpsc::Sender<Input>,
     slots: Arc<Semaphore>,
     installs: Installs,
+    unneeded_launches: Arc<Mutex<BTreeMap<WorkloadId, BTreeSet<InstanceId>>>>,
 }
 
 impl Executor {
@@ -40,7 +44,13 @@ impl Executor {
             inputs,
             slots: Arc::new(Semaphore::new(AT_ONCE)),
             installs: Installs::new(),
+            unneeded_launches: Arc::default(),
         }
+    }
+
+    /// Replaces the list of the workload's launches that are to be cancelled.
+    pub(crate) fn cancel_launches(&self, workload: &WorkloadId, records: &[InstanceId]) {
+        self.unneeded_launches.lock().insert(workload.clone(), records.iter().cloned().collect());
     }
 
     /// Begins an effect. `idle` is how long the node of a drain has been idle, and `alternatives` would do for a launch too.
@@ -128,7 +138,15 @@ impl Executor {
             let may_act = self.claims.hold() && !self.connections.is_shutting_down();
             self.connections.provider(&context.pool.offering.pool.provider).filter(|_| may_act)
         };
-        launch::until_decided(current, &spec, token, limit).await?;
+        let is_unneeded =
+            || self.unneeded_launches.lock().get(workload).is_some_and(|all| all.contains(&effect.instance));
+        let open = ostler_provider::OpenLaunch::of(&spec, token);
+        tokio::select! {
+            decided = launch::until_decided(current, &spec, token, limit) => decided?,
+            provider = launch::until_cancellable(current, &open, is_unneeded) => {
+                return provider.cancel(&open).await.map(|()| EffectOutcome::LaunchCancelled);
+            }
+        }
         Ok(EffectOutcome::Launched { listed_by: now() + provider.capabilities().appears_within })
     }
 

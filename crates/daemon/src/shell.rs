@@ -368,6 +368,7 @@ impl Shell {
         if config.is_some_and(|config| config.policy.is_shadow()) {
             return; // the workload's users would take what would be for what is
         }
+        self.executor.cancel_launches(workload, &plan.report.unneeded_launches);
         // A plan names demand by its place in the observation that it was made from. A newer one has other places.
         let Some(snapshot) = snapshot else { return };
         let Some((state, _)) = snapshot.seen() else {

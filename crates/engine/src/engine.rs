@@ -282,7 +282,7 @@ impl Engine {
             EffectOutcome::Done => {}
             // It means something only together with the next listing.
             EffectOutcome::Launched { .. } => session.push_report(report),
-            EffectOutcome::DrainRejected(_) | EffectOutcome::Failed(_) => {
+            EffectOutcome::LaunchCancelled | EffectOutcome::DrainRejected(_) | EffectOutcome::Failed(_) => {
                 session.push_report(report);
                 session.dirty = true;
             }

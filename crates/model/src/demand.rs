@@ -68,6 +68,16 @@ pub struct Gang {
     pub fallbacks: Vec<Vec<Bundle>>,
     /// The workload's own text about it, for people.
     pub details: alloc::string::String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topology: Option<Topology>,
+}
+
+/// Ray's `topology_strategy`: all nodes of a placement group have the same value of a label, such as a rack.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topology {
+    pub label: alloc::sync::Arc<str>,
+    /// If a part of the group is placed already, this selects the value that it has.
+    pub selector: Selector,
 }
 
 /// `count` equal parts of any request.

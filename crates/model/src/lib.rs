@@ -39,7 +39,7 @@ pub use access::Access;
 pub use backoff::Backoff;
 pub use cause::{EndCause, LaunchCause};
 pub use cloud::{CloudInstance, CloudPhase, EndNotice, TAG_PREFIX};
-pub use demand::{Bundle, Demand, Floor, Gang, Shape, Strategy, Task, Want};
+pub use demand::{Bundle, Demand, Floor, Gang, Shape, Strategy, Task, Topology, Want};
 pub use fingerprint::fingerprint;
 pub use gate::Motive;
 pub use headroom::{AutoHeadroom, PoolHeadroom};

@@ -167,6 +167,8 @@ pub enum EffectOutcome {
         /// Listings that begin later show the machine, if there is one.
         listed_by: Timestamp,
     },
+    /// The provider has withdrawn a launch that nothing needed any more, so no machine will come of it.
+    LaunchCancelled,
     /// The workload refused to drain the node because it is in use again.
     DrainRejected(String),
     /// It could not be done.

@@ -121,6 +121,9 @@ pub struct RayPolicy {
     /// Pools that launch machines only for work that asks for their accelerators or custom resources.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reserved: BTreeSet<PoolName>,
+    /// Offerings whose machines come in slices of several hosts, and how many hosts each slice has.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hosts_per_slice: BTreeMap<OfferingId, u32>,
     /// `None`: the cluster is never stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_stop: Option<IdleStop>,
@@ -309,6 +312,7 @@ impl Default for RayPolicy {
             gives_up_unneeded: true,
             conserve_gpu: true,
             reserved: BTreeSet::new(),
+            hosts_per_slice: BTreeMap::new(),
             idle_stop: None,
             headroom: Vec::new(),
             not_taken_after: default_not_taken_after(),

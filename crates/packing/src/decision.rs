@@ -77,6 +77,8 @@ pub enum Unfit {
     HeadPool,
     /// The pool is reserved for work that asks for its accelerators or custom resources.
     Reserved,
+    /// It has accelerators that the work does not request, and a type without them is about to be tried again.
+    AwaitsRetry,
     /// The pools of its group together are at the maximum.
     GroupAtMax {
         /// The maximum.

@@ -74,6 +74,9 @@ pub struct Report {
     /// The order in which nodes should become empty. It is for the workload, and is not published.
     #[serde(skip)]
     pub emptying: Vec<NodeId>,
+    /// Launches in progress that should be cancelled if their provider can. This is not published either.
+    #[serde(skip)]
+    pub unneeded_launches: Vec<InstanceId>,
 }
 
 /// What a shadow would launch and remove now.
@@ -261,6 +264,7 @@ impl Report {
             would: Vec::new(),
             would_change: WouldChange::default(),
             emptying: Vec::new(),
+            unneeded_launches: Vec::new(),
         }
     }
 
@@ -284,6 +288,7 @@ impl Report {
             would: Vec::new(),
             would_change: WouldChange::default(),
             emptying: Vec::new(),
+            unneeded_launches: Vec::new(),
         }
     }
 

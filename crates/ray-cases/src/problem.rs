@@ -148,6 +148,7 @@ fn gang(gang: &case::Gang) -> Gang {
         strategy,
         bundles: bundles(&gang.requests),
         fallbacks: gang.fallbacks.iter().map(|set| bundles(set)).collect(),
+        topology: None,
         details: gang.details.clone(),
     }
 }

@@ -2,6 +2,7 @@
 //! all fleets. More choice must never hurt, and whatever fits is served.
 
 mod day;
+mod setbacks;
 
 use crate::pairs::Pair;
 use crate::random::Random;
@@ -33,15 +34,23 @@ pub enum Law {
     Group,
     /// More machine types do not raise the bill.
     Types,
+    /// With short refusals and spot notices, the policy `ray` costs no more than `ray-exact`.
+    Setbacks,
 }
 
 impl Law {
     /// Those that apply to a workload. Polars has no groups, and takes its pools in the order of the configuration.
     pub const fn of(workload: Workload) -> &'static [Self] {
         match workload {
-            Workload::Ray => {
-                &[Self::Fits, Self::Served, Self::Restarts, Self::Renames, Self::Group, Self::Types]
-            }
+            Workload::Ray => &[
+                Self::Fits,
+                Self::Served,
+                Self::Restarts,
+                Self::Renames,
+                Self::Group,
+                Self::Types,
+                Self::Setbacks,
+            ],
             Workload::Polars => &[Self::Fits, Self::Served, Self::Restarts, Self::Renames],
         }
     }
@@ -52,6 +61,9 @@ impl Law {
 /// # Errors
 /// What did not hold, and the scenario that shows it.
 pub fn play(workload: Workload, law: Law, seed: u64) -> Result<Pair, String> {
+    if law == Law::Setbacks {
+        return setbacks::pair(seed);
+    }
     let days = days(law, Day::draw(workload, seed), &mut Random::stream(seed, "difference"));
     let texts = days.each_ref().map(Day::scenario);
     let scores = [run(&texts[0])?, run(&texts[1])?];
@@ -69,7 +81,7 @@ pub fn play(workload: Workload, law: Law, seed: u64) -> Result<Pair, String> {
             let is_worse = !is_served(1) || scores[1].machines > scores[0].machines;
             (is_served(0) && is_worse).then_some(("machines are bought twice, or come late", 1))
         }
-        Law::Types => None,
+        Law::Types | Law::Setbacks => None,
     };
     if let Some((what, n)) = broken {
         return Err(format!("{what}\n{}", texts[n]));
@@ -81,6 +93,7 @@ pub fn play(workload: Workload, law: Law, seed: u64) -> Result<Pair, String> {
 fn days(law: Law, mut first: Day, random: &mut Random) -> [Day; 2] {
     let mut second = first.clone();
     match law {
+        Law::Setbacks => {}
         Law::Fits => second.put_in_the_way(random),
         Law::Served => match random.between(0, 2) {
             0 => drop(first.pools.remove(random.between(0, first.pools.len() as u64 - 1) as usize)),

@@ -1,6 +1,7 @@
 //! Between Ray's words and ours. Pure. A record that makes no sense is left out and named; it costs nobody else.
 
 use crate::proto::autoscaler as ray;
+use ostler_model::Topology;
 use ostler_model::{
     Bundle, CloudId, Demand, Floor, Gang, GangId, Labels, Millis, Node, NodeId, NodeStatus, OfferingId,
     Operator, Quantity, Resources, Selector, Shape, Strategy, Task, Term, WorkloadState,
@@ -195,7 +196,25 @@ fn gang(g: ray::GangResourceRequest) -> Result<Gang, String> {
     }
     let fallbacks = choices.collect::<Result<Vec<_>, _>>().map_err(blame)?;
     let fallbacks = fallbacks.into_iter().filter(|f| !f.is_empty()).collect();
-    Ok(Gang { id: GangId::new(id.clone()), strategy, bundles: preferred, fallbacks, details: g.details })
+    let locality = g.bundle_selectors.first().and_then(|first| first.locality_requirement.as_ref());
+    let topology = locality.map_or(Ok(None), topology).map_err(blame)?;
+    Ok(Gang {
+        id: GangId::new(id.clone()),
+        strategy,
+        bundles: preferred,
+        fallbacks,
+        details: g.details,
+        topology,
+    })
+}
+
+/// Ray supports only STRICT_PACK above the level of nodes.
+fn topology(locality: &ray::LocalityRequirement) -> Result<Option<Topology>, String> {
+    let is_strict =
+        |one: &&ray::LocalityConstraint| one.placement_strategy() == ray::PlacementStrategy::StrictPack;
+    let Some(constraint) = locality.locality_constraint.as_ref().filter(is_strict) else { return Ok(None) };
+    let selector = locality.label_selector.as_ref().map(selector).transpose()?.unwrap_or_default();
+    Ok(Some(Topology { label: constraint.label_name.as_str().into(), selector }))
 }
 
 /// The group's name and how its bundles lie: the strict strategies are constraints, the others are only in the

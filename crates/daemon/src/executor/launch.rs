@@ -53,6 +53,22 @@ pub(super) async fn until_decided(
     Err(Failure::new(FailureClass::Transient, message))
 }
 
+/// Returns the provider once nothing needs the launch, and the provider could withdraw it.
+pub(super) async fn until_cancellable(
+    provider: impl Fn() -> Option<Arc<Calls>>,
+    launch: &OpenLaunch,
+    is_unneeded: impl Fn() -> bool,
+) -> Arc<Calls> {
+    loop {
+        sleep(duration(AGAIN.most)).await;
+        if is_unneeded()
+            && let Some(current) = provider().filter(|current| current.lists_as_open(launch))
+        {
+            return current;
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,6 +8,7 @@ use super::plan::Need;
 use super::world::World;
 use crate::supply::Supply;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use ostler_model::OfferingIx;
 
 /// Books `placed`. Machines with something new on them come first, in the order in which they were chosen, then
@@ -99,7 +100,8 @@ pub(super) fn cheapen(
     out
 }
 
-/// The cheapest offering of which a machine takes the same, if there is a cheaper one.
+/// The cheapest offering of which a machine takes the same, if there is a cheaper one. Among offerings that
+/// have the same of all that is requested, `priority` comes before the price.
 pub(super) fn cheaper(
     world: &World<'_>,
     supply: &Supply,
@@ -130,8 +132,24 @@ pub(super) fn cheaper(
     let fits = |offering: OfferingIx| {
         need.iter().zip(&world.fresh[offering].total).all(|(need, total)| need <= total)
     };
-    let now = cost(pick.slot);
-    let others = OfferingIx::all(world.fresh.len())
-        .filter(|&offering| cost(offering) < now && supply.left(offering) > 0);
-    others.filter(|&offering| fits(offering) && as_good(offering)).min_by_key(|&offering| cost(offering))
+    let usable = OfferingIx::all(world.fresh.len())
+        .filter(|&offering| fits(offering) && supply.left(offering) > 0 && as_good(offering));
+    let cheapest = usable
+        .clone()
+        .filter(|&offering| cost(offering) < cost(pick.slot))
+        .min_by_key(|&offering| cost(offering))
+        .unwrap_or(pick.slot);
+
+    let outranks = |&other: &OfferingIx| {
+        let (theirs, own) = (&world.fresh[other], &world.fresh[cheapest]);
+        world.priority(other) > world.priority(cheapest)
+            && theirs.standing > own.standing
+            && theirs.has & !own.has & (world.names.custom | world.names.accelerators()) == 0
+            && (0..need.len())
+                .all(|resource| need[resource] == 0 || theirs.total[resource] == own.total[resource])
+    };
+    let preferred = world.has_priorities().then(|| {
+        usable.filter(outranks).min_by_key(|&offering| (Reverse(world.priority(offering)), cost(offering)))
+    });
+    Some(preferred.flatten().unwrap_or(cheapest)).filter(|&offering| offering != pick.slot)
 }

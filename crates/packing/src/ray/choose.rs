@@ -1,10 +1,7 @@
 //! The best of several plans.
 //!
-//! What Ray places must be placed. Of the plans that do so the best leaves the least waiting, then uses what is there,
-//! then needs the least room that is a last resort,
-//! then passes over the fewest preferred labels, then launches the fewest machines with custom resources that nothing asks
-//! for, then is the cheapest, then leaves the fewest accelerators idle (without prices this comes before custom resources),
-//! then is the smallest. Among equals Ray's documented score wins, which is tried first.
+//! What Ray places must be placed. Of the plans that do so, the one with the best [`Goals`] is taken. Among equals, Ray's
+//! documented score wins, which is tried first.
 
 use super::MOST_NEW;
 use super::anew;
@@ -17,7 +14,7 @@ use super::search;
 use super::world::World;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::LaunchCause;
+use ostler_model::{LaunchCause, OfferingIx};
 
 /// Which plans may be taken.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,8 +53,12 @@ pub(super) fn best(world: &World<'_>, candidates: Candidates) -> Plan {
         plans.extend(anew.filter_map(|plan| anew::take_off(world, &standing, &coming, plan)));
     }
     plans.retain(|plan| plan.places_all_of(&ray) && !is_more_than(world, plan, &ray));
+    let by_priority = if asks_ray { rays::chosen_by_priority(world, &standing, &ray) } else { Vec::new() };
     // `min_by_key` takes the first of equals.
-    search::improve(world, plans.into_iter().min_by_key(|plan| quality(world, plan)).unwrap_or(ray))
+    search::improve(
+        world,
+        plans.into_iter().min_by_key(|plan| Goals::of(world, plan, &ray, &by_priority)).unwrap_or(ray),
+    )
 }
 
 /// Ray's plan is made machine by machine, and its counts may overflow: absurd problems are decided without it. So
@@ -72,25 +73,60 @@ fn can_ask_ray(world: &World<'_>, scored: &Plan) -> bool {
     requests.fold(0, u64::saturating_add) < u64::MAX && launches.fold(0, u64::saturating_add) <= MOST_NEW
 }
 
-/// What is there, or on its way, is used before anything is launched, whatever was preferred: so what was launched
-/// in one decision is not found wanting in the next.
-fn quality(world: &World<'_>, plan: &Plan) -> impl Ord + use<> {
-    let launches = launches_for_demand(plan);
-    let Plan { passed_over, idle_custom, price, idle_accelerators, weight, .. } = *plan;
-    // Prices tell what an accelerator costs; without them it is dear.
-    let spared = if world.has_prices { 0 } else { idle_accelerators };
-    (
-        plan.unplaced(),
-        plan.unproven.len(),
-        launches,
-        plan.deferred(),
-        passed_over,
-        spared,
-        idle_custom,
-        price,
-        idle_accelerators,
-        weight,
-    )
+/// The goals of a plan, the most important first. Less is better. `docs/internals/ray-differences.md` lists them too.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Goals {
+    waiting_requests: u64,
+    unproven_groups: usize,
+    /// Machines that exist or are starting come before all preferences, or the next decision would launch again.
+    launches: bool,
+    last_resorts: u64,
+    ignored_label_preferences: u64,
+    /// Prices tell what an accelerator costs. Without them, it counts as expensive.
+    unpriced_idle_accelerators: u64,
+    idle_custom_resources: u64,
+    ignored_priorities: u64,
+    groups_split_more_than_by_ray: usize,
+    nodes_of_packed_groups: u64,
+    price: u128,
+    idle_accelerators: u64,
+    size: i128,
+}
+
+impl Goals {
+    fn of(world: &World<'_>, plan: &Plan, ray: &Plan, by_priority: &[OfferingIx]) -> Self {
+        Self {
+            waiting_requests: plan.unplaced(),
+            unproven_groups: plan.unproven.len(),
+            launches: launches_for_demand(plan),
+            last_resorts: plan.deferred(),
+            ignored_label_preferences: plan.passed_over,
+            unpriced_idle_accelerators: if world.has_prices { 0 } else { plan.idle_accelerators },
+            idle_custom_resources: plan.idle_custom,
+            ignored_priorities: by_priority
+                .iter()
+                .map(|&offering| launched_in_its_place(world, plan, ray, offering))
+                .sum(),
+            groups_split_more_than_by_ray: ray
+                .group_nodes
+                .iter()
+                .filter(|&(gang, nodes)| plan.group_nodes.get(gang) > Some(nodes))
+                .count(),
+            nodes_of_packed_groups: plan.group_nodes.values().copied().fold(0, u64::saturating_add),
+            price: plan.price,
+            idle_accelerators: plan.idle_accelerators,
+            size: plan.weight,
+        }
+    }
+}
+
+/// How many of Ray's machines of this offering the plan replaces by ones with a lower priority.
+fn launched_in_its_place(world: &World<'_>, plan: &Plan, ray: &Plan, offering: OfferingIx) -> u64 {
+    let (own, rays) = (plan.by_offering(world.fresh.len()), ray.by_offering(world.fresh.len()));
+    let lower = OfferingIx::all(own.len()).filter(|&other| world.priority(other) < world.priority(offering));
+    rays[offering]
+        .saturating_sub(own[offering])
+        .min(lower.map(|other| own[other].saturating_sub(rays[other])).sum())
 }
 
 fn launches_for_demand(plan: &Plan) -> bool {

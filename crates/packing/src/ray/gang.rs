@@ -4,23 +4,26 @@
 //! be launched again. [`Shortage`] says what a group does instead.
 
 use super::book::book;
+use super::book::cheapen;
 use super::bounds::limit;
 use super::fit::{Ask, Item};
 use super::ledger::{FillOrder, View, slots};
 use super::pass::{Pick, Placed};
 use super::plan::Plan;
 use super::problem::Shortage;
+use super::request::bit;
 use super::run::{Run, Way};
 use super::world::World;
 use crate::fleet::Stage;
 use crate::supply::Supply;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{Gang, LaunchCause, OfferingIx, Strategy};
 
-/// Places every gang of these strategies that can be placed.
-pub(super) fn place_all(run: &mut Run<'_, '_>, of: impl Fn(Strategy) -> bool) {
+/// Places each of the chosen gangs that can be placed.
+pub(super) fn place_all(run: &mut Run<'_, '_>, is_chosen: impl Fn(usize) -> bool) {
     let gangs = &run.world.problem.gangs;
-    let mut queue: Vec<usize> = (0..gangs.len()).filter(|&n| of(gangs[n].strategy)).collect();
+    let mut queue: Vec<usize> = (0..gangs.len()).filter(|&n| is_chosen(n)).collect();
     queue.sort_by(|&a, &b| rank(&gangs[b]).cmp(&rank(&gangs[a])).then_with(|| gangs[a].id.cmp(&gangs[b].id)));
     for n in queue {
         place_one(run, n);
@@ -36,6 +39,9 @@ fn rank(gang: &Gang) -> (u64, u64) {
 fn place_one(run: &mut Run<'_, '_>, gang: usize) {
     let (world, id, mut supply) = (run.world, (LaunchCause::Gang, gang), supply(run));
     if let Some((ask, placed)) = attempt(run, gang, Some(&supply)) {
+        if world.packed_accelerators(gang) != 0 {
+            run.plan.group_nodes.insert(gang, placed.nodes());
+        }
         return commit(run, &ask, placed, &[gang]);
     }
     run.plan.left.insert(id, world.wants[&id][0].clone());
@@ -98,16 +104,72 @@ pub(super) fn startable(world: &World<'_>, plan: &Plan) -> Vec<usize> {
     (0..world.problem.gangs.len()).filter(|&gang| attempt(&run, gang, None).is_some()).collect()
 }
 
-/// The first version of the gang of which everything finds a place.
+/// The first version of the gang of which everything finds a place. The domains of a topology are equally good, so
+/// the cheapest of them is taken.
 fn attempt(run: &Run<'_, '_>, gang: usize, supply: Option<&Supply>) -> Option<(Ask, Placed)> {
-    let all = |items: Vec<Item>, supply: Option<&Supply>| {
-        let mut ask = Ask::of(run.world, items);
-        let placed = run.attempt(&mut ask, supply);
-        ask.is_done().then_some((ask, placed))
+    let world = run.world;
+    let prefers_apart = world.problem.gangs[gang].strategy == Strategy::Spread;
+    let mut possible = world.wants[&(LaunchCause::Gang, gang)].iter().filter_map(|items| {
+        let apart =
+            || place_whole(run, items.iter().map(|item| Item { apart: Some(gang), ..*item }).collect(), None);
+        prefers_apart
+            .then(apart)
+            .flatten()
+            .or_else(|| on_fewest_nodes(run, items, world.packed_accelerators(gang), supply))
+    });
+    if world.problem.gangs[gang].topology.is_none() {
+        return possible.next();
+    }
+    possible.min_by_key(|(_, placed)| (!placed.fresh.is_empty(), placed.cost(world)))
+}
+
+fn place_whole(run: &Run<'_, '_>, items: Vec<Item>, supply: Option<&Supply>) -> Option<(Ask, Placed)> {
+    let mut ask = Ask::of(run.world, items);
+    let placed = run.attempt(&mut ask, supply);
+    ask.is_done().then_some((ask, placed))
+}
+
+/// Tries machines with ever more of these accelerators, for as long as the bundles need several new ones. Fewer
+/// nodes are not worth more unused accelerators.
+fn on_fewest_nodes(
+    run: &Run<'_, '_>,
+    items: &[Item],
+    accelerators: u128,
+    supply: Option<&Supply>,
+) -> Option<(Ask, Placed)> {
+    let world = run.world;
+    let mut best = place_whole(run, items.to_vec(), supply)?;
+    let Some(supply) = supply.filter(|_| accelerators != 0) else { return Some(best) };
+
+    let size = |offering: OfferingIx| -> i128 {
+        let amounts = world.fresh[offering].total.iter().enumerate();
+        amounts.filter(|&(resource, _)| accelerators & bit(resource) != 0).map(|(_, amount)| amount).sum()
     };
-    let prefers_apart = run.world.problem.gangs[gang].strategy == Strategy::Spread;
-    run.world.wants[&(LaunchCause::Gang, gang)].iter().find_map(|items| {
-        let apart = || all(items.iter().map(|item| Item { apart: Some(gang), ..*item }).collect(), None);
-        prefers_apart.then(apart).flatten().or_else(|| all(items.clone(), supply))
-    })
+    let offerings = || OfferingIx::all(world.fresh.len());
+    let bought = |placed: &Placed| {
+        placed
+            .fresh
+            .iter()
+            .map(|pick| size(pick.slot).saturating_mul(pick.count.into()))
+            .fold(0, i128::saturating_add)
+    };
+    let mut large = supply.clone();
+    for too_small in offerings().map(size).collect::<BTreeSet<_>>() {
+        if matches!(best.1.fresh[..], [] | [Pick { count: 1, .. }]) {
+            break;
+        }
+        offerings()
+            .filter(|&offering| size(offering) == too_small)
+            .for_each(|offering| large.defer(offering, u64::MAX));
+        let Some((ask, mut placed)) = place_whole(run, items.to_vec(), Some(&large)) else { continue };
+
+        // The last machine may hold so little that a small one will do.
+        let mut left = supply.clone();
+        placed.fresh.iter().for_each(|pick| left.take(pick.slot, pick.count));
+        placed.fresh = cheapen(world, &mut left, &ask, placed.fresh);
+        if placed.nodes() < best.1.nodes() && bought(&placed) <= bought(&best.1) {
+            best = (ask, placed);
+        }
+    }
+    Some(best)
 }

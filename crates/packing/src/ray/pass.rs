@@ -35,6 +35,17 @@ pub(super) struct Placed {
     pub(super) fresh: Vec<Pick<OfferingIx>>,
 }
 
+impl Placed {
+    pub(super) fn nodes(&self) -> u64 {
+        let counts = self.picks.iter().map(|pick| pick.count).chain(self.fresh.iter().map(|pick| pick.count));
+        counts.fold(0, u64::saturating_add)
+    }
+
+    pub(super) fn cost(&self, world: &World<'_>) -> u128 {
+        self.fresh.iter().map(|pick| u128::from(world.cost(pick.slot)) * u128::from(pick.count)).sum()
+    }
+}
+
 /// The spec behind a slot.
 pub(super) fn spec<'w>(world: &'w World<'_>, kind: Kind) -> &'w Spec {
     match kind {

@@ -52,6 +52,8 @@ pub(super) struct Plan {
     pub(super) idle_custom: u64,
     /// New machines with accelerators that nothing on them asks for.
     pub(super) idle_accelerators: u64,
+    /// How many nodes each PACK group with accelerators has.
+    pub(super) group_nodes: BTreeMap<usize, u64>,
     /// What the new machines cost.
     pub(super) price: u128,
     /// What they weigh: their size, where prices do not tell.
@@ -78,6 +80,7 @@ impl Plan {
             passed_over: 0,
             idle_custom: 0,
             idle_accelerators: 0,
+            group_nodes: BTreeMap::new(),
             price: 0,
             weight: 0,
             ledger: Ledger { slots, supply: standing.supply.clone() },

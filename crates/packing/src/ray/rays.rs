@@ -8,6 +8,7 @@ use super::world::World;
 use crate::ray_exact::adapter::{self, GangLabels};
 use crate::ray_exact::{self as ray, Demand, Instance, Kind, NodeRef, State};
 use alloc::collections::BTreeMap;
+use alloc::collections::BTreeSet;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx};
@@ -22,6 +23,27 @@ struct New {
 /// Ray's plan for the machines that stay. Bounds, minimums and idle machines are our own matter. `None` if it
 /// breaks a rule that Ray does not know: a weighted limit, or a reservation.
 pub(super) fn plan(world: &World<'_>, standing: &Rc<Standing>) -> Option<Plan> {
+    plan_with(world, standing, 1)
+}
+
+/// The offerings of which Ray launches more than it would with the priorities ignored or reversed.
+pub(super) fn chosen_by_priority(world: &World<'_>, standing: &Rc<Standing>, rays: &Plan) -> Vec<OfferingIx> {
+    if !world.has_priorities() {
+        return Vec::new();
+    }
+    let launches = |plan: &Plan| plan.by_offering(world.fresh.len());
+    let usual = launches(rays);
+    let others: Vec<_> = [0, -1]
+        .into_iter()
+        .filter_map(|sign| plan_with(world, standing, sign))
+        .map(|plan| launches(&plan))
+        .collect();
+    OfferingIx::all(usual.len())
+        .filter(|&offering| others.iter().any(|other| other[offering] < usual[offering]))
+        .collect()
+}
+
+fn plan_with(world: &World<'_>, standing: &Rc<Standing>, sign_of_priorities: i8) -> Option<Plan> {
     let labels = GangLabels::of(world.problem);
     let mut input = adapter::input(world.problem, &labels);
     let minimum = standing.minimum.iter().flat_map(|&(offering, count)| (0..count).map(move |_| offering));
@@ -35,6 +57,7 @@ pub(super) fn plan(world: &World<'_>, standing: &Rc<Standing>) -> Option<Plan> {
             standing.minimum.iter().filter(|(offering, _)| *offering == n).map(|(_, count)| count).sum();
         let most =
             standing.count(world, Some(n)).saturating_add(launched).saturating_add(standing.supply.left(n));
+        offering.priority = offering.priority.saturating_mul(sign_of_priorities.into());
         let head = limit(world, n) - u64::from(world.problem.offerings[n].offering.max);
         (offering.min_workers, offering.max_workers, offering.idle_timeout_s) =
             (0, most.saturating_sub(head), None);
@@ -69,7 +92,18 @@ fn read(
     let mut new: BTreeMap<usize, New> = BTreeMap::new();
     let floors: Vec<Item> = world.items(LaunchCause::Floor).collect();
     let whole = |cause, n: usize| &world.wants[&(cause, n)][0];
+    let mut group_nodes = BTreeSet::new();
     for placed in &decision.placed {
+        let node = match placed.node {
+            NodeRef::Instance(n) => n,
+            NodeRef::New(n, _) => minimum.len() + there.len() + n,
+        };
+        if let Demand::Gang(gang) = placed.demand
+            && world.packed_accelerators(gang) != 0
+            && group_nodes.insert((gang, node))
+        {
+            *plan.group_nodes.entry(gang).or_default() += 1;
+        }
         // Of a gang it is not known which of its requests this is.
         let (cause, items) = match placed.demand {
             Demand::Request(n) => (LaunchCause::Demand, &whole(LaunchCause::Demand, n)[..]),

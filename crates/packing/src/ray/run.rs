@@ -51,22 +51,26 @@ pub(super) fn run(world: &World<'_>, way: Way, standing: &Rc<Standing>, free: &[
     let mut run = Run::new(world, way, standing, free);
     run.floors();
     if way == Way::Packed {
-        gang::place_all(&mut run, is_spread);
+        gang::place_all(&mut run, |gang| needs_own_turn(world, gang));
         if world.has_shortage() || !run.gangs_and_tasks_at_once() {
-            gang::place_all(&mut run, |strategy| !is_spread(strategy));
+            gang::place_all(&mut run, |gang| !needs_own_turn(world, gang));
             run.tasks(Vec::new());
         }
     } else {
-        let is_first = |strategy| way == Way::First(strategy);
+        let is_first = |gang: usize| way == Way::First(world.problem.gangs[gang].strategy);
         gang::place_all(&mut run, is_first);
-        gang::place_all(&mut run, |strategy| !is_first(strategy));
+        gang::place_all(&mut run, |gang| !is_first(gang));
         run.tasks(Vec::new());
     }
     run.finish()
 }
 
-const fn is_spread(strategy: Strategy) -> bool {
+/// It matters which bundles of such a gang share a node, so they cannot be packed like tasks.
+fn needs_own_turn(world: &World<'_>, gang: usize) -> bool {
+    let ostler_model::Gang { strategy, topology, .. } = &world.problem.gangs[gang];
     matches!(strategy, Strategy::Spread | Strategy::StrictSpread)
+        || topology.is_some()
+        || world.packed_accelerators(gang) != 0
 }
 
 fn minimum(world: &World<'_>, standing: &Standing) -> Vec<Slot> {
@@ -158,8 +162,7 @@ impl<'r, 'a> Run<'r, 'a> {
     /// Together they need the fewest machines. Nothing is changed unless everything has a place.
     fn gangs_and_tasks_at_once(&mut self) -> bool {
         let (world, before) = (self.world, self.plan.clone());
-        let gangs =
-            world.wanted(LaunchCause::Gang).filter(|(id, _)| !is_spread(world.problem.gangs[id.1].strategy));
+        let gangs = world.wanted(LaunchCause::Gang).filter(|(id, _)| !needs_own_turn(world, id.1));
         let done = self.tasks(gangs.flat_map(|(_, items)| items).copied().collect());
         if !done {
             self.plan = before;

@@ -12,6 +12,7 @@ use crate::fleet::Stage;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cell::Cell;
+use ostler_model::Strategy;
 use ostler_model::{LaunchCause, NodeKind, OfferingId, OfferingIx};
 
 /// What is the same for all machines of one kind.
@@ -185,6 +186,27 @@ impl<'a> World<'a> {
         } else {
             0
         }
+    }
+
+    /// Do the pools differ in their `priority`?
+    pub(super) fn has_priorities(&self) -> bool {
+        self.problem
+            .configured()
+            .windows(2)
+            .any(|pair| pair[0].offering.pool.priority != pair[1].offering.pool.priority)
+    }
+
+    pub(super) fn priority(&self, offering: OfferingIx) -> i32 {
+        self.problem.offerings[offering].offering.pool.priority
+    }
+
+    /// The accelerators that a PACK group requests, as bits. They work together, which is much faster within one node.
+    pub(super) fn packed_accelerators(&self, gang: usize) -> u128 {
+        if self.problem.gangs[gang].strategy != Strategy::Pack {
+            return 0;
+        }
+        let items = self.wants[&(LaunchCause::Gang, gang)][0].iter();
+        items.fold(0, |mask, item| mask | self.requests.all[item.request].mask) & self.names.accelerators()
     }
 
     /// Is there a placement group that may need machines which a provider has refused?

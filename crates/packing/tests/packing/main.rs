@@ -5,6 +5,7 @@ mod pods_filters;
 mod pods_ledger;
 mod pods_world;
 mod ray_brute;
+mod ray_choices;
 mod ray_compare;
 mod ray_exact_oracle;
 mod ray_fits;

@@ -117,7 +117,14 @@ fn random(seed: u64) -> Problem {
         let shape = Shape { selectors: Vec::new(), ..shape(&mut dice, wishes) };
         let bundles = vec![Bundle { shape, count: 1 + dice.below(3) }];
         let id = "gang".into();
-        problem.gangs.push(Gang { id, strategy, bundles, fallbacks: Vec::new(), details: String::new() });
+        problem.gangs.push(Gang {
+            id,
+            strategy,
+            bundles,
+            fallbacks: Vec::new(),
+            topology: None,
+            details: String::new(),
+        });
     }
     problem
 }

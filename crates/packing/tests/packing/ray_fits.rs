@@ -65,6 +65,7 @@ fn add_demand(dice: &mut Dice, problem: &mut Problem, fleet: &[Offering]) {
         ]),
         bundles: (0..1 + dice.below(2)).map(|_| bundle(dice)).collect(),
         fallbacks: Vec::new(),
+        topology: None,
         details: String::new(),
     };
     problem.gangs = (0..1 + dice.below(2)).map(|n| gang(n, dice)).collect();

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// A rise counts once it has lasted this long. For a moment, Ray reports a starting task both as waiting and as running.
 const SETTLE: Millis = Millis::secs(2);
 /// Assumed until a machine has been seen to boot.
-const USUAL_BOOT: Millis = Millis::secs(60);
+pub(crate) const USUAL_BOOT: Millis = Millis::secs(60);
 /// These bound the size of the record. The oldest periods are dropped to keep within them.
 const MOST_PERIODS: usize = 240;
 const MOST_SHAPES: usize = 64;

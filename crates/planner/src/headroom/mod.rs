@@ -12,6 +12,7 @@ mod report;
 mod tests;
 
 pub use growth::Growth;
+pub(crate) use growth::USUAL_BOOT;
 pub use report::{HeadroomReport, Places};
 
 use crate::draft::Draft;
@@ -30,7 +31,7 @@ pub(crate) trait Request: Clone + Ord {
 }
 
 /// How long the latest machines took from the decision to their first work.
-fn boot_time(draft: &Draft<'_>) -> Option<Millis> {
+pub(crate) fn boot_time(draft: &Draft<'_>) -> Option<Millis> {
     let took = |instance: &Instance| {
         let queued = instance.history().first().filter(|first| first.state == StateName::Queued)?;
         let running = instance.history().iter().find(|entered| entered.state == StateName::Running)?;

@@ -120,6 +120,9 @@ impl Vocabulary {
             Unfit::BackingOff => "backing off after a failure".to_string(),
             Unfit::Strategy => "cannot meet the placement strategy".to_string(),
             Unfit::HeadPool => "only for the head node".to_string(),
+            Unfit::AwaitsRetry => {
+                "not launched yet, because a node type without accelerators is tried again first".to_string()
+            }
             Unfit::Reserved => "reserved for work that asks for its GPUs or custom resources".to_string(),
             Unfit::GroupAtMax { max } => {
                 format!("its group is at its maximum of {}", self.nodes((*max).into()))

@@ -35,6 +35,10 @@ fn outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
             refused(draft, serial, failure, Reason::LaunchRefused { failure: failure.clone() });
         }
         (EffectOutcome::Launched { listed_by }, StateName::Requested) => accepted(draft, serial, *listed_by),
+        (EffectOutcome::LaunchCancelled, StateName::Requested) => {
+            let cause = EndCause::PendingIdle;
+            draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
+        }
         (EffectOutcome::Failed(failure), StateName::Installing) => {
             refused(draft, serial, failure, Reason::InstallRefused { failure: failure.clone() });
         }

@@ -329,3 +329,22 @@ fn b23_node_schedule_label_selector_score() {
         "#]],
     );
 }
+
+#[test]
+fn a_group_with_a_topology_gets_its_nodes_in_one_rack() {
+    let launches = |rest: &str| {
+        let text = format!(
+            "pool a CPU=1 max=1 label:rack=a\npool b CPU=1 max=2 label:rack=b\npool c CPU=1 max=2 label:rack=c\n{rest}"
+        );
+        crate::scenario::changed(&text, |_| {})
+            .changed
+            .iter()
+            .map(|record| record.offering().as_str())
+            .collect::<String>()
+    };
+
+    assert_eq!(launches("gang g PACK within:rack 2 CPU=1"), "bb");
+    assert_eq!(launches("inst i1 c running idle=1\ngang g PACK within:rack 2 CPU=1"), "c");
+    assert_eq!(launches("gang g PACK within:rack 3 CPU=1"), "");
+    assert_eq!(launches("gang g PACK within:row 2 CPU=1\ntask 1 CPU=1"), "a");
+}

@@ -195,3 +195,18 @@ fn b37_running_without_a_ray_node_is_skipped() {
         "#]],
     );
 }
+
+#[test]
+fn a_launch_that_nothing_needs_is_withdrawn_once_its_provider_has_cancelled_it() {
+    let plan = |rest: &str| {
+        let text = format!(
+            "policy pending_idle=30\npool a CPU=1 min=1\nmemory unneeded=a:-31\ninst q1 a requested\ninst q2 a requested\n{rest}"
+        );
+        crate::scenario::changed(&text, |_| {})
+    };
+
+    assert_eq!(plan("").report.unneeded_launches, ["q2".into()]);
+    assert!(plan("").changed.is_empty());
+    assert!(plan("task 2 CPU=1").report.unneeded_launches.is_empty());
+    assert_eq!(plan("report q2 cancelled").changed[0].state().name().code(), "terminated");
+}

@@ -55,3 +55,19 @@ fn a_slice_goes_as_a_whole() {
         "#]],
     );
 }
+
+#[test]
+fn each_request_for_the_head_of_a_slice_brings_all_of_its_hosts() {
+    let launched = |rest: &str| {
+        crate::scenario::launched(&format!(
+            "policy hosts=2 concurrent=100 speed=10000\npool a TPU=4 TPU-v6e-8-head=1\n{rest}"
+        ))
+    };
+    let half_started = "inst i1 a running idle=1 slice=x TPU=4\ninst i2 a allocated slice=x";
+
+    assert_eq!(launched("task 3 TPU-v6e-8-head=1"), 6);
+    assert_eq!(launched("gang g PACK 1 TPU-v6e-8-head=1"), 2);
+    assert_eq!(launched("task 1 TPU-v6e-8-head=1 GPU=1"), 0);
+    assert_eq!(launched(&format!("{half_started}\ntask 1 TPU-v6e-8-head=1")), 0);
+    assert_eq!(launched(&format!("{half_started}\ntask 2 TPU-v6e-8-head=1")), 2);
+}

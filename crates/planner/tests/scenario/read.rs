@@ -137,6 +137,7 @@ fn ray_policy(policy: &mut RayPolicy, words: &Words<'_>) {
     policy.idle_timeout = words.secs("idle").or(policy.idle_timeout);
     policy.pending_idle_timeout = words.secs("pending_idle").or(policy.pending_idle_timeout);
     policy.conserve_gpu &= !words.has("spend_gpu");
+    policy.hosts_per_slice.extend(words.number::<u32>("hosts").map(|hosts| ("a".into(), hosts)));
     if words.has("never_idle") {
         policy.idle_timeout = None;
     }
@@ -405,6 +406,7 @@ impl Builder {
             None if words.get("launched").is_some() => EffectOutcome::Launched {
                 listed_by: time(words.get("launched").expect("by when it is listed")),
             },
+            None if words.has("cancelled") => EffectOutcome::LaunchCancelled,
             None if words.has("rejected") => EffectOutcome::DrainRejected("in use again".into()),
             None => EffectOutcome::Done,
         };

@@ -150,6 +150,7 @@ pub(super) fn demand(work: &[Work], open: usize, asked_before: Timestamp) -> Dem
                 strategy: *strategy,
                 bundles: vec![Bundle { shape: shape.clone(), count: *count }],
                 fallbacks: Vec::new(),
+                topology: None,
                 details: String::new(),
             }),
             Kind::Floor { shape, count } => {

@@ -259,6 +259,7 @@ fn the_strategy_is_in_the_constraints_or_in_the_text() {
 #[test]
 fn bundles_with_labels_win_and_the_others_are_fallbacks() {
     let choice = |zone| BundleSelector {
+        locality_requirement: None,
         resource_requests: vec![with_selectors(request("CPU=1"), &[&[("zone", 1, zone)]]); 2],
     };
     let gang = GangResourceRequest {

@@ -25,12 +25,18 @@ pub(super) fn gang(words: &Words<'_>) -> Gang {
         "SPREAD" => Strategy::Spread,
         other => panic!("no strategy {other}"),
     };
-    let mut sets = words.0[2..].split(|word| *word == "fallback").map(bundles);
+    let topology = words
+        .at(2)
+        .strip_prefix("within:")
+        .map(|label| ostler_model::Topology { label: label.into(), selector: Selector::default() });
+    let mut sets =
+        words.0[2 + usize::from(topology.is_some())..].split(|word| *word == "fallback").map(bundles);
     Gang {
         id: words.at(0).into(),
         strategy,
         bundles: sets.next().unwrap_or_default(),
         fallbacks: sets.collect(),
+        topology,
         details: String::new(),
     }
 }

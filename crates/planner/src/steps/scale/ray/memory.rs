@@ -3,6 +3,7 @@
 
 use super::impossible::Hosts;
 use super::problem::Question;
+use super::slice_heads::is_head_resource;
 use crate::draft::Draft;
 use crate::memory::Smaller;
 use crate::plan::Subject;
@@ -77,7 +78,10 @@ pub(super) fn learn_sizes(draft: &mut Draft<'_>) {
                 && i.launch_hash() == offering.launch_hash
         };
         let nodes = draft.instances.values().filter(is_current).filter_map(|i| draft.node_of(i));
-        if let Some(has) = shortfall(offering, &nodes.filter(|node| node.status.is_up())) {
+        if let Some(mut has) = shortfall(offering, &nodes.filter(|node| node.status.is_up())) {
+            // The first host of a slice may be the last to start.
+            let is_starting = |i: &Instance| *i.offering() == offering.id && draft.stage(i).is_coming();
+            has.0.retain(|name, _| !(is_head_resource(name) && draft.instances.values().any(is_starting)));
             let smaller = (!has.0.is_empty()).then(|| Smaller {
                 has,
                 declared: offering.resources.clone(),

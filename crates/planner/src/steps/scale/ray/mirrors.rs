@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 use ostler_model::{Bundle, Floor};
 use ostler_packing::decision::Unfit;
 use ostler_packing::ray;
-use ostler_packing::ray::problem::{Decision, Problem, Unplaced};
+use ostler_packing::ray::problem::{Decision, Problem};
 
-/// Decides without the bundles that only mirror a group which the limits keep out.
+/// Decides without the bundles that only mirror a group which a limit or a provider keeps out.
 pub(super) fn decide(problem: &Problem) -> Decision {
     let whole = ray::decide(problem);
     let floors = without_mirrors(problem, &whole);
@@ -20,14 +20,15 @@ pub(super) fn decide(problem: &Problem) -> Decision {
 }
 
 fn without_mirrors(problem: &Problem, decision: &Decision) -> Vec<Floor> {
-    // A provider that refuses now may give the missing machines in a moment.
-    let is_lasting = |left: &&Unplaced| left.why.iter().all(|(_, why)| *why != Unfit::BackingOff);
-
     let mut floors = problem.floors.clone();
-    for unmet in decision.unmet_floors.iter().filter(is_lasting) {
-        for gang in &decision.unplaced_gangs {
-            if let Some(rest) = without(&floors[unmet.index], &problem.gangs[gang.index].bundles) {
-                floors[unmet.index] = rest;
+    for gang in &decision.unplaced_gangs {
+        // While a provider refuses, the group itself decides for how long its nodes are kept.
+        let is_refused = gang.why.iter().any(|(_, why)| *why == Unfit::BackingOff);
+        for (index, floor) in floors.iter_mut().enumerate() {
+            if (is_refused || decision.unmet_floors.iter().any(|unmet| unmet.index == index))
+                && let Some(rest) = without(floor, &problem.gangs[gang.index].bundles)
+            {
+                *floor = rest;
             }
         }
     }

@@ -2,6 +2,7 @@
 
 mod displaced;
 mod exact;
+mod fallback;
 mod fractions;
 mod give_up;
 mod impossible;
@@ -11,7 +12,9 @@ mod not_taken;
 mod overdue;
 mod problem;
 mod removals;
+mod slice_heads;
 mod slices;
+mod topology;
 
 use super::carry_out;
 use crate::demand_key::DemandKey;
@@ -50,7 +53,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     let headroom = headroom::ray::wanted(draft, policy, state, seen_at);
     let question = problem(draft, policy, state, headroom);
     let mut decision = match policy.scoring {
-        Scoring::Ray => mirrors::decide(&fractions::counted(&question.problem)),
+        Scoring::Ray => decide(draft, policy, &question),
         Scoring::RayExact => exact::decide(&question.problem, policy),
     };
     let own = question.demand.tasks();
@@ -94,7 +97,19 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     carry_out::quote(draft, decision.quote);
     if policy.scoring == Scoring::Ray {
         memory::try_a_pool(draft, policy, &question, &decision);
+        draft.report.unneeded_launches = removals::unneeded_launches(draft, &question, &decision);
     }
+}
+
+/// Restates what `packing::ray` does not know in terms that it does, and asks it.
+fn decide(draft: &Draft<'_>, policy: &RayPolicy, question: &Question) -> Decision {
+    let mut problem = fractions::counted(&question.problem);
+    topology::spell_out(&mut problem);
+    slice_heads::count_once(draft, policy, &question.serials, &mut problem);
+
+    let mut decision = fallback::decide(draft, &problem, mirrors::decide);
+    decision.unplaced_tasks.retain(|left| left.index < question.problem.tasks.len());
+    decision
 }
 
 /// Could the labels of a new machine matter? A placement group may ask for its bundles to be near each other.

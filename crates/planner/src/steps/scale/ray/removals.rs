@@ -11,7 +11,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, Offering, OfferingId, Pool, PoolName, Timestamp};
+use ostler_model::{EndCause, InstanceId, Offering, OfferingId, Pool, PoolName, Timestamp};
 use ostler_packing::decision::{Removal, Unfit};
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::problem::{Decision, Keep, Machine};
@@ -77,6 +77,29 @@ pub(crate) fn removals(
         }
     }
     kept
+}
+
+/// The launches in progress that nothing has needed for longer than `pending_idle_timeout`, the newest first.
+pub(super) fn unneeded_launches(
+    draft: &Draft<'_>,
+    question: &Question,
+    decision: &Decision,
+) -> Vec<InstanceId> {
+    let problem = &question.problem;
+    let Some(timeout) = problem.pending_idle_timeout else { return Vec::new() };
+    let overdue = problem.offerings.iter().filter(|option| option.pending_unneeded > Some(timeout));
+    let overdue: BTreeSet<&OfferingId> = overdue.map(|option| &option.offering.id).collect();
+
+    let mut spare = Spare::of(draft, question);
+    let mut unneeded = Vec::new();
+    for &(machine, _) in decision.kept.iter().rev().filter(|(_, keep)| *keep == Keep::Coming) {
+        let machine = &problem.machines[machine];
+        if machine.stage == Stage::Requested && overdue.contains(&machine.offering) && spare.has(machine) {
+            spare.take(machine);
+            unneeded.push(machine.instance.clone());
+        }
+    }
+    unneeded
 }
 
 fn goes_before_its_timeout(draft: &Draft<'_>, machine: &Machine) -> bool {

@@ -1,0 +1,103 @@
+//! Work that needs no accelerators does not fall back to them at once. Such machines cost many times as much, and the
+//! work would keep them until it ends. So the refused type is first tried again for about one boot.
+
+use crate::draft::Draft;
+use crate::headroom::{USUAL_BOOT, boot_time};
+use crate::supply::health::Refusal;
+use alloc::collections::BTreeSet;
+use ostler_lifecycle::StateName;
+use ostler_model::{NodeKind, Offering, OfferingId, OfferingIx, demand::ACCELERATORS};
+use ostler_packing::decision::Unfit;
+use ostler_packing::fleet::Stage;
+use ostler_packing::ray::problem::{Decision, Problem};
+
+/// Launches no more accelerators than `decide` would if the other types were available.
+pub(super) fn decide(draft: &Draft<'_>, problem: &Problem, decide: fn(&Problem) -> Decision) -> Decision {
+    let at_once = decide(problem);
+    let launches_accelerators =
+        at_once.launches.iter().any(|one| has_accelerators(&problem.offerings[one.offering].offering));
+    if !problem.conserve_gpu || !launches_accelerators {
+        return at_once;
+    }
+    let Some(recovered) = after_recovery(draft, problem) else { return at_once };
+
+    let mut patient = problem.clone();
+    let capped = cap_accelerators(&mut patient, &decide(&recovered));
+    let mut decision = decide(&patient);
+    let unplaced = decision
+        .unplaced_tasks
+        .iter_mut()
+        .chain(&mut decision.unplaced_gangs)
+        .chain(&mut decision.unmet_floors);
+    for (offering, why) in unplaced.chain(&mut decision.headroom_short).flat_map(|left| &mut left.why) {
+        if matches!(why, Unfit::PoolAtMax { .. }) && capped.contains(offering) {
+            *why = Unfit::AwaitsRetry;
+        }
+    }
+    decision
+}
+
+fn has_accelerators(offering: &Offering) -> bool {
+    ACCELERATORS.iter().any(|name| !offering.resources.get(name).is_zero())
+}
+
+/// The problem without the recent trouble of the types that have no accelerators. `None` if there is none.
+fn after_recovery(draft: &Draft<'_>, problem: &Problem) -> Option<Problem> {
+    let mut recovered = None;
+    for (index, offering) in
+        OfferingIx::enumerate(&draft.snapshot.offerings).filter(|(_, one)| !has_accelerators(one))
+    {
+        let health = draft.health(offering);
+        let may_recover = match health.refusals().max_by_key(|refusal| refusal.at) {
+            Some(refusal) => is_retried_soon(draft, offering, refusal),
+            None => !problem.offerings[index].backing_off && problem.last_resort.contains(&index),
+        };
+        if may_recover && health.loses_machines().is_none() {
+            let recovered = recovered.get_or_insert_with(|| problem.clone());
+            recovered.offerings[index].backing_off = false;
+            recovered.last_resort.remove(&index);
+            recovered.shortages.remove(&index);
+        }
+    }
+    recovered
+}
+
+/// Will the next attempt be answered within one and a half boots of the first? A short first wait is always worth it.
+fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Refusal) -> bool {
+    let policy = &draft.snapshot.policy;
+    let boot = boot_time(draft).unwrap_or(USUAL_BOOT);
+    let patience = boot.0.saturating_add(boot.0 / 2).max(USUAL_BOOT.0 / 2);
+
+    let retry_at = draft.unavailable(&offering.id).map_or(draft.snapshot.now, |closed| closed.until);
+    let earlier_waits = (1..refusal.in_a_row).map(|failures| policy.launch_retries().after(failures).0);
+    let waits = earlier_waits.fold(retry_at.since(refusal.at).0, u64::saturating_add);
+
+    // A pod that has waited minutes for a node is refused too, and has used up the patience.
+    let failed = draft
+        .instances
+        .values()
+        .rfind(|one| *one.offering() == offering.id && one.state().name() == StateName::AllocationFailed);
+    let attempt = failed.and_then(|one| Some(one.since().since(one.history().first()?.at).0)).unwrap_or(0);
+    waits.max(attempt.saturating_mul(refusal.in_a_row.into())) <= patience
+}
+
+/// Lowers the maximum of each type with accelerators to what it has after this decision. Returns those types.
+fn cap_accelerators(problem: &mut Problem, decision: &Decision) -> BTreeSet<OfferingId> {
+    let mut capped = BTreeSet::new();
+    for (index, option) in
+        OfferingIx::enumerate(&mut problem.offerings).filter(|(_, one)| has_accelerators(&one.offering))
+    {
+        let offering = &mut option.offering;
+        let workers = problem.machines.iter().filter(|one| {
+            one.offering == offering.id && one.kind == NodeKind::Worker && one.stage <= Stage::Up
+        });
+        let launched: u64 =
+            decision.launches.iter().filter(|one| one.offering == index).map(|one| one.count).sum();
+        let cap = u32::try_from(launched.saturating_add(workers.count() as u64)).unwrap_or(u32::MAX);
+        if cap < offering.max {
+            offering.max = cap;
+            capped.insert(offering.id.clone());
+        }
+    }
+    capped
+}
