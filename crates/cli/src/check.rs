@@ -1,5 +1,7 @@
 //! `ostler check`: all errors of a configuration at once, and on request whether everything that it names can be used.
 
+mod kuberay;
+
 use crate::args::{FileArg, Format, FormatArgs};
 use crate::exit::{Exit, Trouble};
 use crate::files;
@@ -15,7 +17,7 @@ use std::path::PathBuf;
 
 /// Arguments of `ostler check`.
 #[derive(Debug, Args)]
-#[command(mut_arg("path", |arg| arg.help("The configuration; `-` reads stdin")))]
+#[command(mut_arg("path", |arg| arg.help("The configuration, or a RayCluster, RayJob or RayService; `-` reads stdin")))]
 pub(crate) struct CheckArgs {
     #[command(flatten)]
     file: FileArg,
@@ -69,6 +71,13 @@ pub(crate) fn check(args: &CheckArgs, out: &mut Out) -> Result<Exit, Trouble> {
     } else {
         load(&text, &args.file, &env, &read, &overrides)
     };
+    let manifests = || ostler_config::load_kuberay_manifests(&text, &args.file, &overrides);
+    let loaded = match loaded.is_err().then(manifests).flatten() {
+        Some(Ok(clusters)) => return kuberay::report(args, &clusters, out),
+        Some(Err(mistakes)) => Err(mistakes),
+        None => loaded,
+    };
+
     let (configuration, mistakes) = match loaded {
         Ok(loaded) => (Some(loaded.configuration), Diagnostics { all: loaded.warnings, left_off: 0 }),
         Err(mistakes) => (None, mistakes),

@@ -1,6 +1,7 @@
 //! `ostler kuberay-autoscaler`: takes the place of `ray kuberay-autoscaler` in the head pod of a RayCluster.
 
 use crate::args::Format;
+use crate::args::PolicyName;
 use crate::exit::{Exit, Trouble};
 use crate::run::{Daemon, daemon, runtime, signalled, start_log, trouble};
 use clap::Args;
@@ -42,6 +43,9 @@ pub(crate) struct KubeRayArgs {
     /// How long a worker must have been idle before its node may go, or `never` [default: 1min]
     #[arg(long, value_name = "DURATION", env = "OSTLER_UNMARK_AFTER")]
     unmark_after: Option<OrNever>,
+    /// Scoring policy [default: ray]
+    #[arg(long, value_name = "POLICY", env = "OSTLER_POLICY")]
+    policy: Option<PolicyName>,
     /// Only report what Ostler would do, in a container beside Ray's own autoscaler
     #[arg(long, env = "OSTLER_SHADOW")]
     shadow: bool,
@@ -131,6 +135,7 @@ async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
         // Beside a shadow, Ray's own autoscaler needs the port.
         metrics_port: Some(args.metrics_port).filter(|&port| port != 0 && !args.shadow),
         shadow: args.shadow,
+        scoring: args.policy.map(Into::into),
         ..Overrides::default()
     };
     let source = RayClusterSource::open(&args.cluster_namespace, &args.cluster_name, options, overrides);

@@ -137,3 +137,23 @@ fn settings_that_only_rays_own_autoscaler_acts_on_get_a_warning() {
         assert!(warnings.iter().any(|warning| warning.contains(setting)), "{warnings:?}");
     }
 }
+
+#[test]
+fn clusters_are_found_among_other_manifests() {
+    let load =
+        |text: &str| ostler_config::load_kuberay_manifests(text, "all.yaml".as_ref(), &Default::default());
+    let other = "{apiVersion: v1, kind: ConfigMap}";
+    let spec = "{headGroupSpec: {}, workerGroupSpecs: [{groupName: tpu, numOfHosts: 4, rayStartParams: null, template: {spec: {
+        nodeSelector: {cloud.google.com/gke-tpu-accelerator: tpu-v6e-slice, cloud.google.com/gke-tpu-topology: 4x4},
+        containers: [{resources: {limits: {cpu: 1, google.com/tpu: 4}}}]}}}]}";
+
+    for (kind, field) in [("RayJob", "rayClusterSpec"), ("RayService", "rayClusterConfig")] {
+        let text =
+            format!("{other}\n---\n{{apiVersion: ray.io/v1, kind: {kind}, spec: {{{field}: {spec}}}}}");
+        let cluster = &load(&text).unwrap().unwrap()[0].configuration.workloads[0];
+        assert_eq!(&*cluster.offerings[1].offering.labels["ray.io/tpu-pod-type"], "v6e-16");
+        assert_eq!(cluster.policy.ray().unwrap().hosts_per_slice["tpu"], 4);
+    }
+    assert!(load(other).unwrap().unwrap_err().to_string().contains("RayCluster, RayJob or RayService"));
+    assert!(load("workloads: {}").is_none());
+}

@@ -1,5 +1,6 @@
 //! Ostler as the autoscaler of a RayCluster: a real control plane, the real KubeRay operator, and real Ray workers.
 
+mod groups;
 mod layers;
 #[allow(dead_code, reason = "the Kubernetes tests use the rest")]
 #[path = "../kubernetes/ostler.rs"]

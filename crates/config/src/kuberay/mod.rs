@@ -1,4 +1,9 @@
-//! RayClusters of KubeRay: the provider, and reading the worker groups as Ray's own autoscaler does (Ray 2.60.0).
+//! RayClusters of KubeRay: the provider, and a RayCluster as the whole configuration.
+
+mod group;
+mod manifests;
+
+pub use manifests::load_kuberay_manifests;
 
 use crate::configuration::{
     CallLimits, Configuration, KubeConnection, OfferingConfig, Overrides, ProviderConfig, RayConfig,
@@ -7,11 +12,12 @@ use crate::configuration::{
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, Diagnostic, Diagnostics};
 use crate::file::File;
-use crate::quantity::kubernetes_quantity;
 use crate::settings::{Settings, settings};
 use crate::value::OrNever;
 use crate::{Loaded, finish, headroom, ray, ray_cluster, service};
-use ostler_model::{Millis, Offering, Policy, Pool, Quantity, Resources, WorkloadId};
+use group::Group;
+use ostler_model::WorkloadPolicy;
+use ostler_model::{Millis, Offering, Policy, Pool, Resources, WorkloadId};
 use serde::Deserialize;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
@@ -63,10 +69,6 @@ const UNLIMITED_SPEED: u32 = 100_000;
 const LAUNCHES_AT_ONCE: u32 = 10_000;
 const GIVE_UP_AFTER: Millis = Millis::secs(300);
 const UNMARK_AFTER: Millis = Millis::secs(60);
-const GPU: &str = "gpu";
-const TPU: &str = "google.com/tpu";
-const TPU_TOPOLOGY: &str = "cloud.google.com/gke-tpu-topology";
-const TPU_ACCELERATOR: &str = "cloud.google.com/gke-tpu-accelerator";
 
 #[derive(Deserialize)]
 struct RayCluster {
@@ -97,55 +99,6 @@ struct Spec {
 struct AutoscalerOptions {
     idle_timeout_seconds: Option<u64>,
     upscaling_mode: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Group {
-    #[serde(default)]
-    group_name: String,
-    #[serde(default)]
-    min_replicas: u32,
-    max_replicas: Option<u32>,
-    num_of_hosts: Option<u32>,
-    idle_timeout_seconds: Option<u64>,
-    #[serde(default)]
-    priority: i32,
-    #[serde(default)]
-    suspend: bool,
-    #[serde(default)]
-    resources: BTreeMap<String, Json>,
-    #[serde(default)]
-    labels: BTreeMap<String, String>,
-    #[serde(default)]
-    ray_start_params: BTreeMap<String, String>,
-    template: Template,
-}
-
-#[derive(Deserialize)]
-struct Template {
-    spec: PodSpec,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct PodSpec {
-    containers: Vec<Container>,
-    #[serde(default)]
-    node_selector: BTreeMap<String, String>,
-}
-
-#[derive(Deserialize)]
-struct Container {
-    #[serde(default)]
-    resources: ContainerResources,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct ContainerResources {
-    limits: BTreeMap<String, Json>,
-    requests: BTreeMap<String, Json>,
 }
 
 /// Reads a RayCluster as the whole configuration, with Ray's defaults and environment variables. A worker group that makes no sense is left
@@ -198,7 +151,7 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
     let groups: Vec<Group> =
         cluster.spec.worker_group_specs.iter().filter_map(|json| group(json, file)).collect();
     let head: Option<Group> = Group::deserialize(&cluster.spec.head_group_spec).ok();
-    let head_resources = head.as_ref().and_then(|head| resources(head).ok()).unwrap_or_default();
+    let head_resources = head.as_ref().and_then(|head| head.ray_resources().ok()).unwrap_or_default();
     let mut offerings = vec![pool(&id, HEAD_GROUP, head_resources)];
     offerings.extend(groups.iter().filter_map(|group| worker_pool(&id, group, file)));
 
@@ -222,6 +175,10 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
     // A launch takes until its pod has a node, and costs nothing meanwhile.
     let limits = CallLimits { max_concurrent_calls: Some(LAUNCHES_AT_ONCE), ..CallLimits::default() };
     let mut policy = policy(&cluster.spec.autoscaler_options, &offerings, file);
+    if let WorkloadPolicy::Ray(ray) = &mut policy.workload {
+        let sliced = groups.iter().filter(|group| group.hosts() > 1);
+        ray.hosts_per_slice = sliced.map(|group| (group.group_name.as_str().into(), group.hosts())).collect();
+    }
     let offerings: Vec<OfferingConfig> = offerings
         .into_iter()
         .map(|offering| OfferingConfig { offering, template: Json::Null, tags: BTreeMap::new() })
@@ -273,13 +230,23 @@ fn left_out(group: &str, why: &str, file: &File<'_>) {
 }
 
 fn worker_pool(id: &WorkloadId, group: &Group, file: &File<'_>) -> Option<Offering> {
-    let resources = resources(group).inspect_err(|why| left_out(&group.group_name, why, file)).ok()?;
-    let hosts = group.num_of_hosts.unwrap_or(1).max(1);
+    if group.label_refs.as_ref().is_some_and(|refs| !refs.is_empty()) {
+        let message = format!(
+            "worker group `{}` does not grow for work that selects its `labelRefs`, because they depend on the node",
+            group.group_name
+        );
+        file.general_warning(
+            Code::NoEffect,
+            message,
+            "use one worker group for each value, and set it under `labels`",
+        );
+    }
+    let resources = group.ray_resources().inspect_err(|why| left_out(&group.group_name, why, file)).ok()?;
+    let hosts = group.hosts();
     let max = group.max_replicas.unwrap_or(i32::MAX.unsigned_abs()).saturating_mul(hosts);
     let (min, max) = if group.suspend { (0, 0) } else { (group.min_replicas.saturating_mul(hosts), max) };
-    let labels = group.labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into()));
     Some(Offering {
-        labels: labels.collect(),
+        labels: group.ray_labels(&resources),
         min: min.min(max),
         max,
         resources,
@@ -293,86 +260,4 @@ fn worker_pool(id: &WorkloadId, group: &Group, file: &File<'_>) -> Option<Offeri
 
 fn pool(id: &WorkloadId, name: &str, resources: Resources) -> Offering {
     Offering { resources, ..Offering::only_one_of(Pool::new(name.into(), id.clone(), PROVIDER.into())) }
-}
-
-/// What Ray will have on each pod: by `resources` of the group, `rayStartParams`, and the limits and requests of the first container, in this
-/// order.
-fn resources(group: &Group) -> Result<Resources, String> {
-    let container = group.template.spec.containers.first().ok_or("its pod template has no containers")?;
-    let in_container = |name: &str| {
-        let of = &container.resources;
-        of.limits.get(name).or_else(|| of.requests.get(name)).map(|amount| whole(name, amount)).transpose()
-    };
-    let in_group = |name: &str| group.resources.get(name).map(|amount| whole(name, amount)).transpose();
-    let in_params = |name: &str| {
-        let number = |text: &String| {
-            text.trim().parse().map_err(|_| format!("`{name}: {text}` is not a whole number"))
-        };
-        group.ray_start_params.get(name).map(number).transpose()
-    };
-    let first = |name: &str, param: &str, container: &str| {
-        Ok::<_, String>(match (in_group(name)?, in_params(param)?) {
-            (Some(amount), _) | (None, Some(amount)) => Some(amount),
-            (None, None) => in_container(container)?,
-        })
-    };
-    let missing =
-        "its first container has no CPU limit or request; add one, or set `num-cpus` in `rayStartParams`";
-    let mut all = custom_resources(group)?;
-    all.insert("CPU".to_owned(), first("CPU", "num-cpus", "cpu")?.ok_or(missing)?);
-    if let Some(memory) = first("memory", "memory", "memory")? {
-        all.insert("memory".to_owned(), memory);
-    }
-    let of = &container.resources;
-    let gpus = of.limits.iter().chain(&of.requests).filter(|(name, _)| name.ends_with(GPU));
-    let gpus: Vec<i64> = gpus.map(|(name, amount)| whole(name, amount)).collect::<Result<_, _>>()?;
-    if let Some(gpus) = first("GPU", "num-gpus", "")?.or_else(|| gpus.into_iter().find(|gpus| *gpus > 0)) {
-        all.insert("GPU".to_owned(), gpus);
-    }
-    let tpus = all.get("TPU").copied().or(in_group("TPU")?).or(in_container(TPU)?.filter(|tpus| *tpus > 0));
-    if let Some(tpus) = tpus {
-        all.insert("TPU".to_owned(), tpus);
-        all.extend(
-            tpu_slice(&group.template.spec.node_selector).map(|slice| (format!("TPU-{slice}-head"), 1)),
-        );
-    }
-    Ok(all.iter().map(|(name, amount)| (name.as_str(), Quantity::units(*amount))).collect())
-}
-
-/// Those with names of the user's choice. `rayStartParams` has them as JSON, usually in quotes once more: `'"{\"Special\": 1}"'`.
-fn custom_resources(group: &Group) -> Result<BTreeMap<String, i64>, String> {
-    if !group.resources.is_empty() {
-        let standard = ["CPU", "GPU", "TPU", "memory"];
-        let own = group.resources.iter().filter(|(name, _)| !standard.contains(&name.as_str()));
-        return own.map(|(name, amount)| Ok((name.clone(), whole(name, amount)?))).collect();
-    }
-    let Some(text) = group.ray_start_params.get("resources") else { return Ok(BTreeMap::new()) };
-    let plain = text.replace('\\', "");
-    let plain = plain.trim().trim_matches(['"', '\'']);
-    serde_json::from_str(plain).map_err(|_| {
-        format!("`resources` in `rayStartParams` is {text}, but should be like '\"{{\\\"Special\\\": 1}}\"'")
-    })
-}
-
-/// A quantity, rounded up.
-fn whole(name: &str, amount: &Json) -> Result<i64, String> {
-    let text = amount.as_str().map_or_else(|| amount.to_string(), str::to_owned);
-    let quantity = kubernetes_quantity(&text).map(Quantity::as_ten_thousandths);
-    let whole = quantity.and_then(|quantity| i64::try_from((quantity + 9_999) / 10_000).ok());
-    whole.ok_or_else(|| format!("`{name}: {text}` is not a quantity"))
-}
-
-/// Ray's name for a slice of TPUs, such as `v4-16`: generation and cores.
-fn tpu_slice(selector: &BTreeMap<String, String>) -> Option<String> {
-    let (generation, cores_per_chip) = match selector.get(TPU_ACCELERATOR)?.as_str() {
-        "tpu-v4-podslice" => ("v4", 2),
-        "tpu-v5-lite-device" | "tpu-v5-lite-podslice" => ("v5litepod", 1),
-        "tpu-v5p-slice" => ("v5p", 2),
-        "tpu-v6e-slice" => ("v6e", 1),
-        "tpu7x" => ("v7x", 2),
-        _ => return None,
-    };
-    let sides = selector.get(TPU_TOPOLOGY)?.split('x').map(|side| side.trim().parse::<u64>().ok());
-    let chips = sides.collect::<Option<Vec<_>>>()?.into_iter().product::<u64>();
-    Some(format!("{generation}-{}", chips * cores_per_chip))
 }
