@@ -51,12 +51,18 @@ async fn create(world: &World, template: &Value, replica: &Replica<'_>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_real_controller_deletes_the_same_replicas() {
-    let world = World::without_ostler(&[]).await;
+    let mut world = World::without_ostler(&[]).await;
     let mut set = Deployment::of("web", 0, "10m")
         .with("schedulerName", "none".into())
         .with("terminationGracePeriodSeconds", 0.into())
         .object();
     set["kind"] = "ReplicaSet".into();
+
+    // The controller counts the replicas on each node only if the ReplicaSet has an owner, which is usually a Deployment.
+    world.apply(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}})).await;
+    let uid = &world.get("v1", "ConfigMap", "web").await["metadata"]["uid"];
+    set["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "v1", "kind": "ConfigMap", "name": "web", "uid": uid, "controller": true}]);
     let replica =
         |(number, (node, is_ready, deletion_cost))| Replica { node, is_ready, deletion_cost, number };
     let mut replicas: Vec<_> = PODS.into_iter().enumerate().map(replica).collect();

@@ -82,8 +82,8 @@ pub struct LastMove {
     /// How often in a row its moved pods needed a machine again.
     pub bounces: u32,
     pub bounced_at: Timestamp,
-    /// The machines that they needed the last time.
-    pub machines: BTreeSet<InstanceId>,
+    /// The unique ids of the pods that bounced the last time. Empty means all of them.
+    pub pods: BTreeSet<Arc<str>>,
 }
 
 /// Consolidations that began while the load and the offerings were the same.

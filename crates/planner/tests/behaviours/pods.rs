@@ -1,10 +1,13 @@
 //! Pending pods that depend on more than their size: the labels of future nodes, and their PodGroups.
 
 use crate::scenario::{changed, cluster};
+use ostler_model::Millis;
 use ostler_model::kube::{
     Field, NODE_POOL, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, NodeTemplate, PodGroup,
     VolumeNeed,
 };
+use ostler_packing::pods::problem::Keep;
+use ostler_planner::{LastMove, Reason};
 use ostler_planner::{Plan, Snapshot};
 
 const ZONES: &str = "
@@ -152,4 +155,22 @@ fn a_pod_that_fits_no_real_node_is_explained_with_both_amounts() {
         ostler_planner::Vocabulary::Kubernetes.unfits(&plan.report.unplaced[0].why),
         ["a: not enough cpu (3 requested, 2 per node instead of the declared 4)", "head: no pods"]
     );
+}
+
+#[test]
+fn a_moved_pod_that_needed_a_new_node_is_left_alone_until_its_app_is_scaled() {
+    let start = "policy kubernetes\npool a cpu=4 pods=110\ninst i1 a running\npod first cpu=2 on=n-i1";
+    let bounced = changed(&format!("{start}\npod successor cpu=3"), |snapshot| {
+        let moved = LastMove { at: snapshot.now - Millis::secs(70), replicas: 2, ..LastMove::default() };
+        snapshot.memory.kube.last_moves.insert("web".into(), moved);
+    });
+    let moves = bounced.memory.expect("the bounce is remembered").kube.last_moves;
+
+    let is_left_alone = |more: &str| {
+        let text = format!("{start}\ninst i2 a running\npod successor cpu=0.5 on=n-i2\n{more}");
+        let plan = changed(&text, |snapshot| snapshot.memory.kube.last_moves = moves.clone());
+        plan.report.instances[1].reason == Some(Reason::NodeKept { why: Keep::Bounced })
+    };
+    assert!(is_left_alone(""));
+    assert!(!is_left_alone("pod third cpu=0.5 on=n-i1"));
 }

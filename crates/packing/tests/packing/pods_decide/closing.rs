@@ -82,12 +82,12 @@ fn a_new_node_suits_the_mix_of_the_cluster_unless_its_pods_are_jobs() {
 }
 
 #[test]
-fn the_emptiest_node_of_a_mix_is_closed() {
+fn the_emptiest_nodes_of_a_mix_are_closed_in_order() {
     let mut world = mixed("");
     world.cluster.pods.retain(|pod| pod.node.is_some());
     let on_n4 = world.cluster.pods.iter().position(|pod| pod.node == Some("n4".into())).expect("it has pods");
     world.cluster.pods.drain(on_n4..on_n4 + 2);
-    assert_eq!(closed(&world), [("n4", 3)]);
+    assert_eq!(closed(&world), [("n0", 2), ("n1", 1), ("n4", 3)]);
 }
 
 #[test]

@@ -95,7 +95,7 @@ stored_as! {
         #[serde(default, skip_serializing_if = "is_default")]
         bounced_at: Timestamp = bounced_at,
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-        machines: BTreeSet<InstanceId> = machines,
+        pods: BTreeSet<Arc<str>> = pods,
     }
 
     Idle {

@@ -41,7 +41,7 @@ pub(super) fn carry_out(
     };
     remember_seats(draft, decision, record_at);
     draft.behind_a_probe = together::behind_a_probe(draft, question, decision, record_at);
-    bounces::notice_pending_pods(draft, &question.problem, decision, record_at);
+    bounces::notice_pending_pods(draft, &question.problem, decision);
 
     let mut drained = Vec::new();
     let mut consolidated: Vec<MachineIx> =
@@ -75,7 +75,7 @@ pub(super) fn carry_out(
             let serials = launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
             new.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
         }
-        bounces::notice_replacement(draft, &question.problem, replacement, &new);
+        bounces::notice_replacement(draft, &question.problem, replacement);
         draft.memory.kube.changes.push(ActiveChange::begin(old, new, draft.snapshot.now));
     }
 

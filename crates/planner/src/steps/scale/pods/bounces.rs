@@ -1,24 +1,23 @@
 //! A move has bounced if the moved pods need a machine again. For example, their successors start with larger requests,
-//! the scheduler places them worse than predicted, or a recurring job must run beside them. The pods then stay on that
-//! machine for a while, and for longer after each bounce.
+//! the scheduler places them worse than predicted, or a recurring job must run beside them. The pods then stay where they
+//! are for a while, and for longer after each bounce.
 
-use super::problem::Question;
 use crate::draft::Draft;
-use crate::draft::Serial;
 use crate::memory::LastMove;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use ostler_model::kube::{Cluster, Pod};
-use ostler_model::{Backoff, InstanceId, Millis, Price, Timestamp};
+use ostler_model::{Backoff, Millis, Price, Timestamp};
 use ostler_packing::fleet::MachineIx;
 use ostler_packing::pods::problem::{Change, Decision, Place, Problem};
 
 const BACKOFF: Backoff = Backoff { first: Millis::secs(4 * 3600), most: Millis::secs(24 * 3600) };
-/// This bounds what the store holds, to about 200 kB.
+/// These bound what the store holds.
+const BOUNCED_PODS_MAX: usize = 20;
 const CONTROLLERS_MAX: usize = 2_000;
 
 /// Marks the machines on which bounced pods stay. Scaling their controller ends that.
-pub(super) fn recall(draft: &Draft<'_>, Question { problem, serials }: &mut Question<'_>) {
+pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
     let moves = &draft.memory.kube.last_moves;
     if !problem.tuning.backs_off_after_a_bounce
         || moves.values().all(|last| last.rests_until() <= problem.now)
@@ -32,13 +31,13 @@ pub(super) fn recall(draft: &Draft<'_>, Question { problem, serials }: &mut Ques
         if let Some((last, node)) = moves.get(controller).zip(pod.node.as_ref())
             && problem.now < last.rests_until()
             && replicas[controller] == last.replicas
+            && (last.pods.is_empty() || last.pods.contains(&pod.uid))
         {
-            resting.extend(last.machines.iter().map(|id| (id, node.as_str())));
+            resting.insert(node.as_str());
         }
     }
-    for (machine, serial) in problem.machines.iter_mut().zip(serials) {
-        machine.has_bounced_pods =
-            serial.is_some_and(|serial| resting.contains(&(draft.instances[&serial].id(), &*machine.name)));
+    for machine in &mut problem.machines {
+        machine.has_bounced_pods = resting.contains(&*machine.name);
     }
 }
 
@@ -61,12 +60,7 @@ pub(super) fn remember_moves(draft: &mut Draft<'_>, problem: &Problem<'_>, machi
 }
 
 /// Finds the successors of moved pods that wait for a new machine, or for a drain to be cancelled.
-pub(super) fn notice_pending_pods(
-    draft: &mut Draft<'_>,
-    problem: &Problem<'_>,
-    decision: &Decision,
-    record_at: impl Fn(Place) -> Option<Serial>,
-) {
+pub(super) fn notice_pending_pods(draft: &mut Draft<'_>, problem: &Problem<'_>, decision: &Decision) {
     let replicas = core::cell::LazyCell::new(|| count_replicas(problem.cluster));
     let drain_timeout = draft.snapshot.policy.drain_grace;
     let is_further_machine = |place: Place| match place {
@@ -86,20 +80,17 @@ pub(super) fn notice_pending_pods(
             && is_successor(last)
             && is_further_machine(place)
             && replicas.get(&owner.uid) == Some(&last.replicas)
-            && let Some(serial) = record_at(place)
         {
-            last.bounce(problem.now, [draft.instances[&serial].id().clone()]);
+            last.bounce(problem.now);
+            if last.pods.len() < BOUNCED_PODS_MAX {
+                last.pods.insert(pod.uid.clone());
+            }
         }
     }
 }
 
 /// A dearer replacement undoes the last move of its pods, unless it only renews their node.
-pub(super) fn notice_replacement(
-    draft: &mut Draft<'_>,
-    problem: &Problem<'_>,
-    change: &Change,
-    new: &BTreeSet<InstanceId>,
-) {
+pub(super) fn notice_replacement(draft: &mut Draft<'_>, problem: &Problem<'_>, change: &Change) {
     let old = || change.remove.iter().map(|&machine| &problem.machines[machine]);
     let new_price: Price =
         change.add.iter().map(|&(offering, count)| problem.offerings[offering].price.times(count)).sum();
@@ -111,20 +102,20 @@ pub(super) fn notice_replacement(
         if let Some(last) =
             draft.memory.kube.last_moves.get_mut(controller).filter(|last| last.is_recent(problem.now))
         {
-            last.bounce(problem.now, new.iter().cloned());
+            last.bounce(problem.now);
+            last.pods.clear();
         }
     }
 }
 
 impl LastMove {
     /// A move counts once, however many of its pods bounce.
-    fn bounce(&mut self, now: Timestamp, machines: impl IntoIterator<Item = InstanceId>) {
+    fn bounce(&mut self, now: Timestamp) {
         if self.rests_until() <= now {
             self.bounces = self.bounces.saturating_add(1);
             self.bounced_at = now;
-            self.machines.clear();
+            self.pods.clear();
         }
-        self.machines.extend(machines);
     }
 
     fn rests_until(&self) -> Timestamp {

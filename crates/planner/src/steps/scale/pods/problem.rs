@@ -60,9 +60,8 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
     };
     rules::apply(&mut problem);
     consolidations::recall(draft, &mut problem);
-    let mut question = Question { problem, serials };
-    bounces::recall(draft, &mut question);
-    question
+    bounces::recall(draft, &mut problem);
+    Question { problem, serials }
 }
 
 fn machines(
