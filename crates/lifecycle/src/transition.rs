@@ -79,8 +79,12 @@ fn next(state: &State, event: &Event, was_starting: bool) -> Option<State> {
         (E::LaunchRequested { .. }, S::Queued) => S::Requested,
         // The request was not answered in time, and is made again later.
         (E::LaunchRequeued, S::Requested) => S::Queued,
-        // Nobody needs it, and the provider has not been asked or has cancelled the launch.
-        (E::Withdrawn { cause }, S::Queued | S::Requested) => S::Terminated { cloud: None, cause: *cause },
+        // Nobody needs it, and the provider has not been asked.
+        (E::Withdrawn { cause }, S::Queued)
+        // The provider has cancelled a launch that nothing needed. Ray has no such transition.
+        | (E::Withdrawn { cause: cause @ EndCause::PendingIdle }, S::Requested) => {
+            S::Terminated { cloud: None, cause: *cause }
+        }
         // The machine that was asked for is there.
         (E::Allocated { cloud }, S::Requested) => S::Allocated { cloud: cloud.clone() },
         // The machine is the same, its id is not.

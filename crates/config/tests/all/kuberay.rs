@@ -79,11 +79,11 @@ fn groups_become_pools() {
     ]);
     expect![[r#"
         headgroup 0–0: CPU 2, memory 2147483648
-        gpu 0–10: CPU 4, GPU 1, memory 8589934592, zone=a, idle 30 s, priority 5
-        params 0–10: CPU 3, GPU 0, Special 2, memory 1000
-        resources 0–10: CPU 3, Other 1
-        small 0–0: CPU 1
-        slices 2–20: CPU 8, TPU 4, TPU-v4-16-head 1
+        gpu 0–10: CPU 4, GPU 1, memory 8589934592, ray.io/node-group=gpu, zone=a, idle 30 s, priority 5
+        params 0–10: CPU 3, GPU 0, Special 2, memory 1000, ray.io/node-group=params
+        resources 0–10: CPU 3, Other 1, ray.io/node-group=resources
+        small 0–0: CPU 1, ray.io/node-group=small
+        slices 2–20: CPU 8, TPU 4, TPU-v4-16-head 1, ray.io/accelerator-type=TPU-V4, ray.io/node-group=slices, ray.io/tpu-pod-type=v4-16, ray.io/tpu-topology=2x2x2, ray.io/tpu-worker-id=0
         warning: worker group `odd` is not scaled: missing field `template` [OSTLER-C015]
          --> RayCluster
          hint: correct it in the RayCluster

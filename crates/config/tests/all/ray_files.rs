@@ -165,6 +165,7 @@ fn rays_variables_are_honoured() {
                     conserve_gpu: false,
                     not_taken_after: 5 min,
                     reserved: {},
+                    hosts_per_slice: {},
                     idle_stop: None,
                     headroom: [],
                     shadow: false,

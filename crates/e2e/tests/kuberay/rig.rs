@@ -48,7 +48,7 @@ impl Rig {
         Self { operator, podlet, lab, client, python: ray.join("python"), _image: image, _turn: turn }
     }
 
-    /// Creates a RayCluster and waits for its head. The group `second` has GPUs, so other work prefers `first`, which can have `quota` pods.
+    /// Creates a RayCluster and waits for its head. The group `first` has the higher priority, and can have `quota` pods.
     pub(crate) async fn create_cluster(&self, autoscaler: Value, quota: u32) {
         let quotas: Api<ResourceQuota> = Api::namespaced(self.client.clone(), "default");
         let quota = json!({"metadata": {"name": "special"}, "spec": {"hard": {(format!("requests.{SPECIAL}")): quota.to_string()}}});
@@ -176,9 +176,9 @@ fn cluster(autoscaler: &Value) -> Value {
         options["runtime-env-agent-port"] = "52367".into();
         options
     };
-    let group = |name: &str, gpus: &str, resources: Value| {
+    let group = |name: &str, priority: i32, resources: Value| {
         json!({"groupName": name, "replicas": 0, "minReplicas": 0, "maxReplicas": 8,
-            "rayStartParams": start(json!({"num-gpus": gpus})),
+            "priority": priority, "rayStartParams": start(json!({})),
             "template": container("ray-worker", json!([patient, minimal]), resources)})
     };
     json!({
@@ -190,8 +190,8 @@ fn cluster(autoscaler: &Value) -> Value {
                 "template": container("ray-head", json!([patient]), json!({"cpu": "1", "memory": "2Gi"})),
             },
             "workerGroupSpecs": [
-                group("first", "0", json!({"cpu": "1", "memory": "1Gi", (SPECIAL): "1"})),
-                group("second", "1", json!({"cpu": "1", "memory": "1Gi"})),
+                group("first", 1, json!({"cpu": "1", "memory": "1Gi", (SPECIAL): "1"})),
+                group("second", 0, json!({"cpu": "1", "memory": "1Gi"})),
             ],
         },
     })

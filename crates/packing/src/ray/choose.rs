@@ -82,10 +82,10 @@ struct Goals {
     launches: bool,
     last_resorts: u64,
     ignored_label_preferences: u64,
+    ignored_priorities: u64,
     /// Prices tell what an accelerator costs. Without them, it counts as expensive.
     unpriced_idle_accelerators: u64,
     idle_custom_resources: u64,
-    ignored_priorities: u64,
     groups_split_more_than_by_ray: usize,
     nodes_of_packed_groups: u64,
     price: u128,

@@ -40,7 +40,10 @@ fn place_one(run: &mut Run<'_, '_>, gang: usize) {
     let (world, id, mut supply) = (run.world, (LaunchCause::Gang, gang), supply(run));
     if let Some((ask, placed)) = attempt(run, gang, Some(&supply)) {
         if world.packed_accelerators(gang) != 0 {
-            run.plan.group_nodes.insert(gang, placed.nodes());
+            let existing =
+                placed.picks.iter().filter(|pick| run.plan.ledger.slots[pick.slot].cause.is_none());
+            let new = placed.nodes().saturating_sub(existing.map(|pick| pick.count).sum());
+            run.plan.group_nodes.insert(gang, new);
         }
         return commit(run, &ask, placed, &[gang]);
     }

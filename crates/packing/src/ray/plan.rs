@@ -52,7 +52,7 @@ pub(super) struct Plan {
     pub(super) idle_custom: u64,
     /// New machines with accelerators that nothing on them asks for.
     pub(super) idle_accelerators: u64,
-    /// How many nodes each PACK group with accelerators has.
+    /// How many new nodes each PACK group with accelerators uses. Where it goes on the others is up to Ray.
     pub(super) group_nodes: BTreeMap<usize, u64>,
     /// What the new machines cost.
     pub(super) price: u128,

@@ -94,11 +94,7 @@ fn read(
     let whole = |cause, n: usize| &world.wants[&(cause, n)][0];
     let mut group_nodes = BTreeSet::new();
     for placed in &decision.placed {
-        let node = match placed.node {
-            NodeRef::Instance(n) => n,
-            NodeRef::New(n, _) => minimum.len() + there.len() + n,
-        };
-        if let Demand::Gang(gang) = placed.demand
+        if let (Demand::Gang(gang), NodeRef::New(node, _)) = (placed.demand, placed.node)
             && world.packed_accelerators(gang) != 0
             && group_nodes.insert((gang, node))
         {

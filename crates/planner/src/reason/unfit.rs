@@ -121,7 +121,8 @@ impl Vocabulary {
             Unfit::Strategy => "cannot meet the placement strategy".to_string(),
             Unfit::HeadPool => "only for the head node".to_string(),
             Unfit::AwaitsRetry => {
-                "not launched yet, because a node type without accelerators is tried again first".to_string()
+                "not launched yet, because a node type with fewer accelerators is tried again first"
+                    .to_string()
             }
             Unfit::Reserved => "reserved for work that asks for its GPUs or custom resources".to_string(),
             Unfit::GroupAtMax { max } => {

@@ -71,3 +71,14 @@ fn each_request_for_the_head_of_a_slice_brings_all_of_its_hosts() {
     assert_eq!(launched(&format!("{half_started}\ntask 1 TPU-v6e-8-head=1")), 0);
     assert_eq!(launched(&format!("{half_started}\ntask 2 TPU-v6e-8-head=1")), 2);
 }
+
+/// The audit discards a plan that launches for tasks while only a placement group waits.
+#[test]
+fn all_hosts_of_a_reserved_slice_are_launched_for_the_placement_group() {
+    let plan = crate::scenario::changed(
+        "policy hosts=2\npool a TPU=4 TPU-v6e-8-head=1\ngang g PACK 1 TPU-v6e-8-head=1",
+        |_| {},
+    );
+    let causes: Vec<_> = plan.changed.iter().map(|record| record.launched_for()).collect();
+    assert_eq!(causes, [Some(ostler_model::LaunchCause::Gang); 2]);
+}

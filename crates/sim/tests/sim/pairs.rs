@@ -72,7 +72,12 @@ fn unrelated_pools_do_not_delay_each_other() {
 fn ray_and_polars_serve_what_fits_and_lose_nothing_by_more_choice() {
     for workload in [Workload::Ray, Workload::Polars] {
         for &law in ray_pairs::Law::of(workload) {
-            let seeds = if law == ray_pairs::Law::Fits { 20 * SEEDS } else { 2 * SEEDS };
+            // The bills of two policies differ by a fifth from day to day, so their mean needs many days.
+            let seeds = if matches!(law, ray_pairs::Law::Fits | ray_pairs::Law::Setbacks) {
+                20 * SEEDS
+            } else {
+                2 * SEEDS
+            };
             let play = |seed| {
                 let pair = ray_pairs::play(workload, law, seed);
                 pair.unwrap_or_else(|what| panic!("{workload:?}, {law:?}, seed {seed}: {what}")).ratio

@@ -1,28 +1,30 @@
-//! Work that needs no accelerators does not fall back to them at once. Such machines cost many times as much, and the
-//! work would keep them until it ends. So the refused type is first tried again for about one boot.
+//! Work does not fall back at once to accelerators that it does not request. Such machines cost many times as much, and
+//! the work would keep them until it ends. So the refused type is first tried again for about one boot.
 
 use crate::draft::Draft;
 use crate::headroom::{USUAL_BOOT, boot_time};
 use crate::supply::health::Refusal;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::StateName;
-use ostler_model::{NodeKind, Offering, OfferingId, OfferingIx, demand::ACCELERATORS};
+use ostler_model::{NodeKind, Offering, OfferingId, OfferingIx, Quantity, demand::ACCELERATORS};
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::problem::{Decision, Problem};
 
-/// Launches no more accelerators than `decide` would if the other types were available.
+/// Launches no more accelerators than `decide` would if the refused types were available.
 pub(super) fn decide(draft: &Draft<'_>, problem: &Problem, decide: fn(&Problem) -> Decision) -> Decision {
     let at_once = decide(problem);
-    let launches_accelerators =
-        at_once.launches.iter().any(|one| has_accelerators(&problem.offerings[one.offering].offering));
-    if !problem.conserve_gpu || !launches_accelerators {
+    if !problem.conserve_gpu || launched_accelerators(problem, &at_once).is_zero() {
         return at_once;
     }
     let Some(recovered) = after_recovery(draft, problem) else { return at_once };
+    let hoped_for = decide(&recovered);
+    if launched_accelerators(problem, &at_once) <= launched_accelerators(problem, &hoped_for) {
+        return at_once;
+    }
 
     let mut patient = problem.clone();
-    let capped = cap_accelerators(&mut patient, &decide(&recovered));
+    let capped = cap_accelerators(&mut patient, &hoped_for);
     let mut decision = decide(&patient);
     let unplaced = decision
         .unplaced_tasks
@@ -37,16 +39,22 @@ pub(super) fn decide(draft: &Draft<'_>, problem: &Problem, decide: fn(&Problem) 
     decision
 }
 
-fn has_accelerators(offering: &Offering) -> bool {
-    ACCELERATORS.iter().any(|name| !offering.resources.get(name).is_zero())
+fn accelerators(offering: &Offering) -> Quantity {
+    ACCELERATORS.iter().map(|name| offering.resources.get(name)).sum()
 }
 
-/// The problem without the recent trouble of the types that have no accelerators. `None` if there is none.
+fn launched_accelerators(problem: &Problem, decision: &Decision) -> Quantity {
+    decision
+        .launches
+        .iter()
+        .map(|one| accelerators(&problem.offerings[one.offering].offering).times(one.count))
+        .sum()
+}
+
+/// The problem without the refusals and shortages that may soon be over. `None` if there are none.
 fn after_recovery(draft: &Draft<'_>, problem: &Problem) -> Option<Problem> {
     let mut recovered = None;
-    for (index, offering) in
-        OfferingIx::enumerate(&draft.snapshot.offerings).filter(|(_, one)| !has_accelerators(one))
-    {
+    for (index, offering) in OfferingIx::enumerate(&draft.snapshot.offerings) {
         let health = draft.health(offering);
         let may_recover = match health.refusals().max_by_key(|refusal| refusal.at) {
             Some(refusal) => is_retried_soon(draft, offering, refusal),
@@ -84,8 +92,8 @@ fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Refusal) ->
 /// Lowers the maximum of each type with accelerators to what it has after this decision. Returns those types.
 fn cap_accelerators(problem: &mut Problem, decision: &Decision) -> BTreeSet<OfferingId> {
     let mut capped = BTreeSet::new();
-    for (index, option) in
-        OfferingIx::enumerate(&mut problem.offerings).filter(|(_, one)| has_accelerators(&one.offering))
+    for (index, option) in OfferingIx::enumerate(&mut problem.offerings)
+        .filter(|(_, one)| !accelerators(&one.offering).is_zero())
     {
         let offering = &mut option.offering;
         let workers = problem.machines.iter().filter(|one| {

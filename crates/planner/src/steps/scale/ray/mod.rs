@@ -109,6 +109,8 @@ fn decide(draft: &Draft<'_>, policy: &RayPolicy, question: &Question) -> Decisio
 
     let mut decision = fallback::decide(draft, &problem, mirrors::decide);
     decision.unplaced_tasks.retain(|left| left.index < question.problem.tasks.len());
+    decision.unplaced_gangs.retain(|left| left.index < question.problem.gangs.len());
+    decision.startable_gangs.retain(|&index| index < question.problem.gangs.len());
     decision
 }
 

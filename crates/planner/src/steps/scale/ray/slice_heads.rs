@@ -8,6 +8,7 @@ use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::{sync::Arc, vec::Vec};
 use ostler_model::{Bundle, LaunchCause, Quantity, RayPolicy, Shape};
+use ostler_model::{Gang, Strategy};
 use ostler_packing::ray::{
     self,
     problem::{Decision, Problem},
@@ -107,9 +108,16 @@ fn request_other_hosts(name: &Arc<str>, hosts: u32, first: &Decision, problem: &
     }
 
     for (cause, index, bundle) in others {
-        let list =
-            if cause == LaunchCause::Floor { &mut problem.floors[index].tasks } else { &mut problem.tasks };
-        list.push(bundle);
+        match cause {
+            LaunchCause::Floor => problem.floors[index].tasks.push(bundle),
+            LaunchCause::Gang => problem.gangs.push(Gang {
+                strategy: Strategy::Pack,
+                bundles: alloc::vec![bundle],
+                fallbacks: Vec::new(),
+                ..problem.gangs[index].clone()
+            }),
+            _ => problem.tasks.push(bundle),
+        }
     }
 }
 
