@@ -74,8 +74,10 @@ fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
     while let Some(mut pending) = levels.next() {
         let up = existing_nodes::up(sim);
         existing_nodes::place(sim, &mut pending, &up);
-        // A topology spread may allow the other seats only now.
-        seats.take(sim, &mut pending);
+        // A topology spread may allow further seats only now, and those may allow further pods on the nodes that are up.
+        while seats.take(sim, &mut pending) {
+            existing_nodes::place(sim, &mut pending, &up);
+        }
         moved.back(sim, &mut pending);
         preempt::lower(sim, &mut pending, &mut levels);
         let (old, new) = pending.into_iter().filter(|group| group.left() > 0).partition(|group| group.brings);

@@ -43,8 +43,13 @@ impl FreeSeats {
         Some(node)
     }
 
-    /// One pod for each node in turn, as a topology spread demands.
-    pub(super) fn take(&mut self, sim: &mut Simulation<'_>, pending: &mut [impl BorrowMut<PendingGroup>]) {
+    /// One pod for each node in turn, as a topology spread demands. Returns whether any seat was taken.
+    pub(super) fn take(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        pending: &mut [impl BorrowMut<PendingGroup>],
+    ) -> bool {
+        let mut took_any = false;
         let mut goes_on = !self.0.is_empty();
         while core::mem::take(&mut goes_on) {
             for group in pending.iter_mut().map(BorrowMut::borrow_mut).filter(|group| group.left() > 0) {
@@ -60,7 +65,9 @@ impl FreeSeats {
                 }
                 seats.retain(|(_, count)| *count > 0);
             }
+            took_any |= goes_on;
         }
+        took_any
     }
 }
 
