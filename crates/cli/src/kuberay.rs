@@ -1,7 +1,6 @@
 //! `ostler kuberay-autoscaler`: takes the place of `ray kuberay-autoscaler` in the head pod of a RayCluster.
 
-use crate::args::Format;
-use crate::args::PolicyName;
+use crate::args::{Format, PolicyName};
 use crate::exit::{Exit, Trouble};
 use crate::run::{Daemon, daemon, runtime, signalled, start_log, trouble};
 use clap::Args;

@@ -10,10 +10,9 @@ use crate::sources::within;
 use ostler_config::Deadlines;
 use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect};
-use ostler_model::InstanceId;
 use ostler_model::{
-    CloudId, ClusterMark, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, LaunchToken, Millis,
-    NodeId, Offering, Timeouts, Timestamp, WorkloadId,
+    CloudId, ClusterMark, EffectOutcome, EffectReport, EndCause, Failure, FailureClass, InstanceId,
+    LaunchToken, Millis, NodeId, Offering, Timeouts, Timestamp, WorkloadId,
 };
 use ostler_provider::variables::SESSION;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};

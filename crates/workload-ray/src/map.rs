@@ -1,10 +1,9 @@
 //! Between Ray's words and ours. Pure. A record that makes no sense is left out and named; it costs nobody else.
 
 use crate::proto::autoscaler as ray;
-use ostler_model::Topology;
 use ostler_model::{
     Bundle, CloudId, Demand, Floor, Gang, GangId, Labels, Millis, Node, NodeId, NodeStatus, OfferingId,
-    Operator, Quantity, Resources, Selector, Shape, Strategy, Task, Term, WorkloadState,
+    Operator, Quantity, Resources, Selector, Shape, Strategy, Task, Term, Topology, WorkloadState,
 };
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

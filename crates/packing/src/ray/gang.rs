@@ -3,8 +3,7 @@
 //! A provider may give fewer machines than a group needs. The others would then wait until they are removed as idle, and
 //! be launched again. [`Shortage`] says what a group does instead.
 
-use super::book::book;
-use super::book::cheapen;
+use super::book::{book, cheapen};
 use super::bounds::limit;
 use super::fit::{Ask, Item};
 use super::ledger::{FillOrder, View, slots};

@@ -12,8 +12,7 @@ use crate::fleet::Stage;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cell::Cell;
-use ostler_model::Strategy;
-use ostler_model::{LaunchCause, NodeKind, OfferingId, OfferingIx};
+use ostler_model::{LaunchCause, NodeKind, OfferingId, OfferingIx, Strategy};
 
 /// What is the same for all machines of one kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,11 +2,9 @@
 //! moves there too.
 
 use super::{SINGLE_NODES_MAX, Search, preferred};
-use crate::decision::Removal;
-use crate::decision::Unfit;
+use crate::decision::{Removal, Unfit};
 use crate::fleet::MachineIx;
-use crate::pods::problem::Keep;
-use crate::pods::problem::{Change, Unplaced};
+use crate::pods::problem::{Change, Keep, Unplaced};
 use crate::pods::scale_down::change::place_followers;
 use crate::pods::scale_down::market::{Offer, Terms};
 use crate::pods::scale_down::verdict::Verdict;

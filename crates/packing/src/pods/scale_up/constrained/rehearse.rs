@@ -3,8 +3,7 @@
 
 use super::demand::Demand;
 use crate::pods::ledger::NodeIx;
-use crate::pods::predict::score;
-use crate::pods::predict::{Feasible, Order, PodMove, Variant, predict};
+use crate::pods::predict::{Feasible, Order, PodMove, Variant, predict, score};
 use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
 use core::convert::Infallible;

@@ -1,7 +1,6 @@
 //! Describes records, nodes and offerings as a question for `packing::pods`.
 
-use super::bounces;
-use super::{consolidations, failed_drains, learn, offerings, rules};
+use super::{bounces, consolidations, failed_drains, learn, offerings, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::UnneededTimer;

@@ -5,8 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::Instance;
-use ostler_model::{NodeStatus, Resources, Shape, Task};
-use ostler_model::{Offering, Operator, Selector, Term};
+use ostler_model::{NodeStatus, Offering, Operator, Resources, Selector, Shape, Task, Term};
 
 /// One request for each machine: as much as is in use on it.
 pub(super) fn displaced(draft: &Draft<'_>) -> Vec<Task> {

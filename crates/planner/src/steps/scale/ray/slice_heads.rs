@@ -7,8 +7,7 @@ use crate::draft::{Draft, Serial};
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::{sync::Arc, vec::Vec};
-use ostler_model::{Bundle, LaunchCause, Quantity, RayPolicy, Shape};
-use ostler_model::{Gang, Strategy};
+use ostler_model::{Bundle, Gang, LaunchCause, Quantity, RayPolicy, Shape, Strategy};
 use ostler_packing::ray::{
     self,
     problem::{Decision, Problem},
