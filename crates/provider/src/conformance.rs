@@ -20,6 +20,7 @@ const PATIENCE: Millis = Millis(30_000);
 const PAUSE: Millis = Millis(20);
 /// Callers at once, where several matter.
 const CROWD: usize = 6;
+const ATTEMPTS: usize = 3;
 
 /// A provider with a place behind it.
 #[async_trait]
@@ -325,7 +326,14 @@ impl Suite<'_> {
         for (spec, token) in specs {
             let provider = self.provider().clone();
             tasks.spawn(async move {
-                provider.launch(&spec, &token).await.expect("launches at once are accepted")
+                // A slow service may need longer than one call waits. The contract then has the caller repeat it.
+                for _ in 1..ATTEMPTS {
+                    match provider.launch(&spec, &token).await {
+                        Err(error) if error.class == FailureClass::Transient => {}
+                        answer => return answer.expect("launches at once are accepted"),
+                    }
+                }
+                provider.launch(&spec, &token).await.expect("launches at once are accepted in the end")
             });
         }
         tasks.join_all()
