@@ -33,6 +33,8 @@ pub struct Script {
     pub cluster_id: Vec<u8>,
     /// Ray's version.
     pub ray_version: String,
+    /// `None` before Ray 2.61.
+    pub is_leader: Option<bool>,
     /// Callers must bring this token.
     pub token: Option<String>,
     /// The state; its version rises with each look.
@@ -63,6 +65,7 @@ impl Default for Script {
         Self {
             cluster_id: vec![1; 28],
             ray_version: "2.61.0".into(),
+            is_leader: Some(true),
             cluster_config: ClusterConfig::default(),
             token: None,
             state: ClusterResourceState { cluster_session_name: session, ..Default::default() },
@@ -353,8 +356,12 @@ impl node_service::NodeInfoGcsService for Shared {
         .await
     }
     async fn check_alive(&self, _: Request<CheckAliveRequest>) -> Result<Response<CheckAliveReply>, Status> {
-        self.answer("CheckAlive", |s| CheckAliveReply { status: None, ray_version: s.ray_version.clone() })
-            .await
+        self.answer("CheckAlive", |s| CheckAliveReply {
+            status: None,
+            ray_version: s.ray_version.clone(),
+            is_leader: s.is_leader,
+        })
+        .await
     }
 }
 

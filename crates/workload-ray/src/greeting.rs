@@ -1,6 +1,7 @@
 //! What is asked and said once in each life of a GCS.
 
 use crate::config::{Config, MESSAGE_BYTES_MAX};
+use crate::error::transient;
 use crate::events::{EventLog, LogLayout};
 use crate::head::located;
 use crate::link::{Caller, odd, refused};
@@ -106,7 +107,16 @@ async fn cluster_id(
 
 async fn ray_version(config: &Config, caller: &Caller) -> Result<String, WorkloadError> {
     let asked = Nodes::new(caller.channel.clone()).check_alive(caller.request(CheckAliveRequest {})).await;
-    Ok(asked.map_err(refused(config, "CheckAlive"))?.into_inner().ray_version)
+    let reply = asked.map_err(refused(config, "CheckAlive"))?.into_inner();
+
+    // A passive head knows no workers, so its view would make them all look lost.
+    if reply.is_leader == Some(false) {
+        let message =
+            format!("Ray's GCS at {} is passive. Scaling begins when it becomes the leader", config.address);
+        return Err(transient("ray.passive", message));
+    }
+
+    Ok(reply.ray_version)
 }
 
 /// Reports below what this GCS has seen are dropped by it without a word. Whoever reported before us (Ray's own

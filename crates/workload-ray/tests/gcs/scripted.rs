@@ -381,3 +381,13 @@ async fn only_a_ray_that_is_newer_than_the_tested_ones_gets_a_warning() {
         assert_eq!(ray.warnings().len(), warnings, "{version}");
     }
 }
+
+#[tokio::test]
+async fn a_passive_head_is_not_observed_until_it_leads() {
+    let gcs = Gcs::start(Script { is_leader: Some(false), ..script() });
+    let workload = RayWorkload::new(config(&gcs));
+    assert_eq!(error(&workload).await.code, "ray.passive");
+
+    gcs.lock().is_leader = Some(true);
+    until_back(&workload).await;
+}
