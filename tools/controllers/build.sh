@@ -7,7 +7,7 @@
 set -eu
 cd "$(dirname "$0")"
 
-hash=$(cat go.mod kuberay/main.go oracle/*.go build.sh | sha256sum | cut -c1-12)
+hash=$(cat go.mod kuberay/*.go oracle/*.go build.sh | sha256sum | cut -c1-12)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ostler
 place=$cache/controllers-$hash
 printf '%s\n' "$place"
@@ -35,7 +35,7 @@ build() {
 }
 rm -rf "$place.part"
 mkdir "$place.part"
-build kuberay ./kuberay github.com/ray-project/kuberay/ray-operator config/crd/bases/ray.io_rayclusters.yaml
+build kuberay ./kuberay github.com/ray-project/kuberay/ray-operator config/crd/bases/ray.io_rayclusters.yaml config/crd/bases/ray.io_rayservices.yaml
 build karpenter sigs.k8s.io/karpenter/kwok sigs.k8s.io/karpenter 'pkg/apis/crds/*.yaml' 'kwok/apis/crds/*.yaml'
 build karpenter-oracle ./oracle sigs.k8s.io/karpenter
 build karpenter-aws github.com/aws/karpenter-provider-aws/cmd/controller github.com/aws/karpenter-provider-aws 'pkg/apis/crds/*.yaml'

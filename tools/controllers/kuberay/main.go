@@ -1,6 +1,6 @@
-// The RayCluster controller of KubeRay, for tests: its code as released, in a small program of our own.
+// The RayCluster and RayService controllers of KubeRay, for tests: their code as released, in a small program of our own.
 //
-// The released program also serves webhooks, RayJobs and RayServices. This one is faster to build, because it
+// The released program also serves webhooks and RayJobs. This one is faster to build, because it
 // shares the compiled packages of tools/kube-lab, which are most of the work.
 package main
 
@@ -31,5 +31,6 @@ func main() {
 	utilruntime.Must(err)
 	ctx := context.Background()
 	utilruntime.Must(ray.NewReconciler(manager, ray.RayClusterReconcilerOptions{}).SetupWithManager(manager, 1))
+	utilruntime.Must(ray.NewRayServiceReconciler(ctx, manager, withoutDNS{}).SetupWithManager(manager, 1))
 	utilruntime.Must(manager.Start(ctx))
 }

@@ -104,7 +104,7 @@ async fn play(mut stage: Stage) {
     let old = stage.node_of(&worker).await;
     match &stage.layer {
         // This is what Karpenter does itself after `expireAfter`.
-        Layer::Karpenter(_) => drop(kubectl(&stage.rig, "delete nodeclaims --all --wait=false")),
+        Layer::Karpenter(_) => drop(stage.rig.kubectl("delete nodeclaims --all --wait=false")),
         Layer::Ostler(ostler) => {
             stage
                 .until("the node to be too old", async || ostler.log().contains("older than `max_age`"))
@@ -127,7 +127,7 @@ async fn play(mut stage: Stage) {
     assert_eq!(stage.next_words().await, "at work");
 
     // From now on the worker would fit beside the head.
-    kubectl(&stage.rig, "uncordon host-a");
+    stage.rig.kubectl("uncordon host-a");
     stage.until_blocked(&node).await;
     stage.go_on();
     assert_eq!(stage.next_words().await, "survived");
@@ -141,7 +141,7 @@ async fn with_cluster() -> Rig {
     let soon = json!([{"name": "OSTLER_UNMARK_AFTER", "value": "3s"}]);
     rig.create_cluster(json!({"version": "v2", "image": IMAGE, "idleTimeoutSeconds": 3600, "env": soon}), 8)
         .await;
-    kubectl(&rig, "cordon host-a");
+    rig.kubectl("cordon host-a");
     rig
 }
 
@@ -158,12 +158,6 @@ async fn node_layer(rig: &Rig, max_age: &str) -> Value {
 
 fn manifest(name: &str) -> std::path::PathBuf {
     std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(name)
-}
-
-fn kubectl(rig: &Rig, arguments: &str) -> String {
-    let done = rig.lab.kubectl(&arguments.split(' ').collect::<Vec<_>>());
-    assert!(done.status.success(), "kubectl {arguments}: {done:?}");
-    String::from_utf8_lossy(&done.stdout).into_owned()
 }
 
 impl Stage {
@@ -202,7 +196,7 @@ impl Stage {
                 karpenter.log().split_inclusive('\n').filter(|line| !line.contains("Starting")).collect()
             }
         };
-        let (pods, workers) = (kubectl(&self.rig, "get pods -o wide"), self.rig.pods("worker").await);
+        let (pods, workers) = (self.rig.kubectl("get pods -o wide"), self.rig.pods("worker").await);
         format!("{pods}\n{}\n{layer}", self.rig.logs(&workers).await)
     }
 
@@ -250,7 +244,7 @@ impl Stage {
                 }
                 Layer::Karpenter(_) => {
                     let events = format!("get events --field-selector involvedObject.name={node}");
-                    (kubectl(&self.rig, &events), ["DisruptionBlocked", "do-not-disrupt"])
+                    (self.rig.kubectl(&events), ["DisruptionBlocked", "do-not-disrupt"])
                 }
             };
             if wanted.iter().all(|words| said.contains(words)) { Ok(()) } else { Err(said) }

@@ -7,6 +7,7 @@ mod layers;
 mod ostler;
 mod page;
 mod rig;
+mod service;
 
 use ostler_e2e::Random;
 use ostler_testkit::kube::wait_until;

@@ -37,10 +37,14 @@ pub(crate) struct Rig {
 
 impl Rig {
     pub(crate) async fn start() -> Self {
+        Self::with_ray(NEWEST).await
+    }
+
+    pub(crate) async fn with_ray(version: &str) -> Self {
         let turn = TURN.lock().await;
         let image = unpacked_image();
         let lab = Lab::start().await;
-        let ray = environment(NEWEST).join("bin");
+        let ray = environment(version).join("bin");
         let machine = Machine::new("host-a").path(&ray).image(IMAGE, image.path()).capacity(SPECIAL, "100");
         let podlet = Podlet::start(&lab, vec![machine, Machine::pool(AUTOSCALED).path(&ray)]).await;
         let operator = Controller::kuberay(&lab).await;
@@ -136,13 +140,22 @@ impl Rig {
         command.current_dir("/").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts")
     }
 
+    pub(crate) fn kubectl(&self, arguments: &str) -> String {
+        let done = self.lab.kubectl(&arguments.split(' ').collect::<Vec<_>>());
+        assert!(done.status.success(), "kubectl {arguments}: {done:?}");
+        String::from_utf8_lossy(&done.stdout).into_owned()
+    }
+
     /// `kill -9` of the Ostler that does the work.
     pub(crate) async fn kill_ostler(&self) -> bool {
+        self.signal_ostler(&self.head().await, "KILL")
+    }
+
+    pub(crate) fn signal_ostler(&self, head: &str, signal: &str) -> bool {
         let script = "for p in /proc/[0-9]*; do read -r c <$p/comm; \
-                      if [ \"$c\" = ostler ] && grep -q OSTLER_KUBERAY_CHILD $p/environ; then kill -9 ${p#/proc/}; exit 0; fi; done; exit 1";
-        let head = self.head().await;
+                      if [ \"$c\" = ostler ] && grep -q OSTLER_KUBERAY_CHILD $p/environ; then kill -$0 ${p#/proc/}; exit 0; fi; done; exit 1";
         // The image has no grep, so this runs with the files of the host.
-        let mut command = self.podlet.host_command(&head, "autoscaler", &["bash", "-c", script]);
+        let mut command = self.podlet.host_command(head, "autoscaler", &["bash", "-c", script, signal]);
         command.stderr(Stdio::null()).status().is_ok_and(|status| status.success())
     }
 }
@@ -162,7 +175,7 @@ fn unpacked_image() -> tempfile::TempDir {
     dir
 }
 
-fn cluster(autoscaler: &Value) -> Value {
+pub(crate) fn cluster(autoscaler: &Value) -> Value {
     let patient = json!({"name": "RAY_raylet_start_wait_time_s", "value": "300"});
     let minimal = json!({"name": "PYTHONPATH", "value": minimal(&environment(NEWEST))});
     let container = |name: &str, variables: Value, resources: Value| {
