@@ -61,10 +61,9 @@ impl Law {
 /// # Errors
 /// What did not hold, and the scenario that shows it.
 pub fn play(workload: Workload, law: Law, seed: u64) -> Result<Pair, String> {
-    if law == Law::Setbacks {
+    let Some(days) = days(law, Day::draw(workload, seed), &mut Random::stream(seed, "difference")) else {
         return setbacks::pair(seed);
-    }
-    let days = days(law, Day::draw(workload, seed), &mut Random::stream(seed, "difference"));
+    };
     let texts = days.each_ref().map(Day::scenario);
     let scores = [run(&texts[0])?, run(&texts[1])?];
     let is_served = |n: usize| {
@@ -90,10 +89,11 @@ pub fn play(workload: Workload, law: Law, seed: u64) -> Result<Pair, String> {
     Ok(Pair { ratio, days: texts })
 }
 
-fn days(law: Law, mut first: Day, random: &mut Random) -> [Day; 2] {
+/// `None` for the law that has days of its own.
+fn days(law: Law, mut first: Day, random: &mut Random) -> Option<[Day; 2]> {
     let mut second = first.clone();
     match law {
-        Law::Setbacks => {}
+        Law::Setbacks => return None,
         Law::Fits => second.put_in_the_way(random),
         Law::Served => match random.between(0, 2) {
             0 => drop(first.pools.remove(random.between(0, first.pools.len() as u64 - 1) as usize)),
@@ -121,7 +121,7 @@ fn days(law: Law, mut first: Day, random: &mut Random) -> [Day; 2] {
             first = Day { pools: second.pools[..1].to_vec(), ..second.clone() };
         }
     }
-    [first, second]
+    Some([first, second])
 }
 
 impl Day {

@@ -87,6 +87,8 @@ struct Goals {
     unpriced_idle_accelerators: u64,
     idle_custom_resources: u64,
     groups_split_more_than_by_ray: usize,
+    /// Fewer nodes are not worth more accelerators. This counts only if there are such groups.
+    accelerators_beyond_rays: i128,
     nodes_of_packed_groups: u64,
     price: u128,
     idle_accelerators: u64,
@@ -103,15 +105,17 @@ impl Goals {
             ignored_label_preferences: plan.passed_over,
             unpriced_idle_accelerators: if world.has_prices { 0 } else { plan.idle_accelerators },
             idle_custom_resources: plan.idle_custom,
-            ignored_priorities: by_priority
-                .iter()
-                .map(|&offering| launched_in_its_place(world, plan, ray, offering))
-                .sum(),
+            ignored_priorities: ignored_priorities(world, plan, ray, by_priority),
             groups_split_more_than_by_ray: ray
                 .group_nodes
                 .iter()
                 .filter(|&(gang, nodes)| plan.group_nodes.get(gang) > Some(nodes))
                 .count(),
+            accelerators_beyond_rays: if ray.group_nodes.is_empty() {
+                0
+            } else {
+                (accelerators(world, plan) - accelerators(world, ray)).max(0)
+            },
             nodes_of_packed_groups: plan.group_nodes.values().copied().fold(0, u64::saturating_add),
             price: plan.price,
             idle_accelerators: plan.idle_accelerators,
@@ -120,13 +124,25 @@ impl Goals {
     }
 }
 
-/// How many of Ray's machines of this offering the plan replaces by ones with a lower priority.
-fn launched_in_its_place(world: &World<'_>, plan: &Plan, ray: &Plan, offering: OfferingIx) -> u64 {
+/// How many of Ray's machines of these offerings the plan replaces by ones with a lower priority.
+fn ignored_priorities(world: &World<'_>, plan: &Plan, ray: &Plan, by_priority: &[OfferingIx]) -> u64 {
     let (own, rays) = (plan.by_offering(world.fresh.len()), ray.by_offering(world.fresh.len()));
-    let lower = OfferingIx::all(own.len()).filter(|&other| world.priority(other) < world.priority(offering));
-    rays[offering]
-        .saturating_sub(own[offering])
-        .min(lower.map(|other| own[other].saturating_sub(rays[other])).sum())
+    let replaced = |&offering: &OfferingIx| {
+        let lower =
+            OfferingIx::all(own.len()).filter(|&other| world.priority(other) < world.priority(offering));
+        let instead = lower.map(|other| own[other].saturating_sub(rays[other])).sum();
+        rays[offering].saturating_sub(own[offering]).min(instead)
+    };
+
+    by_priority.iter().map(replaced).sum()
+}
+
+fn accelerators(world: &World<'_>, plan: &Plan) -> i128 {
+    let each = |offering| world.amount(offering, world.names.accelerators());
+    plan.launches
+        .iter()
+        .map(|(&(offering, _), &count)| each(offering).saturating_mul(count.into()))
+        .fold(0, i128::saturating_add)
 }
 
 fn launches_for_demand(plan: &Plan) -> bool {

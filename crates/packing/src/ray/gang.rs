@@ -10,7 +10,6 @@ use super::ledger::{FillOrder, View, slots};
 use super::pass::{Pick, Placed};
 use super::plan::Plan;
 use super::problem::Shortage;
-use super::request::bit;
 use super::run::{Run, Way};
 use super::world::World;
 use crate::fleet::Stage;
@@ -143,10 +142,7 @@ fn on_fewest_nodes(
     let mut best = place_whole(run, items.to_vec(), supply)?;
     let Some(supply) = supply.filter(|_| accelerators != 0) else { return Some(best) };
 
-    let size = |offering: OfferingIx| -> i128 {
-        let amounts = world.fresh[offering].total.iter().enumerate();
-        amounts.filter(|&(resource, _)| accelerators & bit(resource) != 0).map(|(_, amount)| amount).sum()
-    };
+    let size = |offering: OfferingIx| world.amount(offering, accelerators);
     let offerings = || OfferingIx::all(world.fresh.len());
     let bought = |placed: &Placed| {
         placed

@@ -208,6 +208,12 @@ impl<'a> World<'a> {
         items.fold(0, |mask, item| mask | self.requests.all[item.request].mask) & self.names.accelerators()
     }
 
+    /// How much a new machine has of these resources together. They are given as bits.
+    pub(super) fn amount(&self, offering: OfferingIx, resources: u128) -> i128 {
+        let amounts = self.fresh[offering].total.iter().enumerate();
+        amounts.filter(|&(resource, _)| resources & bit(resource) != 0).map(|(_, amount)| amount).sum()
+    }
+
     /// Is there a placement group that may need machines which a provider has refused?
     pub(super) fn has_shortage(&self) -> bool {
         !self.problem.shortages.is_empty() && !self.problem.gangs.is_empty()

@@ -46,6 +46,8 @@ pub(super) struct Features {
     pub(super) requirements: Requirements,
     /// Set on days with pods that take time to stop.
     grace_periods: Option<Random>,
+    /// Set on days on which Ray's node types have priorities.
+    priorities: Option<Random>,
 }
 
 impl Features {
@@ -54,12 +56,14 @@ impl Features {
         let used =
             SHARES.into_iter().filter(|(_, share)| random.chance(*share)).map(|(one, _)| one).collect();
         let mut own = Random::stream(seed, "grace periods");
+        let mut priorities = Random::stream(seed, "priorities");
         Self {
             used,
             random,
             setbacks: Setbacks::of(seed),
             requirements: Requirements::of(seed),
             grace_periods: own.chance(40).then_some(own),
+            priorities: priorities.chance(25).then_some(priorities),
         }
     }
 
@@ -104,6 +108,9 @@ impl Features {
             text += &self.sometimes(Headroom, |_| ", headroom: {count: 1, shape: {cpu: 500m}}".to_owned());
         } else if self.has(Prices) || self.has(Limits) {
             text += &format!(", price: 0.{}", self.random.between(10, 49));
+        }
+        if let Some(random) = self.priorities.as_mut().filter(|_| pool.workload == "ray") {
+            text += &format!(", priority: {}", random.between(0, 2));
         }
         let schedule = self.sometimes(Schedule, |random| {
             format!(", schedule: {{peak: {{min: 2, from: \"13:{}\", lasts: 2min}}}}", random.between(47, 49))
