@@ -167,7 +167,6 @@ mod tests {
             "foresight" => "pools/small-nodes-fill-the-maximum".into(),
             "more-machines" => "consolidation/tight-replacement-buys-one-more".into(),
             "reserved" => "consolidation/small-jobs-leave-the-large-node-alone".into(),
-            "same-bill" => "consolidation/replica-that-never-becomes-ready".into(),
             "steady-wait" => "constraints/full-node-pins-a-host-spread".into(),
             "tight-fit" => "scaling/kubernetes-last-nodes-have-room-to-spare".into(),
             "waiting-first" => "consolidation/short-needs-only-delay-a-removal".into(),

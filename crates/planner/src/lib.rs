@@ -40,8 +40,8 @@ pub use action::{Action, Overrides};
 pub use demand_key::DemandKey;
 pub use headroom::{Growth, HeadroomReport, Places};
 pub use memory::{
-    ActiveChange, Consolidation, FailedDrains, Identity, Idle, KubeMemory, LastLaunch, LastMove, Learned,
-    Memory, NodeMemory, Nodes, NotTaken, OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest,
+    ActiveChange, FailedDrains, Identity, Idle, KubeMemory, LastLaunch, LastMove, Learned, Memory,
+    NodeMemory, Nodes, NotTaken, OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest,
     Smaller, TakenTurn, Timers, UnneededTimer,
 };
 pub use ostler_packing::pods::problem::{Keep as NodeStays, Waste};

@@ -92,13 +92,6 @@ impl Simulation<'_> {
         self.movable(machine).filter(|pod| !pod.is_exempt_from_budget).map(|pod| pod.spec)
     }
 
-    /// Has a pod like one of them been moved in vain?
-    pub(super) fn has_bounced(&self, machine: MachineIx) -> bool {
-        self.problem.tuning.moves_again_only_for_less
-            && !self.problem.bounced.is_empty()
-            && self.specs_on(machine).any(|spec| self.problem.bounced.contains(&spec))
-    }
-
     /// Pods on a machine that neither belong to it nor are leaving.
     pub(super) fn foreign(&self, machine: MachineIx) -> impl Iterator<Item = BoundPod> + '_ {
         self.pods[machine].iter().copied().filter(|pod| matches!(pod.role, Role::Movable | Role::Expendable))

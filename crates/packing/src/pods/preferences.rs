@@ -178,9 +178,7 @@ impl<'p> Strict<'p> {
     }
 
     fn problem(&self) -> Problem<'_> {
-        let specs = 0..self.cluster.specs.len() as u32;
-        let bounced = specs.filter(|&spec| self.problem.bounced.contains(&self.real(spec))).collect();
-        Problem { cluster: &self.cluster, bounced, ..self.problem.clone() }
+        Problem { cluster: &self.cluster, ..self.problem.clone() }
     }
 
     /// The specs of headroom are numbered after those of the cluster.

@@ -38,11 +38,6 @@ pub struct Problem<'a> {
     pub quiet_until: Option<Timestamp>,
     /// So many nodes are out of touch that the fault is hardly theirs, so none of them goes.
     pub too_many_unready: bool,
-    /// Specs of pods that were moved without lowering the bill, while the load and the offerings were as they are now.
-    pub bounced: BTreeSet<u32>,
-    /// By offering: in its part of the cluster, the load and the offerings have been the same since a consolidation began at this
-    /// time, and no machine is leaving.
-    pub steady_since: BTreeMap<OfferingIx, Timestamp>,
     /// Where earlier plans expected the pods of leaving machines to go: the name of a node, by the unique id of a pod.
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
     /// Pending pods have needed a new machine within the `lifetime` of the cost policy.
@@ -90,8 +85,6 @@ impl<'a> Problem<'a> {
             allowances: Vec::new(),
             quiet_until: None,
             too_many_unready: policy.is_too_many_lost(cluster.lost_nodes(), cluster.nodes.len()),
-            bounced: BTreeSet::new(),
-            steady_since: BTreeMap::new(),
             moves: BTreeMap::new(),
             is_growing: false,
             auto_headroom: Vec::new(),
@@ -228,8 +221,8 @@ pub struct Machine {
     pub unready_since: Option<Timestamp>,
     /// By Ostler's own clock; `None` if it was adopted.
     pub launched_at: Option<Timestamp>,
-    /// It was launched as a replacement, whatever came of that.
-    pub is_replacement: bool,
+    /// Pods of each of its apps were moved at this time or later, and the load has been the same since.
+    pub apps_moved_at: Option<Timestamp>,
     /// It was needed for pods that had just been moved to save money, so these are not moved again for now.
     pub has_bounced_pods: bool,
     /// The replacement in progress that has launched this machine. It counts as needed until the old ones are gone.
@@ -271,7 +264,7 @@ impl Machine {
             unneeded_since: None,
             unready_since: None,
             launched_at: None,
-            is_replacement: false,
+            apps_moved_at: None,
             has_bounced_pods: false,
             new_in: None,
             old_in: None,
@@ -302,8 +295,6 @@ pub struct Decision {
     pub stays: Vec<MachineIx>,
     /// Cheaper machines to launch now. Those that they replace go in a later plan.
     pub replacements: Vec<Change>,
-    /// By offering. Offerings with different numbers share no pods, so their changes do not wait for each other.
-    pub parts: Vec<usize>,
     /// Machines that nothing needs, whether or not they may go yet. The planner remembers since when.
     pub unneeded: Vec<MachineIx>,
     /// Those of them that are used more than the threshold.
@@ -487,7 +478,7 @@ pub enum Keep {
     },
     /// Moving its pods would cost more than it saves.
     MovesCostMore,
-    /// The last consolidation did not lower the bill, and the pods have not changed since.
+    /// The last move of its pods did not help.
     Bounced,
     /// A pod on it fits nowhere else.
     NoPlace { pod: Arc<str> },

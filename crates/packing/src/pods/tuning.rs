@@ -3,6 +3,7 @@
 //! `cargo xtask ablate` turns off one of the [`RULES`] at a time, and shows what it is worth.
 
 use alloc::sync::Arc;
+use ostler_model::{Backoff, Millis};
 
 #[derive(Debug, Clone, Copy)]
 pub struct Tuning {
@@ -38,7 +39,7 @@ pub struct Tuning {
     pub tries_each_offering_for_a_leader: bool,
     /// A node that is unneeded already counts as half as full.
     pub prefers_waiting_nodes: bool,
-    /// While the load does not change at all, one wait covers all further changes.
+    /// While the load stays the same, one wait covers all nodes of the same apps.
     pub waits_once_at_a_steady_load: bool,
     /// Moving a pod to a new machine costs as much as running it for this share of `unneeded`.
     pub move_cost_percent: u64,
@@ -50,8 +51,6 @@ pub struct Tuning {
     pub allows_for_deviations: bool,
     /// A replacement must also work if all of its old nodes are drained at once.
     pub allows_for_parallel_drains: bool,
-    /// At the same load, pods are moved again only once the bill has fallen.
-    pub moves_again_only_for_less: bool,
     /// Moved pods that needed a machine again stay there for a while.
     pub backs_off_after_a_bounce: bool,
 }
@@ -79,9 +78,13 @@ const DEFAULT: Tuning = Tuning {
     most_added_machines: 8,
     allows_for_deviations: true,
     allows_for_parallel_drains: true,
-    moves_again_only_for_less: true,
     backs_off_after_a_bounce: true,
 };
+
+/// For how long pods stay where they are after a move that did not help.
+pub const BOUNCE_BACKOFF: Backoff = Backoff { first: Millis::secs(4 * 3600), most: Millis::secs(24 * 3600) };
+/// The load counts as the same until the number of pods has changed by more than this.
+pub const SAME_LOAD_PERCENT: u32 = 10;
 
 /// A name, and how to turn the rule off.
 pub type Rule = (&'static str, fn(&mut Tuning));
@@ -109,7 +112,6 @@ pub const RULES: &[Rule] = &[
     ("more-machines", |tuning| tuning.most_added_machines = 0),
     ("deviations", |tuning| tuning.allows_for_deviations = false),
     ("drains-at-once", |tuning| tuning.allows_for_parallel_drains = false),
-    ("same-bill", |tuning| tuning.moves_again_only_for_less = false),
     ("bounces", |tuning| tuning.backs_off_after_a_bounce = false),
 ];
 

@@ -8,7 +8,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec, Taint};
-use ostler_model::{InstanceId, Labels, NodeId, Offering, OfferingId, PoolName, Price, Resources, Timestamp};
+use ostler_model::{InstanceId, Labels, NodeId, Offering, OfferingId, Resources, Timestamp};
 use ostler_packing::pods::problem::{Seats, Turn};
 use serde::Serialize;
 
@@ -19,10 +19,7 @@ pub struct KubeMemory {
     pub nodes: Nodes,
     /// The disruptions in progress.
     pub changes: Vec<ActiveChange>,
-    /// What came of the last consolidations in each part of the cluster, the latest last.
-    pub consolidations: Vec<Consolidation>,
-    /// The latest consolidation has been forgotten, and those that are left are of other parts.
-    pub(crate) has_only_earlier_consolidations: bool,
+    pub(crate) retired: super::format_1::Retired,
     /// By the unique id of a controller whose pods were moved to save money.
     pub last_moves: BTreeMap<Arc<str>, LastMove>,
     /// Set while too many nodes are not ready or missing.
@@ -79,32 +76,13 @@ pub struct LastMove {
     pub at: Timestamp,
     /// How many pods the controller had then.
     pub replicas: u32,
+    /// How many pods the cluster had then. `None` once that has changed.
+    pub load: Option<u32>,
     /// How often in a row its moved pods needed a machine again.
     pub bounces: u32,
     pub bounced_at: Timestamp,
     /// The unique ids of the pods that bounced the last time. Empty means all of them.
     pub pods: BTreeSet<Arc<str>>,
-}
-
-/// Consolidations that began while the load and the offerings were the same.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Consolidation {
-    /// The offerings that had no pods in common with these consolidations. Nothing below counts them.
-    pub unrelated: BTreeSet<PoolName>,
-    /// When the first one began.
-    pub since: Timestamp,
-    /// The lowest hourly price of the nodes from which one began.
-    pub bill: Price,
-    /// How many pods with a required pod affinity were pending then. Fewer of them outweigh a higher price.
-    pub followers: u64,
-    /// A hash for each kind of pods that was moved from that price or a higher one.
-    pub moved: BTreeSet<u64>,
-    /// The CPU and the memory that the pods request, in thousandths.
-    pub load: [u64; 2],
-    /// A hash of that load. No decision rests on this, but plans show it.
-    pub load_hash: u64,
-    /// A hash of the prices, limits and health of its offerings.
-    pub offerings: u64,
 }
 
 /// Where a plan began and ended. Planning the same moment again must give the same plan, so it begins there again.

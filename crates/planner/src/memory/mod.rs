@@ -13,7 +13,7 @@ mod unneeded;
 use crate::supply::pool_backoff::PoolBackoff;
 use alloc::vec::Vec;
 pub use identity::Identity;
-pub use kube::{ActiveChange, Consolidation, KubeMemory, LastMove, Learned, NotTaken, TakenTurn};
+pub use kube::{ActiveChange, KubeMemory, LastMove, Learned, NotTaken, TakenTurn};
 pub use nodes::{FailedDrains, NodeMemory, Nodes};
 pub use polars::{PolarsMemory, RefusedRequest};
 pub use ray::{Idle, PassedOver, RayMemory};

@@ -152,14 +152,13 @@ impl KubeMemory {
     #[rustfmt::skip]
     fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
         let Self {
-            nodes, changes, consolidations, healed_at, recent_drains, learned, not_taken, growth, turn,
-            last_moves, partition: _, seats: _, has_only_earlier_consolidations: _,
+            nodes, changes, healed_at, recent_drains, learned, not_taken, growth, turn,
+            last_moves, partition: _, seats: _, retired: _,
         } = self;
         nodes.update_each(|_, node| node.each_time(visit));
 
         healed_at.iter_mut()
             .chain(changes.iter_mut().map(|one| &mut one.progress_at))
-            .chain(consolidations.iter_mut().map(|one| &mut one.since))
             .for_each(|time| visit(Counts::Observed, time));
         growth.times_mut()
             .chain(learned.values_mut().filter_map(|one| one.vacant_since.as_mut()))

@@ -161,7 +161,12 @@ fn a_pod_that_fits_no_real_node_is_explained_with_both_amounts() {
 fn a_moved_pod_that_needed_a_new_node_is_left_alone_until_its_app_is_scaled() {
     let start = "policy kubernetes\npool a cpu=4 pods=110\ninst i1 a running\npod first cpu=2 on=n-i1";
     let bounced = changed(&format!("{start}\npod successor cpu=3"), |snapshot| {
-        let moved = LastMove { at: snapshot.now - Millis::secs(70), replicas: 2, ..LastMove::default() };
+        let moved = LastMove {
+            at: snapshot.now - Millis::secs(70),
+            replicas: 2,
+            load: Some(2),
+            ..LastMove::default()
+        };
         snapshot.memory.kube.last_moves.insert("web".into(), moved);
     });
     let moves = bounced.memory.expect("the bounce is remembered").kube.last_moves;
@@ -173,4 +178,21 @@ fn a_moved_pod_that_needed_a_new_node_is_left_alone_until_its_app_is_scaled() {
     };
     assert!(is_left_alone(""));
     assert!(!is_left_alone("pod third cpu=0.5 on=n-i1"));
+}
+
+#[test]
+fn a_move_is_not_blamed_when_other_pods_have_taken_the_room() {
+    let text = "policy kubernetes\npool a cpu=4 pods=110\ninst i1 a running\npod first cpu=2 on=n-i1\npod successor cpu=3";
+    let plan = changed(text, |snapshot| {
+        let moved = LastMove {
+            at: snapshot.now - Millis::secs(70),
+            replicas: 2,
+            load: Some(1),
+            ..LastMove::default()
+        };
+        snapshot.memory.kube.last_moves.insert("web".into(), moved);
+    });
+
+    let last = &plan.memory.expect("the change of the load is remembered").kube.last_moves["web"];
+    assert_eq!((last.bounces, last.load), (0, None));
 }

@@ -64,10 +64,6 @@ impl Parts {
         parts
     }
 
-    pub(super) fn by_offering(&self) -> Vec<usize> {
-        self.numbers[..self.offerings].to_vec()
-    }
-
     pub(super) fn number(&self, sim: &Simulation<'_>, machine: MachineIx) -> usize {
         self.numbers[sim
             .machine(machine)

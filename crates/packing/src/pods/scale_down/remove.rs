@@ -193,8 +193,6 @@ impl Search<'_, '_> {
         let keep = match () {
             () if is_optional && !record.price.is_zero() && moves >= record.price => Keep::MovesCostMore,
             () if is_optional && record.has_bounced_pods => Keep::Bounced,
-            // What a failed replacement has left behind may still go. It is not launched again, so this comes to an end.
-            () if is_optional && sim.has_bounced(machine) && !record.is_replacement => Keep::Bounced,
             () => return None,
         };
         Some(Verdict::Needed(blocker().unwrap_or(keep)))

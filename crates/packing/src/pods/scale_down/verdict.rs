@@ -259,10 +259,9 @@ impl<'a> Review<'a> {
             (record.unneeded_since.unwrap_or(problem.now), problem.unneeded_for(machine, is_empty));
         let own = since + Millis(shortest.0.saturating_mul(percent) / 100);
         // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
-        let steady = record.offering.and_then(|offering| problem.steady_since.get(&offering));
-        let steady = steady
-            .filter(|_| !is_empty && problem.tuning.waits_once_at_a_steady_load)
-            .map(|&since| since + shortest);
+        let steady = record.apps_moved_at.filter(|&at| {
+            !is_empty && problem.tuning.waits_once_at_a_steady_load && problem.now < at + shortest
+        });
         let until = match problem.node(machine).filter(|node| !node.ready) {
             Some(_) => record.unready_since.unwrap_or(problem.now) + problem.policy.unready,
             None => steady.map_or(own, |steady| steady.min(own)),
@@ -312,7 +311,6 @@ impl<'a> Review<'a> {
             decision.kept.extend(standing.verdict.reason().map(|keep| (machine, keep.clone())));
         }
 
-        decision.parts = self.parts.by_offering();
         self.moved.sort_unstable();
         (decision.turn, decision.removals, decision.moved) = (self.turn, self.removals, self.moved);
     }

@@ -55,7 +55,9 @@ fn pods_that_were_moved_in_vain_keep_only_their_own_node() {
          pods 1 a cpu=1 mem=1 on=n1
          pods 2 b cpu=1 mem=1 on=n2",
     );
-    let decision = decide(&Problem { bounced: [0].into(), ..world.problem() });
+    let mut problem = world.problem();
+    problem.machines[0].has_bounced_pods = true;
+    let decision = decide(&problem);
     assert_eq!(text(&world, &decision), "remove n3 as idle\nremove n2 as consolidated\nkeep n1: bounced\n");
 }
 

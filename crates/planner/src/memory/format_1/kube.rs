@@ -1,11 +1,12 @@
 //! The stored memory of a Kubernetes cluster. It has one collection for each fact about nodes.
 
+use super::retired::{Consolidation, Retired};
 use crate::evidence::partition::Partition;
 use crate::headroom::Growth;
 use crate::memory::unneeded::Clock;
 use crate::memory::{
-    ActiveChange, Consolidation, FailedDrains, KubeMemory, LastMove, Learned, NodeMemory, Nodes, NotTaken,
-    TakenTurn, UnneededTimer,
+    ActiveChange, FailedDrains, KubeMemory, LastMove, Learned, NodeMemory, Nodes, NotTaken, TakenTurn,
+    UnneededTimer,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -99,7 +100,7 @@ fn read_changes(stored: Vec<StoredChange>, moves: BTreeMap<Arc<str>, Arc<str>>) 
 }
 
 impl From<KubeMemory> for StoredKube {
-    fn from(mut kube: KubeMemory) -> Self {
+    fn from(kube: KubeMemory) -> Self {
         let nodes = &kube.nodes;
         let moves = kube.moves();
         Self {
@@ -115,8 +116,8 @@ impl From<KubeMemory> for StoredKube {
             devices: column(nodes, |node| node.most_devices.clone()),
             drain_failed: column(nodes, |node| node.drain_failed_at),
             failed_drains: column(nodes, |node| node.failed_drains),
-            consolidation: kube.consolidations.pop_if(|_| !kube.has_only_earlier_consolidations),
-            other_consolidations: kube.consolidations,
+            consolidation: kube.retired.consolidation,
+            other_consolidations: kube.retired.other_consolidations,
             last_moves: kube.last_moves,
             partition: kube.partition,
             healed_at: kube.healed_at,
@@ -157,9 +158,10 @@ impl From<StoredKube> for KubeMemory {
 
         Self {
             nodes,
-            has_only_earlier_consolidations: stored.consolidation.is_none()
-                && !stored.other_consolidations.is_empty(),
-            consolidations: stored.other_consolidations.into_iter().chain(stored.consolidation).collect(),
+            retired: Retired {
+                consolidation: stored.consolidation,
+                other_consolidations: stored.other_consolidations,
+            },
             last_moves: stored.last_moves,
             partition: stored.partition,
             healed_at: stored.healed_at,

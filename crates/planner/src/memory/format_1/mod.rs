@@ -4,6 +4,9 @@
 
 mod kube;
 mod parts;
+mod retired;
+
+pub(crate) use retired::Retired;
 
 pub(super) use kube::StoredKube;
 

@@ -5,8 +5,8 @@ use crate::action::Overrides;
 use crate::attributes::{Attribute, Attributes};
 use crate::evidence::partition::Partition;
 use crate::memory::{
-    Consolidation, FailedDrains, Identity, Idle, LastLaunch, LastMove, Learned, NotTaken, OfferingMemory,
-    PassedOver, RefusedRequest, Smaller, TakenTurn, Trials,
+    FailedDrains, Identity, Idle, LastLaunch, LastMove, Learned, NotTaken, OfferingMemory, PassedOver,
+    RefusedRequest, Smaller, TakenTurn, Trials,
 };
 use crate::sizes::Measured;
 use crate::supply::health::{Losses, Refusal, Shortage};
@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use ostler_model::kube::{PodSpec, Taint};
 use ostler_model::whereabouts::{Head, Vantage};
 use ostler_model::{
-    CloudId, Failure, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef, Price,
+    CloudId, Failure, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef,
     ProviderId, Quantity, Resources, Shape, Timestamp,
 };
 use ostler_packing::pods::problem::Turn;
@@ -72,24 +72,10 @@ stored_as! {
         quote: Quote = quote,
     }
 
-    Consolidation {
-        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-        unrelated: BTreeSet<PoolName> = unrelated,
-        since: Timestamp = since,
-        bill: Price = bill,
-        #[serde(default, skip_serializing_if = "is_default")]
-        followers: u64 = followers,
-        #[serde(default)]
-        moved: BTreeSet<u64> = moved,
-        #[serde(default)]
-        load: [u64; 2] = load,
-        pods: u64 = load_hash,
-        pools: u64 = offerings,
-    }
-
     LastMove {
         at: Timestamp = at,
         replicas: u32 = replicas,
+        load: Option<u32> = load,
         #[serde(default, skip_serializing_if = "is_default")]
         bounces: u32 = bounces,
         #[serde(default, skip_serializing_if = "is_default")]

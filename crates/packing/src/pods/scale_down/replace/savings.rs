@@ -80,10 +80,7 @@ impl Search<'_, '_> {
         let (sim, standing) = (&*self.sim, &self.review.machines[machine]);
         let is_taken =
             standing.due.is_some() || standing.expects_pods || sim.machine(machine).is_being_replaced();
-        !is_taken
-            && sim.problem.consolidates(machine)
-            && !sim.has_bounced(machine)
-            && keep::blockers_are_new(sim, machine)
+        !is_taken && sim.problem.consolidates(machine) && keep::blockers_are_new(sim, machine)
     }
 
     /// The old machines of the offer are unneeded. Returns those that wait for nothing.

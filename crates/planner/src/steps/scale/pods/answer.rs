@@ -1,8 +1,7 @@
 //! The answer carried out: drains taken back, new records, drains.
 
-use super::bounces;
 use super::problem::Question;
-use super::{consolidations, rules, together};
+use super::{bounces, rules, together};
 use crate::draft::{Draft, Serial};
 use crate::memory::ActiveChange;
 use crate::reason::Reason;
@@ -41,11 +40,8 @@ pub(super) fn carry_out(
     };
     remember_seats(draft, decision, record_at);
     draft.behind_a_probe = together::behind_a_probe(draft, question, decision, record_at);
-    bounces::notice_pending_pods(draft, &question.problem, decision);
 
     let mut drained = Vec::new();
-    let mut consolidated: Vec<MachineIx> =
-        decision.replacements.iter().flat_map(|one| &one.remove).copied().collect();
     for removal in &decision.removals {
         if let Some(serial) = question.serials[removal.machine] {
             let runs = |draft: &Draft<'_>| draft.instances[&serial].state().name() == StateName::Running;
@@ -56,14 +52,12 @@ pub(super) fn carry_out(
                 let machine = &question.problem.machines[removal.machine];
                 if matches!(removal.cause, EndCause::Underused | EndCause::Consolidated) {
                     drained.push(removal.machine);
-                    consolidated.extend((!machine.is_being_replaced()).then_some(removal.machine));
                 }
                 draft.memory.kube.nodes.update(&NodeId::new(&*machine.name), |node| node.unneeded = None);
             }
         }
     }
-    consolidations::begin(draft, &question.problem, decision, &consolidated);
-    bounces::remember_moves(draft, &question.problem, &drained);
+    bounces::remember(draft, &question.problem, decision, &drained);
     for replacement in &decision.replacements {
         let node = |machine: &MachineIx| {
             let node = question.problem.machines[*machine].node?;
@@ -75,7 +69,6 @@ pub(super) fn carry_out(
             let serials = launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
             new.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
         }
-        bounces::notice_replacement(draft, &question.problem, replacement);
         draft.memory.kube.changes.push(ActiveChange::begin(old, new, draft.snapshot.now));
     }
 

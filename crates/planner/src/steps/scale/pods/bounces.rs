@@ -1,67 +1,91 @@
-//! A move has bounced if the moved pods need a machine again. For example, their successors start with larger requests,
-//! the scheduler places them worse than predicted, or a recurring job must run beside them. The pods then stay where they
-//! are for a while, and for longer after each bounce.
+//! A move that did not help is not repeated.
+//!
+//! A move has bounced if its drain ran out of time, or if the moved pods need a machine again. For example, their
+//! successors start with larger requests, the scheduler places them worse than predicted, or a recurring job must run
+//! beside them. The pods then stay where they are for a while, and for longer after each bounce.
 
 use crate::draft::Draft;
 use crate::memory::LastMove;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use ostler_model::kube::{Cluster, Pod};
-use ostler_model::{Backoff, Millis, Price, Timestamp};
-use ostler_packing::fleet::MachineIx;
+use ostler_model::{Millis, NodeId, Price, Timestamp};
+use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Change, Decision, Place, Problem};
+use ostler_packing::pods::tuning::{BOUNCE_BACKOFF, SAME_LOAD_PERCENT};
 
-const BACKOFF: Backoff = Backoff { first: Millis::secs(4 * 3600), most: Millis::secs(24 * 3600) };
-/// These bound what the store holds.
+/// These bound what the store holds. With more bounced pods, all pods of the controller stay.
 const BOUNCED_PODS_MAX: usize = 20;
 const CONTROLLERS_MAX: usize = 2_000;
 
-/// Marks the machines on which bounced pods stay. Scaling their controller ends that.
+/// Tells each machine what came of the last moves of its pods. Those of a controller that was scaled since do not count.
 pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
     let moves = &draft.memory.kube.last_moves;
-    if !problem.tuning.backs_off_after_a_bounce
-        || moves.values().all(|last| last.rests_until() <= problem.now)
-    {
+    if moves.is_empty() {
         return;
     }
 
-    let replicas = count_replicas(problem.cluster);
+    let census = Census::of(problem);
     let mut resting = BTreeSet::new();
+    let mut moved_at: BTreeMap<&str, Option<Timestamp>> = BTreeMap::new();
     for (controller, pod) in controlled(problem.cluster) {
-        if let Some((last, node)) = moves.get(controller).zip(pod.node.as_ref())
-            && problem.now < last.rests_until()
-            && replicas[controller] == last.replicas
-            && (last.pods.is_empty() || last.pods.contains(&pod.uid))
-        {
-            resting.insert(node.as_str());
+        let Some(node) = pod.node.as_ref().map(NodeId::as_str) else { continue };
+        let last = moves.get(controller).filter(|last| last.replicas == census.replicas[controller]);
+
+        if last.is_some_and(|last| last.holds(pod, &census, problem.now)) {
+            resting.insert(node);
         }
+        let at = last.filter(|last| census.is_at_rest && census.has_the_load_of(last)).map(|last| last.at);
+        moved_at.entry(node).and_modify(|earliest| *earliest = at.min(*earliest)).or_insert(at);
     }
+
     for machine in &mut problem.machines {
-        machine.has_bounced_pods = resting.contains(&*machine.name);
+        machine.has_bounced_pods =
+            problem.tuning.backs_off_after_a_bounce && resting.contains(&*machine.name);
+        machine.apps_moved_at = moved_at.get(&*machine.name).copied().flatten();
     }
 }
 
-/// These machines are drained to save money.
-pub(super) fn remember_moves(draft: &mut Draft<'_>, problem: &Problem<'_>, machines: &[MachineIx]) {
-    if machines.is_empty() {
+/// Follows the earlier moves, and remembers those from the machines that this plan drains to save money.
+pub(super) fn remember(
+    draft: &mut Draft<'_>,
+    problem: &Problem<'_>,
+    decision: &Decision,
+    drained: &[MachineIx],
+) {
+    if drained.is_empty() && draft.memory.kube.last_moves.is_empty() {
         return;
     }
-    let moves = &mut draft.memory.kube.last_moves;
-    let replicas = count_replicas(problem.cluster);
-    moves.retain(|controller, last| replicas.contains_key(controller) && last.is_recent(problem.now));
 
-    for controller in controllers_on(problem, machines) {
+    let census = Census::of(problem);
+    let moves = &mut draft.memory.kube.last_moves;
+    moves.retain(|_, last| last.is_recent(problem.now));
+    moves.values_mut().filter(|last| !census.has_the_load_of(last)).for_each(|last| last.load = None);
+
+    notice_pending_pods(draft, problem, decision, &census);
+    for replacement in &decision.replacements {
+        notice_replacement(draft, problem, replacement);
+    }
+
+    let moves = &mut draft.memory.kube.last_moves;
+    for controller in controllers_on(problem, drained) {
         if moves.len() < CONTROLLERS_MAX || moves.contains_key(controller) {
-            let last = moves.entry(controller.clone()).or_default();
-            last.at = problem.now;
-            last.replicas = replicas[controller];
+            moves.entry(controller.clone()).or_default().begin(
+                problem.now,
+                census.replicas[controller],
+                census.load,
+            );
         }
     }
 }
 
 /// Finds the successors of moved pods that wait for a new machine, or for a drain to be cancelled.
-pub(super) fn notice_pending_pods(draft: &mut Draft<'_>, problem: &Problem<'_>, decision: &Decision) {
-    let replicas = core::cell::LazyCell::new(|| count_replicas(problem.cluster));
+fn notice_pending_pods(
+    draft: &mut Draft<'_>,
+    problem: &Problem<'_>,
+    decision: &Decision,
+    census: &Census<'_>,
+) {
     let drain_timeout = draft.snapshot.policy.drain_grace;
     let is_further_machine = |place: Place| match place {
         Place::New(..) => true,
@@ -75,22 +99,20 @@ pub(super) fn notice_pending_pods(draft: &mut Draft<'_>, problem: &Problem<'_>, 
         // The API server rounds the time of creation down to a second.
         let is_successor =
             |last: &LastMove| (last.at - Millis::secs(1)..=last.at + drain_timeout).contains(&pod.created_at);
+
         if let Some(owner) = &pod.owner
             && let Some(last) = draft.memory.kube.last_moves.get_mut(&owner.uid)
             && is_successor(last)
             && is_further_machine(place)
-            && replicas.get(&owner.uid) == Some(&last.replicas)
+            && census.replicas.get(&owner.uid) == Some(&last.replicas)
         {
-            last.bounce(problem.now);
-            if last.pods.len() < BOUNCED_PODS_MAX {
-                last.pods.insert(pod.uid.clone());
-            }
+            last.bounce_pod(pod, problem.now);
         }
     }
 }
 
 /// A dearer replacement undoes the last move of its pods, unless it only renews their node.
-pub(super) fn notice_replacement(draft: &mut Draft<'_>, problem: &Problem<'_>, change: &Change) {
+fn notice_replacement(draft: &mut Draft<'_>, problem: &Problem<'_>, change: &Change) {
     let old = || change.remove.iter().map(|&machine| &problem.machines[machine]);
     let new_price: Price =
         change.add.iter().map(|&(offering, count)| problem.offerings[offering].price.times(count)).sum();
@@ -99,16 +121,34 @@ pub(super) fn notice_replacement(draft: &mut Draft<'_>, problem: &Problem<'_>, c
     }
 
     for controller in controllers_on(problem, &change.remove) {
-        if let Some(last) =
-            draft.memory.kube.last_moves.get_mut(controller).filter(|last| last.is_recent(problem.now))
-        {
+        if let Some(last) = draft.memory.kube.last_moves.get_mut(controller) {
             last.bounce(problem.now);
             last.pods.clear();
         }
     }
 }
 
+/// The drain of this node has run out of time, so the pods that are still on it could not be moved.
+pub(super) fn notice_timeout(draft: &mut Draft<'_>, node: &NodeId) {
+    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return };
+
+    for (controller, pod) in controlled(cluster).filter(|(_, pod)| pod.node.as_ref() == Some(node)) {
+        if let Some(last) = draft.memory.kube.last_moves.get_mut(controller) {
+            last.bounce_pod(pod, draft.snapshot.now);
+        }
+    }
+}
+
 impl LastMove {
+    fn begin(&mut self, now: Timestamp, replicas: u32, load: u32) {
+        let is_outdated = self.replicas != replicas || self.load.is_none() && !self.pods.is_empty();
+        if is_outdated {
+            *self = Self::default();
+        }
+
+        (self.at, self.replicas, self.load) = (now, replicas, Some(load));
+    }
+
     /// A move counts once, however many of its pods bounce.
     fn bounce(&mut self, now: Timestamp) {
         if self.rests_until() <= now {
@@ -118,27 +158,70 @@ impl LastMove {
         }
     }
 
+    /// After a change of the load, the move is not to blame.
+    fn bounce_pod(&mut self, pod: &Pod, now: Timestamp) {
+        if self.load.is_none() {
+            return;
+        }
+
+        self.bounce(now);
+        if self.pods.len() < BOUNCED_PODS_MAX {
+            self.pods.insert(pod.uid.clone());
+        }
+    }
+
+    /// Single pods may find room at another load. Room for a follower is needed at any load.
+    fn holds(&self, pod: &Pod, census: &Census<'_>, now: Timestamp) -> bool {
+        let has_bounced = self.pods.len() >= BOUNCED_PODS_MAX || self.pods.contains(&pod.uid);
+        now < self.rests_until() && (self.pods.is_empty() || has_bounced && census.has_the_load_of(self))
+    }
+
     fn rests_until(&self) -> Timestamp {
-        self.bounced_at + BACKOFF.after(self.bounces)
+        self.bounced_at + BOUNCE_BACKOFF.after(self.bounces)
     }
 
     /// A move has helped once it has held for as long as the pods would rest after a bounce.
     fn is_recent(&self, now: Timestamp) -> bool {
-        now < self.at.max(self.rests_until()) + BACKOFF.after(self.bounces.saturating_add(1))
+        now < self.at.max(self.rests_until()) + BOUNCE_BACKOFF.after(self.bounces.saturating_add(1))
+    }
+}
+
+/// Pods are counted instead of their requests, since a move may change the requests for a while.
+struct Census<'c> {
+    /// By the unique id of their controller.
+    replicas: BTreeMap<&'c Arc<str>, u32>,
+    /// How many do not end by themselves.
+    load: u32,
+    /// No machine is leaving.
+    is_at_rest: bool,
+}
+
+impl<'c> Census<'c> {
+    fn of(problem: &Problem<'c>) -> Self {
+        let is_at_rest =
+            !problem.machines.iter().any(|one| one.stage.is_leaving() || one.stage == Stage::Ending);
+        let mut census = Self { replicas: BTreeMap::new(), load: 0, is_at_rest };
+
+        for (controller, pod) in controlled(problem.cluster) {
+            let count = u32::from(!pod.has_successor());
+            *census.replicas.entry(controller).or_default() += count;
+            census.load += if problem.must_complete(pod) { 0 } else { count };
+        }
+        census
+    }
+
+    /// Evicted pods are missing for a while, so a lower count says nothing during a drain.
+    fn has_the_load_of(&self, last: &LastMove) -> bool {
+        last.load.is_some_and(|before| {
+            before.abs_diff(self.load) <= before.saturating_mul(SAME_LOAD_PERCENT) / 100
+                || self.load < before && !self.is_at_rest
+        })
     }
 }
 
 /// The pods that can move, each with the unique id of its controller.
 fn controlled(cluster: &Cluster) -> impl Iterator<Item = (&Arc<str>, &Pod)> {
     cluster.pods.iter().filter(|pod| pod.is_movable()).filter_map(|pod| Some((&pod.owner.as_ref()?.uid, pod)))
-}
-
-fn count_replicas(cluster: &Cluster) -> BTreeMap<&Arc<str>, u32> {
-    let mut replicas = BTreeMap::new();
-    for (controller, _) in controlled(cluster) {
-        *replicas.entry(controller).or_default() += 1;
-    }
-    replicas
 }
 
 fn controllers_on<'c>(problem: &Problem<'c>, machines: &[MachineIx]) -> BTreeSet<&'c Arc<str>> {

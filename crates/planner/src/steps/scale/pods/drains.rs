@@ -1,6 +1,6 @@
 //! Keeps records in step with drains that were cancelled, and removes marks of drains that are not wanted.
 
-use super::{consolidations, failed_drains};
+use super::{bounces, failed_drains};
 use crate::draft::{Draft, Serial};
 use crate::reason::Reason;
 use alloc::collections::BTreeSet;
@@ -67,10 +67,9 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
         failed_drains::count(draft, serial);
         // A drain that was cut short says nothing about whether the pods can be moved. One that ran out of time does.
         if draft.snapshot.now.since(draft.instances[&serial].since()).0
-            < draft.snapshot.policy.drain_grace.0 / 2
+            >= draft.snapshot.policy.drain_grace.0 / 2
         {
-            let pool = draft.pool_name(draft.instances[&serial].offering()).into();
-            consolidations::forget_pool(&mut draft.memory.kube, &pool);
+            bounces::notice_timeout(draft, &node);
         }
     }
 }

@@ -5,7 +5,6 @@
 mod answer;
 mod bounces;
 mod changes;
-mod consolidations;
 mod doubts;
 mod drains;
 mod expected;
@@ -90,7 +89,6 @@ fn report_and_carry_out(
     headroom::pods::warn(draft, decision);
     rules::say_drained_first(draft, question, decision);
     problem::remember(draft, question, decision);
-    consolidations::forget(draft, &question.problem);
     if question.problem.policy.shadow {
         let mut decision = decision.clone();
         decision.launches.extend(minimum::lacking(draft, &decision.launches, &[]));

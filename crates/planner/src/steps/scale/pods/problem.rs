@@ -1,6 +1,6 @@
 //! Describes records, nodes and offerings as a question for `packing::pods`.
 
-use super::{bounces, consolidations, failed_drains, learn, offerings, rules};
+use super::{bounces, failed_drains, learn, offerings, rules};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::memory::UnneededTimer;
@@ -58,7 +58,6 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         ..Problem::new(snapshot.now, cluster, policy, offerings, machines)
     };
     rules::apply(&mut problem);
-    consolidations::recall(draft, &mut problem);
     bounces::recall(draft, &mut problem);
     Question { problem, serials }
 }
@@ -138,7 +137,7 @@ fn machines(
                 .and_then(|memory| memory.unready_since)
                 .map(|since| draft.memory.kube.wait_began(since) + unobserved),
             launched_at: instance.launched_for().and(instance.history().first()).map(|first| first.at),
-            is_replacement: instance.launched_for() == Some(LaunchCause::Replacement),
+            apps_moved_at: None,
             new_in: new_in.get(instance.id()).copied(),
             old_in: instance.state().node().and_then(|node| old_in.get(node)).copied(),
             leaving_for: leaving_for(instance).filter(|_| draft.notices.get(instance).is_none()),

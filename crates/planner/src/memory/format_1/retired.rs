@@ -1,0 +1,29 @@
+//! What only releases up to 0.4 use. It is stored again unchanged, so that they find it after a rollback.
+
+use super::is_default;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use ostler_model::{PoolName, Price, Timestamp};
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Retired {
+    pub(super) consolidation: Option<Consolidation>,
+    pub(super) other_consolidations: Vec<Consolidation>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Consolidation {
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    unrelated: BTreeSet<PoolName>,
+    since: Timestamp,
+    bill: Price,
+    #[serde(default, skip_serializing_if = "is_default")]
+    followers: u64,
+    #[serde(default)]
+    moved: BTreeSet<u64>,
+    #[serde(default)]
+    load: [u64; 2],
+    pods: u64,
+    pools: u64,
+}
