@@ -125,7 +125,13 @@ fn hosts(world: &World<'_>, plan: &Plan) -> Vec<Host> {
     };
     let mut hosts: Vec<Host> = staying().filter_map(host).collect();
     let cost = |machine: usize| world.offering_of[machine].map(|offering| world.cost(offering));
-    hosts.sort_by_key(|host| (cost(host.machine), warmth(world, host.machine)));
+    hosts.sort_by_key(|host| {
+        // Headroom resets the idle time of its machines, so the next plan would sort them differently by that.
+        let (may_go, distance, _) = warmth(world, host.machine);
+        let unused =
+            world.problem.machines[host.machine].up.as_ref().filter(|up| !up.busy).map(|up| up.unused);
+        (cost(host.machine), may_go, distance, unused)
+    });
     hosts
 }
 

@@ -46,7 +46,8 @@ impl<R> Growth<R> {
                 continue;
             }
             let held = held_by(&self.shapes, &prices, place, &order);
-            let count = self.often_needed(&unserved, &held, auto).min(most);
+            let count =
+                self.often_needed(&unserved, &held, self.has_other_users(place, auto), auto).min(most);
             if count > 0 {
                 unserved.iter_mut().for_each(|period| serve(period, &held, count));
                 places.push((self.shapes[place].clone(), count));
@@ -64,12 +65,27 @@ impl<R> Growth<R> {
         places
     }
 
-    /// The highest number of places whose use recurs.
-    fn often_needed(&self, unserved: &[Vec<u64>], held: &[Held], auto: AutoHeadroom) -> u64 {
+    /// Do requests of other shapes keep coming that are not much smaller? Then the demand is not one job with a rhythm.
+    fn has_other_users(&self, place: usize, auto: AutoHeadroom) -> bool
+    where
+        R: Request,
+    {
+        let room = self.shapes[place].resources();
+        let is_rival = |&(shape, _): &(usize, u64)| {
+            shape != place && share(self.shapes[shape].resources(), room) * 100 >= SIMILAR_SIZE * WHOLE
+        };
+
+        let arrivals = self.periods.iter().filter(|period| period.arrived.iter().any(is_rival));
+        self.recurs(&arrivals.map(|period| period.since).collect::<Vec<_>>(), auto)
+    }
+
+    /// The highest number of places whose use recurs. In a stream of various requests, any [`USES`] periods show that.
+    fn often_needed(&self, unserved: &[Vec<u64>], held: &[Held], is_stream: bool, auto: AutoHeadroom) -> u64 {
         let needs: Vec<u64> = unserved.iter().map(|period| needed(period, held)).collect();
         let recurs = |count: &u64| {
             let uses = self.periods.iter().zip(&needs).filter(|(_, need)| *need >= count);
-            self.recurs(&uses.map(|(period, _)| period.since).collect::<Vec<_>>(), auto)
+            let uses: Vec<Timestamp> = uses.map(|(period, _)| period.since).collect();
+            if is_stream { uses.len() >= USES } else { self.recurs(&uses, auto) }
         };
 
         let mut counts = needs.clone();

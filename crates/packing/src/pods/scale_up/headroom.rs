@@ -6,6 +6,7 @@ use super::seats::FreeSeats;
 use super::{attempts, existing_nodes, explain};
 use crate::decision::Unfit;
 use crate::fleet::MachineIx;
+use crate::fleet::Stage;
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::{Problem, Unplaced};
 use crate::pods::simulation::{Simulation, What};
@@ -123,9 +124,15 @@ pub(in crate::pods) fn explain_headroom(sim: &mut Simulation<'_>, short: &[(usiz
     short.iter().filter_map(explain).collect()
 }
 
-/// The nodes on which room is looked for. Those that replace others come last: their room is for the pods of these.
+/// The nodes on which room is looked for. Those that replace others come last until these drain: their room is for
+/// pods that have not been placed yet.
 pub(super) fn nodes_up(sim: &Simulation<'_>) -> Vec<NodeIx> {
     let mut up = existing_nodes::up(sim);
+    let awaits_drain =
+        |machine| sim.machine(machine).is_being_replaced() && sim.machine(machine).stage == Stage::Up;
+    if !sim.problem.each_machine().any(awaits_drain) {
+        return up;
+    }
     up.sort_by_key(
         |&node| matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces_others()),
     );
