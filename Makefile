@@ -166,14 +166,14 @@ bench-karpenter: controllers ## Time a plan for 10,000 pending pods of 500 const
 	$(bench-build) --bin xtask
 	$(BENCH)/xtask bench-karpenter $(KARPENTER) $(if $(SMALLEST),--apps 10)
 
-bench-day: $(if $(LIVE),controllers) ## What generated days of jobs, web services and a mix cost (LIVE=1 on real control planes, beside Karpenter; PREDICT=1 checks `savings --from`)
+bench-day: $(if $(LIVE),controllers) ## What generated days of jobs, web services and a mix cost (LIVE=1 on real control planes, beside Karpenter; TAKE_OVER=1 from its nodes; PREDICT=1 checks `savings --from`)
 ifndef OSTLER
 	$(call step,building ostler)
 	$(bench-build) --bin ostler
 endif
 	@python3 tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(PREDICT),--predict) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
 		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(POLICY:%=--policy %) \
-		$(if $(DELETION_COSTS),--deletion-costs) $(if $(SEEDS),--seeds $(SEEDS))
+		$(if $(TAKE_OVER),--take-over) $(if $(DELETION_COSTS),--deletion-costs) $(if $(SEEDS),--seeds $(SEEDS))
 
 bench-ray: ray-env ## Time planning against Ray's own scheduler (QUICK=1 for a subset)
 	$(call step,building the benchmark)
@@ -234,6 +234,10 @@ bench-aws: ray-env ssh-env moto-env ## Time launching and listing many machines 
 	cargo build --profile test --bin ostler --test aws --test ssh
 	MACHINES=$(or $(MACHINES),1000) OSTLER_BIN=$(DEBUG)/ostler $(SANDBOX) cargo test --test aws --test ssh -- --nocapture --test-threads 1 from_aws many_machines
 
+bench-handover: controllers ## Time the switch from Karpenter and back (NODES=N)
+	cargo build --profile test --bin ostler --test machines
+	NODES=$(or $(NODES),200) OSTLER_BIN=$(DEBUG)/ostler $(SANDBOX) cargo test --test machines -- --nocapture in_place::
+
 bench-queries: moto-env slurm ## Ten minutes of Polars queries each on workers from Slurm and from AWS (MINUTES=N)
 	cargo build --profile test --bin ostler --test slurm --test aws
 	MINUTES=$(or $(MINUTES),10) OSTLER_BIN=$(DEBUG)/ostler $(SANDBOX) cargo test --test slurm --test aws -- --nocapture no_query_fails
@@ -264,4 +268,4 @@ docs: ## Update the generated pages in docs/reference
 .PHONY: help demo demo-polars demo-kubernetes dist picture quick test check lint docs fuzz-ray oracle-kube oracle-karpenter oracle-karpenter-live \
 	lint-env image-packages slurm polars-env kube-lab controllers helm browser-env ssh-env moto-env ray-env \
 	bench-day bench-ray bench-kuberay bench-latency bench-aws bench-queries bench-idle bench-page bench-kubernetes bench-kubernetes-load bench-kubernetes-idle \
-	bench-karpenter bench-libraries bench-offerings bench-plan bench-polars bench-prediction bench-store bench-week
+	bench-handover bench-karpenter bench-libraries bench-offerings bench-plan bench-polars bench-prediction bench-store bench-week

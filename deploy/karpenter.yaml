@@ -6,6 +6,10 @@ rules:
 - apiGroups: [karpenter.sh]
   resources: [nodeclaims]
   verbs: [get, list, create, delete]
+# Ostler warns if Karpenter scales a NodePool too.
+- apiGroups: [karpenter.sh]
+  resources: [nodepools]
+  verbs: [list]
 # Ostler reports node classes that are missing or not ready.
 - apiGroups: [karpenter.k8s.aws]
   resources: [ec2nodeclasses]

@@ -1,4 +1,4 @@
-"""Sets up Ostler and Karpenter with the same machine types, each with its own simulated cloud."""
+"""Sets up Ostler and Karpenter with the same machine types, each on a simulated cloud."""
 
 import json
 from pathlib import Path
@@ -12,6 +12,7 @@ from settings import Settings
 
 # Both batch pods for this long, in real time.
 BATCH_IDLE, BATCH_MAX = "500ms", "2s"
+NODE_CLASS = {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": "default"}
 MAX_PODS = {"pods": "110"}
 
 
@@ -28,15 +29,21 @@ def ostler(program: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
     def compressed(seconds: float) -> str:
         return f"{round(seconds / settings.speed * 1000)}ms"
 
+    provider, labels = "kwok", {}
+    template: Json = {"boot": compressed(BOOT_S), "stop": "0s"}
+    if settings.take_over:
+        provider, labels = "nodeclaims", {"karpenter.sh/nodepool": "default"}
+        template = {"node_class": NODE_CLASS, "node_pool": {"name": "default"}}
+
     pools = {
         f"{name}-{zone}": {
             "provider": "cloud",
             "max": 2000,
             "price": machine.price,
             "instance_type": name,
-            "labels": {ZONE: zone},
+            "labels": labels | {ZONE: zone},
             "resources": machine.allocatable.quantities() | MAX_PODS,
-            "template": {"boot": compressed(BOOT_S), "stop": "0s"},
+            "template": template,
         }
         for name, machine in day.machines.items()
         for zone in day.zones
@@ -61,12 +68,12 @@ def ostler(program: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
     }
     config = {
         "workloads": {"main": workload},
-        "providers": {"cloud": {"type": "kwok", "kubeconfig": str(lab.kubeconfig)}},
+        "providers": {"cloud": {"type": provider, "kubeconfig": str(lab.kubeconfig)}},
         "store": {"path": str(lab.directory / "ostler.db")},
     }
     file = lab.directory / "ostler.yaml"
     file.write_text(json.dumps(config, indent=1))
-    return Autoscaler([program, "run", "-f", file], {}, has_kubelet=True)
+    return Autoscaler([program, "run", "-f", file], {}, has_kubelet=not settings.take_over)
 
 
 def karpenter(controllers: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
@@ -81,9 +88,8 @@ def karpenter(controllers: Path, lab: Lab, day: Day, settings: Settings) -> Auto
         "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",
         named | {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass"},
     )
-    node_class = {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": "default"}
     pool = {
-        "template": {"spec": {"requirements": [on_demand], "expireAfter": "Never", "nodeClassRef": node_class}},
+        "template": {"spec": {"requirements": [on_demand], "expireAfter": "Never", "nodeClassRef": NODE_CLASS}},
         "disruption": {
             "consolidationPolicy": settings.policy,
             "consolidateAfter": "0s",

@@ -23,6 +23,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("ostler", help="the program")
     parser.add_argument("--live", action="store_true", help="on real control planes, beside Karpenter")
     parser.add_argument("--predict", action="store_true", help="also predict Ostler's live day from Karpenter's")
+    parser.add_argument("--take-over", action="store_true", help="start Ostler from the nodes that Karpenter launched")
     parser.add_argument("--kind", choices=KINDS, help="default: all")
     parser.add_argument("--seeds", type=int, nargs="+", help="default: 1 2 3, or 1 if live")
     parser.add_argument("--hours", type=float, help="default: 24, or 12 if live")
@@ -34,6 +35,8 @@ def arguments() -> argparse.Namespace:
     args = parser.parse_args()
     if args.predict and not args.live:
         parser.error("--predict needs --live")
+    if args.take_over and not args.live:
+        parser.error("--take-over needs --live")
     if args.hours is None:
         args.hours = 0.5 if args.smallest else 12 if args.live else 24
     if not 0.1 <= args.hours <= 24:
@@ -49,7 +52,8 @@ def arguments() -> argparse.Namespace:
 
 def play(day: Day, args: argparse.Namespace, directory: Path) -> tuple[dict[str, Outcome], float]:
     """Returns the outcome under each autoscaler, and the floor."""
-    settings = Settings(args.speed, args.policy, args.deletion_costs, str(args.ostler) if args.predict else "")
+    recorder = str(args.ostler) if args.predict else ""
+    settings = Settings(args.speed, args.policy, args.deletion_costs, recorder, args.take_over)
     directory.mkdir()
     if not args.live:
         outcome, floor = simulate(day, settings, args.ostler, directory)

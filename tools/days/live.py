@@ -40,12 +40,13 @@ def isolated(*command: str) -> list[str]:
 
 def side_by_side(day: Day, settings: Settings, ostler: Path, directory: Path) -> dict[str, Outcome]:
     kube_lab = Path(os.environ.get("KUBE_LAB") or built("kube-lab")).resolve()
+    built("controllers")
     runs: dict[str, subprocess.Popen[bytes]] = {}
     try:
-        for name, program in {"Ostler": ostler, "Karpenter": built("controllers")}.items():
+        for name in ("Ostler", "Karpenter"):
             own = directory / name.lower()
             own.mkdir()
-            arguments = [name, program, kube_lab, own, json.dumps(asdict(day)), json.dumps(settings)]
+            arguments = [name, ostler, kube_lab, own, json.dumps(asdict(day)), json.dumps(settings)]
             command = isolated(sys.executable, __file__, *map(str, arguments))
             runs[name] = subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True)
         while not all(run.poll() == 0 for run in runs.values()):
@@ -59,19 +60,24 @@ def side_by_side(day: Day, settings: Settings, ostler: Path, directory: Path) ->
             run.wait()
 
 
-def play(name: str, program: Path, kube_lab: Path, directory: Path, day: Day, settings: Settings) -> Outcome:
+def play(name: str, ostler: Path, kube_lab: Path, directory: Path, day: Day, settings: Settings) -> Outcome:
     lab = Lab(kube_lab, directory)
-    set_up = autoscalers.ostler if name == "Ostler" else autoscalers.karpenter
-    return Replay(lab, set_up(program, lab, day, settings), day, settings.speed, settings.recorder).run()
+    in_turn = []
+    if name == "Karpenter" or settings.take_over:
+        in_turn.append(autoscalers.karpenter(built("controllers"), lab, day, settings))
+    if name == "Ostler":
+        in_turn.append(autoscalers.ostler(ostler, lab, day, settings))
+
+    return Replay(lab, in_turn[0], day, settings.speed, settings.recorder).run(*in_turn[1:])
 
 
 def main() -> None:
     if os.getpid() != 1:
         sys.exit("This is a part of `make bench-day LIVE=1`, and needs namespaces of its own.")
-    name, program, kube_lab, directory, *texts = sys.argv[1:]
+    name, ostler, kube_lab, directory, *texts = sys.argv[1:]
     day, settings = Day(**json.loads(texts[0])), Settings(*json.loads(texts[1]))
     try:
-        outcome = play(name, Path(program), Path(kube_lab), Path(directory), day, settings)
+        outcome = play(name, Path(ostler), Path(kube_lab), Path(directory), day, settings)
     except (Failure, OSError) as error:
         sys.exit(f"{name}: {error}")
     print(json.dumps(outcome))

@@ -2,6 +2,7 @@
 
 import queue
 import sched
+import subprocess
 import threading
 import time
 from collections import Counter
@@ -59,7 +60,7 @@ class Replay:
         """The second of the day. The clock stands still until the first pods all run."""
         return 0 if self.started is None else (time.monotonic() - self.started) * self.speed
 
-    def run(self) -> Outcome:
+    def run(self, successor: Autoscaler | None = None) -> Outcome:
         self.in_background(lambda: self.watch(NODES))
         self.in_background(lambda: self.watch(PODS))
         for _ in range(WRITERS):
@@ -71,6 +72,8 @@ class Replay:
         self.lab.start("autoscaler", self.autoscaler.command, self.autoscaler.environment)
         self.until("the first pods to run", lambda: self.all_run(0))
         self.until("the disruption budgets to count their pods", self.budgets_count)
+        if successor:
+            self.hand_over(successor)
         if self.recorder:
             self.start_recorder()
         self.started = time.monotonic()
@@ -80,6 +83,17 @@ class Replay:
             self.lab.stop("recorder")
         self.until("the last pods to run", lambda: self.all_run(end - 1))
         return self.outcome()
+
+    def hand_over(self, ostler: Autoscaler) -> None:
+        self.lab.start("successor", ostler.command, ostler.environment)
+        flags = ["--from-karpenter", "--in-place", f"--kubeconfig={self.lab.kubeconfig}"]
+        log = self.lab.directory / "handover.log"
+        with log.open("w") as output:
+            handover = subprocess.Popen([ostler.command[0], "handover", *flags], stdout=output, stderr=output)
+
+        self.until("the handover", lambda: handover.poll() is not None)
+        if handover.returncode:
+            raise Failure(f"the handover exited with {handover.returncode}; see {log}")
 
     def start_recorder(self) -> None:
         """The day begins with the recording, so that both bills are for the same time."""

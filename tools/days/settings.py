@@ -15,6 +15,8 @@ class Settings(NamedTuple):
     deletion_costs: bool
     # The `ostler` that records the day. Empty if none does.
     recorder: str = ""
+    # Whether Ostler starts from the nodes that Karpenter has launched.
+    take_over: bool = False
 
     def scale_down(self) -> Json:
         """Defaults are left out, because older releases would refuse a setting that they do not know."""

@@ -43,6 +43,14 @@ def spot_prices(_: SpotInstances) -> ActionResult:
     return ActionResult({"SpotPriceHistory": history})
 
 
+def name_security_groups(request: Fleets) -> None:
+    """Moto's fleets read the security groups of a launch template from another field than EC2 does."""
+    for template in list(request.ec2_backend.launch_templates.values()):
+        data = template.latest_version().data
+        interfaces = data.get("NetworkInterfaces") or [{}]
+        data["GroupSet"] = data.get("SecurityGroupIds") or interfaces[0].get("Groups", [])
+
+
 def create_fleet(request: Fleets) -> ActionResult:
     """An instant fleet reports what it could not launch in a successful answer."""
     configs = request._get_param("LaunchTemplateConfigs")
@@ -64,6 +72,7 @@ def create_fleet(request: Fleets) -> ActionResult:
     # EC2 takes the cheapest on-demand type, but weighs spot by capacity. Here the second cheapest has more of that.
     choices.sort(key=lambda choice: PRICES.get(choice[1]["InstanceType"], float("inf")))
     template, override = choices[1 if is_spot and len(choices) > 1 else 0]
+    name_security_groups(request)
     configs[:] = [{"LaunchTemplateSpecification": template, "Overrides": [override]}]
     return create_any_fleet(request)
 

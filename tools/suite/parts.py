@@ -173,7 +173,7 @@ async def polars(suite: Suite) -> None:
 
 
 async def benchmarks(suite: Suite) -> None:
-    """`bench-aws` and `bench-queries` are tests at a larger size, so `providers` and `ray` cover them."""
+    """`bench-aws`, `bench-handover` and `bench-queries` are tests at a larger size, so other parts cover them."""
     await suite.systems("ray-env", "browser-env", "controllers", "image-packages")
     cores = {
         "kubernetes-load": LIGHT,

@@ -43,6 +43,7 @@ const RINGS: &[&[&str]] = &[
         "ostler-workload-ray",
     ],
     &[
+        "ostler-cluster-autoscaler",
         "ostler-console",
         "ostler-daemon",
         "ostler-sim",
@@ -62,6 +63,7 @@ const MAY_ALSO: &[(&str, &str)] = &[
     ("ostler-daemon", "ostler-console"), // it fills the read model
     ("ostler-demo", "ostler-console"),   // a simulated cluster on the same page
     ("ostler-demo", "ostler-sim"),
+    ("ostler-cli", "ostler-cluster-autoscaler"),
     ("ostler-cli", "ostler-daemon"),
     ("ostler-cli", "ostler-demo"),
     ("ostler-cli", "ostler-console"),

@@ -120,6 +120,13 @@ impl MachineType {
         self.facts.map(|facts| facts.pods)
     }
 
+    /// How many Windows pods get an address. They use only the first network interface, whose size follows from the pod limit.
+    pub fn windows_addresses(&self) -> Option<u32> {
+        const PER_INTERFACE: [u32; 9] = [49, 63, 29, 14, 11, 9, 5, 3, 1];
+        let all = self.pod_limit()?.checked_sub(2)?;
+        PER_INTERFACE.into_iter().find(|&each| all > each && all.is_multiple_of(each))
+    }
+
     /// How many Elastic Fabric Adapters it can have.
     pub fn efas(&self) -> u32 {
         self.facts.map_or(0, |facts| facts.efas)

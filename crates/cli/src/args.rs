@@ -54,7 +54,7 @@ pub(crate) enum Command {
     Savings(SavingsArgs),
     /// Record what a Kubernetes or Ray cluster does, for `ostler savings --from`, without changing anything
     Record(RecordArgs),
-    /// Move a cluster from Karpenter's NodePools to Ostler, or back
+    /// Move a cluster from Karpenter or Cluster Autoscaler to Ostler, or back
     Handover(HandoverArgs),
     /// Run the autoscaler
     Run(RunArgs),

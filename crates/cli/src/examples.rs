@@ -11,6 +11,7 @@ const EXAMPLES: &[(&str, &str)] = &[
          # Convert what your autoscaler uses today
          ostler init --from-karpenter > ostler.yaml
          ostler init --from-karpenter -f nodepools.yaml --instance-types types.txt > ostler.yaml
+         ostler init --from-cluster-autoscaler > ostler.yaml
          ostler init --from-cluster-api > ostler.yaml",
     ),
     (
@@ -40,9 +41,11 @@ const EXAMPLES: &[(&str, &str)] = &[
     (
         "handover",
         "# While Ostler runs
-         ostler handover --from-karpenter
+         ostler handover --from-karpenter --in-place --dry-run
+         ostler handover --from-karpenter --in-place
+         ostler handover --from-cluster-autoscaler
          # After stopping Ostler
-         ostler handover --to-karpenter",
+         ostler handover --to-karpenter --in-place",
     ),
     (
         "check",

@@ -6,13 +6,14 @@ use crate::files;
 use crate::out::Out;
 use crate::run::{runtime, trouble};
 use clap::Args;
+use ostler_cluster_autoscaler::init as cluster_autoscaler;
 use ostler_config::{Manifest, Overrides, load_manifests};
 use ostler_kube_client::Connection;
 use ostler_kube_client::convert::{Converted, Invalid};
+use ostler_kube_client::survey::Survey;
 use ostler_model::Access;
 use ostler_provider_cluster_api::{ClusterApiConfig, init as cluster_api};
 use ostler_provider_nodeclaims::init::{InstanceTypes, configuration, objects};
-use ostler_provider_nodeclaims::tied_to_a_node_pool;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -54,11 +55,14 @@ impl From<ConnectionArgs> for Connection {
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
     /// Convert the NodePools of a Kubernetes cluster
-    #[arg(long, required_unless_present = "from_cluster_api")]
+    #[arg(long, required_unless_present_any = ["from_cluster_api", "from_cluster_autoscaler"])]
     from_karpenter: bool,
     /// Convert the MachineDeployments and MachineSets that Cluster Autoscaler scales
     #[arg(long, conflicts_with = "from_karpenter")]
     from_cluster_api: bool,
+    /// Convert the flags of Cluster Autoscaler on EKS, and the Auto Scaling groups that it scales
+    #[arg(long, conflicts_with_all = ["from_karpenter", "from_cluster_api"])]
+    from_cluster_autoscaler: bool,
     /// Read manifests from this file or directory instead of the cluster; `-` is stdin. May be repeated
     #[arg(short = 'f', long = "file", value_name = "MANIFESTS", conflicts_with = "selector")]
     files: Vec<PathBuf>,
@@ -93,6 +97,8 @@ pub(crate) fn init(args: InitArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let manifests = Manifests::read(&args.files)?;
     let Converted { text, notes } = if args.from_cluster_api {
         from_cluster_api(args, &manifests)?
+    } else if args.from_cluster_autoscaler {
+        from_cluster_autoscaler(args, &manifests)?
     } else {
         from_karpenter(args, &manifests)?
     };
@@ -165,6 +171,24 @@ fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, 
     converted.ok_or_else(|| trouble(format!("{message} [OSTLER-P641]")))
 }
 
+fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
+    runtime()?.block_on(async {
+        let connection = Connection::from(args.connection);
+        let (objects, pods) = match manifests.objects() {
+            Some(objects) => (objects, Survey::default()),
+            None => {
+                let client = connection.client().map_err(trouble)?;
+                (cluster_autoscaler::objects(&client).await.map_err(trouble)?, Survey::of(&connection).await)
+            }
+        };
+
+        let converted = cluster_autoscaler::configuration(&objects, &pods).await;
+        converted.map_err(|why| {
+            trouble(format!("cannot convert Cluster Autoscaler: {}", why.replace(char::is_control, " ")))
+        })
+    })
+}
+
 fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
     let read = |source: String| {
         // The converted file may name it, and may be saved in another directory.
@@ -175,18 +199,18 @@ fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, Tr
         Ok::<_, Trouble>(types)
     };
     let types = args.instance_types.map(read).transpose()?;
-    let objects = match manifests.objects() {
-        Some(objects) => objects,
+    let (objects, pods) = match manifests.objects() {
+        Some(objects) => (objects, Survey::default()),
         None => {
             let runtime = runtime()?;
             let connection = args.connection.into();
             let pools = runtime.block_on(objects(&connection));
             let pools = pools.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?;
-            warn("workloads", runtime.block_on(tied_to_a_node_pool(&connection)).as_slice());
-            pools
+            (pools, runtime.block_on(Survey::of(&connection)))
         }
     };
-    let converted = configuration(&objects, types.as_ref()).map_err(|invalid| manifests.refusal(&invalid))?;
+    let converted =
+        configuration(&objects, types.as_ref(), &pods).map_err(|invalid| manifests.refusal(&invalid))?;
     converted
         .ok_or_else(|| Trouble::BadInput("there is no NodePool of karpenter.sh/v1 to convert".to_owned()))
 }

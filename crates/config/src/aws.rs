@@ -30,6 +30,8 @@ settings! {
     struct AwsTemplate("workloads.NAME.pools.POOL.template (provider type: aws)") {
         /// Name of an Auto Scaling group that launches the instances, with its own settings in place of all others here.
         auto_scaling_group: Option<String> = ("Ostler launches them itself");
+        /// Also use the group while it does not protect new instances from scale-in. Managed node groups of EKS never need to.
+        allow_unprotected: bool = false;
         /// How Ostler launches them itself.
         launch: AwsLaunch = flat;
     }
@@ -89,8 +91,11 @@ pub(crate) fn check_template(config: &AwsConfig, template: &Cursor<'_>, pool: &C
     let own = template.section::<AwsTemplate>(None);
     check(template);
     if own.is_some_and(|own| own.auto_scaling_group.is_some()) {
-        if let Some(other) =
-            template.entries().into_iter().flatten().find(|one| one.key != "auto_scaling_group")
+        if let Some(other) = template
+            .entries()
+            .into_iter()
+            .flatten()
+            .find(|one| !["auto_scaling_group", "allow_unprotected"].contains(&one.key))
         {
             let message = format!("{other} has no effect with `auto_scaling_group`");
             other.error(Code::Conflict, message, "set it in the group's launch template");

@@ -54,6 +54,7 @@ pub use document::{error_table, reference_page, schema};
 pub use duration::parse_duration;
 pub use kuberay::{KubeRayOptions, load_kuberay, load_kuberay_manifests};
 pub use manifests::{Manifest, load_manifests};
+pub use requirements::Selected;
 pub use shadow::shadow_store;
 pub use value::{Command, Environment, OrNever};
 

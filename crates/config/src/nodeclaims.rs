@@ -24,6 +24,8 @@ settings! {
         node_class: NodeClass = required;
         /// Requirements on the machine, written as in a NodePool.
         requirements: Vec<Json> = ("none");
+        /// The NodePool from which the pool was converted.
+        node_pool: Option<NodePoolOrigin> = ("none");
         /// When Karpenter ends a node that cannot be drained, such as `1h`.
         termination_grace_period: Option<String> = ("never");
         /// Annotations of each node.
@@ -32,6 +34,18 @@ settings! {
         taints: Vec<Taint> = ("the pool's");
         /// Taints that a node starts with and loses before it accepts pods.
         startup_taints: Vec<Taint> = ("the pool's");
+    }
+
+    /// `ostler init` writes this. Ostler warns while Karpenter scales the NodePool too.
+    struct NodePoolOrigin("workloads.NAME.pools.POOL.template.node_pool (provider type: nodeclaims)") {
+        /// Its name.
+        name: String = required;
+        /// Its annotation `karpenter.sh/nodepool-hash` at the time, so that Ostler can warn of later changes.
+        hash: Option<String> = ("none");
+        /// Its annotation `karpenter.sh/nodepool-hash-version`.
+        hash_version: Option<String> = ("none");
+        /// Renew the nodes whose image or node class has changed.
+        renew_drifted: bool = true;
     }
 
     /// Refers to a node class, such as `{group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}`.

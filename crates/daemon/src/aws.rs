@@ -39,5 +39,6 @@ fn template(settings: &AwsLaunch) -> Template {
         environment: variables(&settings.environment),
         parameters: parameters.into_iter().flatten().map(|(k, v)| (k.clone(), v.clone())).collect(),
         auto_scaling_group: None,
+        allow_unprotected: false,
     }
 }

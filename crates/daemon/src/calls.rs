@@ -5,7 +5,9 @@ use crate::clock::duration;
 use crate::sources::within;
 use ostler_config::{CallLimits, Deadlines};
 use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, InstanceId, LaunchToken, Millis};
-use ostler_provider::{Capabilities, LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ProviderError};
+use ostler_provider::{
+    Capabilities, LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ProviderError, Suspended,
+};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -37,6 +39,7 @@ pub(crate) struct Calls {
 struct Said {
     warnings: Vec<String>,
     minimums: Minimums,
+    suspended: Suspended,
     strays: Vec<CloudInstance>,
     open_launches: BTreeSet<OpenLaunch>,
     /// A later listing has failed.
@@ -97,6 +100,7 @@ impl Calls {
         *said = Said {
             warnings: listing.warnings.clone(),
             minimums: listing.minimums.clone(),
+            suspended: listing.suspended.clone(),
             strays: listing.strays.clone(),
             open_launches: listing.open_launches.iter().cloned().collect(),
             is_outdated: false,
@@ -113,6 +117,11 @@ impl Calls {
     /// The minimums that the provider has of its own.
     pub(crate) fn minimums(&self) -> Minimums {
         self.said.lock().minimums.clone()
+    }
+
+    /// See [`Listing::suspended`].
+    pub(crate) fn suspended(&self) -> Suspended {
+        self.said.lock().suspended.clone()
     }
 
     /// See [`Listing::strays`].

@@ -12,11 +12,11 @@ use ostler_console::Wording;
 use ostler_engine::{Setup, Source};
 use ostler_lifecycle::State;
 use ostler_model::{
-    InstanceId, Millis, Node, NodeKind, Offering, OfferingId, ProviderId, Timestamp, WorkloadId,
+    InstanceId, Millis, Node, NodeKind, Offering, OfferingId, Pool, ProviderId, Timestamp, WorkloadId,
     WorkloadPolicy,
 };
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
-use ostler_provider::{LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ServedPool, Taints};
+use ostler_provider::{LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ServedPool, Suspended, Taints};
 use ostler_workload::Workload;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -236,6 +236,18 @@ impl Connections {
         config.is_some_and(|config| parts.market.set_in_use(&config, workload, pools)) && parts.complete()
     }
 
+    /// True: what the pods of this cluster select changes the configuration.
+    pub(crate) fn observed(&self, workload: &WorkloadId, cluster: &ostler_model::kube::Cluster) -> bool {
+        let mut parts = self.parts.lock();
+        let config = parts.config.clone();
+        config.is_some_and(|config| parts.market.follow_selectors(&config, workload, cluster))
+            && parts.complete()
+    }
+
+    pub(crate) fn live_prices(&self) -> BTreeMap<ProviderId, ostler_catalogue::Live> {
+        self.parts.lock().market.live.clone()
+    }
+
     /// What a pool's machines cost may depend on which ones it has.
     pub(crate) fn machines_changed(&self) {
         self.parts.lock().machines_changed = true;
@@ -408,9 +420,14 @@ impl Connections {
         providers.iter().for_each(|provider| provider.nodes(workload, nodes));
     }
 
-    /// The minimums that providers have of their own.
-    pub(crate) fn minimums(&self) -> Minimums {
-        self.parts.lock().calls.values().flat_map(|calls| calls.minimums()).collect()
+    /// The minimums that providers have of their own, and the pools that they have suspended.
+    pub(crate) fn bounds(&self) -> (Minimums, Suspended) {
+        let parts = self.parts.lock();
+        let calls = || parts.calls.values();
+        (
+            calls().flat_map(|calls| calls.minimums()).collect(),
+            calls().flat_map(|calls| calls.suspended()).collect(),
+        )
     }
 
     /// What a person should know about providers and workloads.
@@ -428,10 +445,14 @@ impl Connections {
 
     /// The workloads for the engine.
     pub(crate) fn setups(&self) -> Vec<Setup> {
-        let minimums = self.minimums();
+        let (minimums, suspended) = self.bounds();
         let parts = self.parts.lock();
         let Some(config) = &parts.config else { return Vec::new() };
         let bounded = |OfferingConfig { offering, .. }: &OfferingConfig| {
+            if suspended.contains(&(offering.pool.workload.clone(), offering.pool.name.clone())) {
+                let pool = Arc::new(Pool { min: 0, ..Pool::clone(&offering.pool) });
+                return Offering { min: 0, pool, ..offering.clone() };
+            }
             let minimum =
                 minimums.get(&(offering.pool.workload.clone(), offering.id.clone())).copied().unwrap_or(0);
             Offering { min: offering.min.max(minimum), ..offering.clone() }
@@ -444,6 +465,11 @@ impl Connections {
             };
             let mut policy = workload.policy.clone();
             policy.ownership = sites::ownership(config, workload);
+            if let ostler_model::WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
+                for (_, pool) in suspended.iter().filter(|(id, _)| *id == workload.id) {
+                    kube.pools.entry(pool.into()).or_default().is_suspended = true;
+                }
+            }
             policy.install = policy.install || !workload.offerings.iter().all(joins);
             if policy.install {
                 let joining = workload.offerings.iter().filter(|configured| joins(configured));

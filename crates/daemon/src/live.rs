@@ -7,10 +7,12 @@ use crate::promises;
 use crate::sources::{first_look, within};
 use crate::wrong_cluster::{self, Sign};
 use ostler_config::{Configuration, OfferingConfig, WorkloadConfig};
+use ostler_kube_client::survey::Survey;
+use ostler_model::kube::NODE_POOL;
 use ostler_model::{CloudInstance, Failure, FailureClass, Millis, OfferingId, ProviderId, WorkloadState};
 use ostler_provider::{DryRun, Problem, Provider};
 use ostler_store::Store;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,9 +67,12 @@ pub async fn check(config: &Configuration, store: Option<&dyn Store>) -> LiveRep
         problems.extend(found.into_iter().map(|(pool, message)| of_provider(id, pool, message)));
         if let ostler_config::ProviderConfig::NodeClaims(karpenter) = &config.providers[id] {
             let connection = crate::kubernetes::connection(&karpenter.connection);
-            let tied = async {
-                Ok::<_, Failure>(ostler_provider_nodeclaims::tied_to_a_node_pool(&connection).await)
-            };
+            let offerings = config.workloads.iter().flat_map(|workload| &workload.offerings);
+            let named = offerings
+                .filter_map(|one| one.offering.labels.get(NODE_POOL))
+                .map(ToString::to_string)
+                .collect();
+            let tied = async { Ok::<_, Failure>(Survey::of(&connection).await.tied_to_others(&named)) };
             let tied = within(config.deadlines.observe, tied).await.unwrap_or_default();
             warnings.extend(tied.map(|message| of_provider(id, None, message)));
         }
@@ -82,7 +87,9 @@ pub async fn check(config: &Configuration, store: Option<&dyn Store>) -> LiveRep
                 .iter()
                 .map(|problem| of_workload(workload, format!("{problem} [OSTLER-C043]"))),
         );
-        match reach(connect, config, workload).await {
+        let reached = reach(connect, config, workload).await;
+        warnings.extend(reached.as_ref().ok().and_then(|state| other_schedulers(workload, state)));
+        match reached {
             Ok(state) => match wrong_cluster::find(config, workload, state, &listed, store).await {
                 Some(Sign::Held(message)) => problems.push(of_workload(workload, message)),
                 Some(Sign::Switched(message)) => warnings.push(of_workload(workload, message)),
@@ -102,6 +109,16 @@ pub async fn check(config: &Configuration, store: Option<&dyn Store>) -> LiveRep
     let is_running = TcpListener::bind(config.api.listen).await.is_err();
     problems.retain(|problem| !(is_running && problem.message.ends_with(ADDRESS_TAKEN)));
     LiveReport { problems, warnings }
+}
+
+fn other_schedulers(workload: &WorkloadConfig, state: &WorkloadState) -> Option<LiveProblem> {
+    let (policy, cluster) = workload.policy.kubernetes().zip(state.cluster.as_ref())?;
+    let names =
+        cluster.specs.iter().map(|spec| &*spec.scheduler).filter(|name| !policy.follows_scheduler(name));
+    let names = Vec::from_iter(names.collect::<BTreeSet<_>>()).join(", ");
+
+    let message = format!("pods of these schedulers get no node: {names}. Add them to `schedulers`");
+    (!names.is_empty()).then(|| of_workload(workload, message))
 }
 
 /// Launches one machine for each pool of the providers that people write themselves, and terminates it. `scratch` is an empty

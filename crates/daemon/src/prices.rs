@@ -5,6 +5,7 @@ use crate::connections::Connections;
 use ostler_catalogue::{Live, NodeClass, Prices};
 use ostler_config::{Configuration, ProviderConfig};
 use ostler_http::Client;
+use ostler_model::kube::Cluster;
 use ostler_model::{Access, Backoff, Millis, OfferingId, ProviderId, Timestamp, WorkloadId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,7 +35,8 @@ pub(crate) struct Answer {
 /// What decides the offerings, apart from the configuration.
 #[derive(Debug, Default)]
 pub(crate) struct Market {
-    live: BTreeMap<ProviderId, Live>,
+    pub(crate) live: BTreeMap<ProviderId, Live>,
+    selected: BTreeMap<WorkloadId, ostler_config::Selected>,
     /// The offerings that have machines or launches.
     in_use: BTreeMap<WorkloadId, BTreeSet<OfferingId>>,
 }
@@ -49,6 +51,7 @@ impl Market {
             let earlier = before.iter().flat_map(|all| &all.workloads).filter(|one| one.id == workload.id);
             let chosen = earlier.flat_map(|one| one.expansion.chosen());
             let keep = self.in_use.get(&workload.id).into_iter().flatten().chain(chosen).cloned().collect();
+            workload.expansion.selected = self.selected.get(&workload.id).cloned().unwrap_or_default();
             *workload = workload.expanded(&self.live, &keep);
         }
         config
@@ -80,6 +83,24 @@ impl Market {
         });
         *known = offerings;
         is_lacking
+    }
+
+    /// Takes in what the pods select. Returns whether that has changed.
+    pub(crate) fn follow_selectors(
+        &mut self,
+        config: &Configuration,
+        id: &WorkloadId,
+        cluster: &Cluster,
+    ) -> bool {
+        let Some(workload) = config.workloads.iter().find(|one| one.id == *id) else { return false };
+
+        let pending = cluster
+            .pods
+            .iter()
+            .filter(|pod| pod.waits())
+            .filter_map(|pod| cluster.specs.get(pod.spec as usize));
+        let selected = workload.expansion.selected_by(pending.chain(&cluster.specs), &cluster.device_classes);
+        self.selected.insert(id.clone(), selected.clone()).unwrap_or_default() != selected
     }
 
     /// Forgets the prices of sources that the new configuration does not have.

@@ -24,7 +24,7 @@ use ostler_engine::{Alarm, Engine, Input, Output};
 use ostler_lifecycle::{Effect, Instance, StateName};
 use ostler_model::{CloudInstance, Millis, Observed, OfferingId, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot};
-use ostler_provider::Minimums;
+use ostler_provider::{Minimums, Suspended};
 use ostler_store::{Store, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -102,7 +102,7 @@ pub async fn run(
         sources: Sources::new(options.connections.clone(), sender),
         connections: options.connections,
         snapshots: BTreeMap::new(),
-        minimums: Minimums::new(),
+        bounds: Default::default(),
         vanishing: BTreeMap::new(),
         early_listings: Some(BTreeMap::new()),
         idle_hooks: IdleHooks::default(),
@@ -174,8 +174,8 @@ struct Shell {
     sources: Sources,
     /// The snapshot of each workload's newest plan. The engine begins no plan before it has published the last one.
     snapshots: BTreeMap<WorkloadId, Arc<Snapshot>>,
-    /// The minimums of providers that the engine knows.
-    minimums: Minimums,
+    /// What providers demand of their pools, as far as the engine knows it.
+    bounds: (Minimums, Suspended),
     vanishing: BTreeMap<ProviderId, Vanishing>,
     /// Listings that wait until the records, against which they are vetted, have been read. `None` from then on.
     early_listings: Option<BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>>,
@@ -194,7 +194,7 @@ impl Shell {
         self.sources.follow_connections();
         self.status.follow_connections();
         self.request_broker.follow_connections(&self.connections);
-        self.minimums = self.connections.minimums();
+        self.bounds = self.connections.bounds();
         self.handle(Input::Configured(self.connections.setups()));
     }
 
@@ -244,8 +244,8 @@ impl Shell {
     }
 
     fn listed(&mut self, provider: ProviderId, mut look: Observed<Vec<CloudInstance>>) {
-        if self.minimums != self.connections.minimums() {
-            self.minimums = self.connections.minimums();
+        if self.bounds != self.connections.bounds() {
+            self.bounds = self.connections.bounds();
             self.give(Input::Configured(self.connections.setups()));
         }
         if let (Ok(machines), Some(calls), Some(config)) =
@@ -278,6 +278,7 @@ impl Shell {
 
     fn give(&mut self, input: Input) {
         self.keep_offerings(&input);
+        self.follow_selectors(&input);
         self.status.seen(&input);
         self.request_broker.tell(&self.connections, &input);
         let begun = std::time::Instant::now();
@@ -289,6 +290,16 @@ impl Shell {
         self.request_broker.show(now(), &self.engine);
         for output in outputs {
             self.act(output);
+        }
+    }
+
+    /// Pods may select labels or devices for which the offerings do not exist yet.
+    fn follow_selectors(&mut self, input: &Input) {
+        if let Input::Observed { workload, look: Observed { result: Ok(state), .. } } = input
+            && let Some(cluster) = &state.cluster
+            && self.connections.observed(workload, cluster)
+        {
+            self.give(Input::Configured(self.connections.setups()));
         }
     }
 
@@ -377,7 +388,7 @@ impl Shell {
         if let Some(config) = config {
             self.idle_hooks.follow(config, &plan.report);
         }
-        self.handovers.follow(&self.connections, snapshot);
+        self.handovers.follow(&self.connections, snapshot, &plan.report);
 
         let mut letter =
             published(state, &plan.report, &snapshot.offerings, records.values().copied(), events);

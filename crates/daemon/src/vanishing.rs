@@ -75,6 +75,7 @@ mod tests {
             slice: None,
             in_named_group: false,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
         }
     }

@@ -101,6 +101,7 @@ impl Provider for Scripted {
             slice: None,
             in_named_group: false,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
             created_at: None,
             address: String::new(),

@@ -122,6 +122,17 @@ pub fn seconds(text: &str) -> Result<u64, String> {
     }
 }
 
+/// Reads a share such as `0.5`, and rounds it down to percent.
+///
+/// # Errors
+/// It is invalid. The text continues a sentence that begins with the name of the field.
+pub fn percent(text: &str) -> Result<u64, String> {
+    match text.parse::<f64>() {
+        Ok(share @ 0.0..=1.0) => Ok((share * 100.0 + 1e-9) as u64),
+        _ => Err(format!("is `{text}`, but must be a share from 0 to 1, such as `0.5` for 50%")),
+    }
+}
+
 /// A duration as `ostler.yaml` has it, in its largest whole unit.
 pub fn duration(seconds: u64) -> Value {
     let units = [(3600, "h"), (60, "min")];

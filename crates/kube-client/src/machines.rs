@@ -56,16 +56,7 @@ impl Machines {
     /// # Errors
     /// A page cannot be read.
     pub async fn list(&self) -> Result<Vec<DynamicObject>, kube::Error> {
-        let mut params = ListParams::default().labels(&format!("{SITE}={}", self.site)).limit(PAGE);
-        let mut objects = Vec::new();
-        loop {
-            let page = self.objects.list(&params).await?;
-            objects.extend(page.items);
-            match page.metadata.continue_.filter(|more| !more.is_empty()) {
-                Some(more) => params = params.continue_token(&more),
-                None => return Ok(objects),
-            }
-        }
+        crate::list_all(&self.objects, ListParams::default().labels(&format!("{SITE}={}", self.site))).await
     }
 
     /// One of them.

@@ -44,6 +44,9 @@ pub struct CloudInstance {
     /// Why the provider would refuse to terminate it at present, such as a rollout of its group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cannot_end: Option<String>,
+    /// Why the provider wants its Kubernetes node renewed, such as a new image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outdated: Option<String>,
 }
 
 /// A provider's announcement that a machine will end: a spot interruption, maintenance, the time limit of a job.

@@ -224,6 +224,7 @@ fn machine(n: usize) -> CloudInstance {
         slice: None,
         in_named_group: false,
         joined_as: None,
+        outdated: None,
         cannot_end: None,
         created_at: None,
         address: String::new(),

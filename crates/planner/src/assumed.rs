@@ -126,6 +126,7 @@ fn machine_under(node: &Node, offering: &Offering) -> CloudInstance {
         // The node is in the cluster, which is all the proof of ownership that is needed.
         in_named_group: true,
         joined_as: None,
+        outdated: None,
         cannot_end: None,
         created_at: None,
         address: node.address.clone(),

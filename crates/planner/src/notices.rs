@@ -1,4 +1,4 @@
-//! What providers have announced of their machines: that they will end, or that they cannot be ended.
+//! What providers have announced of their machines: that they will end, cannot be ended, or are outdated.
 
 use crate::fleet;
 use crate::target_status::Listings;
@@ -12,6 +12,7 @@ use ostler_packing::fleet::Stage;
 pub(crate) struct Notices<'a> {
     ends: BTreeMap<(&'a CloudId, &'a OfferingId), &'a EndNotice>,
     refusals: BTreeMap<(&'a CloudId, &'a OfferingId), &'a str>,
+    outdated: BTreeMap<(&'a CloudId, &'a OfferingId), &'a str>,
 }
 
 impl<'a> Notices<'a> {
@@ -21,6 +22,10 @@ impl<'a> Notices<'a> {
         let announced = machines.clone().filter(|_| !policy.is_ray_exact());
         Self {
             ends: announced.filter_map(|one| Some(((&one.id, &one.pool), one.notice.as_ref()?))).collect(),
+            outdated: machines
+                .clone()
+                .filter_map(|one| Some(((&one.id, &one.pool), one.outdated.as_deref()?)))
+                .collect(),
             refusals: machines
                 .filter_map(|one| Some(((&one.id, &one.pool), one.cannot_end.as_deref()?)))
                 .collect(),
@@ -50,6 +55,11 @@ impl<'a> Notices<'a> {
     /// The offerings with such machines, each with one of the provider's reasons.
     pub(crate) fn pools_that_cannot_shrink(&self) -> BTreeMap<&'a OfferingId, &'a str> {
         self.refusals.iter().map(|(&(_, offering), &why)| (offering, why)).collect()
+    }
+
+    /// Why the provider wants the machine of this record renewed.
+    pub(crate) fn why_outdated(&self, instance: &Instance) -> Option<&'a str> {
+        self.outdated.get(&(instance.state().cloud()?, instance.offering())).copied()
     }
 
     /// What was announced for the machine of this record.

@@ -44,6 +44,8 @@ pub(crate) const EC2: Service =
 pub(crate) const AUTO_SCALING: Service =
     Service { name: "autoscaling", version: "2011-01-01", variable: "AWS_ENDPOINT_URL_AUTO_SCALING" };
 
+pub(crate) const EKS: Service = Service { name: "eks", version: "", variable: "AWS_ENDPOINT_URL_EKS" };
+
 #[derive(Debug)]
 pub(crate) struct Api {
     version: &'static str,
@@ -93,16 +95,36 @@ impl Api {
             return Err(ProviderError::read_only(action));
         }
 
-        let request = self.signed(action, parameters).await?;
-        let answer = self.client.send(request, ANSWER_MAX).await;
-        let answer =
-            answer.map_err(|error| failed(action, &format!("no answer from {}: {error}", self.url)))?;
+        let body = form([("Action", action), ("Version", self.version)].into_iter().chain(pairs(parameters)));
+        let request = Request::post(&self.url)
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded; charset=utf-8");
+        let answer = self.send(action, request, body).await?;
         let text = String::from_utf8_lossy(answer.body());
         if !answer.status().is_success() {
             return Ok(Err(Refusal::read(action, answer.status(), &text)));
         }
         let read = quick_xml::de::from_str(&text);
         read.map(Ok)
+            .map_err(|error| failed(action, &format!("{} sent something unexpected: {error}", self.url)))
+    }
+
+    /// Reads a resource of a service that speaks JSON, as EKS does.
+    pub(crate) async fn get<T: DeserializeOwned>(
+        &self,
+        action: &'static str,
+        path: &[&str],
+    ) -> Result<T, ProviderError> {
+        let path: Vec<String> =
+            path.iter().map(|part| form_urlencoded::byte_serialize(part.as_bytes()).collect()).collect();
+        let answer =
+            self.send(action, Request::get(format!("{}{}", self.url, path.join("/"))), String::new()).await?;
+
+        if !answer.status().is_success() {
+            let said: serde_json::Value = serde_json::from_slice(answer.body()).unwrap_or_default();
+            let why = ostler_provider::one_line(said["message"].as_str().unwrap_or("no reason given"));
+            return Err(failed(action, &format!("{}: {why}", answer.status())));
+        }
+        serde_json::from_slice(answer.body())
             .map_err(|error| failed(action, &format!("{} sent something unexpected: {error}", self.url)))
     }
 
@@ -135,14 +157,15 @@ impl Api {
         Err(failed(action, "the answer has no end"))
     }
 
-    async fn signed(&self, action: &str, parameters: &Parameters) -> Result<Request<Vec<u8>>, ProviderError> {
-        let body = form([("Action", action), ("Version", self.version)].into_iter().chain(pairs(parameters)));
+    async fn send(
+        &self,
+        action: &str,
+        request: http::request::Builder,
+        body: String,
+    ) -> Result<http::Response<Vec<u8>>, ProviderError> {
         let sum = hash::hex_sha256(&Ring, body.as_bytes());
         let sum = sum.map_err(|error| failed(action, &error.to_string()))?;
-        let request = Request::post(&self.url)
-            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded; charset=utf-8")
-            .header("x-amz-content-sha256", sum)
-            .body(());
+        let request = request.header("x-amz-content-sha256", sum).body(());
         let (mut head, ()) = request.map_err(|error| failed(action, &error.to_string()))?.into_parts();
         self.signer.sign(&mut head, None).await.map_err(|error| {
             let message = format!(
@@ -151,7 +174,9 @@ impl Api {
             );
             ProviderError::new(FailureClass::Denied, "OSTLER-P821", message)
         })?;
-        Ok(Request::from_parts(head, body.into_bytes()))
+
+        let answer = self.client.send(Request::from_parts(head, body.into_bytes()), ANSWER_MAX).await;
+        answer.map_err(|error| failed(action, &format!("no answer from {}: {error}", self.url)))
     }
 }
 

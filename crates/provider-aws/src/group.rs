@@ -1,6 +1,8 @@
 //! Auto Scaling groups. An instance comes when the size of the group is raised, and a launch takes it by giving it its tags.
 
+pub(crate) mod account;
 mod api;
+pub(crate) mod managed;
 mod scale;
 
 use crate::api::Api;
@@ -8,6 +10,7 @@ use crate::check;
 use crate::launch::Launch;
 use crate::map::{GROUP, Instance, Reservation};
 use api::{AutoScaling, Description, Role, missing};
+use managed::{NodeGroup, Update};
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, OfferingId, WorkloadId};
 use ostler_provider::{Listing, OpenLaunch, ProviderError, now};
 use ostler_replicas::{Ledger, Scaler};
@@ -21,10 +24,14 @@ use std::time::{Duration, Instant};
 /// The token of desired capacity that has neither an instance nor a known launch. The ledger does not survive a restart.
 const UNFILLED: &str = "unfilled-capacity";
 
+/// Listings ask EKS no more often than this. A pass that may change a group always asks.
+const UPDATE_KNOWN_FOR: Duration = Duration::from_secs(10);
+
 #[derive(Debug)]
 pub(crate) struct Groups {
     ec2: Arc<Api>,
     scaling: AutoScaling,
+    eks: Api,
     site: String,
     known: Mutex<BTreeMap<String, Arc<Known>>>,
 }
@@ -35,6 +42,9 @@ struct Known {
     scaler: Scaler<()>,
     /// The last pass could not protect the instances from scale-in, so it terminates none.
     is_exposed: AtomicBool,
+    may_be_unprotected: AtomicBool,
+    /// What EKS has said last, and when.
+    update: Mutex<Option<(Instant, Update)>>,
 }
 
 impl Known {
@@ -50,6 +60,9 @@ impl Known {
         if group.suspension().is_some() {
             return Some(format!("Auto Scaling group {name} has its process Terminate suspended"));
         }
+        if let Some(why) = group.update.blocker() {
+            return Some(format!("Auto Scaling group {name} {why}"));
+        }
         let is_exposed = self.is_exposed.load(Ordering::Relaxed);
         is_exposed.then(|| {
             format!("Ostler may not protect the instances of Auto Scaling group {name} from scale-in")
@@ -58,12 +71,48 @@ impl Known {
 }
 
 impl Groups {
-    pub(crate) fn new(ec2: Arc<Api>, scaling: Api, site: &str) -> Self {
-        Self { ec2, scaling: AutoScaling(scaling), site: site.to_owned(), known: Mutex::default() }
+    pub(crate) fn new(ec2: Arc<Api>, scaling: Api, eks: Api, site: &str) -> Self {
+        Self { ec2, scaling: AutoScaling(scaling), eks, site: site.to_owned(), known: Mutex::default() }
     }
 
     fn known(&self, name: &str) -> Arc<Known> {
         self.known.lock().entry(name.to_owned()).or_default().clone()
+    }
+
+    pub(crate) fn allow_unprotected(&self, name: &str, is_allowed: bool) {
+        self.known(name).may_be_unprotected.store(is_allowed, Ordering::Relaxed);
+    }
+
+    /// The groups, with what their pools and EKS say. An answer of EKS may be as old as `max_age`.
+    async fn describe(&self, names: &[&str], max_age: Duration) -> Result<Vec<Description>, ProviderError> {
+        let mut groups = self.scaling.describe(names).await?;
+        for group in &mut groups {
+            let known = self.known(&group.name);
+            group.may_be_unprotected = known.may_be_unprotected.load(Ordering::Relaxed);
+
+            let recent = known.update.lock().clone().filter(|(at, _)| at.elapsed() < max_age);
+            let (at, update) = match recent {
+                Some(recent) => recent,
+                None => (Instant::now(), self.update_of(group).await),
+            };
+            group.update = update.clone();
+            *known.update.lock() = Some((at, update));
+        }
+        Ok(groups)
+    }
+
+    /// Whoever has turned on protection in a managed group may not have allowed Ostler to ask EKS, nor to reach it.
+    async fn update_of(&self, group: &Description) -> Update {
+        let Some(names) = group.node_group().filter(|_| group.goes_unprotected() || group.may_be_unprotected)
+        else {
+            return Update::None;
+        };
+
+        match NodeGroup::read(&self.eks, names).await {
+            Ok(managed) if managed.is_changing() => Update::InProgress,
+            Ok(_) => Update::None,
+            Err(error) => Update::Unknown(error.message),
+        }
     }
 
     /// Waits for an instance, but not for longer than `patience`.
@@ -106,8 +155,11 @@ impl Groups {
 
     /// Can the group be used?
     pub(crate) async fn check(&self, name: &str) -> Result<(), ProviderError> {
-        let described = self.scaling.describe(&[name]).await?.pop().ok_or_else(|| missing(name))?;
+        let described = self.describe(&[name], Duration::ZERO).await?.pop().ok_or_else(|| missing(name))?;
         described.unusable().or_else(|| described.exposure()).map_or(Ok(()), Err)?;
+        if let (Update::Unknown(_), Some(why)) = (&described.update, described.update.blocker()) {
+            return Err(api::unusable(name, &why));
+        }
         self.scaling.failure(name, now()).await?;
         match described.members().first() {
             Some(member) => check::tagging(&self.ec2, &member.instance_id, &self.site).await,
@@ -117,7 +169,7 @@ impl Groups {
 
     /// Auto Scaling has no dry runs, and the permission to tag depends on the instance.
     pub(crate) async fn check_warnings(&self, name: &str) -> Vec<String> {
-        let described = self.scaling.describe(&[name]).await.ok().and_then(|mut found| found.pop());
+        let described = self.describe(&[name], Duration::ZERO).await.ok().and_then(|mut found| found.pop());
         let has_members = described.as_ref().is_some_and(|group| !group.members().is_empty());
         let tagging = if has_members { "" } else { ", nor CreateTags while the group is empty" };
         let untried = format!(
@@ -156,7 +208,7 @@ impl Groups {
     ) -> Result<(), ProviderError> {
         let names: Vec<&str> = pools.keys().map(String::as_str).collect();
         let mut roles = BTreeMap::new();
-        for group in self.scaling.describe(&names).await? {
+        for group in self.describe(&names, UPDATE_KNOWN_FOR).await? {
             let known = self.known(&group.name);
             // No termination comes while the group is exposed, so this pass has to notice that it can be protected.
             if !known.ledger.lock().is_settled() || known.is_exposed.load(Ordering::Relaxed) {
@@ -166,7 +218,7 @@ impl Groups {
             }
             if let Some((workload, pool)) = pools.get(&group.name) {
                 listing.open_launches.extend(known.ledger.lock().open_launches(workload, pool));
-                if known.unfilled_capacity(&group) > 0 {
+                if known.unfilled_capacity(&group) > 0 && group.update == Update::None {
                     listing.open_launches.push(OpenLaunch {
                         workload: workload.clone(),
                         pool: pool.clone(),

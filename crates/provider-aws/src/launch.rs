@@ -54,6 +54,8 @@ pub struct Template {
     pub parameters: BTreeMap<String, Value>,
     /// The Auto Scaling group that launches the instances. It has settings of its own for all of the above.
     pub auto_scaling_group: Option<String>,
+    /// That group need not protect new instances from scale-in.
+    pub allow_unprotected: bool,
 }
 
 impl fmt::Debug for Template {
@@ -254,6 +256,7 @@ pub(crate) fn template(general: &Template, spec: &LaunchSpec) -> Result<Template
         environment: general.environment.clone().into_iter().chain(own.environment).collect(),
         parameters: general.parameters.clone().into_iter().chain(own.parameters).collect(),
         auto_scaling_group: own.auto_scaling_group,
+        allow_unprotected: own.allow_unprotected,
     };
     if template.auto_scaling_group.is_none() && template.image.is_none() && template.launch_template.is_none()
     {

@@ -23,6 +23,8 @@ mod runs;
 mod strays;
 mod user_data;
 
+pub use group::account::{Account, Group, Hardware};
+pub use group::managed::NodeGroup;
 pub use launch::{CapacityType, Template};
 pub use provider::{AwsConfig, AwsProvider};
 pub use quotes::prices;

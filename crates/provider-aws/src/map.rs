@@ -185,6 +185,7 @@ impl Instance {
             notice: notice.cloned(),
             slice: None,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
         };
         let is_unclaimed = self.age(ours.now) >= EXPECTED || ours.adopted.contains(&self.id());
@@ -392,6 +393,7 @@ mod tests {
                         slice: None,
                         in_named_group: false,
                         joined_as: None,
+                        outdated: None,
                         cannot_end: None,
                     },
                     CloudInstance {
@@ -411,6 +413,7 @@ mod tests {
                         slice: None,
                         in_named_group: false,
                         joined_as: None,
+                        outdated: None,
                         cannot_end: None,
                     },
                     CloudInstance {
@@ -430,6 +433,7 @@ mod tests {
                         slice: None,
                         in_named_group: true,
                         joined_as: None,
+                        outdated: None,
                         cannot_end: None,
                     },
                 ],

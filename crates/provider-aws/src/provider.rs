@@ -98,7 +98,7 @@ impl AwsProvider {
         Ok(Self {
             runs: Runs::new(ec2.clone()),
             events: Events::new(ec2.clone()),
-            groups: Groups::new(ec2.clone(), api(AUTO_SCALING)?, &config.site),
+            groups: Groups::new(ec2.clone(), api(AUTO_SCALING)?, api(crate::api::EKS)?, &config.site),
             ec2,
             config,
             pools: Mutex::default(),
@@ -208,6 +208,7 @@ impl AwsProvider {
         let token = LaunchToken::from("ostler-check");
         let launch = Launch::new(&self.config.site, &self.config.template, &pool.trial(), &token)?;
         if let Some(group) = &launch.group {
+            self.groups.allow_unprotected(group, pool.template["allow_unprotected"] == true);
             return self.groups.check(group).await;
         }
         Ok(())
@@ -242,6 +243,7 @@ impl Provider for AwsProvider {
                 );
                 return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P820", message));
             }
+            self.groups.allow_unprotected(group, pool.template["allow_unprotected"] == true);
             groups.insert(group.to_owned(), (pool.workload.clone(), pool.pool.clone()));
         }
         *self.pools.lock() = groups;

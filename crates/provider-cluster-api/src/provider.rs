@@ -120,6 +120,7 @@ impl ClusterApiProvider {
                 slice: None,
                 in_named_group: true,
                 joined_as: node.map(str::to_owned),
+                outdated: None,
                 cannot_end: cannot_shrink.clone().filter(|_| !is_ending),
                 created_at: created_at(machine),
                 address: node.unwrap_or_default().to_owned(),

@@ -154,6 +154,7 @@ impl Machine {
             slice: None,
             in_named_group: false,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
             created_at: None,
             address: self.address,

@@ -304,6 +304,7 @@ fn describe(group: &Group, id: &CloudId, seen: &Seen, record: &Record) -> CloudI
         slice: None,
         in_named_group: true,
         joined_as: None,
+        outdated: None,
         cannot_end: None,
         created_at: None,
         address: id.as_str().rsplit('/').next().unwrap_or_default().to_owned(),

@@ -92,6 +92,7 @@ impl State {
                 slice: (worker.replica != worker.name).then(|| worker.replica.clone()),
                 in_named_group: true,
                 joined_as: None,
+                outdated: None,
                 cannot_end: (!is_ending && self.naming_group(&worker.group).is_none()).then(|| {
                     format!(
                         "worker group {} is no longer in the RayCluster; delete the pod with kubectl",

@@ -107,6 +107,7 @@ impl KwokProvider {
             slice: None,
             in_named_group: false,
             joined_as: Some(name.clone()),
+            outdated: None,
             cannot_end: None,
             created_at,
             address: node::host_address(&name),

@@ -1,5 +1,8 @@
 //! From a launch to a NodeClaim, and back. Pure.
 
+use crate::node_pool::DO_NOT_REPAIR;
+use crate::origin::{self, Origin};
+use crate::renewal;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
@@ -17,7 +20,7 @@ pub(crate) const POOL: &str = ostler_model::kube::OWN_POOL;
 pub(crate) const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 pub(crate) const AZURE: &str = "karpenter.azure.com";
 /// The instance type of the offering in the tags. The machine may be of another.
-const ASKED_FOR: &str = "ostler.dev/asked-for";
+pub(crate) const ASKED_FOR: &str = "ostler.dev/asked-for";
 /// When Karpenter ends the machine at the latest, whatever still runs on it.
 const ENDS_AT: &str = "karpenter.sh/nodeclaim-termination-timestamp";
 
@@ -46,6 +49,7 @@ pub(crate) fn kind() -> ApiResource {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Template {
     pub(crate) node_class: NodeClass,
+    pub(crate) node_pool: Option<Origin>,
     #[serde(default)]
     requirements: Vec<Value>,
     #[serde(default)]
@@ -105,7 +109,7 @@ pub(crate) fn claim(
     labels.extend(user_labels(&spec.tags));
     labels.insert(POOL.to_owned(), label_value(pool));
     // Azure's provider lists only machines whose claim had this label, and Karpenter deletes an unlisted claim as soon as its node is
-    // not ready. Elsewhere, the label would only make Karpenter search for a NodePool without a name.
+    // not ready. Elsewhere, an empty label would only make Karpenter search for a NodePool without a name.
     let node_pool =
         chosen.get(NODE_POOL).cloned().or_else(|| (template.node_class.group == AZURE).then(String::new));
     labels.extend(node_pool.map(|name| (NODE_POOL.to_owned(), name)));
@@ -113,7 +117,8 @@ pub(crate) fn claim(
     // This is not a label, because AWS's provider makes a launch template for each set of labels.
     annotations.insert(MACHINE.to_owned(), name.to_owned());
     annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
-    annotations.insert(DO_NOT_DISRUPT.to_owned(), "true".to_owned());
+    annotations.extend([DO_NOT_DISRUPT, DO_NOT_REPAIR].map(|key| (key.to_owned(), "true".to_owned())));
+    annotations.extend(template.node_pool.iter().flat_map(origin::hashes));
 
     if spec.pool.presumed_pool() != pool
         && !spec.instance_type.is_empty()
@@ -236,6 +241,8 @@ pub(crate) fn machine(
         slice: None,
         in_named_group: false,
         joined_as: node.map(str::to_owned),
+        outdated: renewal::expires_soon(claim, ostler_kube_client::now())
+            .then(|| "its NodeClaim will soon reach its `expireAfter`".to_owned()),
         cannot_end: None,
         created_at: created_at(claim),
         address: node.unwrap_or_default().to_owned(),

@@ -5,15 +5,16 @@
 //! [`init`] converts NodePools, and [`handover`] moves a cluster from them to Ostler and back.
 
 mod claim;
+mod converted;
 pub mod handover;
 pub mod init;
 mod launch;
 mod node_class;
 mod node_pool;
+mod origin;
 mod provider;
-mod tied_pods;
+mod renewal;
 
 pub use claim::allow_alternatives;
 pub use node_class::read_node_class;
 pub use provider::{NodeClaimsConfig, NodeClaimsProvider};
-pub use tied_pods::tied_to_a_node_pool;

@@ -8,7 +8,10 @@ use serde_json::{Map, Value, json};
 
 const LIMITS: &str = "ostler.dev/limits";
 const BUDGETS: &str = "ostler.dev/budgets";
-const DO_NOT_REPAIR: &str = "karpenter.sh/do-not-repair";
+pub(crate) const DO_NOT_REPAIR: &str = "karpenter.sh/do-not-repair";
+/// Karpenter calls a claim drifted if it has other values of these annotations than its NodePool.
+pub(crate) const HASH: &str = "karpenter.sh/nodepool-hash";
+pub(crate) const HASH_VERSION: &str = "karpenter.sh/nodepool-hash-version";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 pub(crate) fn api(client: kube::Client) -> Api<DynamicObject> {
@@ -21,7 +24,43 @@ fn saved(pool: &Value, annotation: &str) -> Option<Value> {
 
 /// The limit that stops it. A static NodePool accepts only a limit on nodes.
 fn stopping_limit(pool: &Value) -> &'static str {
-    if pool["spec"]["replicas"].is_null() { "cpu" } else { "nodes" }
+    if is_static(pool) { "nodes" } else { "cpu" }
+}
+
+pub(crate) fn is_static(pool: &Value) -> bool {
+    !pool["spec"]["replicas"].is_null()
+}
+
+/// Whether Karpenter neither launches nor disrupts its nodes, whoever has arranged that.
+pub(crate) fn is_stopped(pool: &Value) -> bool {
+    let is_total =
+        |budget: &Value| is_zero(budget) && budget["reasons"][0].is_null() && budget["schedule"].is_null();
+    let budgets = pool["spec"]["disruption"]["budgets"].as_array();
+    text(&pool["spec"]["limits"][stopping_limit(pool)]) == "0"
+        && budgets.is_some_and(|budgets| budgets.iter().any(is_total))
+}
+
+/// Why a claim with this node class must not have the NodePool's name. A static NodePool deletes claims beyond its
+/// replicas, and drift is judged by the NodePool's class.
+pub(crate) fn objection(pool: Option<&Value>, class: &Value) -> Option<&'static str> {
+    match pool {
+        None => Some("does not exist"),
+        Some(pool) if !pool["metadata"]["deletionTimestamp"].is_null() => Some("is being deleted"),
+        Some(pool) if is_static(pool) => Some("is static"),
+        Some(pool) => {
+            (pool["spec"]["template"]["spec"]["nodeClassRef"] != *class).then_some("has another node class")
+        }
+    }
+}
+
+/// What the NodePool's manifest needs so that a GitOps controller leaves it stopped.
+pub(crate) fn patch_for_git(pool: &Value) -> String {
+    json!({"spec": stop(pool)["spec"]}).to_string()
+}
+
+pub(crate) fn owner_references(pool: &Value) -> Value {
+    let (name, uid) = (&pool["metadata"]["name"], &pool["metadata"]["uid"]);
+    json!([{"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "name": name, "uid": uid, "blockOwnerDeletion": true}])
 }
 
 fn stopping_budgets() -> Value {
@@ -69,8 +108,7 @@ pub(crate) fn is_zero(budget: &Value) -> bool {
 
 /// Whether Karpenter never removes its nodes, even empty ones.
 pub(crate) fn keeps_nodes(pool: &Value) -> bool {
-    let is_static = !pool["spec"]["replicas"].is_null();
-    pool["spec"]["disruption"]["consolidateAfter"] == "Never" && !is_static
+    pool["spec"]["disruption"]["consolidateAfter"] == "Never" && !is_static(pool)
         || marks_nodes(pool, DO_NOT_DISRUPT)
         || forbids(pool, "Empty")
 }
@@ -80,7 +118,7 @@ pub(crate) fn forbids_repair(pool: &Value) -> bool {
     marks_nodes(pool, DO_NOT_REPAIR) || forbids(pool, "Unhealthy")
 }
 
-fn marks_nodes(pool: &Value, annotation: &str) -> bool {
+pub(crate) fn marks_nodes(pool: &Value, annotation: &str) -> bool {
     text(&pool["spec"]["template"]["metadata"]["annotations"][annotation]) == "true"
 }
 

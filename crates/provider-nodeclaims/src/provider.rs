@@ -3,6 +3,7 @@
 use crate::claim::{
     NodeClass, Template, claim, is_launched, is_waiting, kind, machine, open_launch, unlisted_on_azure,
 };
+use crate::converted::ConvertedPools;
 use crate::launch::{Outcome, follow, scope};
 use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
@@ -40,6 +41,7 @@ pub struct NodeClaimsProvider {
     config: NodeClaimsConfig,
     client: kube::Client,
     claims: Machines,
+    converted: ConvertedPools,
     give_up_after: Millis,
 }
 
@@ -63,7 +65,13 @@ impl NodeClaimsProvider {
         let client =
             client.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P621", error.message))?;
         let claims = Machines::new(client.clone(), kind(), None, &config.site);
-        Ok(Self { config, client, claims, give_up_after: GIVE_UP_AFTER })
+        Ok(Self {
+            config,
+            client,
+            claims,
+            converted: ConvertedPools::default(),
+            give_up_after: GIVE_UP_AFTER,
+        })
     }
 
     /// Sets how long Karpenter may take to launch a claim before Ostler deletes it and refuses the launch.
@@ -166,6 +174,11 @@ impl Provider for NodeClaimsProvider {
         }
     }
 
+    fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
+        self.converted.configure(pools);
+        Ok(())
+    }
+
     async fn list(&self) -> Result<Listing, ProviderError> {
         let claims = self.claims.list().await.map_err(|error| failed("list the NodeClaims", &error))?;
         let mut listing = Listing::default();
@@ -188,6 +201,8 @@ impl Provider for NodeClaimsProvider {
                 None => {}
             }
         }
+        let reviewed = self.converted.review(&self.client, &claims, &mut listing).await;
+        reviewed.map_err(|error| failed("list the NodePools", &error))?;
         listing.warnings.extend(unlisted_on_azure(&claims));
         listing.warnings.extend(overdue(&claims));
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
@@ -198,7 +213,10 @@ impl Provider for NodeClaimsProvider {
         let name = object_name(token.as_str());
         let what = format!("create NodeClaim {name}");
         let failed = |error: kube::Error| failed(&what, &error);
-        let claim = claim(&self.config.site, &name, spec, token)?;
+        let mut claim = claim(&self.config.site, &name, spec, token)?;
+        if spec.template.get("node_pool").is_some() {
+            self.converted.vet(&mut claim);
+        }
         // One record must not get two machines.
         if spec.attempt > 1 {
             self.withdraw(&LaunchToken::of(&spec.instance, spec.attempt - 1), Millis(0)).await?;
@@ -270,6 +288,16 @@ impl Provider for NodeClaimsProvider {
             return vec![Problem { pool: None, error }];
         }
         Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await
+    }
+
+    async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
+        let alone = ConvertedPools::default();
+        alone.configure(std::slice::from_ref(pool));
+
+        let mut listing = Listing::default();
+        let failure = alone.review(&self.client, &[], &mut listing).await.err();
+        listing.warnings.extend(failure.map(|error| failed("list the NodePools", &error).to_string()));
+        listing.warnings
     }
 
     async fn peek(&self, _: &[ServedPool]) -> Option<Vec<CloudInstance>> {

@@ -97,7 +97,9 @@ fn requiring(requirements: &[(&str, &str, &[&str])]) -> Value {
 fn convert(objects: &[Value], types: &str) -> (Converted, WorkloadConfig) {
     let types =
         (!types.is_empty()).then(|| InstanceTypes::read("/types.txt", types).expect("instance types"));
-    let converted = configuration(objects, types.as_ref()).expect("valid NodePools").expect("a NodePool");
+    let converted = configuration(objects, types.as_ref(), &Default::default())
+        .expect("valid NodePools")
+        .expect("a NodePool");
     let read = |_: &Path| Err("there is no other file".to_owned());
     let loaded =
         ostler_config::load(&converted.text, Path::new("ostler.yaml"), &|_| None, &read, &Default::default());
@@ -129,8 +131,6 @@ fn each_node_pool_keeps_its_settings() {
         # - NodePool general: `minValues` of karpenter.k8s.aws/instance-generation is left out. Ostler names the cheapest offerings, and tries others if they are refused
         # - NodePool general: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
         # - NodePool database: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
-        # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
-        # - Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
         # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         # - Live prices come from http://karpenter.kube-system:8080/metrics, which works only inside the cluster. Correct `prices_url` if Karpenter is elsewhere
         # - The prices of --instance-types are not copied. To use them, set `prices_file`
@@ -141,16 +141,18 @@ fn each_node_pool_keeps_its_settings() {
             kind: kubernetes
             pools:
               database:
-                labels: {ostler.dev/nodepool: database}
+                labels: {karpenter.sh/nodepool: database, ostler.dev/nodepool: database}
                 max: 3
                 provider: karpenter
                 requirements:
                 - {key: node.kubernetes.io/instance-type, operator: In, values: [m7g.large]}
                 - {key: karpenter.sh/capacity-type, operator: In, values: [on-demand, spot]}
                 scale_down: {enabled: false}
-                template: {node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}}
+                template:
+                  node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
+                  node_pool: {name: database}
               general:
-                labels: {ostler.dev/nodepool: general, team: blue}
+                labels: {karpenter.sh/nodepool: general, ostler.dev/nodepool: general, team: blue}
                 limits: {resources: {cpu: 1000, memory: "1000Gi"}}
                 max: 125
                 max_age: "168h"
@@ -166,6 +168,7 @@ fn each_node_pool_keeps_its_settings() {
                 template:
                   annotations: {example.com/owner: blue}
                   node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
+                  node_pool: {name: general}
             scale_down:
               budgets:
                 general-1: {labels: {ostler.dev/nodepool: general}, nodes: "10%"}
@@ -440,5 +443,5 @@ fn requirements_that_pods_select_become_labels() {
     };
     let expected = ["windows a 2 spot", "windows a 3 spot", "windows b 2 spot", "windows b 3 spot"];
     assert_eq!(found.iter().map(labels).collect::<Vec<_>>(), expected);
-    assert!(notes.contains("pods that select team get no node"), "{notes}");
+    assert!(!notes.contains("team"), "{notes}");
 }

@@ -85,6 +85,7 @@ pub(crate) fn machine(
         slice: None,
         in_named_group: false,
         joined_as: None,
+        outdated: None,
         cannot_end: None,
         created_at: created_at(pod),
         address: pod.data["status"]["podIP"].as_str().unwrap_or_default().to_owned(),

@@ -79,6 +79,7 @@ impl Machine {
             slice: None,
             in_named_group: false,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
             created_at: Some(self.record.asked_at),
             address: "127.0.0.1".into(),

@@ -96,6 +96,7 @@ impl Machine {
                 slice: None,
                 in_named_group: false,
                 joined_as: None,
+                outdated: None,
                 cannot_end: None,
             }),
             Err(why) => Err(format!("machine {}: {why}", self.id)),

@@ -243,6 +243,7 @@ impl Job {
             slice: None,
             in_named_group: false,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
         }))
     }

@@ -47,6 +47,7 @@ impl Claim {
             slice: None,
             in_named_group: false,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
         };
         Some(tags::read(site, &self.tags)?.map(machine).map_err(|why| format!("host {host}: {why}")))

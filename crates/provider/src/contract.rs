@@ -4,11 +4,11 @@ use crate::error::ProviderError;
 use async_trait::async_trait;
 use ostler_model::kube::Taint;
 use ostler_model::{
-    CloudId, CloudInstance, InstanceId, Labels, LaunchToken, Millis, Node, NodeKind, OfferingId, Price,
-    Resources, WorkloadId,
+    CloudId, CloudInstance, InstanceId, Labels, LaunchToken, Millis, Node, NodeKind, OfferingId, PoolName,
+    Price, Resources, WorkloadId,
 };
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -326,7 +326,12 @@ pub struct Listing {
     pub warnings: Vec<String>,
     /// Pools that the provider itself keeps at a minimum. Ostler does not go below it either, because [`Provider::terminate`] would fail.
     pub minimums: Minimums,
+    /// Pools that another autoscaler runs at present. Ostler launches nothing for them.
+    pub suspended: Suspended,
 }
 
 /// The fewest machines that pools can have.
 pub type Minimums = BTreeMap<(WorkloadId, OfferingId), u32>;
+
+/// Pools by their workload and name.
+pub type Suspended = BTreeSet<(WorkloadId, PoolName)>;

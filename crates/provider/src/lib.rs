@@ -24,7 +24,7 @@ pub mod yaml;
 pub use clock::now;
 pub use contract::{
     Capabilities, DryRun, LaunchSpec, Listing, Minimums, Offer, OpenLaunch, Problem, Provider, ServedPool,
-    Taints,
+    Suspended, Taints,
 };
 pub use error::ProviderError;
 pub use read_only::ReadOnlyProvider;

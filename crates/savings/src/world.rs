@@ -167,6 +167,7 @@ impl World {
                 slice: None,
                 in_named_group: false,
                 joined_as: None,
+                outdated: None,
                 cannot_end: None,
                 created_at: None,
                 address: String::new(),

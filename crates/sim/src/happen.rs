@@ -35,7 +35,8 @@ impl World {
         if !is_demand(event) {
             self.troubled_until = self.troubled_until.max(until);
         }
-        matches!(event, Event::Bounds(_) | Event::RemovePool(_) | Event::Outdate(_))
+        self.follow_selectors()
+            || matches!(event, Event::Bounds(_) | Event::RemovePool(_) | Event::Outdate(_))
     }
 
     fn happen_to(&mut self, workload: &WorkloadId, event: &Event) -> Timestamp {

@@ -44,6 +44,26 @@ impl World {
             let answer = table.with_spot_scaled(|| market.random.between(1000 - most, 1000 + most));
             market.live.entry(provider).or_default().update(Ok(answer), self.now);
         }
+        self.expand_offerings()
+    }
+
+    /// Lets the offerings follow what the apps select. Returns whether the configuration has changed.
+    pub(crate) fn follow_selectors(&mut self) -> bool {
+        let mut has_changed = false;
+        for workload in &mut self.market.workloads {
+            let Some(cluster) = self.sites.get(&workload.id).and_then(|site| site.cluster.kube()) else {
+                continue;
+            };
+
+            let specs = cluster.apps.values().filter(|app| app.replicas > 0).map(|app| &app.spec);
+            let selected = workload.expansion.selected_by(specs, &cluster.device_classes);
+            has_changed |= selected != workload.expansion.selected;
+            workload.expansion.selected = selected;
+        }
+        has_changed && self.expand_offerings()
+    }
+
+    fn expand_offerings(&mut self) -> bool {
         for workload in &mut self.market.workloads {
             let Some(site) = self.sites.get_mut(&workload.id) else { continue };
             let recorded =

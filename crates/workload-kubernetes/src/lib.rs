@@ -19,6 +19,7 @@ mod freshness;
 pub mod identify;
 mod kubernetes;
 pub mod lease;
+mod leftovers;
 mod look;
 pub mod map;
 mod object;
@@ -34,6 +35,7 @@ mod workers;
 
 pub use config::Config;
 pub use kubernetes::KubernetesWorkload;
+pub use leftovers::remove_leftovers;
 pub use map::Farewell;
 pub use permissions::check_permissions;
 

@@ -20,7 +20,9 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     // By their machines: they may have no record yet.
     let announced: Vec<&NodeId> =
         state.nodes.iter().filter(|node| world.is_announced(node)).map(|node| &node.id).collect();
-    let leaving: BTreeSet<&NodeId> = ending.chain(announced.iter().copied()).collect();
+    let questions = state.cluster.iter().flat_map(|cluster| cluster.questions.values());
+    let handed_over = questions.filter(|one| one.launches_first).flat_map(|one| &one.nodes);
+    let leaving: BTreeSet<&NodeId> = ending.chain(announced.iter().copied()).chain(handed_over).collect();
     // Work on nodes that are on their way out needs a place too.
     let waits = |cluster: &Cluster| {
         cluster

@@ -80,6 +80,7 @@ pub(super) fn machine(record: &str) -> CloudInstance {
         slice: None,
         in_named_group: false,
         joined_as: None,
+        outdated: None,
         cannot_end: None,
         created_at: None,
         address: String::new(),

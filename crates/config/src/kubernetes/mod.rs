@@ -243,6 +243,8 @@ settings! {
         wishes: Wishes = flat;
         /// With `requirements`: the node class makes the local disks of a type, if it has any, the node's `ephemeral-storage`.
         local_disks: bool = false;
+        /// With `requirements`: each GPU counts as so many `nvidia.com/gpu`. Set it to the `replicas` of the device plugin.
+        time_slices: u32 = 1;
         /// With `requirements`: the kubelet's reservations, which Ostler subtracts from each instance type.
         kubelet: KubeletSettings = ("the defaults of the instance type");
         /// What a node offers to pods: `cpu`, `memory`, `pods` (110 if not set), `ephemeral-storage`, or devices such as

@@ -22,6 +22,8 @@ settings! {
         /// If a node is outdated, too old, broken or too expensive and there is no room for its replacement, drain it first; its pods wait
         /// for the new node. Use it for reserved machines, of which you cannot have one more.
         drain_first: bool = false;
+        /// So many nodes of `max` are only for renewals, and not for pending pods. Use it in a pool of a fixed size.
+        renewal_room: Option<u32> = ("none");
         /// Remove no node of this pool while one of them has a taint with one of these keys. Use it if another tool rolls the
         /// pool. Cordoned nodes have `node.kubernetes.io/unschedulable`.
         rollout_taints: BTreeSet<Arc<str>> = ("none");
@@ -49,7 +51,7 @@ pub(super) fn of_pools(
     let mut all = BTreeMap::new();
     for (name, pool) in &settings.pools.0 {
         check(settings, pool, &at.key(name));
-        let Rules { scale_down, max_age, drain_first, rollout_taints } = pool.rules.clone();
+        let Rules { scale_down, max_age, drain_first, renewal_room, rollout_taints } = pool.rules.clone();
         let rules = PoolRules {
             keep: scale_down.enabled == Some(false),
             utilization_threshold_percent: scale_down.utilization_threshold,
@@ -57,6 +59,8 @@ pub(super) fn of_pools(
             consolidate: scale_down.consolidate,
             max_age,
             drain_first,
+            renewal_room,
+            is_suspended: false,
             rollout_taints,
         };
         if rules != PoolRules::default() {

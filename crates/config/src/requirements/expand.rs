@@ -1,9 +1,12 @@
 //! Puts the offerings of pools with `requirements` in their place.
 
 use super::wanted::Wanted;
+use super::wanted::with_labels;
 use crate::configuration::{OfferingConfig, WorkloadConfig};
+use ostler_catalogue::VARIANTS_MAX;
 use ostler_catalogue::{Catalogue, Identity, Live, PricedType};
-use ostler_model::{Offering, OfferingId, Pool, PoolKind, ProviderId};
+use ostler_model::kube::{DeviceClasses, PodSpec};
+use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, ProviderId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,8 +17,18 @@ pub struct Expansion {
     pub offerings: BTreeMap<OfferingId, PricedType>,
     /// Why pools have no offering.
     pub problems: Vec<String>,
+    /// [`WorkloadConfig::expanded`] takes this into account.
+    pub selected: Selected,
     catalogue: Option<Catalogue>,
     written: Option<Arc<Written>>,
+}
+
+/// What the pods of a cluster add to the offerings.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Selected {
+    /// The values of open labels, by pool.
+    labels: BTreeMap<OfferingId, BTreeSet<Labels>>,
+    device_classes: DeviceClasses,
 }
 
 /// The workload as it was read.
@@ -37,7 +50,29 @@ impl Expansion {
         self.wanted().map(|(offering, _)| offering)
     }
 
-    fn wanted(&self) -> impl Iterator<Item = (&Offering, &Wanted)> {
+    /// Only the first few combinations of labels count in each pool, so pending pods should come first.
+    pub fn selected_by<'s>(
+        &self,
+        specs: impl Iterator<Item = &'s PodSpec> + Clone,
+        device_classes: &DeviceClasses,
+    ) -> Selected {
+        let mut selected = Selected { device_classes: device_classes.clone(), ..Selected::default() };
+
+        for (pool, wanted) in self.wanted().filter(|(_, wanted)| !wanted.open.0.is_empty()) {
+            for labels in
+                specs.clone().map(|spec| wanted.open.selected_by(spec)).filter(|labels| !labels.is_empty())
+            {
+                let known = selected.labels.entry(pool.id.clone()).or_default();
+                known.insert(labels);
+                if known.len() == VARIANTS_MAX {
+                    break;
+                }
+            }
+        }
+        selected
+    }
+
+    pub(super) fn wanted(&self) -> impl Iterator<Item = (&Offering, &Wanted)> {
         self.written.iter().flat_map(|written| {
             written.pools.iter().filter_map(|OfferingConfig { offering, .. }| {
                 Some((offering, written.wanted.get(&offering.id)?))
@@ -92,7 +127,11 @@ impl WorkloadConfig {
             kind: self.kind.clone(),
             policy: self.policy.clone(),
             offerings: Vec::new(),
-            expansion: Expansion { written: Some(written.clone()), ..Expansion::default() },
+            expansion: Expansion {
+                written: Some(written.clone()),
+                selected: self.expansion.selected.clone(),
+                ..Expansion::default()
+            },
         };
         for configured in &written.pools {
             match written.wanted.get(&configured.offering.id) {
@@ -134,19 +173,29 @@ impl WorkloadConfig {
             max: Some(written.offering.max),
             ..Pool::clone(&written.offering.pool)
         });
+        let selected = self.expansion.selected.clone();
+        let demanded = selected.labels.get(name).cloned().unwrap_or_default();
+
         // A type has an offering for each zone and capacity type, and these share the text of its labels.
         let mut types: BTreeMap<&str, OfferingConfig> = BTreeMap::new();
         for priced_type in offerings.iter().flatten() {
             let of_type = types
                 .entry(&priced_type.machine.name)
-                .or_insert_with(|| wanted.of_type(&pool, written, priced_type));
+                .or_insert_with(|| wanted.of_type(&pool, written, priced_type, &selected.device_classes));
             for (variant, labels) in &wanted.variants {
                 let id = OfferingId::new(format!("{name}/{}{variant}", priced_type.identity));
                 let plain = wanted.offering(of_type, id, priced_type, labels, &catalogue.live, &class);
                 let with_efa = wanted.with_efa(&plain, priced_type);
                 for config in [plain].into_iter().chain(with_efa) {
-                    self.expansion.offerings.insert(config.offering.id.clone(), priced_type.clone());
-                    self.offerings.push(config);
+                    let kept = kept_labels(wanted, &config.offering.id, keep);
+                    for labels in demanded.union(&kept) {
+                        let is_chosen = priced_type.is_chosen && demanded.contains(labels);
+                        self.add(
+                            with_labels(&config, labels),
+                            PricedType { is_chosen, ..priced_type.clone() },
+                        );
+                    }
+                    self.add(config, priced_type.clone());
                 }
             }
         }
@@ -164,4 +213,15 @@ impl WorkloadConfig {
         }
         self.expansion.catalogue.get_or_insert(catalogue);
     }
+
+    fn add(&mut self, config: OfferingConfig, priced_type: PricedType) {
+        self.expansion.offerings.insert(config.offering.id.clone(), priced_type);
+        self.offerings.push(config);
+    }
+}
+
+/// The values of open labels with which this offering must stay.
+fn kept_labels(wanted: &Wanted, plain: &OfferingId, keep: &BTreeSet<OfferingId>) -> BTreeSet<Labels> {
+    let longer = keep.range(plain.clone()..).map_while(|id| id.as_str().strip_prefix(plain.as_str()));
+    longer.map(|suffix| wanted.open.of_id(suffix)).filter(|labels| !labels.is_empty()).collect()
 }

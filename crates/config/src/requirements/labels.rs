@@ -77,6 +77,10 @@ impl TypeLabels {
             ["group", "kind", "name"].map(|key| class[key].as_str())
         {
             self.fixed.insert(format!("{group}/{}", kind.to_lowercase()).into(), name.into());
+            self.fixed.extend(
+                ["karpenter.sh/registered", "karpenter.sh/initialized"]
+                    .map(|key| (key.into(), "true".into())),
+            );
         }
         self
     }

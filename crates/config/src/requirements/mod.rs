@@ -3,14 +3,16 @@
 //! Such a pool is first read like any other. It then stands in for its offerings, which `expand.rs` puts in its place: once when
 //! the file is read, and again whenever prices change.
 
+mod adopt;
 mod expand;
 mod kubelet;
 mod labels;
+mod open_labels;
 mod prices;
 mod value;
 mod wanted;
 
-pub use expand::Expansion;
+pub use expand::{Expansion, Selected};
 pub(crate) use kubelet::KubeletSettings;
 pub(crate) use prices::DiscountRule;
 pub use prices::PriceConfig;
@@ -148,7 +150,7 @@ fn check_wish(wanted: &Wanted, at: &Cursor<'_>, provider: &ProviderConfig) {
             item(at, requirement, |at| at.error(Code::NoMachine, message, suggest_label(&requirement.key)));
         }
     }
-    for requirement in wanted.passed_on.iter().filter(|_| !has_karpenter) {
+    for requirement in wanted.passed_on.iter().filter(|one| !has_karpenter && !wanted.open.0.contains(one)) {
         let message =
             format!("{at}: {requirement} has no effect, because it says nothing about the machines");
         item(at, requirement, |at| at.warning(Code::NoEffect, message, suggest_label(&requirement.key)));

@@ -1,9 +1,11 @@
 //! What one pool wants, and the offerings that follow from it.
 
 use super::labels::{TypeLabels, ZONE_ID};
+use super::open_labels::{self, OpenLabels};
 use crate::aws::{AwsTemplate, CapacityType};
 use crate::configuration::{OfferingConfig, WorkloadConfig};
 use crate::cursor::Cursor;
+use crate::diagnostic::Code;
 use crate::hash::launch_hash;
 use crate::providers::ProviderConfig;
 use crate::settings::Settings;
@@ -12,8 +14,10 @@ use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Capacity, Catalogue, Identity, NodeClass, Operator, PricedType, Prices, Requirement,
     Shape, VARIANTS_MAX, Wish, describes_type, listed,
 };
-use ostler_model::kube::{ARCH, EFA, INSTANCE_TYPE, OS, OWN_POOL, ZONE, label_value};
-use ostler_model::{Labels, OfferingId, Pool, Quantity, Resources};
+use ostler_model::kube::{
+    ARCH, DeviceClasses, EFA, INSTANCE_TYPE, OS, OWN_POOL, WINDOWS_ADDRESS, ZONE, label_value,
+};
+use ostler_model::{Labels, Offering, OfferingId, Pool, Quantity, Resources};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,6 +45,8 @@ pub(super) struct Wanted {
     pub(super) passed_on: Vec<Requirement>,
     /// The combinations of the user's own labels. Each has its offerings, and adds this to their names.
     pub(super) variants: Vec<(String, Labels)>,
+    pub(super) open: OpenLabels,
+    time_slices: u32,
     labels: TypeLabels,
     launcher: Launcher,
 }
@@ -69,6 +75,10 @@ impl Wanted {
         let catalogue =
             Catalogue { is_ec2: class.is_none_or(|group| EC2_CLASSES.contains(&group)), ..catalogue };
         let (variants, passed_on) = variants(&requirements, &configured.offering.labels);
+        let can_label = is_kubernetes && !matches!(launcher, Launcher::Ec2 { .. });
+        let open =
+            OpenLabels(passed_on.iter().filter(|one| can_label && is_users(&one.key)).cloned().collect());
+        let time_slices = time_slices(&at.key("time_slices"));
         let domain = class.filter(|group| AWS.contains(group)).unwrap_or(AWS[0]);
         let labels = match launcher {
             _ if !is_kubernetes => TypeLabels::default(),
@@ -86,7 +96,7 @@ impl Wanted {
             reach: None,
         };
         let undecided = catalogue.undecided(&wish).into_iter().cloned().collect();
-        Self { wish, catalogue, undecided, passed_on, variants, labels, launcher }
+        Self { wish, catalogue, undecided, passed_on, variants, open, time_slices, labels, launcher }
     }
 
     pub(super) fn subnets(&self) -> &[String] {
@@ -120,6 +130,7 @@ impl Wanted {
         pool: &Arc<Pool>,
         written: &OfferingConfig,
         priced_type: &PricedType,
+        device_classes: &DeviceClasses,
     ) -> OfferingConfig {
         let mut config = written.clone();
         let offering = &mut config.offering;
@@ -142,7 +153,30 @@ impl Wanted {
         };
         expected.extend(self.labels.expected(&priced_type.machine));
         offering.capacity = priced_type.machine.capacity();
+        offering.labels.extend(self.open.defaults());
+        offering.resources.overwrite(&self.add_ons(priced_type, device_classes, &written.offering));
         config
+    }
+
+    /// What drivers in the cluster make of the hardware, unless the pool declares it.
+    fn add_ons(
+        &self,
+        priced_type: &PricedType,
+        device_classes: &DeviceClasses,
+        pool: &Offering,
+    ) -> Resources {
+        const GPU: &str = "nvidia.com/gpu";
+        let has = &priced_type.resources;
+
+        let classes = device_classes.iter().map(|(class, resource)| (&**class, has.get(resource)));
+        let slices = (self.time_slices > 1).then(|| (GPU, has.get(GPU).times(self.time_slices.into())));
+        let is_windows = !ostler_catalogue::allow(&self.wish.requirements, OS, "linux")
+            || pool.labels.get(OS).is_some_and(|os| &**os == "windows");
+        let addresses = priced_type.machine.windows_addresses().filter(|_| is_windows);
+        let addresses = addresses.map(|count| (WINDOWS_ADDRESS, Quantity::units(count.into())));
+
+        let all = classes.chain(slices).chain(addresses);
+        all.filter(|(name, amount)| !amount.is_zero() && !pool.resources.0.contains_key(*name)).collect()
     }
 
     /// `own` are the labels of a variant.
@@ -266,6 +300,21 @@ impl Launcher {
     }
 }
 
+/// The same offering with these values of open labels. It counts as a millionth dearer, so only pods that select them get it.
+pub(super) fn with_labels(plain: &OfferingConfig, labels: &Labels) -> OfferingConfig {
+    let mut config = plain.clone();
+    config.offering.price.0 = plain.offering.price.0.saturating_add(1);
+    config.offering.labels.extend(labels.clone());
+    named(config, OfferingId::new(format!("{}{}", plain.offering.id, open_labels::suffix(labels))))
+}
+
+/// Whether the label is not one that a cloud or the kubelet sets.
+fn is_users(key: &str) -> bool {
+    let of_kubelet =
+        ["kubernetes.io/", "node.kubernetes.io/", "beta.kubernetes.io/", "failure-domain.", "topology."];
+    !CLOUD_LABELS.iter().chain(&of_kubelet).any(|prefix| key.starts_with(prefix))
+}
+
 fn named(mut config: OfferingConfig, id: OfferingId) -> OfferingConfig {
     if let Some(node) = &mut config.offering.node
         && node.provider_labels.contains_key(OWN_POOL)
@@ -279,6 +328,14 @@ fn named(mut config: OfferingConfig, id: OfferingId) -> OfferingConfig {
 /// Whether each offering has its own value of this label.
 fn is_chosen(key: &str) -> bool {
     describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key)
+}
+
+fn time_slices(at: &Cursor<'_>) -> u32 {
+    let slices = at.node.and_then(|_| u32::read(at)).unwrap_or(1);
+    if slices == 0 {
+        at.error(Code::OutOfRange, format!("{at} must be at least 1"), "");
+    }
+    slices
 }
 
 fn node_shape(pool: &Cursor<'_>) -> Shape {

@@ -262,6 +262,7 @@ fn add_rules(pool: &mut Json, rules: &PoolRules) {
         "consolidate": rules.consolidate,
     }));
     pool["max_age"] = json!(rules.max_age.map(write_span));
+    pool["renewal_room"] = json!(rules.renewal_room);
     pool["drain_first"] = json!(rules.drain_first.then_some(true));
     pool["rollout_taints"] = json!(rules.rollout_taints);
 }

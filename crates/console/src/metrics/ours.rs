@@ -88,6 +88,16 @@ metrics! {
             }
         }
     };
+    "ostler_notice" Gauge ["code"] "Number of notices in `ostler status` with this error code." => |f, s| {
+        let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
+        let codes = f.status.notices.iter().filter_map(|notice| Some(notice.strip_suffix(']')?.rsplit_once('[')?.1));
+        for code in codes.filter(|code| code.starts_with("OSTLER-")) {
+            *counts.entry(code).or_insert(0) += 1;
+        }
+        for (code, count) in counts {
+            s.add(&[code], f64::from(count));
+        }
+    };
     "ostler_provider_up" Gauge ["provider"] "1 if the provider could list its machines last time." => |f, s| {
         for provider in &f.status.providers {
             let up = provider.listed_at.is_some() && provider.failure.is_none();

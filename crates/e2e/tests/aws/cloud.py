@@ -41,6 +41,7 @@ from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_ba
 from werkzeug.serving import WSGIRequestHandler, make_server
 
 import boto3
+import eks
 from models import request_faults
 
 runpy.run_path(os.path.join(os.path.dirname(__file__), "../../../../tools/moto/fast_tags.py"))
@@ -82,6 +83,8 @@ def app(environ, start):
         scaling.set_desired_capacity(AutoScalingGroupName=rest[0], DesiredCapacity=stalled.pop(rest[0]))
     elif command == "expose":
         scaling.set_instance_protection(AutoScalingGroupName=rest[0], InstanceIds=rest[1:], ProtectedFromScaleIn=False)
+    elif command == "eks":
+        answer = json.dumps(eks.Clusters(ec2, scaling, image, subnets).run(*rest)).encode()
     elif command == "lag":
         lagging.set()
     elif command == "latest":
@@ -275,7 +278,7 @@ def make_group(name, script):
 def boot_group(name):
     group = scaling.describe_auto_scaling_groups(AutoScalingGroupNames=[name])["AutoScalingGroups"][0]
     for one in group["Instances"]:
-        if one["InstanceId"] not in machines:
+        if name in scripts and one["InstanceId"] not in machines:
             boot(one["InstanceId"], one["AvailabilityZone"], 0, scripts[name])
 
 

@@ -120,6 +120,12 @@ impl Cloud {
         self.get("lag");
     }
 
+    /// Asks `eks.py`, which makes and shows the groups of EKS clusters.
+    #[allow(dead_code, reason = "the test of the switch from Cluster Autoscaler uses it")]
+    pub(crate) fn eks(&self, command: &str) -> serde_json::Value {
+        serde_json::from_str(&self.get(&format!("eks/{command}"))).expect("it is JSON")
+    }
+
     fn get(&self, path: &str) -> String {
         let mut answer = ureq::get(format!("{}/{path}", self.url)).call().expect("it answers");
         answer.body_mut().read_to_string().expect("a text")

@@ -30,7 +30,9 @@ async fn the_manual_leads_there_and_back() {
     let mut run = account.command("ostler run -f ostler.yaml 2> ostler.log");
     run.env("KUBECONFIG", account.lab.kubeconfig_of("ostler", "ostler").await);
     let mut ostler = run.spawn().expect("a shell");
-    account.run("ostler handover --from-karpenter --all").await;
+    let running = account.kubectl("get pods,nodes -o name");
+    account.run("ostler handover --from-karpenter --in-place").await;
+    assert_eq!(account.kubectl("get pods,nodes -o name"), running);
     let claim = claim_under(&account, "web").await;
     assert!(
         claim.labels().contains_key(OWN_POOL) && claim.labels()[INSTANCE_TYPE] == "r6a.large",
@@ -48,9 +50,12 @@ async fn the_manual_leads_there_and_back() {
     })
     .await;
 
+    a_new_node_class_renews_the_node(&account, &claim).await;
+
     ostler.kill().await.expect("it ends");
-    account.run("ostler handover --to-karpenter --all").await;
-    assert_eq!(claim_under(&account, "web").await.labels()["karpenter.sh/nodepool"], "general");
+    let said = account.run("ostler handover --to-karpenter --in-place").await;
+    assert!(said.contains("Handed 1 node over") && !said.contains("drifted"), "{said}");
+    assert_eq!(claim_under(&account, "web").await.owner_references()[0].name, "general");
 }
 
 async fn convert(account: &Account) {
@@ -64,8 +69,13 @@ async fn convert(account: &Account) {
 
     for line in [&init, "ostler check --live ostler.yaml"] {
         let said = account.run(line).await;
-        assert!(said.contains("default/tied") && said.contains("ostler.dev/nodepool"), "{line}: {said}");
+        assert!(!said.contains("default/tied"), "{line}: {said}");
     }
+
+    let converted = std::fs::read_to_string(account.path("ostler.yaml")).expect("a configuration");
+    std::fs::write(account.path("old.yaml"), converted.replace("karpenter.sh/nodepool: general, ", ""))
+        .expect("a file");
+    assert!(account.run("ostler check --live old.yaml").await.contains("default/tied"));
     account.kubectl("delete deployment tied --cascade=foreground");
 
     let savings = account.run("ostler savings -f ostler.yaml").await;
@@ -85,7 +95,8 @@ async fn ec2_may_choose_a_spot_type(account: &Account) {
     })
     .await;
     let journal = account.run("ostler journal --subject pool:general").await;
-    assert!(journal.contains("machine_appeared") && !journal.contains("machine_adopted"), "{journal}");
+    let is_adopted = journal.contains(&format!("machine_adopted  general/{launched}-"));
+    assert!(journal.contains("machine_appeared") && !is_adopted, "{journal}");
 }
 
 async fn on_demand_follows_the_spot_quota(account: &Account) {
@@ -119,4 +130,17 @@ async fn claim_under(account: &Account, app: &str) -> DynamicObject {
     };
     wait_until("a claim names the pod's node", PATIENCE, async || find().await.map(drop)).await;
     find().await.expect("the claim")
+}
+
+async fn a_new_node_class_renews_the_node(account: &Account, old: &DynamicObject) {
+    assert_eq!(claim_under(account, "web").await.name_any(), old.name_any());
+    account
+        .kubectl(&format!(r#"patch ec2nodeclass {JOINING} --type=merge -p {{"spec":{{"userData":"new"}}}}"#));
+
+    wait_until("the node is renewed", PATIENCE, async || match &account.claims().await[..] {
+        [only] if only.name_any() != old.name_any() => Ok(()),
+        _ => Err(account.logs()),
+    })
+    .await;
+    assert!(account.run("ostler journal").await.contains("NodeClassDrift"));
 }

@@ -1,69 +1,28 @@
-//! From a real Karpenter to Ostler and back, with the commands of docs/providers/karpenter.md as they are printed.
+//! Replaces the nodes of a real Karpenter with Ostler's and back, with the commands of docs/providers/karpenter.md as they are printed.
 
 use crate::nodeclaims::{Cluster, KUBELETS};
-use ostler_e2e::ostler_binary;
+use crate::shell::{PATIENCE, Shell, printed};
 use ostler_provider_kwok::SITE;
 use ostler_testkit::kube::wait_until;
 use serde_json::{Value, json};
-use std::path::Path;
 use std::time::Duration;
-use tokio::process::Command;
 
-const PAGE: &str = include_str!("../../../../docs/providers/karpenter.md");
-const PATIENCE: Duration = Duration::from_secs(180);
+pub(crate) const PAGE: &str = include_str!("../../../../docs/providers/karpenter.md");
 /// The pods that the disruption budget keeps.
 const AVAILABLE: usize = 2;
 const WAY_BACK: &str = "`ostler handover --to-karpenter --keep-nodes`";
 
-/// The commands under a heading of the page.
-fn printed(heading: &str) -> Vec<&'static str> {
-    let section = PAGE.split_once(&format!("# {heading}\n")).expect("the heading").1;
-    let section = section.split("\n##").next().unwrap_or_default();
-    section.split("```").filter_map(|block| block.strip_prefix("sh\n")).flat_map(str::lines).collect()
+async fn until_ready(cluster: &Cluster, replicas: usize) {
+    wait_until("all pods are ready", PATIENCE, async || match ready(cluster).await {
+        ready if ready == replicas => Ok(()),
+        ready => Err(format!("{ready} of {replicas}:\n{}", cluster.karpenter_log())),
+    })
+    .await;
 }
 
-struct Shell<'a> {
-    cluster: &'a Cluster,
-    home: &'a Path,
-}
-
-impl Shell<'_> {
-    fn command(&self, line: &str) -> Command {
-        let mut command = Command::new("/bin/sh");
-        command.args(["-c", &format!("exec {line}")]).current_dir(self.home).kill_on_drop(true).env_clear();
-        command.env("PATH", ostler_binary().parent().expect("a directory")).env("HOME", self.home);
-        command.env("KUBECONFIG", self.cluster.lab.kubeconfig());
-        command
-    }
-
-    async fn run(&self, line: &str, code: i32) -> String {
-        let output = tokio::time::timeout(PATIENCE * 2, self.command(line).output()).await;
-        let output = output
-            .unwrap_or_else(|_| panic!("{line} does not end:\n{}", self.cluster.karpenter_log()))
-            .expect("a shell");
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{line}:\n{text}");
-        text
-    }
-
-    async fn fails(&self, line: &str, parts: &[&str]) {
-        let text = self.run(line, 1).await;
-        assert!(parts.iter().all(|part| text.contains(part)), "{line} does not say {parts:?}:\n{text}");
-    }
-
-    fn kubectl(&self, arguments: &str) -> String {
-        let output = self.cluster.lab.kubectl(&arguments.split(' ').collect::<Vec<_>>());
-        assert!(output.status.success(), "kubectl {arguments}: {output:?}");
-        String::from_utf8_lossy(&output.stdout).into_owned()
-    }
-
-    async fn until_ready(&self, replicas: usize) {
-        wait_until("all pods are ready", PATIENCE, async || match ready(self.cluster).await {
-            ready if ready == replicas => Ok(()),
-            ready => Err(format!("{ready} of {replicas}:\n{}", self.cluster.karpenter_log())),
-        })
-        .await;
-    }
+/// A pod that had to wait for its node has such an event.
+fn waited(shell: &Shell<'_>) -> String {
+    shell.kubectl("get events --field-selector reason=FailedScheduling -o name")
 }
 
 async fn ready(cluster: &Cluster) -> usize {
@@ -75,7 +34,7 @@ async fn ready(cluster: &Cluster) -> usize {
     conditions.filter(|one| one.type_ == "Ready" && one.status == "True").count()
 }
 
-fn node_pool(name: &str, mut spec: Value) -> Value {
+pub(crate) fn node_pool(name: &str, mut spec: Value) -> Value {
     let one_of = |key: &str, value: &str| json!({"key": key, "operator": "In", "values": [value]});
     spec["template"] = json!({"metadata": {"labels": {(SITE): KUBELETS}}, "spec": {
         "nodeClassRef": {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": "default"},
@@ -98,9 +57,9 @@ fn small(name: &str, replicas: u32, annotations: Value, node_selector: Value) ->
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deployment_survives_the_way_there_and_back() {
-    let (cluster, home) = (Cluster::new().await, tempfile::tempdir().expect("a directory"));
-    let shell = Shell { cluster: &cluster, home: home.path() };
-    std::fs::write(home.path().join("types.txt"), "c-4x-amd64-linux 4 8Gi 0.1\n").expect("a file");
+    let cluster = &Cluster::new().await;
+    let shell = Shell::new(&cluster.lab);
+    shell.write("types.txt", "c-4x-amd64-linux 4 8Gi 0.1\n");
     let disruption =
         json!({"consolidationPolicy": "WhenEmpty", "consolidateAfter": "1h", "budgets": [{"nodes": "20%"}]});
     cluster.apply(&node_pool(
@@ -120,7 +79,7 @@ async fn a_deployment_survives_the_way_there_and_back() {
         "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "web", "namespace": "default"},
         "spec": {"minAvailable": AVAILABLE, "selector": {"matchLabels": labels}},
     }));
-    shell.until_ready(3).await;
+    until_ready(cluster, 3).await;
 
     let budget_holds = async {
         loop {
@@ -129,20 +88,20 @@ async fn a_deployment_survives_the_way_there_and_back() {
         }
     };
     tokio::select! {
-        () = there_and_back(&shell) => {}
+        () = there_and_back(cluster, &shell) => {}
         () = budget_holds => {}
     }
 }
 
-async fn there_and_back(shell: &Shell<'_>) {
-    let (file, claims) = (shell.home.join("ostler.yaml"), "get nodeclaims -o name -l");
+async fn there_and_back(cluster: &Cluster, shell: &Shell<'_>) {
+    let claims = "get nodeclaims -o name -l";
     let (ours, theirs) = (format!("{claims} ostler.dev/pool"), format!("{claims} !ostler.dev/pool"));
     let settings = || {
         shell.kubectl("get nodepool general -o jsonpath={.spec}")
             + &shell.kubectl("get nodepool static -o jsonpath={.spec}")
     };
-    let [convert, check, savings, run, there, back] =
-        ["Convert", "Switch", "Go back"].map(printed).concat()[..]
+    let [convert, check, savings, run, _, _, there, back] =
+        ["Convert", "Switch", "Replace the nodes instead"].map(|heading| printed(PAGE, heading)).concat()[..]
     else {
         panic!("the page has other commands");
     };
@@ -155,76 +114,76 @@ async fn there_and_back(shell: &Shell<'_>) {
     };
     consolidate("WhenEmptyOrUnderutilized");
     // A NodePool that had no limits is restored with an empty set of them, so the comparison begins after one round.
-    shell.run(&format!("{there} --keep-nodes"), 0).await;
-    shell.run(&format!("{back} --keep-nodes"), 0).await;
+    shell.run(&format!("{there} --keep-nodes"), 0, &[]).await;
+    shell.run(&format!("{back} --keep-nodes"), 0, &[]).await;
     let before = settings();
 
-    shell.run(convert, 0).await;
-    shell.run(check, 0).await;
-    let estimate = shell.run(savings, 0).await;
+    shell.run(convert, 0, &[]).await;
+    shell.run(check, 0, &[]).await;
+    let estimate = shell.run(savings, 0, &[]).await;
     assert!(estimate.contains("with Ostler 0.20 for 2 nodes"), "{estimate}");
-    let converted = std::fs::read_to_string(&file).expect("a configuration");
+    let converted = shell.read("ostler.yaml");
 
     // Without Ostler, nobody would launch a node, so nothing changes.
     let pods = shell.kubectl("get pods -o name");
-    shell.fails(&format!("{there} --timeout 1s"), &["no Ostler has answered"]).await;
+    shell.run(&format!("{there} --timeout 1s"), 1, &["no Ostler has answered"]).await;
     assert_eq!((shell.kubectl("get pods -o name"), settings()), (pods, before.clone()));
 
-    assert!(shell.run(&format!("{there} --keep-nodes"), 0).await.contains(WAY_BACK));
-    shell.run(convert, 0).await;
-    assert_eq!(
-        std::fs::read_to_string(&file).expect("a configuration"),
-        converted,
-        "stopped NodePools give the same"
-    );
+    assert!(shell.run(&format!("{there} --keep-nodes"), 0, &[]).await.contains(WAY_BACK));
+    shell.run(convert, 0, &[]).await;
+    assert_eq!(shell.read("ostler.yaml"), converted, "stopped NodePools give the same");
 
-    std::fs::write(&file, converted + "api: {listen: '127.0.0.1:0'}\n").expect("a file");
-    let mut ostler = shell.command(run).spawn().expect("Ostler starts");
+    let mut ostler = shell.start(run, &converted).await;
     consolidate("WhenEmpty");
-    shell.fails(there, &["NodePool general does not let pods be moved"]).await;
+    shell.run(there, 1, &["NodePool general does not let pods be moved"]).await;
     consolidate("WhenEmptyOrUnderutilized");
 
     // Ostler's own pods are on Karpenter's nodes, since there are no others yet. They move despite their annotation.
     let until_all_run = "wait -n ostler deployment --all --for=condition=Available --timeout=180s";
-    shell.cluster.apply(&small("ostler", 2, json!({"ostler.dev/do-not-disrupt": "true"}), json!({})));
+    cluster.apply(&small("ostler", 2, json!({"ostler.dev/do-not-disrupt": "true"}), json!({})));
     shell.kubectl(until_all_run);
-    a_pod_that_is_not_created_again_stops_it(shell, there).await;
+    a_pod_that_is_not_created_again_stops_it(cluster, shell, there).await;
 
     // A pod that only Karpenter has nodes for keeps its node.
-    shell.cluster.apply(&small("pinned", 1, json!({}), json!({"karpenter.sh/nodepool": "general"})));
+    shell.kubectl("label nodes -l !ostler.dev/pool example.com/old=true");
+    cluster.apply(&small("pinned", 1, json!({}), json!({"example.com/old": "true"})));
+    shell.kubectl("delete events --all");
     shell.kubectl(until_all_run);
     let pinned = "get pods -n ostler -o name -l app.kubernetes.io/name=pinned";
     let pod = shell.kubectl(pinned);
-    shell.fails(there, &["retired, 1 left", "pod ostler/pinned-", "would get no node from Ostler"]).await;
+    shell.run(there, 1, &["retired, 1 left", "pod ostler/pinned-", "would get no node from Ostler"]).await;
     assert_eq!(shell.kubectl(pinned), pod);
     shell.kubectl("delete -n ostler deployment pinned --cascade=foreground");
-    shell.run(there, 0).await;
+    shell.run(there, 0, &[]).await;
     shell.kubectl("delete -n ostler deployment ostler --cascade=foreground");
-    assert_eq!(shell.kubectl(&theirs), "");
+    assert_eq!([shell.kubectl(&theirs), waited(shell)], ["", ""]);
     shell.kubectl("scale deployment web --replicas=5");
-    shell.until_ready(5).await;
+    until_ready(cluster, 5).await;
     assert!(shell.kubectl(&theirs).is_empty() && shell.kubectl(&ours).lines().count() >= 3);
 
     ostler.kill().await.expect("Ostler stops");
-    shell.cluster.karpenter().kill();
+    cluster.karpenter().kill();
     let pods = shell.kubectl("get pods -o name");
-    shell.fails(&format!("{back} --timeout 1s"), &["Karpenter has not noticed"]).await;
+    shell.run(&format!("{back} --timeout 1s"), 1, &["Karpenter has not noticed"]).await;
     assert_eq!(shell.kubectl("get pods -o name"), pods);
-    shell.cluster.karpenter().revive();
-    shell.run(back, 0).await;
-    shell.until_ready(5).await;
+    cluster.karpenter().revive();
+    shell.kubectl("delete events --all");
+    shell.run(back, 0, &[]).await;
+    assert_eq!(waited(shell), "");
+    assert!(!shell.kubectl("get nodes,nodeclaims -o yaml").contains("do-not-disrupt"));
+    until_ready(cluster, 5).await;
     assert_eq!((shell.kubectl(&ours), settings()), (String::new(), before));
 }
 
 /// The namespace has a Pod Security level that its running pods do not meet.
-async fn a_pod_that_is_not_created_again_stops_it(shell: &Shell<'_>, there: &str) {
+async fn a_pod_that_is_not_created_again_stops_it(cluster: &Cluster, shell: &Shell<'_>, there: &str) {
     shell.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted");
     let said = ["0 retired", "has not created its evicted pods again", WAY_BACK];
-    shell.fails(&format!("{there} --timeout 5s"), &said).await;
+    shell.run(&format!("{there} --timeout 5s"), 1, &said).await;
     assert!(!shell.kubectl("get nodes").contains("SchedulingDisabled"));
-    shell.fails(there, &["has only 2 of its 3 pods"]).await;
+    shell.run(there, 1, &["has only 2 of its 3 pods"]).await;
     shell.kubectl("label namespace default pod-security.kubernetes.io/enforce-");
     // A change makes the ReplicaSet try again without waiting for its back-off.
     shell.kubectl("annotate replicasets --all example.com/again=true");
-    shell.until_ready(3).await;
+    until_ready(cluster, 3).await;
 }

@@ -232,6 +232,7 @@ pub(crate) fn machine(workload: &str, id: &str, record: &str) -> CloudInstance {
         slice: None,
         in_named_group: false,
         joined_as: None,
+        outdated: None,
         cannot_end: None,
         created_at: None,
         address: String::new(),

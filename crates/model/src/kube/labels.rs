@@ -10,8 +10,10 @@ use alloc::sync::Arc;
 pub const OS: &str = "kubernetes.io/os";
 /// The label of a node's processor architecture.
 pub const ARCH: &str = "kubernetes.io/arch";
-/// The label that names the NodePool of one of Karpenter's nodes. On Ostler's nodes it is empty or absent.
+/// The label that names the NodePool of a node. Ostler's nodes may have it too, or have it with an empty value.
 pub const NODE_POOL: &str = "karpenter.sh/nodepool";
+/// The label that names the NodePool from which a node's pool was converted. Converted budgets select by it.
+pub const CONVERTED_FROM: &str = "ostler.dev/nodepool";
 /// The label with which Ostler names the pool of a node that it creates.
 pub const OWN_POOL: &str = "ostler.dev/pool";
 const VALUE_LENGTH_MAX: usize = 63;

@@ -25,8 +25,11 @@ pub use crate::headroom::PoolHeadroom;
 pub use budget::{Disruption, DrainBudget, DrainReason, Share};
 pub use cost::{CostPolicy, Terms};
 pub use counts::PodCounts;
-pub use handover::{HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, HandoverVerdict};
-pub use labels::{ARCH, NODE_POOL, OS, OWN_POOL, architecture, label_value, node_labels};
+pub use handover::{
+    Adoption, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, HandoverVerdict, Preview,
+    Prospect, Takeover,
+};
+pub use labels::{ARCH, CONVERTED_FROM, NODE_POOL, OS, OWN_POOL, architecture, label_value, node_labels};
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,
@@ -59,6 +62,10 @@ pub const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";
 pub const CAPACITY_TYPE: &str = "karpenter.sh/capacity-type";
 /// Branch interfaces. A node offers them only in a cluster with security groups for pods.
 pub const POD_ENI: &str = "vpc.amazonaws.com/pod-eni";
+/// EKS adds a request for one of these addresses to each Windows pod.
+pub const WINDOWS_ADDRESS: &str = "vpc.amazonaws.com/PrivateIPv4Address";
+/// Kubernetes' own name for the devices of a class as a resource begins with this.
+pub const DEVICE_CLASS: &str = "deviceclass.resource.kubernetes.io/";
 /// Older versions of the device plug-in offer only whole Neuron devices.
 pub const NEURON_CORE: &str = "aws.amazon.com/neuroncore";
 /// Elastic Fabric Adapters, which a machine has only if its launch asks for them.
@@ -72,6 +79,9 @@ pub const CLOSED_TAINTS: [&str; 3] = ["ostler.dev/closed", "ostler.dev/closed-2"
 /// The key of the taint that a cordon sets. Database operators move their primary away from a node that has it, and with the
 /// effect `PreferNoSchedule` it makes no pod wait.
 pub const CORDON_TAINT: &str = "node.kubernetes.io/unschedulable";
+
+/// The resources that stand for DeviceClasses, each with the class's `extendedResourceName`.
+pub type DeviceClasses = BTreeMap<Arc<str>, Arc<str>>;
 
 /// One cluster at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -99,12 +109,23 @@ pub struct Cluster {
     /// The nodes that have one of [`RepairPolicy::conditions`], and the first of those.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub conditions: BTreeMap<NodeId, Arc<str>>,
-    /// The open questions of `ostler handover`, by the node that each is written on. No plan depends on them.
+    /// The open questions of `ostler handover`, by the node that each is written on.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub questions: BTreeMap<NodeId, HandoverQuestion>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub device_classes: DeviceClasses,
+    /// The devices that each node has beyond its allocatable. They are in use in a way that no pod's requests show.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub withheld_devices: BTreeMap<NodeId, crate::Resources>,
 }
 
 impl Cluster {
+    /// How much of a resource the node has, including withheld devices.
+    pub fn installed(&self, node: &KubeNode, resource: &str) -> crate::Quantity {
+        let withheld = self.withheld_devices.get(&node.id).map(|devices| devices.get(resource));
+        node.allocatable.get(resource) + withheld.unwrap_or_default()
+    }
+
     /// The time of the latest thing that happened in it.
     pub fn latest(&self) -> Timestamp {
         let nodes = self.nodes.iter().map(|node| node.created_at.max(node.ready_since));

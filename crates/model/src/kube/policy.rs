@@ -108,6 +108,12 @@ pub struct PoolRules {
     pub max_age: Option<Millis>,
     /// If there is no room for the replacement of a node, the node goes first.
     pub drain_first: bool,
+    /// So many nodes of the maximum are only for renewals.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renewal_room: Option<u32>,
+    /// Another autoscaler runs the pool, so Ostler launches nothing for it.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub is_suspended: bool,
     /// While one of them has a taint with such a key, none is removed.
     pub rollout_taints: BTreeSet<Arc<str>>,
 }
@@ -283,6 +289,12 @@ impl Default for KubePolicy {
 }
 
 impl KubePolicy {
+    /// Are nodes launched for pods of this scheduler? GKE's packing profile has the same filters as the default one.
+    pub fn follows_scheduler(&self, name: &str) -> bool {
+        self.schedulers.contains(name)
+            || name == "gke.io/optimize-utilization-scheduler"
+                && self.schedulers.contains("default-scheduler")
+    }
     /// The settings for the nodes of an offering, which need not be configured any more.
     pub fn rules(&self, offering: &OfferingId) -> Option<&PoolRules> {
         self.pools.get(offering.as_str()).or_else(|| self.pools.get(offering.presumed_pool()))

@@ -74,7 +74,7 @@ fn follow(
 ///
 /// Its volumes and its relations to other pods are its own, and say nothing about the next one.
 fn shape(draft: &Draft<'_>, policy: &KubePolicy, spec: &PodSpec) -> Option<PodSpec> {
-    if policy.is_expendable(spec) || spec.unjudged.is_some() || !policy.schedulers.contains(&spec.scheduler) {
+    if policy.is_expendable(spec) || spec.unjudged.is_some() || !policy.follows_scheduler(&spec.scheduler) {
         return None;
     }
     let requests = spec.requests.iter().filter(|(name, amount)| &***name != PODS && !amount.is_zero());

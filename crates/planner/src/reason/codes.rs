@@ -139,6 +139,7 @@ reasons! {
     Self::LimitReached { .. } => "limit_reached",
         "The pool cannot grow: another machine would exceed one of the `limits`. Machines count from their launch until they are gone.",
         "Raise the limit that the message names.";
+    Self::RenewalDue { .. } => "renewal_due", "The node's image or node class has changed, or its NodeClaim will expire. It is renewed within the budgets.", "";
     Self::DrainedFirst { .. } => "drained_first",
         "The pool has no room for the replacement of a node, so the node goes first (`drain_first`). Its pods wait for the new one.", "";
     Self::IdleWarning { .. } => "idle_warning",

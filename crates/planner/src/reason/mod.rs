@@ -305,6 +305,8 @@ pub enum Reason {
     },
     /// Another machine of a pool would exceed one of the workload's `limits`.
     LimitReached { limit: Total },
+    /// Its provider wants a node renewed.
+    RenewalDue { why: String },
     /// A node goes before its replacement is launched.
     DrainedFirst {
         /// Why it is replaced.
@@ -491,5 +493,20 @@ impl Reason {
             first: names.iter().take(NAMES_SHOWN).map(short).collect(),
             count: u32::try_from(names.len()).unwrap_or(u32::MAX),
         }
+    }
+}
+
+impl Reason {
+    /// Does the node only wait for its turn to be removed or replaced?
+    pub const fn foretells_removal(&self) -> bool {
+        use ostler_packing::pods::problem::Keep::{
+            AwaitsTurn, DrainBudget, Due, NotLongEnough, ReplacementComing,
+        };
+        matches!(
+            self,
+            Self::NodeKept {
+                why: AwaitsTurn { .. } | DrainBudget | Due { .. } | NotLongEnough | ReplacementComing
+            }
+        )
     }
 }

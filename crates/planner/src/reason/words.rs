@@ -208,6 +208,7 @@ impl Reason {
             }
             Self::Scheduled { name, min } => format!("`schedule.{name}` raises its minimum to {min}"),
             Self::LimitReached { limit } => format!("another {node} would exceed {limit}"),
+            Self::RenewalDue { why } => format!("due for renewal: {why}"),
             Self::DrainedFirst { cause } => {
                 format!("{}; goes first to make room for its replacement", words.end_cause(*cause))
             }
@@ -427,7 +428,7 @@ impl Vocabulary {
             }
             NodeStays::Replacing => "replaces nodes that are still draining",
             NodeStays::ReplacementComing => "waiting for its replacement",
-            NodeStays::Bounced => "the last consolidation saved nothing, and the pods have not changed since",
+            NodeStays::Bounced => "the last move of its pods saved nothing",
             NodeStays::MovesCostMore => "moving its pods would cost more than it saves (`cost.per_move`)",
             NodeStays::NotLookedAt => "will be checked in a later pass",
             NodeStays::CannotJudge { what } => return format!("cannot tell whether it is needed: {what}"),

@@ -382,6 +382,7 @@ impl Builder {
             slice: words.get("slice").map(String::from),
             in_named_group: false,
             joined_as: words.get("joined").map(String::from),
+            outdated: None,
             cannot_end: words.has("stuck").then(|| "a rollout".to_owned()),
             created_at: words.get("started").map(time),
             address: words.get("address").unwrap_or_default().into(),

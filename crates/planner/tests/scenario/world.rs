@@ -94,6 +94,7 @@ fn done(snapshot: &mut Snapshot, instance: &Instance, act: Act, now: Timestamp) 
                 slice: None,
                 in_named_group: false,
                 joined_as: None,
+                outdated: None,
                 cannot_end: None,
                 created_at: Some(now),
                 address: String::new(),

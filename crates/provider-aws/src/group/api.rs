@@ -1,5 +1,7 @@
 //! The calls of Auto Scaling, and what they answer.
 
+use super::account::Hardware;
+use super::managed::Update;
 use crate::api::{Api, Parameters};
 use crate::map::time;
 use ostler_model::{CloudId, FailureClass, Millis, Timestamp};
@@ -11,18 +13,25 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 const CLOCKS: Millis = Millis::secs(10);
 /// AWS accepts this many groups or instances in one call.
 const NAMES_MAX: usize = 50;
+const PAGES_MAX: usize = 200;
 
 /// `<…Result><AutoScalingGroups><member>`, and the same with activities.
 #[derive(Deserialize)]
 struct Answer<T> {
-    #[serde(alias = "DescribeAutoScalingGroupsResult", alias = "DescribeScalingActivitiesResult")]
+    #[serde(
+        alias = "DescribeAutoScalingGroupsResult",
+        alias = "DescribeScalingActivitiesResult",
+        alias = "DescribeLaunchConfigurationsResult"
+    )]
     result: Lists<T>,
 }
 
 #[derive(Deserialize)]
 struct Lists<T> {
-    #[serde(alias = "AutoScalingGroups", alias = "Activities")]
+    #[serde(alias = "AutoScalingGroups", alias = "Activities", alias = "LaunchConfigurations")]
     list: Members<T>,
+    #[serde(rename = "NextToken")]
+    next_token: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -44,10 +53,51 @@ pub(super) struct Description {
     #[serde(default)]
     desired_capacity_type: String,
     #[serde(default)]
-    new_instances_protected_from_scale_in: bool,
+    pub(super) new_instances_protected_from_scale_in: bool,
     instances: Option<Members<Member>>,
     mixed_instances_policy: Option<Policy>,
     suspended_processes: Option<Members<Process>>,
+    availability_zones: Option<Members<String>>,
+    tags: Option<Members<Tag>>,
+    launch_template: Option<Specification>,
+    pub(super) launch_configuration_name: Option<String>,
+    /// Its pool has `allow_unprotected`.
+    #[serde(skip)]
+    pub(super) may_be_unprotected: bool,
+    #[serde(skip)]
+    pub(super) update: Update,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Tag {
+    key: String,
+    #[serde(default)]
+    value: String,
+}
+
+/// Names a launch template.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Specification {
+    pub(super) launch_template_id: Option<String>,
+    pub(super) launch_template_name: Option<String>,
+    pub(super) version: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct LaunchConfiguration {
+    instance_type: String,
+    #[serde(default)]
+    spot_price: String,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Distribution {
+    #[serde(default)]
+    on_demand_percentage_above_base_capacity: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -70,12 +120,14 @@ pub(super) struct Member {
 #[serde(rename_all = "PascalCase")]
 struct Policy {
     launch_template: Option<PolicyTemplate>,
+    instances_distribution: Option<Distribution>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct PolicyTemplate {
     overrides: Option<Members<Override>>,
+    launch_template_specification: Option<Specification>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -83,6 +135,7 @@ struct PolicyTemplate {
 struct Override {
     #[serde(default)]
     weighted_capacity: String,
+    instance_type: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -111,6 +164,11 @@ impl Member {
         CloudId::new(format!("aws:///{}/{}", self.availability_zone, self.instance_id))
     }
 
+    /// `None` unless it is in service, because only then can its protection be changed.
+    pub(super) fn protection(&self) -> Option<bool> {
+        (self.lifecycle_state == "InService").then_some(self.protected_from_scale_in)
+    }
+
     pub(super) fn role(&self) -> Role {
         match self.lifecycle_state.split(':').next().unwrap_or_default() {
             "Terminating" | "Terminated" => Role::Terminating,
@@ -124,6 +182,55 @@ impl Member {
 impl Description {
     pub(super) fn members(&self) -> &[Member] {
         self.instances.as_ref().map_or(&[], |all| &all.member)
+    }
+
+    pub(super) fn zones(&self) -> &[String] {
+        self.availability_zones.as_ref().map_or(&[], |all| &all.member)
+    }
+
+    pub(super) fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.tags.iter().flat_map(|all| &all.member).map(|tag| (&*tag.key, &*tag.value))
+    }
+
+    /// The cluster and the name of its managed node group.
+    pub(super) fn node_group(&self) -> Option<(&str, &str)> {
+        let tag = |wanted: &str| self.tags().find(|(key, _)| *key == wanted).map(|(_, value)| value);
+        tag("eks:cluster-name").zip(tag("eks:nodegroup-name"))
+    }
+
+    /// Such a group is used as Cluster Autoscaler uses it. AWS may then choose an instance to terminate.
+    pub(super) fn goes_unprotected(&self) -> bool {
+        !self.new_instances_protected_from_scale_in
+            && (self.may_be_unprotected || self.node_group().is_some())
+    }
+
+    fn policy_template(&self) -> Option<&PolicyTemplate> {
+        self.mixed_instances_policy.as_ref()?.launch_template.as_ref()
+    }
+
+    fn overrides(&self) -> &[Override] {
+        self.policy_template().and_then(|template| template.overrides.as_ref()).map_or(&[], |all| &all.member)
+    }
+
+    pub(super) fn specification(&self) -> Option<&Specification> {
+        self.launch_template
+            .as_ref()
+            .or_else(|| self.policy_template()?.launch_template_specification.as_ref())
+    }
+
+    /// What its mixed instances policy says.
+    pub(super) fn mixed_hardware(&self) -> Hardware {
+        let distribution =
+            self.mixed_instances_policy.as_ref().and_then(|policy| policy.instances_distribution.as_ref());
+        Hardware {
+            instance_types: self.overrides().iter().filter_map(|one| one.instance_type.clone()).collect(),
+            is_spot: distribution.is_some_and(|one| one.on_demand_percentage_above_base_capacity == "0"),
+        }
+    }
+
+    pub(super) fn has_weights(&self) -> bool {
+        self.overrides().iter().any(|one| !["", "1"].contains(&one.weighted_capacity.as_str()))
+            || !["", "units"].contains(&self.desired_capacity_type.as_str())
     }
 
     /// Why the group terminates nothing, and the command that changes it.
@@ -141,7 +248,7 @@ impl Description {
 
     /// Protection of new instances does not cover those that were there before it was turned on.
     pub(super) fn unprotected(&self) -> Vec<&str> {
-        let is_exposed = |one: &&Member| one.lifecycle_state == "InService" && !one.protected_from_scale_in;
+        let is_exposed = |one: &&Member| one.protection() == Some(false) && !self.goes_unprotected();
         self.members().iter().filter(is_exposed).map(|one| one.instance_id.as_str()).collect()
     }
 
@@ -160,19 +267,12 @@ impl Description {
     /// Why Ostler cannot launch instances in this group.
     pub(super) fn unusable(&self) -> Option<ProviderError> {
         let name = &self.name;
-        let overrides = self
-            .mixed_instances_policy
-            .iter()
-            .filter_map(|policy| policy.launch_template.as_ref()?.overrides.as_ref());
-        let has_weights = overrides
-            .flat_map(|all| &all.member)
-            .any(|one| !["", "1"].contains(&one.weighted_capacity.as_str()));
-        if has_weights || !["", "units"].contains(&self.desired_capacity_type.as_str()) {
+        if self.has_weights() {
             let why = "does not count its size in instances, so Ostler cannot ask it for one. Remove its instance weights, and set its \
                        desired capacity type to units";
             return Some(unusable(name, why));
         }
-        (!self.new_instances_protected_from_scale_in).then(|| {
+        (!self.new_instances_protected_from_scale_in && !self.goes_unprotected()).then(|| {
             let why = format!(
                 "may terminate busy machines. Run `aws autoscaling update-auto-scaling-group --auto-scaling-group-name {name} \
                  --new-instances-protected-from-scale-in`"
@@ -205,6 +305,38 @@ impl AutoScaling {
         Ok(groups)
     }
 
+    pub(super) async fn describe_all(&self) -> Result<Vec<Description>, ProviderError> {
+        let (mut groups, mut token) = (Vec::new(), None::<String>);
+        for _ in 0..PAGES_MAX {
+            let values = Vec::from_iter(token.as_deref().map(|token| ("NextToken", token)));
+            let answer: Answer<Description> =
+                self.call("DescribeAutoScalingGroups", &values, ("", &[])).await?;
+            groups.extend(answer.result.list.member);
+
+            token = answer.result.next_token.filter(|token| !token.is_empty());
+            if token.is_none() {
+                break;
+            }
+        }
+        Ok(groups)
+    }
+
+    pub(super) async fn of_launch_configuration(&self, name: &str) -> Result<Hardware, ProviderError> {
+        let answer: Answer<LaunchConfiguration> =
+            self.call("DescribeLaunchConfigurations", &[], ("LaunchConfigurationNames", &[name])).await?;
+        let hardware = |one: LaunchConfiguration| Hardware {
+            instance_types: vec![one.instance_type],
+            is_spot: !one.spot_price.is_empty(),
+        };
+        Ok(answer.result.list.member.into_iter().next().map(hardware).unwrap_or_default())
+    }
+
+    pub(super) async fn protect_new_instances(&self, name: &str, is_on: bool) -> Result<(), ProviderError> {
+        let values =
+            [("AutoScalingGroupName", name), ("NewInstancesProtectedFromScaleIn", &is_on.to_string())];
+        self.call::<IgnoredAny>("UpdateAutoScalingGroup", &values, ("", &[])).await.map(drop)
+    }
+
     pub(super) async fn resize(&self, name: &str, size: i64) -> Result<(), ProviderError> {
         let size = size.to_string();
         let values = [("AutoScalingGroupName", name), ("DesiredCapacity", &size), ("HonorCooldown", "false")];
@@ -212,8 +344,17 @@ impl AutoScaling {
     }
 
     pub(super) async fn protect(&self, group: &Description) -> Result<(), ProviderError> {
-        let values = [("AutoScalingGroupName", group.name.as_str()), ("ProtectedFromScaleIn", "true")];
-        for ids in group.unprotected().chunks(NAMES_MAX) {
+        self.set_protection(&group.name, &group.unprotected(), true).await
+    }
+
+    pub(super) async fn set_protection(
+        &self,
+        name: &str,
+        instances: &[&str],
+        is_on: bool,
+    ) -> Result<(), ProviderError> {
+        let values = [("AutoScalingGroupName", name), ("ProtectedFromScaleIn", &is_on.to_string())];
+        for ids in instances.chunks(NAMES_MAX) {
             self.call::<IgnoredAny>("SetInstanceProtection", &values, ("InstanceIds", ids)).await?;
         }
         Ok(())

@@ -4,6 +4,7 @@
 //! that is repeated after a crash changes nothing.
 
 use super::api::{Description, Role, missing, unusable};
+use super::managed::Update;
 use super::{Groups, Known};
 use crate::api::Parameters;
 use crate::launch::tag;
@@ -43,7 +44,12 @@ impl Service for Scaled<'_> {
 
     async fn reconcile(&self, requests: &Requests) -> Result<((), Answers), ProviderError> {
         let scaling = &self.groups.scaling;
-        let described = scaling.describe(&[self.name]).await?.pop().ok_or_else(|| missing(self.name))?;
+        let described = self
+            .groups
+            .describe(&[self.name], Duration::ZERO)
+            .await?
+            .pop()
+            .ok_or_else(|| missing(self.name))?;
         let instances = self.groups.members(&[self.name]).await?;
         let mut ledger = self.known.ledger.lock().clone();
         let mut group = self.observed(&described, &instances, &mut ledger);
@@ -57,7 +63,8 @@ impl Service for Scaled<'_> {
         let mut possible = requests.clone();
         let mut terminations = self.hold_back(&described, &ledger, counted, &mut possible).await;
 
-        let decision = ledger.reconcile(&group, &RULES, &possible, now());
+        let rules = Rules { picks_victims: described.goes_unprotected(), ..RULES };
+        let decision = ledger.reconcile(&group, &rules, &possible, now());
         let untagged = self.assign_all(&decision, &mut ledger, requests).await;
         let resized = self.resize(group.replicas, &decision, &mut ledger, &mut terminations).await;
         let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(group.max, launch, refusal);
@@ -116,7 +123,12 @@ impl Scaled<'_> {
         }
         members.sort_by_key(|member| member.created_at);
         let (min, max, closed) = (described.min_size, described.max_size, described.unusable());
-        Group { min, max, closed, ..Group::new(described.desired_capacity, members) }
+        let mut group = Group { min, max, closed, ..Group::new(described.desired_capacity, members) };
+        if described.update == Update::InProgress {
+            group.pace = ostler_replicas::Pace::Frozen;
+            group.closed = self.updating(described);
+        }
+        group
     }
 
     /// Protects all instances. Then takes the terminations out of `requests` that must not lower the size, and answers them.
@@ -154,7 +166,7 @@ impl Scaled<'_> {
                 }
                 Role::Counted => {
                     left -= 1;
-                    let Some(error) = exposure.clone() else { continue };
+                    let Some(error) = self.updating(described).or_else(|| exposure.clone()) else { continue };
                     Err(error)
                 }
             };
@@ -235,6 +247,11 @@ impl Scaled<'_> {
             }
         }
         if size == wanted { Ok(()) } else { self.groups.scaling.resize(self.name, wanted).await }
+    }
+
+    fn updating(&self, described: &Description) -> Option<ProviderError> {
+        let message = format!("Auto Scaling group {} {}", self.name, described.update.blocker()?);
+        Some(ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P825", message))
     }
 
     fn late(&self, waited: Millis) -> ProviderError {

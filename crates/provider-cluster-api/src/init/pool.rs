@@ -1,7 +1,9 @@
 //! One MachineDeployment or MachineSet as a pool.
 
 use crate::place::MACHINE_SET;
-use ostler_kube_client::convert::{Invalid, duration, name, number, quantity, seconds, taint_text, text};
+use ostler_kube_client::convert::{
+    Invalid, duration, name, number, percent, quantity, seconds, taint_text, text,
+};
 use ostler_kube_client::taint;
 use ostler_model::kube::{ARCH, OS, ZONE};
 use serde_json::{Map, Value, json};
@@ -214,10 +216,6 @@ impl<'a> Group<'a, '_> {
     }
 
     fn scale_down(&mut self, has_gpus: bool) -> Result<Map<String, Value>, Invalid> {
-        let percent = |text: &str| match text.parse::<f64>() {
-            Ok(share @ 0.0..=1.0) => Ok((share * 100.0 + 1e-9) as u64),
-            _ => Err(format!("is `{text}`, but must be a share from 0 to 1, such as `0.5` for 50%")),
-        };
         let plain = self.annotation(&format!("{OPTION_PREFIX}scaledownutilizationthreshold"), percent)?;
         let for_gpus =
             self.annotation(&format!("{OPTION_PREFIX}scaledowngpuutilizationthreshold"), percent)?;

@@ -4,19 +4,19 @@ use super::Handover;
 use super::old::Old;
 use super::pods::{self, Replicas, controller, controller_name, full_name, is_ostler};
 use crate::claim::DO_NOT_DISRUPT;
-use crate::init::NODE_POOL_LABEL;
 use crate::node_pool;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::DynamicObject;
 use kube::{Client, ResourceExt};
 use ostler_kube_client::KubeError;
 use ostler_kube_client::convert::name;
+use ostler_model::kube::CONVERTED_FROM;
 use ostler_model::kube::NODE_POOL;
 use serde_json::Value;
 
 /// The prefixes of the annotations `do-not-disrupt` and `safe-to-evict`.
 const PREFIXES: [&str; 3] = ["ostler.dev", "karpenter.sh", "cluster-autoscaler.kubernetes.io"];
-const OUR_HOLD: &str = "ostler.dev/do-not-disrupt";
+pub(super) const OUR_HOLD: &str = "ostler.dev/do-not-disrupt";
 
 pub(super) async fn of_node(
     client: &Client,
@@ -42,7 +42,7 @@ fn annotated(options: &Handover, old: &Old) -> Option<String> {
 }
 
 fn of_pool(options: &Handover, claim: &DynamicObject, pools: &[Value]) -> Option<String> {
-    let own = claim.labels().get(if options.is_back { NODE_POOL_LABEL } else { NODE_POOL })?;
+    let own = claim.labels().get(if options.is_back { CONVERTED_FROM } else { NODE_POOL })?;
     let pool = pools.iter().find(|pool| name(pool) == own)?;
     let is_protected = node_pool::keeps_nodes(pool)
         || node_pool::forbids(pool, "Underutilized")

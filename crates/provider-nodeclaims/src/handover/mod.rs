@@ -1,14 +1,16 @@
-//! Moves a cluster from Karpenter's NodePools to Ostler, or back. The new autoscaler launches nodes for the evicted pods.
+//! Moves a cluster from Karpenter's NodePools to Ostler, or back. [`in_place`] keeps the nodes. The rest replaces them.
 //!
 //! No pod is evicted unless it will be created again (`blocker`), and Ostler (`ostler`) or Karpenter (`karpenter`) will have a node for it.
 //! A NodeClaim is deleted only when its pods run elsewhere (`drain`). Until then its node is only cordoned, so every failure can be undone.
 
 mod blocker;
 mod drain;
+pub mod in_place;
 mod karpenter;
 mod old;
 mod ostler;
 mod pods;
+mod successor;
 
 use crate::claim::{POOL, kind};
 use crate::init::node_pools;
@@ -18,7 +20,8 @@ use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams
 use kube::{Client, ResourceExt};
 use old::{Old, cordon};
 use ostler_kube_client::convert::name;
-use ostler_kube_client::{Connection, KubeError, status};
+use ostler_kube_client::handover::{failed, patience, unless_gone};
+use ostler_kube_client::{Connection, KubeError};
 use ostler_model::counted;
 use ostler_model::kube::{HandoverVerdict, NODE_POOL};
 use serde_json::Value;
@@ -27,9 +30,8 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 const POLL: Duration = Duration::from_secs(1);
-/// The shortest and the longest wait for the new autoscaler's answer.
-const PATIENCE: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(60));
-const NEEDS: &str = "the permissions for `ostler handover` in docs/providers/karpenter.md";
+/// A new node may take this long even if `--timeout` is shorter.
+const PATIENCE_FOR_NODES: Duration = Duration::from_secs(60);
 const INTERRUPTED: &str = "interrupted";
 
 /// What to tell a user who is left with stopped NodePools.
@@ -76,14 +78,6 @@ struct Run<'a> {
 
 type Interrupt<'a> = Pin<&'a mut dyn Future<Output = ()>>;
 
-fn failed(what: &str) -> impl Fn(kube::Error) -> KubeError {
-    move |error| KubeError::new(what, &error, NEEDS)
-}
-
-fn unless_gone(result: Result<(), kube::Error>) -> Result<(), kube::Error> {
-    result.or_else(|error| if status(&error) == Some(404) { Ok(()) } else { Err(error) })
-}
-
 impl Handover {
     /// Stops or restores the NodePools, and then retires the other side's nodes. Repeating it continues where it was.
     ///
@@ -110,7 +104,7 @@ impl Handover {
     }
 
     fn patience(&self) -> Duration {
-        self.timeout.clamp(PATIENCE.0, PATIENCE.1)
+        patience(self.timeout)
     }
 }
 
@@ -127,7 +121,7 @@ impl Run<'_> {
             !is_back && pools.iter().any(|pool| node_pool::restore(pool).is_some());
         if !is_back && !keep_nodes {
             self.outcome.stopped = tokio::select! {
-                why = ostler::why_absent(&self.client, first.values(), self.options.patience(), self.say) => why?,
+                why = ostler::why_absent(&self.client, self.options.patience(), self.say) => why?,
                 () = &mut interrupt => Some(INTERRUPTED.to_owned()),
             };
         }
@@ -147,8 +141,11 @@ impl Run<'_> {
             match batch {
                 None => self.outcome.stopped = Some(INTERRUPTED.to_owned()),
                 Some(batch) if batch.is_empty() => break,
-                Some(batch) => self.retire(batch, interrupt.as_mut()).await?,
+                Some(batch) => self.retire(batch, &all, interrupt.as_mut()).await?,
             }
+        }
+        if is_back {
+            successor::release(&self.client).await?;
         }
         self.conclude(interrupt).await
     }
@@ -217,13 +214,14 @@ impl Run<'_> {
     }
 
     /// Drains the nodes, and deletes their claims. If that fails, they return to service.
-    async fn retire(&mut self, batch: Vec<Old>, interrupt: Interrupt<'_>) -> Result<(), KubeError> {
-        for old in &batch {
-            let pods = counted(old.pods.len(), "pod");
-            (self.say)(&format!("draining {}, which has {pods}", old.claim));
-        }
+    async fn retire(
+        &mut self,
+        batch: Vec<Old>,
+        claims: &BTreeMap<String, DynamicObject>,
+        interrupt: Interrupt<'_>,
+    ) -> Result<(), KubeError> {
         let drained = tokio::select! {
-            drained = drain::drain(&self.client, &self.options, &batch) => drained,
+            drained = self.launch_and_drain(&batch, claims) => drained,
             () = interrupt => Ok(Drain::Failed(INTERRUPTED.to_owned())),
         };
         if !matches!(drained, Ok(Drain::Done)) {
@@ -243,6 +241,33 @@ impl Run<'_> {
             Drain::Failed(why) => self.outcome.stopped = Some(why),
         }
         Ok(())
+    }
+
+    async fn launch_and_drain(
+        &self,
+        batch: &[Old],
+        claims: &BTreeMap<String, DynamicObject>,
+    ) -> Result<Drain, KubeError> {
+        let limit = self.options.timeout.max(PATIENCE_FOR_NODES);
+        let busy: Vec<_> =
+            batch.iter().filter(|old| !old.pods.is_empty()).map(|old| &claims[&old.claim]).collect();
+        busy.iter()
+            .for_each(|claim| (self.say)(&format!("making room for the pods of {}", claim.name_any())));
+
+        if !self.options.is_back {
+            match ostler::launch_first(&self.client, batch, limit).await? {
+                HandoverVerdict::Placed => {}
+                HandoverVerdict::Unplaced(why) => return Ok(Drain::Refused(why)),
+                HandoverVerdict::Held(why) => return Ok(Drain::Failed(why)),
+            }
+        } else if !successor::launch(&self.client, &busy, Instant::now() + limit).await? {
+            (self.say)("no node could be launched ahead, so the pods wait for Karpenter to launch one");
+        }
+
+        for old in batch {
+            (self.say)(&format!("draining {}, which has {}", old.claim, counted(old.pods.len(), "pod")));
+        }
+        drain::drain(&self.client, &self.options, batch).await
     }
 
     /// Waits until the deleted claims are gone, and notes which claims are left.

@@ -1,9 +1,10 @@
 //! Karpenter's disruption budgets as Ostler's.
 
-use super::{NODE_POOL_LABEL, Source};
+use super::Source;
 use crate::node_pool;
 use ostler_kube_client::convert::{Invalid, duration, text};
 use ostler_kube_client::label_value;
+use ostler_model::kube::CONVERTED_FROM;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -86,7 +87,7 @@ pub(super) fn of_workload(pools: &[(String, Vec<Value>)]) -> Map<String, Value> 
     let mut named = Map::new();
     for (name, budgets) in pools {
         for (n, mut budget) in (1..).zip(budgets.iter().cloned()) {
-            budget["labels"][NODE_POOL_LABEL] = label_value(name).into();
+            budget["labels"][CONVERTED_FROM] = label_value(name).into();
             named.insert(format!("{name}-{n}"), budget);
         }
     }

@@ -13,15 +13,17 @@ mod types;
 pub(crate) use pool::is_of_cloud;
 pub use types::InstanceTypes;
 
+use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, DynamicObject, ListParams};
 use ostler_kube_client::convert::{self, Converted, Invalid, name, text};
+use ostler_kube_client::survey::Survey;
 use ostler_kube_client::{Connection, KubeError};
 use ostler_provider::yaml;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
-/// Names a node's pool, because `karpenter.sh/nodepool` would make the node Karpenter's.
-pub(crate) const NODE_POOL_LABEL: &str = "ostler.dev/nodepool";
+/// NVIDIA's label with the number of time slices of each GPU.
+const GPU_REPLICAS: &str = "nvidia.com/gpu.replicas";
 /// The fields that are converted, by the object that has them.
 const FIELDS: [(&str, &[&str]); 5] = [
     ("/spec", &["template", "disruption", "limits", "weight", "replicas"]),
@@ -53,7 +55,7 @@ pub async fn node_pools(connection: &Connection) -> Result<Vec<Value>, KubeError
     Ok(found.items.iter().map(|pool| typed(json!(pool))).collect())
 }
 
-/// All NodePools, and those of their node classes that can be read.
+/// All NodePools, and as far as they can be read, their node classes and the nodes with time slices.
 ///
 /// # Errors
 /// As for [`node_pools`].
@@ -65,6 +67,9 @@ pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
     for [group, kind, name] in &classes {
         objects.extend(read_class(&client, group, kind, name).await);
     }
+
+    let sliced = Api::<Node>::all(client).list(&ListParams::default().labels(GPU_REPLICAS)).await;
+    objects.extend(sliced.into_iter().flatten().map(|node| json!(node)));
     Ok(objects)
 }
 
@@ -78,7 +83,11 @@ async fn read_class(client: &kube::Client, group: &str, kind: &str, name: &str) 
 ///
 /// # Errors
 /// A NodePool is invalid, ambiguous, or of an older version.
-pub fn configuration(objects: &[Value], types: Option<&InstanceTypes>) -> Result<Option<Converted>, Invalid> {
+pub fn configuration(
+    objects: &[Value],
+    types: Option<&InstanceTypes>,
+    pods: &Survey,
+) -> Result<Option<Converted>, Invalid> {
     let (mut pools, mut budgets, mut notes) = (Map::new(), Vec::new(), Vec::new());
     let mut are_built_in = true;
     for (index, object) in objects.iter().enumerate() {
@@ -103,6 +112,11 @@ pub fn configuration(objects: &[Value], types: Option<&InstanceTypes>) -> Result
     if pools.is_empty() {
         return Ok(None);
     }
+    let named = pools
+        .values()
+        .filter_map(|pool| pool["labels"][ostler_model::kube::NODE_POOL].as_str().map(str::to_owned));
+    notes.extend(pods.tied_to_others(&named.collect()).map(|warning| format!("Workloads: {warning}")));
+
     let has_weight = pools.values().any(|pool| !pool["priority"].is_null());
     let mut workload = json!({
         "kind": "kubernetes",
@@ -116,8 +130,7 @@ pub fn configuration(objects: &[Value], types: Option<&InstanceTypes>) -> Result
     if !budgets.is_empty() {
         workload["scale_down"]["budgets"] = budgets.into();
     }
-    notes.push(format!("Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select {NODE_POOL_LABEL} as well"));
-    notes.push("Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes".to_owned());
+    pods.add_schedulers(&mut workload, &mut notes);
     notes.push("Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`".to_owned());
     let mut settings = String::from("workloads:\n  cluster:\n");
     yaml::write(&mut settings, &workload, 4);

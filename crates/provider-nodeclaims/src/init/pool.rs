@@ -2,14 +2,16 @@
 
 use super::offerings::offerings;
 use super::types::InstanceTypes;
-use super::{NODE_POOL_LABEL, Source, node_class, requirement};
+use super::{Source, node_class, requirement};
 use crate::claim::{DO_NOT_DISRUPT, is_set_by_karpenter};
 use crate::node_pool;
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Operator, PricedType, Requirement, VARIANTS_MAX, allow, describes_type, listed,
+    AWS, CAPACITY_TYPE, Operator, PricedType, Requirement, allow, describes_type, listed,
 };
 use ostler_kube_client::convert::{Invalid, duration, name, number, quantity, taint_text, text};
 use ostler_kube_client::{label_value, taint};
+use ostler_model::kube::CONVERTED_FROM;
+use ostler_model::kube::NODE_POOL;
 use ostler_model::kube::{ARCH, OS, ZONE};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -41,6 +43,9 @@ pub(super) fn pool(
     } else {
         pool["requirements"] = requirement::to_json(&requirements);
         node_class::apply(source, objects, &mut pool);
+        if let Some(slices) = time_slices(source, objects) {
+            pool["time_slices"] = slices.into();
+        }
     }
     if let Some(weight) = source.count("/spec/weight")? {
         pool["priority"] = weight.into();
@@ -59,6 +64,16 @@ pub(super) fn pool(
     removal(source, &mut pool)?;
     pool["labels"] = labels(source, &requirements, found.is_empty()).into();
     Ok(pool)
+}
+
+/// Only the NodePool's nodes show how the device plugin is set up.
+fn time_slices(source: &Source<'_>, objects: &[Value]) -> Option<u32> {
+    let nodes =
+        objects.iter().filter(|object| object["kind"] == "Node").map(|node| &node["metadata"]["labels"]);
+    let own = nodes.filter(|labels| labels[NODE_POOL] == name(source.object));
+    own.filter_map(|labels| text(&labels[super::GPU_REPLICAS]).parse().ok())
+        .min()
+        .filter(|&slices| slices > 1)
 }
 
 /// Sets `min`, `max` and `limits`, and drops offerings of which the limits do not allow a single machine.
@@ -96,7 +111,8 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Val
         }
     }
     let replicas = source.count("/spec/replicas")?;
-    bounds.extend(replicas);
+    // Ostler renews one node of a pool at a time, so one spare place is enough.
+    bounds.extend(replicas.map(|replicas| replicas.saturating_add(replicas.min(1))));
     let max = bounds.into_iter().min().unwrap_or_else(|| {
         source.note(&format!(
             "nothing limits its number of nodes, but a pool needs a maximum: it is {NODES_DEFAULT}"
@@ -104,8 +120,12 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Val
         NODES_DEFAULT
     });
     pool["max"] = max.into();
-    if replicas.is_some() {
-        pool["min"] = max.into();
+    if let Some(replicas) = replicas {
+        pool["min"] = replicas.min(max).into();
+        if max > replicas {
+            pool["renewal_room"] = (max - replicas).into();
+        }
+        source.note("it is static, so `handover --in-place` leaves it to Karpenter. Ostler launches nothing for it while Karpenter runs it");
         source.note(
             "its replicas all come from the cheapest offering. To spread them, make a pool for each zone",
         );
@@ -124,6 +144,17 @@ fn template(source: &mut Source<'_>) -> Result<Value, Invalid> {
     if source.at(CLASS)["group"] == AWS[1] {
         source.note("it belongs to EKS Auto Mode, where NodeClaims without a NodePool are untested");
     }
+
+    template["node_pool"]["name"] = name(source.object).into();
+    for (ours, theirs) in [("hash", node_pool::HASH), ("hash_version", node_pool::HASH_VERSION)] {
+        if let Some(value) = source.at("/metadata/annotations").get(theirs) {
+            template["node_pool"][ours] = text(value).into();
+        }
+    }
+    if node_pool::forbids(source.object, "Drifted") {
+        template["node_pool"]["renew_drifted"] = false.into();
+    }
+
     const GRACE: &str = "/spec/template/spec/terminationGracePeriod";
     if source.seconds(GRACE, source.at(GRACE))?.is_some() {
         template["termination_grace_period"] = source.at(GRACE).clone();
@@ -195,8 +226,9 @@ fn removal(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
             source.note("`max_age` is between a minute and ten years, so it differs from its `expireAfter`");
         }
         pool["max_age"] = duration(age);
-        if is_static {
+        if is_static && pool["renewal_room"].is_null() {
             pool["drain_first"] = true.into();
+            source.note("its `limits.nodes` leave no room for a replacement, so a node is drained before its replacement is launched");
         }
     }
     Ok(())
@@ -212,8 +244,10 @@ fn labels(source: &mut Source<'_>, requirements: &[Requirement], is_plain: bool)
     let declared = source.at("/spec/template/metadata/labels").as_object().into_iter().flatten();
     let mut labels: Map<String, Value> =
         declared.map(|(key, value)| (key.clone(), text(value).into())).collect();
-    labels.insert(NODE_POOL_LABEL.to_owned(), label_value(name(source.object)).into());
-    let mut variants = 1;
+    labels.insert(CONVERTED_FROM.to_owned(), label_value(name(source.object)).into());
+    if !node_pool::is_static(source.object) {
+        labels.insert(NODE_POOL.to_owned(), label_value(name(source.object)).into());
+    }
     for key in requirements.iter().map(|one| &*one.key).collect::<BTreeSet<_>>() {
         let is_of_cloud = is_of_cloud(key);
         let is_offered = !is_plain && (describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key));
@@ -226,11 +260,7 @@ fn labels(source: &mut Source<'_>, requirements: &[Requirement], is_plain: bool)
                 source.note("it allows several operating systems, but its pool has only Linux nodes");
             }
             _ if [OS, ARCH].contains(&key) || describes_type(key) => {}
-            Some(values @ [_, ..])
-                if !is_of_cloud && !is_plain && variants * values.len() <= VARIANTS_MAX =>
-            {
-                variants *= values.len();
-            }
+            _ if !is_of_cloud && !is_plain => {}
             _ if requirements.iter().any(|one| one.key == key && one.operator == Operator::DoesNotExist) => {}
             _ => source.note(&format!(
                 "pods that select {key} get no node. Add the label to the pool, or a pool for each value"

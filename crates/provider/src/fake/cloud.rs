@@ -332,6 +332,7 @@ impl Machine {
             slice: None,
             in_named_group: false,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
             created_at: Some(self.created_at),
             address: id.as_str().to_owned(),

@@ -6,11 +6,15 @@ use crate::random::Random;
 const SHARE: u64 = 50;
 const TYPES: [&str; 5] = ["c6a.large", "c5a.large", "m6a.large", "c6a.xlarge", "r6a.2xlarge"];
 const SPOT: &str = "{karpenter.sh/capacity-type: spot}";
+const SELECTORS: [&str; 3] =
+    ["{karpenter.k8s.aws/instance-family: c5a}", "{karpenter.k8s.aws/instance-cpu: \"4\"}", SPOT];
 
 pub(super) struct Requirements {
     random: Option<Random>,
     /// For faults of a whole pool, so that the rest of a day does not depend on them.
     faults: Random,
+    /// For pods that select a value of an open label.
+    teams: Random,
     /// The workloads that have got such a pool.
     workloads: Vec<&'static str>,
 }
@@ -21,6 +25,7 @@ impl Requirements {
         Self {
             random: random.chance(SHARE).then_some(random),
             faults: Random::stream(seed, "pool faults"),
+            teams: Random::stream(seed, "teams"),
             workloads: Vec::new(),
         }
     }
@@ -41,10 +46,11 @@ impl Requirements {
         let capacity = random.pick(&["spot", "on-demand", "spot, on-demand"]);
         let has_small_disks = workload == "kubernetes" && self.faults.chance(30);
         let differs = if has_small_disks { ", allocatable: {ephemeral-storage: 8Gi, pods: 20}" } else { "" };
+        let open = if workload == "kubernetes" { ", {key: example.com/team, operator: Exists}" } else { "" };
         format!(
             ", any-{workload}: {{provider: {provider}, min: {min}, max: {max}, template: {{boot: 5s{differs}}}, requirements: [\
              {{key: node.kubernetes.io/instance-type, operator: In, values: [{types}]}}, \
-             {{key: karpenter.sh/capacity-type, operator: In, values: [{capacity}]}}]}}"
+             {{key: karpenter.sh/capacity-type, operator: In, values: [{capacity}]}}{open}]}}"
         )
     }
 
@@ -71,7 +77,11 @@ impl Requirements {
 
             pool_faults(text, &mut self.faults, workload);
             if *workload == "kubernetes" {
-                choosy_pods(text, random);
+                let selector = *random.pick(&SELECTORS);
+                choosy_pods(text, random, "choosy", selector);
+                if self.teams.chance(30) {
+                    choosy_pods(text, &mut self.teams, "red", "{example.com/team: red}");
+                }
             }
         }
     }
@@ -101,14 +111,9 @@ fn pool_faults(text: &mut String, random: &mut Random, workload: &str) {
 }
 
 /// The pool may lack what they select.
-fn choosy_pods(text: &mut String, random: &mut Random) {
-    let selector = random.pick(&[
-        "{karpenter.k8s.aws/instance-family: c5a}",
-        "{karpenter.k8s.aws/instance-cpu: \"4\"}",
-        SPOT,
-    ]);
+fn choosy_pods(text: &mut String, random: &mut Random, name: &str, selector: &str) {
     let app = format!(
-        "event: pods, app: choosy, requests: {{cpu: 700m, memory: 1Gi, pods: 1}}, node_selector: {selector}"
+        "event: pods, app: {name}, requests: {{cpu: 700m, memory: 1Gi, pods: 1}}, node_selector: {selector}"
     );
     line(
         text,

@@ -86,7 +86,9 @@ pub(crate) fn neglected<'w>(world: &'w World, site: &'w Site) -> impl Iterator<I
         let here = site.machines.iter().filter(|machine| machine.pool == offering.id).count() as u64;
         let all = site.machines.len() as u64;
         let max = site.pool(&offering.id).map_or(0, |offering| u64::from(offering.max));
-        here + more <= max
+        let rules = site.setup.policy.kubernetes().and_then(|policy| policy.rules(&offering.id));
+        let reserved = rules.and_then(|rules| rules.renewal_room).map_or(0, u64::from);
+        here + more + reserved <= max
             && limits::allow(site, offering, more, world.now)
             && site.setup.policy.max_workers.is_none_or(|max| all + more <= u64::from(max))
     };

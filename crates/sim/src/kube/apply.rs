@@ -42,6 +42,7 @@ impl VirtualKube {
         let applied: BTreeSet<_> = own.workloads.into_iter().map(|workload| workload.key).collect();
         let all = demand_with(&mut self.manifests, objects).expect(CHECKED);
 
+        self.device_classes = all.device_classes;
         for workload in all.workloads {
             self.apply_workload(&workload, applied.contains(&workload.key));
         }

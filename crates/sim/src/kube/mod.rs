@@ -88,6 +88,7 @@ pub struct VirtualKube {
     /// Leaves out `fewest`, the floor, the spending and the use, which take much of the time.
     pub(crate) skips_books: bool,
     manifests: Manifests,
+    pub(crate) device_classes: ostler_model::kube::DeviceClasses,
     /// Where the DaemonSets of the manifests are in `daemons`.
     daemon_places: BTreeMap<Key, usize>,
     /// By name. They are not among `pods`.

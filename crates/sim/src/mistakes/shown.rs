@@ -112,6 +112,7 @@ impl World {
             slice: None,
             in_named_group: false,
             joined_as: None,
+            outdated: None,
             cannot_end: None,
         }
     }

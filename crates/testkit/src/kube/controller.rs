@@ -33,6 +33,7 @@ impl Controller {
             ("DISABLE_LEADER_ELECTION", "true".to_owned()),
             ("METRICS_PORT", metrics.to_string()),
             ("HEALTH_PROBE_PORT", health.to_string()),
+            ("FEATURE_GATES", "StaticCapacity=true".to_owned()),
         ];
         Self::start(lab, "karpenter", vec![], variables).await
     }

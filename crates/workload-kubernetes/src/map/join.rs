@@ -138,6 +138,8 @@ impl Joiner {
             requests: templates.requests,
             groups: facts.groups.iter().map(|(_, group)| group.clone()).collect(),
             conditions: broken.collect(),
+            device_classes: self.specs.devices.classes(),
+            withheld_devices: self.specs.devices.withheld(facts),
             questions: asked.map(|(node, question)| (node.clone(), question.clone())).collect(),
         });
         self.kept.push_back(Kept { cluster: cluster.clone(), pods: origins, epoch: self.specs.epoch() });

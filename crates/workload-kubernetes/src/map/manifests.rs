@@ -1,6 +1,7 @@
 //! Manifests as `kubectl apply` takes them, for the simulator. They pass through the same mapping as the objects of a live
 //! cluster, after what the API server and the controllers would have added.
 
+use super::device_use::Sharers;
 use super::specs::Specs;
 use super::{Facts, Key, PodFacts, Release};
 use ostler_model::kube::{Budget, PodSpec};
@@ -22,6 +23,7 @@ pub struct Manifests(BTreeMap<(String, Key), Value>);
 pub struct Demand {
     pub workloads: Vec<Workload>,
     pub daemons: Vec<(Key, PodSpec)>,
+    pub device_classes: ostler_model::kube::DeviceClasses,
 }
 
 /// A controller of pods, or a lone pod.
@@ -77,7 +79,8 @@ impl Manifests {
 
         let mut specs = Specs::default();
         specs.begin(&facts);
-        let mut demand = Demand::default();
+        specs.devices.follow(&facts.devices, self.sharers());
+        let mut demand = Demand { device_classes: specs.devices.classes(), ..Demand::default() };
         for (key, daemon) in facts.daemons.iter() {
             let spec = specs.with_claims(&daemon.spec, &daemon.claims, &daemon.devices);
             demand.daemons.push((key.clone(), Arc::unwrap_or_clone(spec)));
@@ -88,6 +91,20 @@ impl Manifests {
                 .extend(self.workload(&facts, &specs, &id.1, object).map_err(|why| named(id, why))?);
         }
         Ok(demand)
+    }
+
+    /// How many pods name each ResourceClaim.
+    fn sharers(&self) -> Sharers {
+        let mut sharers = Sharers::new();
+        for ((_, (namespace, _)), object) in &self.0 {
+            let pod = pod_of(object, 0).unwrap_or_default();
+            let claims = pod["spec"]["resourceClaims"].as_array().into_iter().flatten();
+            for name in claims.filter_map(|claim| claim["resourceClaimName"].as_str()) {
+                *sharers.entry((namespace.clone(), name.into())).or_default() +=
+                    replicas(object).unwrap_or(0);
+            }
+        }
+        sharers
     }
 
     fn get(&self, kind: &str, key: Key) -> Option<&Value> {
@@ -101,6 +118,7 @@ impl Manifests {
             "PersistentVolume" => _ = facts.volumes.set(key, Ok(Some(super::persistent_volume(object)?))),
             "PersistentVolumeClaim" => self.learn_claim(facts, key, object)?,
             "PodDisruptionBudget" => _ = facts.budgets.set(key, Ok(Some(super::budget(object)?))),
+            "ResourceClaim" => _ = facts.devices.claims.set(key, Ok(super::device_claim(object)?)),
             "ResourceClaimTemplate" => {
                 _ = facts.devices.templates.set(key, Ok(super::claim_template(object)?))
             }

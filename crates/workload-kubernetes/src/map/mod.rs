@@ -7,6 +7,7 @@
 mod affinity;
 mod capacity;
 mod device_class;
+mod device_use;
 mod devices;
 mod facts;
 mod farewell;

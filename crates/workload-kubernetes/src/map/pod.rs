@@ -104,7 +104,7 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
         uid: metadata.uid.as_deref().unwrap_or_default().into(),
         devices: device_claims(&spec, status.as_ref()),
         consumes: annotation(&metadata, CONSUMES).map(Arc::from),
-        waits: waits(&metadata, &spec),
+        waits: waits(&metadata, &spec).or_else(|| held_by_scheduler(status.as_ref()?)),
         evict_daemon: annotation(&metadata, EVICT_DAEMON) == Some("true")
             && owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet"),
         surge: moves::surge(&metadata, owner.as_ref()),
@@ -217,6 +217,22 @@ fn waits(meta: &ObjectMeta, spec: &core::PodSpec) -> Option<Arc<str>> {
         return Some(format!("scheduling gates: {}", gates.join(", ")).into());
     }
     annotation(meta, NO_SCALE_UP).map(|why| if why.is_empty() { NO_SCALE_UP[0].into() } else { why.into() })
+}
+
+/// Only the reason `Unschedulable` means that a node is missing. YuniKorn, for example, has another one for a used-up quota.
+fn held_by_scheduler(status: &core::PodStatus) -> Option<Arc<str>> {
+    let verdict = status
+        .conditions
+        .as_ref()?
+        .iter()
+        .find(|one| one.type_ == "PodScheduled" && one.status == "False")?;
+
+    // `SchedulingGated` stays for a moment after the last gate is removed.
+    let reason = verdict
+        .reason
+        .as_deref()
+        .filter(|reason| !["", "Unschedulable", "SchedulingGated"].contains(reason))?;
+    Some(format!("its scheduler holds it back with the reason {reason}").into())
 }
 
 /// The controller; for a pod that the kubelet made from a file it is the node.

@@ -2,7 +2,8 @@
 //! what was made of a spec is kept from look to look.
 
 use super::capacity::Capacities;
-use super::devices::{DeviceClaim, Devices};
+use super::device_use::{Devices, sharers};
+use super::devices::DeviceClaim;
 use super::facts::{Facts, Named};
 use super::pod::{Claim, PodFacts};
 use super::volume::{ClaimFacts, ClassFacts, VolumeFacts, Volumes};
@@ -91,7 +92,7 @@ impl Specs {
             self.epoch += 1;
         }
         let capacities = Capacities::of(facts);
-        if self.devices.follow(&facts.devices) || capacities != self.capacities {
+        if self.devices.follow(&facts.devices, sharers(facts)) || capacities != self.capacities {
             self.capacities = capacities;
             self.claimed = Known::default();
             self.epoch += 1;

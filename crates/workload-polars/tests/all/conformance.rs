@@ -21,6 +21,7 @@ fn machine(name: &str, phase: CloudPhase) -> CloudInstance {
         slice: None,
         in_named_group: false,
         joined_as: None,
+        outdated: None,
         cannot_end: None,
         created_at: None,
         address: "127.0.0.1".to_owned(),

@@ -204,6 +204,7 @@ async fn workers_are_ready_when_their_probe_says_so() {
         slice: None,
         in_named_group: false,
         joined_as: None,
+        outdated: None,
         cannot_end: None,
         created_at: None,
         address: "127.0.0.1".to_owned(),

@@ -34,6 +34,11 @@ groups:
         annotations:
           summary: "Ostler leaves machines of workload {{ $labels.workload }} alone ({{ $labels.reason }}). They cost {{ $value }} per hour."
           description: "`ostler status` names them, and the `ostler adopt` command that settles it."
+      - alert: OstlerNodePoolRunning
+        expr: ostler_notice{code="OSTLER-P627"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Karpenter scales a NodePool that Ostler scales too. `ostler status` says how to stop it."}
       - alert: OstlerDemandUnplaced
         expr: ostler_demand_unplaced > 0
         for: 15m

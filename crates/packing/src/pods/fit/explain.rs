@@ -2,7 +2,7 @@
 
 use super::{No, node_affinity, taints};
 use crate::decision::Unfit;
-use crate::pods::ledger::{Ledger, NodeIx};
+use crate::pods::ledger::{Ledger, NodeIx, unit_of};
 use alloc::string::{String, ToString};
 use ostler_model::Quantity;
 use ostler_model::kube::{PodSpec, VolumeNeed};
@@ -49,12 +49,11 @@ fn taint(ledger: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String {
 
 fn resource(ledger: &Ledger<'_>, number: u32, node: NodeIx, column: usize) -> Unfit {
     let get = |row: &[i64]| row.get(column).copied().unwrap_or(0);
-    let amount = |value: i64| {
-        if column == 0 { Quantity::ten_thousandths(i128::from(value) * 10) } else { Quantity::units(value) }
-    };
     let asked = get(ledger.request(number));
     let (has, free) = (get(ledger.capacity(node)), get(ledger.free(node)));
     let resource = ledger.resource_names().get(column).map(|name| name.to_string()).unwrap_or_default();
+    let unit = unit_of(&resource);
+    let amount = |value: i64| Quantity::ten_thousandths(i128::from(value) * unit);
     if asked > has {
         Unfit::TooLarge { resource, asked: amount(asked), has: amount(has), declared: None }
     } else {

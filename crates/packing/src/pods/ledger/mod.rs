@@ -20,7 +20,7 @@ pub(super) use counts::{Affinity as AffinityCount, Anti as AntiCount, Spread as 
 pub(super) use kinds::Kind;
 pub(super) use node::{Nameless, Node};
 pub(super) use scope::Scope;
-pub(super) use table::{NONE as NO_VALUE, PODS_COLUMN};
+pub(super) use table::{NONE as NO_VALUE, PODS_COLUMN, unit_of};
 
 use super::fit::node_affinity::Place;
 use alloc::collections::BTreeMap;

@@ -6,7 +6,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
-use ostler_model::kube::{HOSTNAME, KubeNode, PODS, PodSpec};
+use ostler_model::kube::{DEVICE_CLASS, HOSTNAME, KubeNode, PODS, PodSpec};
 use ostler_model::{Quantity, Resources as Amounts};
 
 /// The columns, and the requests of all specs in them.
@@ -16,8 +16,6 @@ pub(crate) struct Resources {
     pub(crate) requests: Vec<i64>,
 }
 
-/// The column of the CPU, in thousandths.
-pub(crate) const CPU: usize = 0;
 /// The column of the number of pods.
 pub(crate) const PODS_COLUMN: usize = 2;
 
@@ -50,10 +48,19 @@ impl Resources {
     }
 }
 
+/// How many ten-thousandths of the resource count as one in its column. Pods that share a claim request parts of a device.
+pub(crate) fn unit_of(resource: &str) -> i128 {
+    match resource {
+        "cpu" => 10,
+        name if name.starts_with(DEVICE_CLASS) => 1,
+        _ => 10_000,
+    }
+}
+
 /// Amounts below zero are none.
 fn columns(names: &[Arc<str>], amounts: &Amounts) -> impl Iterator<Item = i64> {
-    names.iter().enumerate().map(move |(column, name)| {
-        let per_unit = if column == CPU { 10 } else { 10_000 };
+    names.iter().map(move |name| {
+        let per_unit = unit_of(name);
         let parts = amounts.get(name).max(Quantity::ZERO).as_ten_thousandths();
         let whole = parts / per_unit + i128::from(parts % per_unit != 0);
         i64::try_from(whole).unwrap_or(i64::MAX)

@@ -96,7 +96,7 @@ fn is_ours(problem: &Problem<'_>, pod: &Pod) -> bool {
     let policy = problem.policy;
     let spec = problem.cluster.specs.get(pod.spec as usize);
     pod.ignored.is_none()
-        && spec.is_some_and(|spec| !policy.is_expendable(spec) && policy.schedulers.contains(&spec.scheduler))
+        && spec.is_some_and(|spec| !policy.is_expendable(spec) && policy.follows_scheduler(&spec.scheduler))
 }
 
 /// Groups by priority, the highest first; groups may be added below the level that is being worked on.

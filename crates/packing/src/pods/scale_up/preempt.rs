@@ -24,7 +24,7 @@ pub(super) fn lower(sim: &mut Simulation<'_>, pending: &mut [PendingGroup], leve
                 sim.ledger.unplace(victim, node);
                 let brings = sim.ledger.spec(victim).is_some_and(|victim| {
                     let policy = sim.problem.policy;
-                    !policy.is_expendable(victim) && policy.schedulers.contains(&victim.scheduler)
+                    !policy.is_expendable(victim) && policy.follows_scheduler(&victim.scheduler)
                 });
                 if brings {
                     levels.add(sim, victim, 1);

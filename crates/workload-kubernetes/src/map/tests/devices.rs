@@ -57,11 +57,11 @@ fn a_device_that_a_shared_claim_holds_is_not_on_offer() {
 #[test]
 fn other_claims_cannot_be_judged() {
     for (from, to, why) in [
-        ("count: 1", "allocationMode: All", "no exact count"),
+        ("count: 1", "allocationMode: Some", "no exact count"),
         ("count: 1", "adminAccess: true", "admin access"),
         ("count: 1", "selectors: [{cel: {expression: x}}]", "has selectors"),
         ("exactly", "other", "alternatives"),
-        ("resourceClaimTemplateName", "resourceClaimName", "pods can share"),
+        ("resourceClaimTemplateName", "resourceClaimName", "ResourceClaim one, which does not exist"),
         ("TemplateName: one", "TemplateName: two", "two, which does not exist"),
         ("&&", "||", "unsupported selector"),
         ("type ==", "type !=", "unsupported selector"),
@@ -94,4 +94,17 @@ fn a_class_may_compare_an_attribute_with_a_number() {
         CLUSTER.replace(".type == 'gpu'", ".id == 0").replace("x.io/type: {string: gpu}", "id: {int: 0}");
     let cluster = look(&text.replace("type: {string: nic}", "id: {string: '0'}")).cluster.expect("a cluster");
     assert_eq!((cluster.nodes[0].allocatable.get(GPU), &cluster.specs[0].unjudged), (Quantity::ONE, &None));
+}
+
+#[test]
+fn a_pod_follows_an_allocated_claim_to_its_node() {
+    let shared = CLUSTER
+        .replace("pod-claim-name", "other")
+        .replace("resourceClaimTemplateName: one", "resourceClaimName: other");
+    let cluster = look(&shared).cluster.expect("a cluster");
+    let spec = &cluster.specs[0];
+
+    assert_eq!((spec.requests.get(GPU), &spec.unjudged), (Quantity::ZERO, &None));
+    assert_eq!(spec.node_affinity.as_ref().expect("a node").0[0].requirements[0].values, ["n1".into()]);
+    assert_eq!(cluster.installed(&cluster.nodes[0], GPU), Quantity::units(2), "the node has lost no device");
 }

@@ -61,6 +61,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         let seen = not_taken::avoided(draft, cluster);
         let mut question = problem::question(draft, policy, &seen);
         broken.renew(draft, &mut question.problem);
+        rules::reserve_room(&mut question.problem);
         question.problem.auto_headroom.clone_from(&auto_headroom);
         if withdraw_surplus(draft, &question) {
             continue;
@@ -88,6 +89,7 @@ fn report_and_carry_out(
     words::report(draft, question, decision);
     headroom::pods::warn(draft, decision);
     rules::say_drained_first(draft, question, decision);
+    rules::say_outdated(draft);
     problem::remember(draft, question, decision);
     if question.problem.policy.shadow {
         let mut decision = decision.clone();

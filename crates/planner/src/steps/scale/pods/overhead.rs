@@ -27,6 +27,12 @@ impl Overhead {
             });
             all.entry(node.clone()).or_default().add(more);
         }
+
+        // A new node offers these devices too, so they count as a negative overhead.
+        for (node, devices) in &cluster.withheld_devices {
+            let negated = devices.iter().map(|(name, count)| (name.clone(), Quantity::ZERO - count));
+            all.entry(node.clone()).or_default().add(&negated.collect());
+        }
         Self(all)
     }
 

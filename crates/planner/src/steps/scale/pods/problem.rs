@@ -146,7 +146,7 @@ fn machines(
         serials.push(Some(instance.serial()));
     }
     for (n, node) in cluster.nodes.iter().enumerate().filter(|(n, _)| !known.contains(n)) {
-        machines.push(not_ours(n, node));
+        machines.push(not_ours(cluster, n, node));
         serials.push(None);
     }
     (machines, serials)
@@ -177,6 +177,7 @@ fn stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
 fn is_outdated(draft: &Draft<'_>, instance: &Instance) -> bool {
     draft.offering(instance.offering()).is_none_or(|offering| {
         draft.snapshot.policy.replace_outdated && fleet::is_outdated(instance, offering)
+            || draft.notices.why_outdated(instance).is_some()
     })
 }
 
@@ -224,8 +225,10 @@ fn leaving_for(instance: &Instance) -> Option<EndCause> {
     matches!(cause, Idle | Underused | Consolidated).then_some(cause)
 }
 
-fn not_ours(n: usize, node: &KubeNode) -> Machine {
-    let stage = if node.draining { Stage::Draining } else { Stage::Up };
+fn not_ours(cluster: &Cluster, n: usize, node: &KubeNode) -> Machine {
+    let is_handed_over =
+        cluster.questions.values().any(|one| one.launches_first && one.nodes.contains(&node.id));
+    let stage = if node.draining || is_handed_over { Stage::Draining } else { Stage::Up };
     Machine {
         keep: Some(Keep::NotOurs),
         ..Machine::new(node.id.as_str().into(), None, stage, Some(n), Price::ZERO)

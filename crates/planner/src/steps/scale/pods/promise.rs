@@ -4,7 +4,7 @@
 
 use crate::draft::{Draft, Serial};
 use alloc::collections::BTreeMap;
-use ostler_model::kube::{KubeNode, NEURON_CORE, POD_ENI, PODS};
+use ostler_model::kube::{KubeNode, NEURON_CORE, POD_ENI, PODS, WINDOWS_ADDRESS};
 use ostler_model::{Node, NodeId, Offering, WorkloadState};
 
 /// The nodes of a Kubernetes cluster; empty for other workloads.
@@ -25,16 +25,23 @@ impl<'a> Promises<'a> {
     pub(crate) fn are_kept(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
         let offering = draft.instances.get(&serial).and_then(|instance| draft.offering(instance.offering()));
         let (Some(offering), Some(node)) = (offering, self.0.get(&node.id)) else { return true };
-        is_complete(offering, node, |name| !offering.is_from_catalogue() || is_awaited(draft, name))
+        let is_withheld = |name: &str| {
+            draft.snapshot.kubernetes().is_some_and(|(_, cluster)| !cluster.installed(node, name).is_zero())
+        };
+        is_complete(offering, node, |name| {
+            !is_withheld(name) && (!offering.is_from_catalogue() || is_awaited(draft, name))
+        })
     }
 }
 
-/// Many clusters never offer these two resources, so a node waits for them only while a pod does.
+/// Many clusters never offer these resources, so a node waits for them only while a pod does.
 fn is_awaited(draft: &Draft<'_>, resource: &str) -> bool {
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return true };
     let pending = cluster.pods.iter().filter(|pod| pod.waits());
     let mut specs = pending.filter_map(|pod| cluster.specs.get(pod.spec as usize));
-    ![POD_ENI, NEURON_CORE].contains(&resource) || specs.any(|spec| !spec.requests.get(resource).is_zero())
+    let is_optional = [POD_ENI, NEURON_CORE, WINDOWS_ADDRESS].contains(&resource)
+        || cluster.device_classes.contains_key(resource);
+    !is_optional || specs.any(|spec| !spec.requests.get(resource).is_zero())
 }
 
 /// Amounts do not matter, since the kubelet reserves a part. This is about devices that appear later than the rest.

@@ -78,7 +78,7 @@ fn examine<'c, 'd: 'c>(draft: &Draft<'d>, policy: &KubePolicy, cluster: &'c Clus
         let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
         let (Some(node), Some(&offering)) = (node, offerings.get(instance.offering())) else { continue };
         let had = if watches_devices {
-            most_devices(offering, node, draft.memory.kube.nodes.get(&node.id).most_devices.as_ref())
+            most_devices(cluster, offering, node, draft.memory.kube.nodes.get(&node.id).most_devices.as_ref())
         } else {
             Resources::default()
         };
@@ -100,18 +100,23 @@ fn has_devices(resources: &Resources) -> bool {
 
 /// The most that the node has offered of each device that its offering declares. A node that has always had fewer than that has lost
 /// nothing, and a new one would be no better.
-fn most_devices(offering: &Offering, node: &KubeNode, before: Option<&Resources>) -> Resources {
+fn most_devices(
+    cluster: &Cluster,
+    offering: &Offering,
+    node: &KubeNode,
+    before: Option<&Resources>,
+) -> Resources {
     let declared = offering.resources.iter().filter(|(name, _)| is_device(name));
     let most = declared.map(|(name, declared)| {
         let before = before.map(|before| before.get(name)).unwrap_or_default();
-        (name.clone(), node.allocatable.get(name).max(before).min(declared))
+        (name.clone(), cluster.installed(node, name).max(before).min(declared))
     });
     most.collect()
 }
 
 fn fault(cluster: &Cluster, node: &KubeNode, had: &Resources) -> Option<Reason> {
-    let lost = had.iter().find(|&(name, had)| node.allocatable.get(name) < had).map(|(name, had)| {
-        let (has, had) = (node.allocatable.get(name).to_string(), had.to_string());
+    let lost = had.iter().find(|&(name, had)| cluster.installed(node, name) < had).map(|(name, had)| {
+        let (has, had) = (cluster.installed(node, name).to_string(), had.to_string());
         Reason::DeviceLost { device: name.to_string(), has, had }
     });
     lost.or_else(|| Some(Reason::NodeCondition { condition: cluster.conditions.get(&node.id)?.to_string() }))

@@ -6,10 +6,12 @@ use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use ostler_model::kube::Disruption;
-use ostler_model::{EndCause, PoolName};
+use ostler_model::{EndCause, Pool, PoolName};
 use ostler_packing::decision::Removal;
 use ostler_packing::fleet::MachineIx;
+use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Decision, Keep, Problem};
 
 /// Drains that are remembered: each node of the largest clusters once.
@@ -25,6 +27,37 @@ pub(super) fn apply(problem: &mut Problem<'_>) {
         let machine = &mut problem.machines[n];
         machine.outdated |= expired;
         machine.keep = machine.keep.take().or(rules.keep.then_some(Keep::Off)).or(rollout);
+    }
+}
+
+/// Lowers the maximums that pending pods may not use up. It never falls below the nodes that a pool has.
+pub(super) fn reserve_room(problem: &mut Problem<'_>) {
+    for (name, rules) in
+        problem.policy.pools.iter().filter(|(_, rules)| rules.is_suspended || rules.renewal_room.is_some())
+    {
+        let members = (0..problem.machines.len())
+            .map(MachineIx)
+            .filter(|&n| pool_of(problem, n).is_some_and(|pool| pool.as_str() == name.as_str()));
+        let members: Vec<_> =
+            members.map(|n| &problem.machines[n]).filter(|one| one.stage <= Stage::Up).collect();
+        let size = members.len() as u32;
+        let due = members.iter().filter(|one| one.outdated).count() as u32;
+
+        let reserved =
+            if rules.is_suspended { u32::MAX } else { rules.renewal_room.unwrap_or(0).saturating_sub(due) };
+        let lower = |max: u32| max.saturating_sub(reserved).max(size).min(max);
+
+        let mut shared = None;
+        for offering in
+            problem.offerings.iter_mut().filter(|one| one.pool.name.as_str() == name.as_str() && !one.gone)
+        {
+            let Some(max) = offering.pool.max else {
+                offering.max = lower(offering.max);
+                continue;
+            };
+            let lowered = || Arc::new(Pool { max: Some(lower(max)), ..Pool::clone(&offering.pool) });
+            offering.pool = shared.get_or_insert_with(lowered).clone();
+        }
     }
 }
 
@@ -74,5 +107,15 @@ pub(super) fn say_drained_first(draft: &mut Draft<'_>, question: &Question<'_>, 
             );
             draft.explain(serial, None, Some(Reason::DrainedFirst { cause }));
         }
+    }
+}
+
+/// Journals why providers want nodes renewed.
+pub(super) fn say_outdated(draft: &mut Draft<'_>) {
+    let outdated =
+        draft.instances.values().filter_map(|one| Some((one.id().clone(), draft.notices.why_outdated(one)?)));
+
+    for (id, why) in outdated.collect::<Vec<_>>() {
+        draft.note(Subject::Instance(id), Severity::Info, Reason::RenewalDue { why: why.into() });
     }
 }

@@ -143,7 +143,7 @@ fn why_ignored(problem: &Problem<'_>, pod: &Pod) -> Option<String> {
         let (own, bound) = (spec.priority, policy.expendable_below);
         return Some(format!("its priority {own} is below `expendable_below: {bound}`"));
     }
-    let other = !policy.schedulers.contains(&spec.scheduler);
+    let other = !policy.follows_scheduler(&spec.scheduler);
     other.then(|| format!("its scheduler {} is not listed in `schedulers`", spec.scheduler))
 }
 

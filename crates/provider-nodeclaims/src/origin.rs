@@ -1,0 +1,106 @@
+//! The NodePools from which pools were converted. Ostler's claims carry their names, so that pods can select them and
+//! Karpenter reports their drift.
+
+use crate::claim::{AZURE, Template};
+use crate::node_pool::{self, HASH, HASH_VERSION};
+use kube::ResourceExt;
+use kube::api::{DynamicObject, ListParams};
+use ostler_kube_client::convert::name;
+use ostler_model::kube::NODE_POOL;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+/// `node_pool` of a template.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Origin {
+    pub(crate) name: String,
+    hash: Option<String>,
+    hash_version: Option<String>,
+    renew_drifted: Option<bool>,
+}
+
+impl Origin {
+    pub(crate) fn renews_drifted(&self) -> bool {
+        self.renew_drifted != Some(false)
+    }
+
+    fn has_changed(&self, pool: &Value) -> bool {
+        let annotation = |key: &str| pool["metadata"]["annotations"][key].as_str();
+        self.hash.is_some()
+            && self.hash_version.as_deref() == annotation(HASH_VERSION)
+            && self.hash.as_deref() != annotation(HASH)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct NodePools(pub(crate) Vec<Value>);
+
+impl NodePools {
+    pub(crate) async fn read(client: &kube::Client) -> Result<Self, kube::Error> {
+        let listed = node_pool::api(client.clone()).list(&ListParams::default()).await?;
+        Ok(Self(listed.iter().map(|pool| json!(pool)).collect()))
+    }
+
+    pub(crate) fn get(&self, wanted: &str) -> Option<&Value> {
+        self.0.iter().find(|pool| name(pool) == wanted)
+    }
+
+    /// Takes the NodePool's name off a new claim that must not have it.
+    pub(crate) fn vet(&self, claim: &mut DynamicObject) {
+        let Some(name) = claim.labels().get(NODE_POOL) else { return };
+        let class = &claim.data["spec"]["nodeClassRef"];
+        if node_pool::objection(self.get(name), class).is_none() {
+            return;
+        }
+
+        if class["group"] == AZURE {
+            claim.labels_mut().insert(NODE_POOL.to_owned(), String::new());
+        } else {
+            claim.labels_mut().remove(NODE_POOL);
+        }
+        if let Some(requirements) = claim.data["spec"]["requirements"].as_array_mut() {
+            requirements.retain(|one| one["key"] != NODE_POOL);
+        }
+    }
+
+    /// What has become of the NodePool since it was converted.
+    pub(crate) fn warning(&self, template: &Template) -> Option<String> {
+        let origin = template.node_pool.as_ref()?;
+        let (name, pool) = (&origin.name, self.get(&origin.name));
+        if pool.is_some_and(node_pool::is_static) {
+            return None;
+        }
+
+        if let Some(why) = node_pool::objection(pool, &json!(template.node_class)) {
+            return Some(format!(
+                "NodePool {name} {why}, so new nodes lack the label {NODE_POOL}, and their drift is not noticed [OSTLER-P628]"
+            ));
+        }
+        origin.has_changed(pool?).then(|| {
+            format!("NodePool {name} has changed since it was converted, which also hides new images. Convert it again [OSTLER-P628]")
+        })
+    }
+
+    /// A warning for each NodePool that should be stopped, because Ostler scales it or has stopped it before.
+    pub(crate) fn rivals(&self, is_converted: impl Fn(&str) -> bool) -> Vec<String> {
+        let should_rest = |pool: &&Value| {
+            is_converted(name(pool)) && !node_pool::is_static(pool) || node_pool::restore(pool).is_some()
+        };
+        let warning = |pool: &Value| {
+            format!(
+                "NodePool {} is not stopped, so Karpenter scales it too. Run `ostler handover --from-karpenter --in-place`. If GitOps \
+                 manages it, then add this to its manifest: {} [OSTLER-P627]",
+                name(pool),
+                node_pool::patch_for_git(pool)
+            )
+        };
+        self.0.iter().filter(should_rest).filter(|pool| !node_pool::is_stopped(pool)).map(warning).collect()
+    }
+}
+
+/// These are the hashes that were converted, so that a later change of the NodePool is not hidden.
+pub(crate) fn hashes(origin: &Origin) -> impl Iterator<Item = (String, String)> {
+    let all = [(HASH, &origin.hash), (HASH_VERSION, &origin.hash_version)];
+    all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.clone()?)))
+}

@@ -1,0 +1,59 @@
+//! What an Ostler that was killed leaves on nodes and pods.
+
+use crate::drain::Marks;
+use crate::map::{DELETION_COST, DRAIN_TAINT, OWN_DELETION_COST, is_closing};
+use k8s_openapi::api::core::v1::{Node, Pod, Taint};
+use kube::api::{Api, ListParams, Patch, PatchParams};
+use kube::{Client, ResourceExt};
+use ostler_kube_client::{for_each_object, status};
+use ostler_model::NodeId;
+use serde_json::json;
+
+/// Ends all drains, opens all nodes, and removes Ostler's deletion costs. No Ostler may be running.
+///
+/// # Errors
+/// The API server refused or did not answer.
+pub async fn remove_leftovers(client: &Client) -> Result<(), kube::Error> {
+    let is_ours = |taint: &Taint| {
+        taint.key == DRAIN_TAINT || is_closing(&taint.key, taint.effect == "PreferNoSchedule")
+    };
+    let mut marked = Vec::new();
+    for_each_object(&Api::all(client.clone()), ListParams::default(), |node: Node| {
+        if node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(is_ours) {
+            marked.push(NodeId::new(node.name_any()));
+        }
+    })
+    .await?;
+
+    let marks = Marks::new(client.clone());
+    for node in &marked {
+        marks.clear(node).await?;
+        marks.close(node, &[]).await?;
+    }
+
+    match remove_costs(client).await {
+        // Costs that stay change only which pod is deleted first.
+        Err(error) if status(&error) == Some(403) => Ok(()),
+        removed => removed,
+    }
+}
+
+async fn remove_costs(client: &Client) -> Result<(), kube::Error> {
+    let mut marked = Vec::new();
+    for_each_object(&Api::all(client.clone()), ListParams::default(), |pod: Pod| {
+        let Some(ours) = pod.annotations().get(OWN_DELETION_COST) else { return };
+        let users = pod.annotations().get(DELETION_COST).filter(|cost| *cost != ours);
+        let patch = json!({"metadata": {"annotations": {OWN_DELETION_COST: null, DELETION_COST: users}}});
+        marked.push((pod.namespace().unwrap_or_default(), pod.name_any(), patch));
+    })
+    .await?;
+
+    for (namespace, name, patch) in marked {
+        let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
+        match pods.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await {
+            Err(error) if status(&error) != Some(404) => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
