@@ -43,8 +43,6 @@ pub struct Tuning {
     pub waits_once_at_a_steady_load: bool,
     /// Moving a pod to a new machine costs as much as running it for this share of `unneeded`.
     pub move_cost_percent: u64,
-    /// A replacement is also tried with machines of a single offering.
-    pub offers_one_type: bool,
     /// So many machines may be added to a replacement that the scheduler would not fill as planned.
     pub most_added_machines: usize,
     /// A replacement must also work if the scheduler deviates from its model.
@@ -74,7 +72,6 @@ const DEFAULT: Tuning = Tuning {
     prefers_waiting_nodes: true,
     waits_once_at_a_steady_load: true,
     move_cost_percent: 200,
-    offers_one_type: true,
     most_added_machines: 8,
     allows_for_deviations: true,
     allows_for_parallel_drains: true,
@@ -108,7 +105,6 @@ pub const RULES: &[Rule] = &[
     ("waiting-first", |tuning| tuning.prefers_waiting_nodes = false),
     ("steady-wait", |tuning| tuning.waits_once_at_a_steady_load = false),
     ("move-cost", |tuning| tuning.move_cost_percent = 0),
-    ("uniform", |tuning| tuning.offers_one_type = false),
     ("more-machines", |tuning| tuning.most_added_machines = 0),
     ("deviations", |tuning| tuning.allows_for_deviations = false),
     ("drains-at-once", |tuning| tuning.allows_for_parallel_drains = false),

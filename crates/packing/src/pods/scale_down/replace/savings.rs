@@ -30,7 +30,7 @@ impl Search<'_, '_> {
         let chosen = self.for_pinned_spread(&order, &machines).or_else(|| self.for_wasteful(&order))?;
         let ripe = self.ripe(&chosen);
 
-        let mut found = self.offers(&ripe, Some(purchase::search(self.sim.problem)));
+        let mut found = Vec::from_iter(self.offer(&ripe, Some(purchase::search(self.sim.problem))));
         if ripe == chosen.change.remove {
             found.push(chosen);
         }
@@ -46,20 +46,22 @@ impl Search<'_, '_> {
 
         let others: Vec<MachineIx> = wasteful.iter().copied().filter(|one| !pinning.contains(one)).collect();
         ever_more(&others).find_map(|set| {
-            let offers = self.offers(&[&pinning, set].concat(), None);
-            self.best(offers)
+            let offer = self.offer(&[&pinning, set].concat(), None)?;
+            self.best([offer].into())
         })
     }
 
     fn for_wasteful(&mut self, order: &[MachineIx]) -> Option<Offer> {
-        let mut found: Vec<Offer> = ever_more(order).flat_map(|set| self.offers(set, None)).collect();
+        let mut found: Vec<Offer> = ever_more(order).filter_map(|set| self.offer(set, None)).collect();
 
         // Of machines with one price, the first that has an offer stands for the others.
         let mut prices = BTreeSet::new();
         for machine in self.singles(order) {
             let price = self.sim.machine(machine).price;
-            let offers = if prices.contains(&price) { Vec::new() } else { self.offers(&[machine], None) };
-            if let Some(offer) = self.best(offers) {
+            if !prices.contains(&price)
+                && let Some(offer) = self.offer(&[machine], None)
+                && let Some(offer) = self.best([offer].into())
+            {
                 prices.insert(price);
                 found.push(offer);
             }
@@ -121,25 +123,16 @@ impl Search<'_, '_> {
         (moved.saturating_mul(problem.tuning.move_cost_percent) / saving.0.max(1)).max(100)
     }
 
-    /// With the cheapest mix of pools and with a single one, as far as they pay.
-    fn offers(&mut self, old: &[MachineIx], search: Option<Millis>) -> Vec<Offer> {
+    /// The cheapest mix of offerings, if it pays.
+    fn offer(&mut self, old: &[MachineIx], search: Option<Millis>) -> Option<Offer> {
         let price: u128 = old.iter().map(|&machine| u128::from(self.sim.machine(machine).price.0)).sum();
         let most = price * u128::from(100 - self.sim.problem.policy.min_saving_percent.min(100)) / 100;
         let old_first = old.len() == 1 && self.may_swap(old[0]);
         let terms = Terms { old_first, search, ..preferred(self.sim, old) };
         let worth = |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec).unwrap_or(0));
         let is_promising = |rest: &[Room]| price > 0 && rest.iter().map(worth).sum::<u128>() <= most;
-        let tuning = self.sim.problem.tuning;
-        let mut offer = |terms| {
-            self.market
-                .offer(self.sim, old, terms, is_promising, None)
-                .filter(|one| one.change.pays(self.sim))
-        };
-        let Some(mixed) = offer(terms) else { return Vec::new() };
-        let has_several =
-            tuning.offers_one_type && mixed.change.add.iter().map(|(_, count)| count).sum::<u64>() > 1;
-        let uniform = has_several.then(|| offer(Terms { uniform: true, ..terms })).flatten();
-        [Some(mixed), uniform].into_iter().flatten().collect()
+        let offer = self.market.offer(self.sim, old, terms, is_promising, None);
+        offer.filter(|one| one.change.pays(self.sim))
     }
 
     /// The possible offer that saves the most.

@@ -1,6 +1,6 @@
 //! A move that did not help is not repeated.
 //!
-//! A move has bounced if its drain ran out of time, or if the moved pods need a machine again. For example, their
+//! A move has bounced if it ran out of time, or if the moved pods need a machine again. For example, their
 //! successors start with larger requests, the scheduler places them worse than predicted, or a recurring job must run
 //! beside them. The pods then stay where they are for a while, and for longer after each bounce.
 
@@ -8,8 +8,9 @@ use crate::draft::Draft;
 use crate::memory::LastMove;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, Pod};
-use ostler_model::{Millis, NodeId, Price, Timestamp};
+use ostler_model::{LaunchCause, Millis, NodeId, Price, Timestamp};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Change, Decision, Place, Problem};
 use ostler_packing::pods::tuning::{BOUNCE_BACKOFF, SAME_LOAD_PERCENT};
@@ -62,13 +63,17 @@ pub(super) fn remember(
     moves.retain(|_, last| last.is_recent(problem.now));
     moves.values_mut().filter(|last| !census.has_the_load_of(last)).for_each(|last| last.load = None);
 
-    notice_pending_pods(draft, problem, decision, &census);
+    notice_successors(draft, problem, decision, &census);
     for replacement in &decision.replacements {
         notice_replacement(draft, problem, replacement);
     }
 
+    begin(draft, problem, &census, drained);
+}
+
+fn begin(draft: &mut Draft<'_>, problem: &Problem<'_>, census: &Census<'_>, machines: &[MachineIx]) {
     let moves = &mut draft.memory.kube.last_moves;
-    for controller in controllers_on(problem, drained) {
+    for controller in controllers_on(problem, machines) {
         if moves.len() < CONTROLLERS_MAX || moves.contains_key(controller) {
             moves.entry(controller.clone()).or_default().begin(
                 problem.now,
@@ -79,13 +84,9 @@ pub(super) fn remember(
     }
 }
 
-/// Finds the successors of moved pods that wait for a new machine, or for a drain to be cancelled.
-fn notice_pending_pods(
-    draft: &mut Draft<'_>,
-    problem: &Problem<'_>,
-    decision: &Decision,
-    census: &Census<'_>,
-) {
+/// Finds the successors of moved pods that wait for a new machine, or for a drain to be cancelled. One that has taken
+/// the headroom runs, but needs a new machine all the same.
+fn notice_successors(draft: &mut Draft<'_>, problem: &Problem<'_>, decision: &Decision, census: &Census<'_>) {
     let drain_timeout = draft.snapshot.policy.drain_grace;
     let is_further_machine = |place: Place| match place {
         Place::New(..) => true,
@@ -94,8 +95,13 @@ fn notice_pending_pods(
         }
     };
 
-    for &(pod, place) in &decision.placed {
-        let pod = &problem.cluster.pods[pod];
+    let pods = &problem.cluster.pods;
+    let waiting =
+        decision.placed.iter().filter(|&&(_, place)| is_further_machine(place)).map(|&(pod, _)| &pods[pod]);
+    let buys_headroom = decision.launches.iter().any(|launch| launch.cause == LaunchCause::Headroom);
+    let new = buys_headroom.then(|| pods.iter().filter(|pod| problem.now <= pod.created_at + drain_timeout));
+
+    for pod in waiting.chain(new.into_iter().flatten()) {
         // The API server rounds the time of creation down to a second.
         let is_successor =
             |last: &LastMove| (last.at - Millis::secs(1)..=last.at + drain_timeout).contains(&pod.created_at);
@@ -103,7 +109,6 @@ fn notice_pending_pods(
         if let Some(owner) = &pod.owner
             && let Some(last) = draft.memory.kube.last_moves.get_mut(&owner.uid)
             && is_successor(last)
-            && is_further_machine(place)
             && census.replicas.get(&owner.uid) == Some(&last.replicas)
         {
             last.bounce_pod(pod, problem.now);
@@ -126,6 +131,15 @@ fn notice_replacement(draft: &mut Draft<'_>, problem: &Problem<'_>, change: &Cha
             last.pods.clear();
         }
     }
+}
+
+/// Replacements were launched for these nodes, but their drains could not begin in time.
+pub(super) fn notice_stall(draft: &mut Draft<'_>, problem: &Problem<'_>, nodes: &BTreeSet<NodeId>) {
+    let has_stalled = |&machine: &MachineIx| nodes.contains(&*problem.machines[machine].name);
+    let machines: Vec<MachineIx> = (0..problem.machines.len()).map(MachineIx).filter(has_stalled).collect();
+
+    begin(draft, problem, &Census::of(problem), &machines);
+    nodes.iter().for_each(|node| notice_timeout(draft, node));
 }
 
 /// The drain of this node has run out of time, so the pods that are still on it could not be moved.

@@ -85,10 +85,10 @@ impl ActiveChange {
     }
 }
 
-/// Brings each change up to date with the records, and ends those that are over.
-pub(super) fn advance(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePolicy) {
+/// Brings each change up to date with the records, and ends those that are over. Returns the old nodes of those that have stalled.
+pub(super) fn advance(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePolicy) -> BTreeSet<NodeId> {
     if draft.memory.kube.changes.is_empty() {
-        return;
+        return BTreeSet::new();
     }
 
     let now = draft.snapshot.now;
@@ -117,6 +117,7 @@ pub(super) fn advance(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePol
     for id in &stalled_nodes {
         draft.memory.kube.nodes.update(id, |node| node.unneeded = None);
     }
+    stalled_nodes
 }
 
 /// Makes sure that each draining node is part of a change, and notes there where its pods should move to.

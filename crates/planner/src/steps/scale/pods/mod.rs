@@ -53,7 +53,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
-    changes::advance(draft, cluster, policy);
+    let mut stalled = changes::advance(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);
     let auto_headroom = headroom::pods::wanted(draft, policy, cluster, seen_at);
     // Pods that a node has not taken for long are placed anew, until each has a place that it may really get.
@@ -63,6 +63,10 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         broken.renew(draft, &mut question.problem);
         rules::reserve_room(&mut question.problem);
         question.problem.auto_headroom.clone_from(&auto_headroom);
+        if !stalled.is_empty() {
+            bounces::notice_stall(draft, &question.problem, &core::mem::take(&mut stalled));
+            continue;
+        }
         if withdraw_surplus(draft, &question) {
             continue;
         }
