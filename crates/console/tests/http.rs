@@ -326,6 +326,8 @@ async fn metrics_for_a_scraper() {
         ostler_workload_held{workload="batch",reason="held_unobserved"} 1.0
         # HELP ostler_warning Number of problems that need attention. The label has the reason code.
         # TYPE ostler_warning gauge
+        # HELP ostler_notice Number of notices in `ostler status` with this error code.
+        # TYPE ostler_notice gauge
         # HELP ostler_provider_up 1 if the provider could list its machines last time.
         # TYPE ostler_provider_up gauge
         ostler_provider_up{provider="local"} 1.0

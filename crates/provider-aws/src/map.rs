@@ -393,8 +393,8 @@ mod tests {
                         slice: None,
                         in_named_group: false,
                         joined_as: None,
-                        outdated: None,
                         cannot_end: None,
+                        outdated: None,
                     },
                     CloudInstance {
                         id: "aws:///eu-central-1a/i-3",
@@ -413,8 +413,8 @@ mod tests {
                         slice: None,
                         in_named_group: false,
                         joined_as: None,
-                        outdated: None,
                         cannot_end: None,
+                        outdated: None,
                     },
                     CloudInstance {
                         id: "aws:///eu-central-1a/i-6",
@@ -433,8 +433,8 @@ mod tests {
                         slice: None,
                         in_named_group: true,
                         joined_as: None,
-                        outdated: None,
                         cannot_end: None,
+                        outdated: None,
                     },
                 ],
                 open_launches: [],
@@ -444,6 +444,7 @@ mod tests {
                 ],
                 warnings: [],
                 minimums: {},
+                suspended: {},
             }"#]]
         .assert_eq(&format!("{listing:#?}"));
     }

@@ -126,7 +126,7 @@ fn help_and_version_are_results() {
           offerings           List the machines and prices that the `requirements` of pools expand to
           savings             Show what the nodes of a cluster would cost under Ostler, now or over a recorded time
           record              Record what a Kubernetes or Ray cluster does, for `ostler savings --from`, without changing anything
-          handover            Move a cluster from Karpenter's NodePools to Ostler, or back
+          handover            Move a cluster from Karpenter or Cluster Autoscaler to Ostler, or back
           run                 Run the autoscaler
           start               Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs
           stop                Stop the Ostler of this host, and give a Ray cluster back to Ray's autoscaler

@@ -37,8 +37,6 @@ fn node_pools_are_read_from_a_file() {
         #
         # Not converted, or not exactly:
         # - NodePool general: its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To remove nodes at once, set `scale_down.unneeded: 0s`
-        # - Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
-        # - Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
         # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         workloads:
           cluster:
@@ -47,13 +45,15 @@ fn node_pools_are_read_from_a_file() {
             kind: kubernetes
             pools:
               general:
-                labels: {ostler.dev/nodepool: general}
+                labels: {karpenter.sh/nodepool: general, ostler.dev/nodepool: general}
                 limits: {resources: {memory: "1000Gi"}}
                 max: 125
                 max_age: "168h"
                 provider: karpenter
                 requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [m7i.large]}]
-                template: {node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}}
+                template:
+                  node_class: {group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}
+                  node_pool: {name: general}
             scale_down:
               budgets: {general-1: {labels: {ostler.dev/nodepool: general}, nodes: "10%"}}
               local_storage: true
@@ -64,8 +64,6 @@ fn node_pools_are_read_from_a_file() {
               m7i.large 2 8Gi 0.1 a
         --- stderr
         note: NodePool general: its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To remove nodes at once, set `scale_down.unneeded: 0s`
-        note: Pods that select karpenter.sh/nodepool get no node from Ostler. Let them select ostler.dev/nodepool as well
-        note: Ostler does not replace nodes when their node class drifts. `max_age` renews them, and so does `replace_outdated` when their pool changes
         note: Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         --- exit 0
     "##]]);

@@ -232,3 +232,21 @@ fn the_moment_at_which_time_changes_a_look_is_told() {
     assert!(!waits(&joiner.join(&facts, &BTreeMap::new(), at)));
     assert_eq!(joiner.next(), None, "it is over");
 }
+
+#[test]
+fn a_pod_needs_a_node_only_if_its_scheduler_says_so() {
+    for (reason, is_ignored) in
+        [("Unschedulable", false), ("SchedulingGated", false), ("SchedulingSkipped", true)]
+    {
+        let status = format!("{{conditions: [{{type: PodScheduled, status: 'False', reason: {reason}}}]}}");
+        let pod = format!(
+            "{{kind: Pod, metadata: {{name: p}}, spec: {{containers: [{{name: c}}]}}, status: {status}}}"
+        );
+
+        assert_eq!(
+            super::look(&pod).cluster.expect("a cluster").pods[0].ignored.is_some(),
+            is_ignored,
+            "{reason}"
+        );
+    }
+}

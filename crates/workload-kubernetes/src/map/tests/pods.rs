@@ -598,21 +598,3 @@ spec: {nodeName: n1, containers: [{name: c}]}
         "#]],
     );
 }
-
-#[test]
-fn a_pod_needs_a_node_only_if_its_scheduler_says_so() {
-    for (reason, is_ignored) in
-        [("Unschedulable", false), ("SchedulingGated", false), ("SchedulingSkipped", true)]
-    {
-        let status = format!("{{conditions: [{{type: PodScheduled, status: 'False', reason: {reason}}}]}}");
-        let pod = format!(
-            "{{kind: Pod, metadata: {{name: p}}, spec: {{containers: [{{name: c}}]}}, status: {status}}}"
-        );
-
-        assert_eq!(
-            super::look(&pod).cluster.expect("a cluster").pods[0].ignored.is_some(),
-            is_ignored,
-            "{reason}"
-        );
-    }
-}
