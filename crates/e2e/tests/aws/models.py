@@ -10,7 +10,7 @@ from pathlib import Path
 
 import botocore.session
 
-MODELS = [botocore.session.get_session().get_service_model(name) for name in ("ec2", "autoscaling")]
+MODELS = [botocore.session.get_session().get_service_model(name) for name in ("ec2", "autoscaling", "eks")]
 # The models have no structure for the elements around the items of a list.
 ENVELOPES = {"item", "member"}
 
@@ -110,7 +110,8 @@ def structs(source):
         if "deny_unknown_fields" in options:
             continue
         fields = re.findall(field, body, re.DOTALL | re.MULTILINE)
-        yield name, [element_names(key, own, options) for own, key in fields if "flatten" not in own]
+        read = [(own, key) for own, key in fields if "flatten" not in own and "serde(skip)" not in own]
+        yield name, [element_names(key, own, options) for own, key in read]
 
 
 def element_names(key, own_options, options):
