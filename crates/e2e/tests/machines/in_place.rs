@@ -52,6 +52,8 @@ async fn nodes_change_hands_without_an_eviction() {
     switch.go_back(ostler).await;
     assert_eq!(switch.harm(), before);
 
+    // Karpenter could otherwise move a pod onto this node, and remove another one.
+    switch.shell.kubectl(&format!("cordon -l {TEAM}=red"));
     switch.shell.kubectl("delete deployment red");
     switch
         .shell

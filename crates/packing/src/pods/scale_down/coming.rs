@@ -25,7 +25,7 @@ pub(super) fn unneeded<'a>(sim: &Simulation<'a>, decision: &Decision, review: &m
             review.machines[machine].verdict = Verdict::Fixed(keep);
             continue;
         }
-        let has_waited = review.starts_waiting(sim, machine, record.price, 100) && !is_held;
+        let has_waited = review.starts_waiting(sim, machine, record.price) && !is_held;
         let verdict = &mut review.machines[machine].verdict;
         // A ready node that is still settling needs a drain. Where drains are limited, it waits until it counts as up.
         let is_ready = sim.problem.node(machine).is_some_and(|node| node.ready);

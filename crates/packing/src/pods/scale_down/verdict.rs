@@ -16,7 +16,7 @@ use crate::pods::worth::Worth;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::kube::EvictionBlocker;
-use ostler_model::{EndCause, Millis, Price, Timestamp};
+use ostler_model::{EndCause, Price, Timestamp};
 
 /// What becomes of a machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -191,7 +191,7 @@ impl<'a> Review<'a> {
         Removal { machine, cause }: Removal,
         moves: &[(u32, MachineIx)],
     ) {
-        let has_waited = self.starts_waiting(sim, machine, sim.machine(machine).price, 100);
+        let has_waited = self.starts_waiting(sim, machine, sim.machine(machine).price);
         let verdict = self.waits_for(sim, machine, cause, moves, has_waited).map(Verdict::Unneeded);
         match verdict {
             Some(verdict) => self.machines[machine].verdict = verdict,
@@ -244,20 +244,18 @@ impl<'a> Review<'a> {
         (comes_later || part.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause })
     }
 
-    /// Notes that the machine wastes this much per hour. Returns whether it has done so for long enough, which is so many
-    /// percent of `unneeded`.
+    /// Notes that the machine wastes this much per hour. Returns whether it has done so for long enough.
     pub(super) fn starts_waiting(
         &mut self,
         sim: &Simulation<'_>,
         machine: MachineIx,
         per_hour: Price,
-        percent: u64,
     ) -> bool {
         let (problem, record) = (sim.problem, sim.machine(machine));
         let is_empty = sim.foreign(machine).next().is_none();
         let (since, shortest) =
             (record.unneeded_since.unwrap_or(problem.now), problem.unneeded_for(machine, is_empty));
-        let own = since + Millis(shortest.0.saturating_mul(percent) / 100);
+        let own = since + shortest;
         // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
         let steady = record.apps_moved_at.filter(|&at| {
             !is_empty && problem.tuning.waits_once_at_a_steady_load && problem.now < at + shortest

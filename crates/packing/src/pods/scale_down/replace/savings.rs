@@ -4,7 +4,7 @@
 use super::{SINGLE_NODES_MAX, Search, preferred};
 use crate::fleet::MachineIx;
 use crate::pods::predict::score::{self, Score};
-use crate::pods::problem::{Change, Keep};
+use crate::pods::problem::Keep;
 use crate::pods::scale_down::change::{Room, Stuck};
 use crate::pods::scale_down::market::{Offer, Terms};
 use crate::pods::scale_down::spread;
@@ -21,7 +21,7 @@ const LARGEST_SET: usize = 128;
 const FINALISTS: usize = 20;
 
 impl Search<'_, '_> {
-    /// The offer that saves the most, once its machines have wasted what moving their pods costs.
+    /// The offer that saves the most, once its machines have been unneeded for long enough.
     pub(super) fn for_savings(&mut self, mut machines: Vec<MachineIx>) -> Option<Offer> {
         machines.retain(|&machine| self.is_candidate(machine) && !self.sim.machine(machine).has_bounced_pods);
         let order: Vec<MachineIx> =
@@ -88,12 +88,11 @@ impl Search<'_, '_> {
     /// The old machines of the offer are unneeded. Returns those that wait for nothing.
     fn ripe(&mut self, Offer { change, .. }: &Offer) -> Vec<MachineIx> {
         let (price, saving) = (u128::from(change.price(self.sim).0), u128::from(change.saving(self.sim).0));
-        let wait = self.wait(change);
         let (mut ripe, mut drains) = (Vec::new(), self.review.drains.clone());
         for &machine in &change.remove {
             let share = u128::from(self.sim.machine(machine).price.0) * saving / price.max(1);
             let per_hour = Price(u64::try_from(share).unwrap_or(u64::MAX));
-            let has_waited = self.review.starts_waiting(self.sim, machine, per_hour, wait);
+            let has_waited = self.review.starts_waiting(self.sim, machine, per_hour);
             let blocker = self.review.machines[machine].blocker.clone();
             let keep = if has_waited {
                 self.waits_for(machine, EndCause::Consolidated)
@@ -107,20 +106,6 @@ impl Search<'_, '_> {
             self.review.machines[machine].verdict = Verdict::Unneeded(keep.unwrap_or(Keep::NotLongEnough));
         }
         ripe
-    }
-
-    /// For how long the old machines must have wasted the saving, in percent of `unneeded`. While pods come and go, a small
-    /// saving is often gone before it has paid for the moves.
-    fn wait(&self, change: &Change) -> u64 {
-        let (sim, problem) = (&*self.sim, self.sim.problem);
-        let recently = problem.now - problem.unneeded_for(change.remove[0], false);
-        if self.review.parts.around(sim, change.remove[0]).newest_pod <= recently {
-            return 100;
-        }
-        let (price, saving) = (change.price(sim), change.saving(sim));
-        let worth = change.remove.iter().filter_map(|&old| self.review.worth.of_machine(sim, old));
-        let moved = worth.fold(0, u64::saturating_add).min((price - saving).0);
-        (moved.saturating_mul(problem.tuning.move_cost_percent) / saving.0.max(1)).max(100)
     }
 
     /// The cheapest mix of offerings, if it pays.

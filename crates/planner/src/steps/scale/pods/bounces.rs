@@ -36,7 +36,7 @@ pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
         if last.is_some_and(|last| last.holds(pod, &census, problem.now)) {
             resting.insert(node);
         }
-        let at = last.filter(|last| census.is_at_rest && census.has_the_load_of(last)).map(|last| last.at);
+        let at = last.filter(|last| census.is_at_rest && last.load == Some(census.load)).map(|last| last.at);
         moved_at.entry(node).and_modify(|earliest| *earliest = at.min(*earliest)).or_insert(at);
     }
 
