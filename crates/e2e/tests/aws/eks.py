@@ -37,7 +37,9 @@ class Clusters:
         self.managed("terraform", "arm-2026", ["m7g.large"], capacity_type="SPOT")
         self.managed("terraform", "system-2026", ["m6i.large"], tags=template({"resources/example.com/seat": "2"}))
 
-        self.scaling.create_launch_configuration(LaunchConfigurationName="old", ImageId=self.image, InstanceType="r5.large")
+        self.scaling.create_launch_configuration(
+            LaunchConfigurationName="old", ImageId=self.image, InstanceType="r5.large"
+        )
         self.scaling.create_auto_scaling_group(
             AutoScalingGroupName="workers",
             LaunchConfigurationName="old",
