@@ -83,7 +83,7 @@ async fn a_deployment_survives_the_way_there_and_back() {
 
     let budget_holds = async {
         loop {
-            assert!(ready(&cluster).await >= AVAILABLE, "the disruption budget is broken");
+            assert!(ready(cluster).await >= AVAILABLE, "the disruption budget is broken");
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     };
