@@ -38,7 +38,7 @@ settings! {
 
     /// `ostler init` writes this. Ostler warns while Karpenter scales the NodePool too.
     struct NodePoolOrigin("workloads.NAME.pools.POOL.template.node_pool (provider type: nodeclaims)") {
-        /// Its name.
+        /// The `metadata.name` of the NodePool.
         name: String = required;
         /// Its annotation `karpenter.sh/nodepool-hash` at the time, so that Ostler can warn of later changes.
         hash: Option<String> = ("none");

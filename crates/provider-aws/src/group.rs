@@ -101,7 +101,7 @@ impl Groups {
         Ok(groups)
     }
 
-    /// Whoever has turned on protection in a managed group may not have allowed Ostler to ask EKS, nor to reach it.
+    /// A managed group with protection may be from an older set-up, in which Ostler cannot call EKS.
     async fn update_of(&self, group: &Description) -> Update {
         let Some(names) = group.node_group().filter(|_| group.goes_unprotected() || group.may_be_unprotected)
         else {

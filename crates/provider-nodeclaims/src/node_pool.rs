@@ -31,7 +31,7 @@ pub(crate) fn is_static(pool: &Value) -> bool {
     !pool["spec"]["replicas"].is_null()
 }
 
-/// Whether Karpenter neither launches nor disrupts its nodes, whoever has arranged that.
+/// Whether Karpenter neither launches nor disrupts its nodes. The NodePool may also have been stopped by hand.
 pub(crate) fn is_stopped(pool: &Value) -> bool {
     let is_total =
         |budget: &Value| is_zero(budget) && budget["reasons"][0].is_null() && budget["schedule"].is_null();
