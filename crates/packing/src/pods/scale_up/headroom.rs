@@ -23,6 +23,12 @@ pub(in crate::pods) struct Kept {
     pub(in crate::pods) only: Option<PoolIx>,
 }
 
+/// Room of one shape, with its place among the buffers and the pools' headroom. That of `headroom: auto` has none.
+type Wanted = (Option<usize>, PendingGroup);
+
+/// So many orders of the shapes are tried.
+const ORDERS_MAX: usize = 4;
+
 /// Specs that stand for the shapes of the policy's headroom in its order, and then for those of `headroom: auto`.
 pub(in crate::pods) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
     let shape = |headroom: &ostler_model::kube::PoolHeadroom| {
@@ -56,7 +62,7 @@ pub(super) fn keep(
 ) -> (Vec<Kept>, Vec<(usize, u32)>) {
     let problem = sim.problem;
     let cluster = problem.cluster;
-    let mut pending: Vec<(Option<usize>, PendingGroup)> = Vec::new();
+    let mut pending: Vec<Wanted> = Vec::new();
     // That of an offering has less choice, so it comes first.
     for (n, headroom) in problem.policy.headroom.iter().enumerate() {
         let Some(pool) = configured_pool(sim, &headroom.pool) else { continue };
@@ -72,6 +78,10 @@ pub(super) fn keep(
     if !problem.auto_headroom.is_empty() && !hopeless.iter().any(|group| is_crowded_out(sim, probes, group)) {
         pending.extend(automatic(problem).map(|(spec, count)| (None, PendingGroup::of_others(spec, count))));
     }
+    if let Some(order) = order_without_launches(sim, &pending, dearer_than_spares) {
+        pending = order;
+    }
+
     let mut kept = Vec::new();
     let mut short = Vec::new();
     // Whole pending one after the other: few, and each is of its own shape.
@@ -79,9 +89,7 @@ pub(super) fn keep(
         let (spec, only) = (group.spec, group.only);
         let before = counts(sim, spec);
         let mut list = [group];
-        let mut up = nodes_up(sim);
-        let counts_here = |&node: &NodeIx| !matches!(sim.what(node), What::Machine(machine) if dearer_than_spares.contains(&machine));
-        up.retain(|node| place.is_some() || counts_here(node));
+        let up = hosts(sim, place, dearer_than_spares);
         existing_nodes::place(sim, &mut list, &up);
         seats.take(sim, &mut list);
         let [group] = list;
@@ -94,6 +102,46 @@ pub(super) fn keep(
     }
     short.sort_unstable();
     (kept, short)
+}
+
+/// One shape may take the only node on which another fits. Scale-down finds the better arrangement, so it would remove the
+/// node that is launched for that.
+fn order_without_launches(
+    sim: &mut Simulation<'_>,
+    wanted: &[Wanted],
+    dearer_than_spares: &BTreeSet<MachineIx>,
+) -> Option<Vec<Wanted>> {
+    if wanted.len() < 2 {
+        return None;
+    }
+
+    let mut order = wanted.to_vec();
+    for _ in 0..ORDERS_MAX {
+        let before = sim.mark();
+        let without_room = order.iter().position(|(place, group)| {
+            let nodes = [hosts(sim, *place, dearer_than_spares), existing_nodes::to_be(sim)].concat();
+            let mut list = [group.clone()];
+            existing_nodes::place(sim, &mut list, &nodes);
+            list[0].left() > 0
+        });
+        sim.back_to(&before);
+
+        match without_room {
+            None => return Some(order),
+            Some(0) => return None,
+            Some(shape) => order[..=shape].rotate_right(1),
+        }
+    }
+    None
+}
+
+fn hosts(
+    sim: &Simulation<'_>,
+    place: Option<usize>,
+    dearer_than_spares: &BTreeSet<MachineIx>,
+) -> Vec<NodeIx> {
+    let is_dearer = |node: NodeIx| matches!(sim.what(node), What::Machine(machine) if dearer_than_spares.contains(&machine));
+    nodes_up(sim).into_iter().filter(|&node| place.is_some() || !is_dearer(node)).collect()
 }
 
 fn configured_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {

@@ -292,6 +292,22 @@ fn ports_of_the_host_bring_a_node_each() {
 
 /// Room in a pool is room on whichever of its offerings is there, or comes the cheapest.
 #[test]
+fn one_shape_of_headroom_leaves_another_its_only_node() {
+    check(
+        "pool a cpu=4 mem=16
+         pool b cpu=16 mem=8
+         node n1 a
+         node n2 b
+         headroom 1 cpu=4 mem=4
+         headroom 1 cpu=2 mem=12",
+        &expect![[r#"
+            keep n1: headroom
+            keep n2: headroom
+        "#]],
+    );
+}
+
+#[test]
 fn headroom_of_a_pool_is_on_any_of_its_offerings() {
     let text = "pool large cpu=8 mem=32 price=2 group=g
          pool small cpu=2 mem=8 price=0.5 group=g
