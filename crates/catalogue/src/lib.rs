@@ -27,3 +27,4 @@ pub use machine::{AWS, DISK, Label, MachineType, Shape, describes_type, ray_reso
 pub use prices::{CAPACITY_TYPE, Capacity, Prices};
 pub use quota::quota_scope;
 pub use requirement::{Operator, Requirement, VARIANTS_MAX, allow, listed};
+pub use table::currency;

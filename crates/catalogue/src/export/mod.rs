@@ -60,6 +60,9 @@ impl Layout {
             source.consume(BYTE_ORDER_MARK.len());
         }
 
+        let head = source.fill_buf().map(|head| &head[..head.len().min(HEAD_BYTES)]).unwrap_or_default();
+        let currency = crate::currency(&String::from_utf8_lossy(head)).map(|name| format!("# {name}\n"));
+
         let kept = match self {
             Self::AwsPriceList => csv::aws(&mut source.take(CSV_BYTES_MAX))?,
             Self::SkyPilot => csv::skypilot(&mut source.take(CSV_BYTES_MAX))?,
@@ -71,7 +74,7 @@ impl Layout {
         if kept.0.is_empty() {
             return Err("it has no price of an ordinary Linux machine".to_owned());
         }
-        Ok(kept.table())
+        Ok(kept.table() + &currency.unwrap_or_default())
     }
 }
 

@@ -4,6 +4,7 @@ use crate::machine::MIB;
 use crate::prices::{PRICE_MAX, price_of};
 use ostler_model::Price;
 use ostler_model::kube::quantity::{NANO, suffix};
+use std::collections::BTreeSet;
 
 const CURRENCIES: [&str; 8] = ["usd", "eur", "gbp", "jpy", "cny", "chf", "inr", "cad"];
 const SIGNS: [char; 6] = ['$', '€', '£', '¥', '￥', '円'];
@@ -18,6 +19,18 @@ fn without_unit(text: &str) -> String {
         text = text.replace(word, "");
     }
     text.trim().to_owned()
+}
+
+/// The currency that a table or a price list names, unless it names several. Many currencies have the sign `$` or `¥`.
+pub fn currency(text: &str) -> Option<String> {
+    let words = text.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| word.len() == 3);
+    let codes = words.filter(|word| CURRENCIES.iter().any(|code| code.eq_ignore_ascii_case(word)));
+    let mut named = BTreeSet::from_iter(codes.map(str::to_ascii_uppercase));
+    if named.is_empty() {
+        named.extend(text.matches(SIGNS).map(str::to_owned));
+    }
+
+    named.pop_first().filter(|_| named.is_empty())
 }
 
 /// Whether the cell only says in what the price is given, as `USD` does.

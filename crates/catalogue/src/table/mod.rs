@@ -4,6 +4,8 @@ mod cells;
 mod header;
 mod row;
 
+pub use cells::currency;
+
 use crate::prices::{Place, Prices, Quote};
 use header::Header;
 use row::Row;
@@ -19,6 +21,7 @@ const WARNINGS_MAX: usize = 10;
 type Line<'t> = (usize, &'t str);
 
 pub(crate) fn read(text: &str) -> Result<Prices, String> {
+    let text = with_whole_cells(text);
     // Old spreadsheets end their lines with a carriage return alone.
     let lines = text.lines().flat_map(|line| line.split('\r')).map(without_comment);
     let is_blank = |line: &str| line.chars().all(|c| c.is_whitespace() || ";,\"".contains(c));
@@ -38,6 +41,28 @@ pub(crate) fn read(text: &str) -> Result<Prices, String> {
         None => table.add_without_header(&lines)?,
     }
     table.finish()
+}
+
+/// Moves the line breaks within quoted cells to the end of their row, so that later rows keep their numbers.
+fn with_whole_cells(text: &str) -> String {
+    let has_odd_quotes = |line: &str| !line.matches('"').count().is_multiple_of(2);
+    let opens_a_cell = |line: &str| {
+        let cells = line.replace("\"\"", "");
+        let before_quote = cells.rsplit_once('"').map(|(before, _)| before);
+        has_odd_quotes(line)
+            && before_quote.is_some_and(|before| before.is_empty() || before.ends_with([';', ',', '\t']))
+    };
+
+    let mut lines = Vec::from_iter(text.lines().map(str::to_owned));
+    for first in 0..lines.len() {
+        if opens_a_cell(without_comment(&lines[first]))
+            && let Some(last) = (first + 1..lines.len()).find(|&next| has_odd_quotes(&lines[next]))
+        {
+            lines[first] = lines[first..=last].join(" ");
+            lines[first + 1..=last].fill(String::new());
+        }
+    }
+    lines.join("\n")
 }
 
 fn without_comment(line: &str) -> &str {
