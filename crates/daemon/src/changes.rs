@@ -5,15 +5,15 @@ use crate::clock::now;
 use crate::error::DaemonError;
 use crate::sources::{first_look, within};
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
-use ostler_model::{Access, Millis, Timestamp, WorkloadId};
-use ostler_wire::changes::{Differ, EXTENSION, Frame, Header, Kind, Reader, Writer};
+use ostler_model::{Access, Millis, Timestamp, WorkloadId, WorkloadState};
+use ostler_wire::changes::{Differ, EXTENSION, Frame, Header, Identity, Kind, Reader, Writer};
 use ostler_workload::Workload;
 use ostler_workload_kubernetes::KubernetesWorkload;
 use ostler_workload_ray::RayWorkload;
 use std::fs::File;
 use std::future::Future;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::MissedTickBehavior;
@@ -33,6 +33,7 @@ pub(crate) struct Recorder {
     dir: PathBuf,
     workload: WorkloadId,
     kind: Kind,
+    cluster: Identity,
     file: Option<OpenFile>,
     /// The time of the last frame, unless an observation has failed since.
     seen_at: Option<Timestamp>,
@@ -42,13 +43,41 @@ pub(crate) struct Recorder {
 #[derive(Debug)]
 struct OpenFile {
     begun_at: Timestamp,
+    cluster: Identity,
     differ: Differ,
     writer: Writer<File>,
 }
 
 impl Recorder {
     pub(crate) fn new(dir: &Path, workload: WorkloadId, kind: Kind) -> Self {
-        Self { dir: dir.to_owned(), workload, kind, file: None, seen_at: None, failed_at: None }
+        Self {
+            dir: dir.to_owned(),
+            workload,
+            kind,
+            cluster: Identity::default(),
+            file: None,
+            seen_at: None,
+            failed_at: None,
+        }
+    }
+
+    /// Notes which cluster the next frame is of.
+    pub(crate) fn identify(&mut self, state: &WorkloadState) {
+        self.cluster.id.clone_from(&state.session);
+    }
+
+    fn refuse_another_cluster(&self) -> Result<(), DaemonError> {
+        let files = own_files(&self.dir, &self.workload).unwrap_or_default();
+        let Some(file) = files.iter().find(|file| file.cluster.differs_from(&self.cluster, self.kind)) else {
+            return Ok(());
+        };
+
+        Err(DaemonError::Unusable(format!(
+            "{} has a recording of another cluster, {}. Record {} into another directory [OSTLER-U009]",
+            self.dir.display(),
+            file.cluster,
+            self.cluster
+        )))
     }
 
     /// Records the frame that `compare` makes. Without a frame, or if it cannot be written, a gap begins.
@@ -73,7 +102,10 @@ impl Recorder {
 
     fn write(&mut self, at: Timestamp, compare: impl FnOnce(&mut Differ) -> Option<Frame>) -> io::Result<()> {
         let follows = self.seen_at.take().filter(|&seen_at| seen_at <= at && at.since(seen_at) < SILENCE);
-        if let Some(full) = self.file.take_if(|file| at.since(file.begun_at) >= FILE_LASTS) {
+        let is_over = |file: &mut OpenFile| {
+            at.since(file.begun_at) >= FILE_LASTS || file.cluster.differs_from(&self.cluster, self.kind)
+        };
+        if let Some(full) = self.file.take_if(is_over) {
             full.writer.finish()?;
         }
 
@@ -83,7 +115,8 @@ impl Recorder {
         } else {
             let mut differ = Differ::default();
             let Some(frame) = compare(&mut differ) else { return Ok(()) };
-            self.file = Some(OpenFile { begun_at: at, differ, writer: self.begin_file(&frame, follows)? });
+            let writer = self.begin_file(&frame, follows)?;
+            self.file = Some(OpenFile { begun_at: at, cluster: self.cluster.clone(), differ, writer });
         }
         self.seen_at = Some(at);
         Ok(())
@@ -91,11 +124,12 @@ impl Recorder {
 
     fn begin_file(&self, first: &Frame, follows: Option<Timestamp>) -> io::Result<Writer<File>> {
         std::fs::create_dir_all(&self.dir)?;
-        prune(&self.dir, &self.workload, BYTES_MAX)?;
+        prune(&self.dir, &self.workload, bytes_max(&self.dir))?;
 
         let path = self.dir.join(format!("{}-{:013}.{EXTENSION}", self.workload, first.at.0));
         let file = File::options().write(true).create_new(true).mode(0o640).open(&path)?;
-        let header = Header::new(self.workload.clone(), self.kind, follows);
+        let mut header = Header::new(self.workload.clone(), self.kind, follows);
+        header.cluster = self.cluster.clone();
         let begun = Writer::new(file, &header).and_then(|mut writer| writer.write(first).map(|()| writer));
         if begun.is_err() {
             // Without its first frame the file is of no use, and a full disk would get one more every minute.
@@ -113,27 +147,43 @@ impl Drop for Recorder {
     }
 }
 
-/// Deletes the oldest files of a workload, until the others fit into `bytes_max`. The newest always stays.
-fn prune(dir: &Path, workload: &WorkloadId, bytes_max: u64) -> io::Result<()> {
-    let is_ours = |path: &Path| {
-        path.extension().is_some_and(|extension| extension == EXTENSION)
-            && File::open(path)
-                .is_ok_and(|file| Reader::new(file).is_ok_and(|its| its.header.workload == *workload))
-    };
-    let mut paths = Vec::new();
+/// A quarter of a small volume stays free for the next file. What others write to it never costs a recording.
+fn bytes_max(dir: &Path) -> u64 {
+    let size = rustix::fs::statvfs(dir).map_or(0, |volume| volume.f_blocks.saturating_mul(volume.f_frsize));
+    if size == 0 { BYTES_MAX } else { BYTES_MAX.min(size / 4 * 3) }
+}
+
+struct OwnFile {
+    path: PathBuf,
+    cluster: Identity,
+}
+
+/// The files of a workload, the oldest first.
+fn own_files(dir: &Path, workload: &WorkloadId) -> io::Result<Vec<OwnFile>> {
+    let mut files = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        if is_ours(&path) {
-            paths.push(path);
+        if path.extension().is_some_and(|extension| extension == EXTENSION)
+            && let Ok(Ok(reader)) = File::open(&path).map(Reader::new)
+            && reader.header.workload == *workload
+        {
+            files.push(OwnFile { path, cluster: reader.header.cluster });
         }
     }
-    paths.sort();
 
+    files.sort_by(|a, b| a.path.cmp(&b.path));
+    Ok(files)
+}
+
+/// Deletes the oldest files of a workload, until the others fit into `bytes_max`. The newest always stays.
+fn prune(dir: &Path, workload: &WorkloadId, bytes_max: u64) -> io::Result<()> {
     let mut bytes = 0;
-    for (age, path) in paths.iter().rev().enumerate() {
-        bytes += std::fs::metadata(path)?.len();
+    for (age, file) in own_files(dir, workload)?.iter().rev().enumerate() {
+        let metadata = std::fs::metadata(&file.path)?;
+        bytes += metadata.len().max(metadata.blocks() * 512);
         if bytes > bytes_max && age > 0 {
-            std::fs::remove_file(path)?;
+            std::fs::remove_file(&file.path)?;
+            tracing::info!(file = %file.path.display(), "deleted an old file of the recording to make room");
         }
     }
     Ok(())
@@ -160,6 +210,10 @@ pub async fn record_changes(
     };
     let first = first
         .map_err(|failure| DaemonError::Unusable(format!("cannot read the cluster: {}", failure.message)))?;
+    recorder.cluster.name = cluster_name(config).unwrap_or_default();
+    recorder.identify(&first);
+    recorder.refuse_another_cluster()?;
+
     let at = now();
     recorder.write(at, |differ| Some(differ.observed(at, &first))).map_err(|error| {
         DaemonError::Unusable(format!("cannot write to {}: {error} [OSTLER-U009]", dir.display()))
@@ -189,6 +243,7 @@ async fn follow(workload: &dyn Workload, recorder: &mut Recorder, interval: Dura
             _ => {}
         }
         was_seen = state.is_ok();
+        state.iter().for_each(|state| recorder.identify(state));
 
         let at = now();
         recorder.record(at, |differ| Some(differ.observed(at, state.as_ref().ok()?)));
@@ -213,10 +268,17 @@ fn connect(configuration: &Configuration, config: &WorkloadConfig) -> Result<Box
     }
 }
 
+fn cluster_name(config: &WorkloadConfig) -> Option<String> {
+    match &config.kind {
+        WorkloadKind::Kubernetes(kind) => crate::kubernetes::client(config, kind).connection.context_name(),
+        WorkloadKind::Ray(ray) => Some(ray.address.clone()),
+        WorkloadKind::Polars(..) => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ostler_model::WorkloadState;
 
     const START: Timestamp = Timestamp(1_766_000_000_000);
 
@@ -252,6 +314,22 @@ mod tests {
         }
         drop(recorder);
         assert_eq!(files(dir.path()), ["None: 0 2 !4 5 !200"]);
+    }
+
+    #[test]
+    fn the_directory_of_another_cluster_is_refused() {
+        let is_refused = |kind, id: &str, name: &str| {
+            let dir = tempfile::tempdir().expect("a directory");
+            let mut recorder = Recorder::new(dir.path(), "w".into(), kind);
+            recorder.cluster = Identity { id: "1".to_owned(), name: "prod".to_owned() };
+            observe(&mut recorder, 0, true);
+
+            recorder.cluster = Identity { id: id.to_owned(), name: name.to_owned() };
+            recorder.refuse_another_cluster().is_err_and(|error| error.to_string().contains("`prod` (1)"))
+        };
+
+        assert!(is_refused(Kind::Kubernetes, "2", "prod") && !is_refused(Kind::Kubernetes, "1", "renamed"));
+        assert!(is_refused(Kind::Ray, "2", "staging") && !is_refused(Kind::Ray, "2", "prod"));
     }
 
     #[test]

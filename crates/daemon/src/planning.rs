@@ -68,6 +68,9 @@ impl Planning {
         let new = || Recorder::new(dir, snapshot.workload.clone(), Kind::of(&snapshot.policy));
         let mut recorders = self.recorders.lock();
         let recorder = recorders.entry(snapshot.workload.clone()).or_insert_with(new);
+        if let Some(Ok(state)) = snapshot.state.as_ref().map(|state| &state.result) {
+            recorder.identify(state);
+        }
         recorder.record(snapshot.now, |differ| differ.planned(snapshot));
     }
 

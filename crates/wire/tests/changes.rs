@@ -122,3 +122,27 @@ fn format_2_opens_whole() {
         assert!(frames[0].is_whole && frames[1..].iter().any(has_work), "{name}");
     }
 }
+
+/// `ostler record` wrote this beside a real Ray, whose worker had an actor without resources.
+#[test]
+fn format_3_opens_whole() {
+    let file = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format_3/ray.changes"));
+    let mut reader = Reader::new(file.expect("it is there")).expect("a header");
+    let frames: Vec<Frame> = reader.by_ref().collect();
+
+    assert!(reader.header.cluster.id.starts_with("session_") && !reader.is_cut_off());
+    assert!(frames.iter().flat_map(|frame| &frame.busy.set).any(|&(_, is_busy)| is_busy));
+}
+
+#[test]
+fn zeros_in_place_of_the_end_cost_only_the_last_frames() {
+    let written = frames(8);
+    let mut writer = Writer::new(Vec::new(), &header()).expect("in memory");
+    written.iter().try_for_each(|frame| writer.write(frame)).expect("in memory");
+    let bytes = writer.finish().expect("in memory");
+
+    for zeros in 5..100 {
+        let (frames, is_cut_off) = read(&[&bytes[..bytes.len() - zeros], &vec![0; zeros]].concat());
+        assert!(is_cut_off && frames.len() >= 3 && written.starts_with(&frames), "{zeros}");
+    }
+}

@@ -27,6 +27,7 @@ pub struct Differ {
     namespaces: BTreeMap<Arc<str>, Labels>,
     workers: BTreeMap<NodeId, Worker>,
     used: BTreeMap<NodeId, Resources>,
+    busy: BTreeMap<NodeId, bool>,
     demand: Option<Demand>,
     target: Option<u32>,
 }
@@ -135,6 +136,8 @@ impl Differ {
         frame.workers =
             Delta::update(&mut self.workers, living().map(|node| (node.id.clone(), worker(node))));
         frame.used = Delta::update(&mut self.used, living().map(|node| (node.id.clone(), used(node))));
+        let busy = living().map(|node| (node.id.clone(), node.status == NodeStatus::Running));
+        frame.busy = Delta::update(&mut self.busy, busy);
 
         let mut demand = state.demand.clone();
         for gang in &mut demand.gangs {

@@ -4,21 +4,25 @@
 use super::{Frame, Kind};
 use crate::error::WireError;
 use flate2::Compression;
-use flate2::read::GzDecoder;
+use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use ostler_model::{Millis, Timestamp, WorkloadId};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
 /// The end of the name of such a file.
 pub const EXTENSION: &str = "changes";
-/// Format 1 is that of recorded passes.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
+/// It lacks [`Header::cluster`] and [`Frame::busy`]. Format 1 is that of recorded passes.
+const OLDEST_FORMAT: u32 = 2;
+/// The decoder loses what it has made of its last piece of input if that is damaged, so it gets small pieces.
+const PIECE_BYTES: usize = 16;
 const WHAT: &str = "the recording";
 /// Each flush costs some compression.
 const FLUSH_EVERY: Millis = Millis::secs(10);
 /// The whole state of 150,000 pods takes about 100 MB.
-const LINE_BYTES_MAX: u64 = 512 << 20;
+const LINE_BYTES_MAX: usize = 512 << 20;
 
 /// The first line of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,12 +34,51 @@ pub struct Header {
     pub kind: Kind,
     /// The time of the last frame of the previous file, if this one continues it without a gap.
     pub follows: Option<Timestamp>,
+    /// Files of different clusters must not become one bill.
+    #[serde(default)]
+    pub cluster: Identity,
+}
+
+/// Which cluster was recorded. What is not known is empty.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Identity {
+    /// The UID of the namespace `kube-system`, or the session of Ray.
+    pub id: String,
+    /// The context of the kubeconfig, or the address of Ray's head.
+    pub name: String,
+}
+
+impl Identity {
+    /// Whether the two are known to be different clusters.
+    pub fn differs_from(&self, other: &Self, kind: Kind) -> bool {
+        let differ = |one: &str, other: &str| !one.is_empty() && !other.is_empty() && one != other;
+        // Ray begins a new session whenever its head restarts.
+        differ(&self.id, &other.id) && (kind == Kind::Kubernetes || differ(&self.name, &other.name))
+    }
+}
+
+impl fmt::Display for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (id, name) = (self.id.escape_debug(), self.name.escape_debug());
+        if self.name.is_empty() { write!(f, "`{id}`") } else { write!(f, "`{name}` ({id})") }
+    }
 }
 
 impl Header {
     /// A header of today's format.
-    pub const fn new(workload: WorkloadId, kind: Kind, follows: Option<Timestamp>) -> Self {
-        Self { format: FORMAT, workload, kind, follows }
+    pub fn new(workload: WorkloadId, kind: Kind, follows: Option<Timestamp>) -> Self {
+        Self { format: FORMAT, workload, kind, follows, cluster: Identity::default() }
+    }
+
+    /// What a file of its format cannot show.
+    pub const fn lacks(&self) -> Option<&'static str> {
+        match (self.format, self.kind) {
+            (OLDEST_FORMAT, Kind::Kubernetes) => Some("which cluster they are of"),
+            (OLDEST_FORMAT, Kind::Ray) => {
+                Some("which nodes hold actors or objects, so the saving may be too high")
+            }
+            _ => None,
+        }
     }
 }
 
@@ -115,7 +158,7 @@ impl<W: Write> Writer<W> {
 pub struct Reader<R: Read> {
     /// The first line of the file.
     pub header: Header,
-    lines: BufReader<GzDecoder<R>>,
+    lines: BufReader<GzDecoder<BufReader<BufReader<R>>>>,
     is_cut_off: bool,
 }
 
@@ -130,10 +173,11 @@ impl<R: Read> Reader<R> {
             format: u32,
         }
 
-        let mut lines = BufReader::new(GzDecoder::new(input));
+        let mut lines =
+            BufReader::new(GzDecoder::new(BufReader::with_capacity(PIECE_BYTES, BufReader::new(input))));
         let line = read_line(&mut lines).map_err(unreadable)?;
         let Numbered { format } = serde_json::from_slice(&line).map_err(unreadable)?;
-        if format != FORMAT {
+        if !(OLDEST_FORMAT..=FORMAT).contains(&format) {
             return Err(WireError::OtherFormat { what: WHAT, found: format, known: FORMAT });
         }
 
@@ -167,7 +211,16 @@ impl<R: Read> Iterator for Reader<R> {
 
 fn read_line(lines: &mut impl BufRead) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
-    lines.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
+    while !line.ends_with(b"\n") && line.len() < LINE_BYTES_MAX {
+        let available = lines.fill_buf()?.len();
+        if available == 0 {
+            break;
+        }
+
+        // A damaged line must not end the program where memory is short.
+        line.try_reserve(available)?;
+        lines.take(available as u64).read_until(b'\n', &mut line)?;
+    }
     Ok(line)
 }
 

@@ -6,7 +6,7 @@ mod differ;
 mod file;
 
 pub use differ::Differ;
-pub use file::{EXTENSION, Header, Reader, Writer};
+pub use file::{EXTENSION, Header, Identity, Reader, Writer};
 
 use ostler_model::kube::{Budget, Daemon, Headroom, KubeNode, Pod, PodSpec};
 use ostler_model::{
@@ -99,6 +99,9 @@ pub struct Frame {
     /// What is in use on each of them.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub used: Delta<NodeId, Resources>,
+    /// Whether Ray calls each of them busy. Actors and objects keep a node busy without using its resources.
+    #[serde(skip_serializing_if = "Delta::is_empty")]
+    pub busy: Delta<NodeId, bool>,
     /// All that waits in a Ray cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub demand: Option<Demand>,
@@ -111,6 +114,32 @@ impl Frame {
     /// A frame without changes.
     pub fn at(at: Timestamp) -> Self {
         Self { at, ..Self::default() }
+    }
+
+    /// Brings a whole frame up to the time of the next one.
+    pub fn advance(&mut self, next: Self) {
+        if next.is_whole {
+            *self = next;
+            return;
+        }
+
+        self.at = next.at;
+        self.specs.extend(next.specs);
+        self.policy = next.policy.or(self.policy.take());
+        self.daemons = next.daemons.or(self.daemons.take());
+        self.headroom = next.headroom.or(self.headroom.take());
+        self.demand = next.demand.or(self.demand.take());
+        self.target = next.target.or(self.target);
+
+        self.pools.advance(next.pools);
+        self.members.advance(next.members);
+        self.nodes.advance(next.nodes);
+        self.pods.advance(next.pods);
+        self.budgets.advance(next.budgets);
+        self.namespaces.advance(next.namespaces);
+        self.workers.advance(next.workers);
+        self.used.advance(next.used);
+        self.busy.advance(next.busy);
     }
 }
 
@@ -168,6 +197,16 @@ impl<K: Ord + Clone, V> Delta<K, V> {
             known.insert(key, value);
         }
         Self { set, gone: before.into_keys().collect() }
+    }
+
+    fn advance(&mut self, next: Self) {
+        if next.is_empty() {
+            return;
+        }
+
+        let outdated: BTreeSet<&K> = next.set.iter().map(|(key, _)| key).chain(&next.gone).collect();
+        self.set.retain(|(key, _)| !outdated.contains(key));
+        self.set.extend(next.set);
     }
 
     /// The keys of `known` that are gone. `is_whole` is that of the frame.
