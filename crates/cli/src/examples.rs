@@ -36,7 +36,9 @@ const EXAMPLES: &[(&str, &str)] = &[
         "# The Kubernetes cluster of the current context
          ostler record week/
          # A Ray cluster
-         ostler record week/ --address 127.0.0.1:6379",
+         ostler record week/ --address 127.0.0.1:6379
+         # Copy a recording out of the chart's pod
+         kubectl exec deploy/ostler -- ostler record /var/lib/ostler/recording --export > week.tar",
     ),
     (
         "handover",

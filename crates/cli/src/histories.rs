@@ -5,8 +5,8 @@ use crate::{files, progress};
 use ostler_model::WorkloadId;
 use ostler_planner::Snapshot;
 use ostler_sim::recorded::{History, Reading};
-use ostler_wire::changes::{EXTENSION, Frame, Reader};
-use std::collections::BTreeMap;
+use ostler_wire::changes::{EXTENSION, Frame, Identity, Reader};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -23,12 +23,14 @@ pub(crate) struct Recorded {
     pub(crate) histories: Vec<History>,
     /// What is wrong with the files, a sentence each.
     pub(crate) flaws: Vec<String>,
+    pub(crate) clusters: BTreeMap<WorkloadId, Identity>,
 }
 
 /// A file that cannot be read costs only itself.
 pub(crate) fn read(path: &Path, passes: Passes) -> Result<Recorded, Trouble> {
     let change_files = files::with_extension(path, EXTENSION)?;
     let mut flaws = Vec::new();
+    let clusters = read_headers(&change_files, &mut flaws)?;
     let mut histories = read_changes(&change_files, &mut flaws);
 
     if change_files.is_empty() || path.is_dir() && (passes == Passes::Always || histories.is_empty()) {
@@ -43,7 +45,34 @@ pub(crate) fn read(path: &Path, passes: Passes) -> Result<Recorded, Trouble> {
         flaws.iter().for_each(|flaw| say(&format!("warning: {flaw}")));
         return Err(Trouble::NoRecordings { path: path.to_owned() });
     }
-    Ok(Recorded { histories: histories.into_values().collect(), flaws })
+    Ok(Recorded { histories: histories.into_values().collect(), flaws, clusters })
+}
+
+/// Returns the cluster of each workload, and refuses files of several.
+fn read_headers(
+    paths: &[PathBuf],
+    flaws: &mut Vec<String>,
+) -> Result<BTreeMap<WorkloadId, Identity>, Trouble> {
+    let mut clusters: BTreeMap<WorkloadId, Identity> = BTreeMap::new();
+    let mut lacking = BTreeSet::new();
+    for (path, header) in paths.iter().filter_map(|path| Some((path, open(path).ok()?.header))) {
+        lacking.extend(header.lacks());
+
+        let known = clusters.entry(header.workload).or_default();
+        if known.differs_from(&header.cluster, header.kind) {
+            return Err(Trouble::BadInput(format!(
+                "{} is of the cluster {}, but the files before it are of another cluster, {known}. Give each its own directory",
+                path.display(),
+                header.cluster
+            )));
+        }
+        if known.name.is_empty() && header.cluster != Identity::default() {
+            *known = header.cluster;
+        }
+    }
+
+    flaws.extend(lacking.into_iter().map(|what| format!("Files recorded by Ostler 0.4 cannot show {what}")));
+    Ok(clusters)
 }
 
 /// The names of a workload's files end with the time at which each began, so they are in order.
@@ -76,16 +105,23 @@ fn append(mut reader: Reader<File>, readings: &mut BTreeMap<WorkloadId, Reading>
     if reading.kind() != header.kind {
         return Some("is of another kind of workload than the files before it, and is not used");
     }
-    let Some(first) = reader.next().filter(|first| first.is_whole) else {
+    let Some(mut first) = reader.next().filter(|first| first.is_whole) else {
         return Some("ends before its first state, and is not used");
     };
-    if reading.last_at().is_some_and(|last| first.at < last) {
-        return Some("overlaps the file before it, and is not used");
+    first.after_gap = header.follows.is_none() || header.follows != reading.last_at();
+
+    let mut frames = reader.by_ref().peekable();
+    if let Some(last) = reading.last_at().filter(|&last| first.at < last) {
+        while let Some(frame) = frames.next_if(|frame| frame.at <= last) {
+            first.advance(frame);
+        }
+        if frames.peek().is_none() {
+            return Some("overlaps the file before it, and is not used");
+        }
+        first = Frame { at: last, after_gap: false, ..first };
     }
 
-    let after_gap = header.follows.is_none() || header.follows != reading.last_at();
-    reading.add(Frame { after_gap, ..first });
-    for frame in &mut reader {
+    for frame in std::iter::once(first).chain(frames) {
         reading.add(frame);
     }
     reader.is_cut_off().then_some("is cut off or still being written, and is used as far as it is whole")

@@ -67,7 +67,7 @@ fn call(command: Command, out: &mut Out) -> Result<Exit, Trouble> {
         Command::Check(args) => during("Waiting for providers and workloads", || check::check(&args, out)),
         Command::Offerings(args) => during("Waiting for prices", || offerings::offerings(&args, out)),
         Command::Savings(args) => during("Reading the cluster", || savings::savings(args, out)),
-        Command::Record(args) => record::record(&args),
+        Command::Record(args) => record::record(&args, out),
         Command::Handover(args) => handover::handover(args, out),
         Command::Run(args) => run::run(args),
         Command::Status(args) => status::status(&args, out),

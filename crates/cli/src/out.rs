@@ -83,6 +83,11 @@ impl Out {
         self.inner.write_all(text.as_bytes())
     }
 
+    /// For output that is not text. `None` on a terminal.
+    pub(crate) fn binary(&mut self) -> Option<&mut impl Write> {
+        (!self.terminal).then_some(&mut self.inner)
+    }
+
     /// Writes a value as JSON over several lines.
     pub(crate) fn json(&mut self, value: &impl serde::Serialize) -> io::Result<()> {
         serde_json::to_writer_pretty(&mut self.inner, value)?;

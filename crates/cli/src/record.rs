@@ -3,11 +3,16 @@
 use crate::args::Format;
 use crate::configuration::{self, Source};
 use crate::exit::{Exit, Trouble};
+use crate::files;
 use crate::init::ConnectionArgs;
+use crate::out::Out;
 use crate::run::{runtime, signalled, start_log, trouble};
 use clap::Args;
 use ostler_config::Overrides;
-use std::path::PathBuf;
+use ostler_wire::changes::EXTENSION;
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Every setting at its default. The pool only makes the file valid, and its provider is never called.
@@ -38,6 +43,9 @@ pub(crate) struct RecordArgs {
     /// Time between two observations
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = interval)]
     interval: Duration,
+    /// Write the recording to standard output as a tar archive, instead of recording
+    #[arg(long, conflicts_with_all = ["kubeconfig", "context", "address", "file", "interval"])]
+    export: bool,
     /// Log format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     log_format: Format,
@@ -49,7 +57,10 @@ fn interval(text: &str) -> Result<Duration, String> {
 }
 
 /// Records until it is stopped.
-pub(crate) fn record(args: &RecordArgs) -> Result<Exit, Trouble> {
+pub(crate) fn record(args: &RecordArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    if args.export {
+        return export(&args.dir, out);
+    }
     start_log(args.log_format, "info");
     let source = match &args.file {
         Some(path) => Source::File(path),
@@ -75,5 +86,33 @@ pub(crate) fn record(args: &RecordArgs) -> Result<Exit, Trouble> {
             .map_err(trouble)
     })?;
     tracing::info!("stopped");
+    Ok(Exit::Done)
+}
+
+/// The image has no `tar`, which `kubectl cp` needs.
+fn export(dir: &Path, out: &mut Out) -> Result<Exit, Trouble> {
+    let paths = files::with_extension(dir, EXTENSION)?;
+    if paths.is_empty() {
+        return Err(Trouble::NoRecordings { path: dir.to_owned() });
+    }
+    let Some(output) = out.binary() else {
+        return Err(Trouble::Usage(
+            "--export writes an archive; redirect it, and run `kubectl exec` without -t".to_owned(),
+        ));
+    };
+
+    let mut archive = tar::Builder::new(output);
+    for path in paths {
+        let file = File::open(&path)
+            .map_err(|error| Trouble::Unreadable { path: path.clone(), reason: error.to_string() })?;
+        let metadata = file.metadata()?;
+        let mut header = tar::Header::new_gnu();
+        header.set_metadata(&metadata);
+
+        // The recorder may append to the file while it is copied.
+        let name = Path::new("recording").join(path.file_name().unwrap_or_default());
+        archive.append_data(&mut header, name, file.take(metadata.len()))?;
+    }
+    archive.finish()?;
     Ok(Exit::Done)
 }

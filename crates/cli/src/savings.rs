@@ -4,6 +4,8 @@
 mod comparison;
 mod page;
 mod past;
+mod simulations;
+mod wording;
 
 use crate::args::{Format, FormatArgs};
 use crate::configuration::{self, Source};
@@ -35,19 +37,22 @@ const LISTED_MAX: usize = 10;
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("source").multiple(true).args(["file", "from"])))]
 pub(crate) struct SavingsArgs {
-    /// Play this recording of `ostler record` or `ostler run --record`, instead of reading a cluster
+    /// Simulate this recording of `ostler record` or `ostler run --record`, instead of reading a cluster
     #[arg(long, value_name = "DIR", conflicts_with_all = ["kubeconfig", "context", "time_limit", "verbose"])]
     from: Option<PathBuf>,
-    /// With --from: also play these configurations, side by side
+    /// With --from: also simulate these configurations, side by side
     #[arg(long, value_name = "OSTLER.YAML,…", value_delimiter = ',', requires = "from")]
     compare: Vec<PathBuf>,
-    /// With --from: also write a report with the bill over time, as one HTML file
+    /// With --from: also write a report with the bill over time, as one HTML file. `-` prints only the report
     #[arg(long, value_name = "FILE.html", requires = "from")]
     report: Option<PathBuf>,
+    /// With --from: the cluster's name in the report [default: the recorded context]
+    #[arg(long, value_name = "NAME", requires = "from")]
+    name: Option<String>,
     /// With --from: use the node types and settings of this Ray cluster file
     #[arg(long, value_name = "CLUSTER.YAML", requires = "from", conflicts_with = "file")]
     ray: Option<PathBuf>,
-    /// Prices per hour: Karpenter's metrics (a URL or a file), a cloud's price list, or a file with lines `INSTANCE-TYPE PRICE` [default: from the
+    /// Prices per hour: Karpenter's metrics (a URL or a file), a cloud's price list, or a file with lines `INSTANCE-TYPE PRICE`. `-` is standard input [default: from the
     /// configuration, or on AWS the built-in ones; without prices, cores and memory are compared]
     #[arg(long, value_name = "SOURCE", alias = "instance-types")]
     prices: Option<String>,
@@ -85,7 +90,9 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 
 /// The answer is no if there is no node to compare.
 pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let mut given = args.prices.as_deref().map(|source| read_prices(source, Prices::read)).transpose()?;
+    let read = |text: &str| Ok((Prices::read(text)?, ostler_catalogue::currency(text)));
+    let (mut given, currency) =
+        args.prices.as_deref().map(|source| read_prices(source, read)).transpose()?.unzip();
     if let Some((source, prices)) = args.prices.as_deref().zip(given.as_ref()) {
         warn(source, &prices.warnings);
     }
@@ -94,7 +101,7 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble>
     }
 
     if let Some(from) = &args.from {
-        return past::savings(&args, from, given.as_ref(), out);
+        return past::savings(&args, from, given.as_ref(), currency.flatten(), out);
     }
 
     let workload = workload(&args, given.as_ref())?;
@@ -164,6 +171,9 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
     out.lines(savings.additions())?;
     out.lines(savings.omissions())?;
     out.line("")?;
+    if !savings.additions.is_empty() {
+        out.line("With all of these:")?;
+    }
     let row = |name: &str, now: Size, ostler: Size| {
         let both = |value: fn(Size) -> f64| format!("{:.0} → {:.0}", value(now), value(ostler));
         let price = now
@@ -213,7 +223,7 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
         ),
         (
             args.file.is_none(),
-            "This uses the instance types that run now, on AWS also similar ones, and none of your autoscaler's settings. -f uses those of a file.",
+            "The first line keeps the types that run now, and the size of each node group. It uses Ostler's defaults. -f uses the pools and settings of a file.",
         ),
     ];
     out.lines(hints.into_iter().filter_map(|(applies, hint)| applies.then_some(hint)))

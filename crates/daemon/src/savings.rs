@@ -93,8 +93,8 @@ impl History {
             let hours = at.duration_since(then).as_secs_f64() / 3600.0;
             self.spent = [0, 1].map(|side| self.spent[side] + prices[side] * hours);
         }
-        let sides = [savings.now, savings.ostler];
-        self.last = savings.now.price.zip(savings.ostler.price).map(|prices| (at, prices.into()));
+        let sides = [savings.now, savings.headline()];
+        self.last = savings.now.price.zip(savings.headline().price).map(|prices| (at, prices.into()));
         // With all nodes left out, there is no price to report.
         let is_known = savings.now.nodes > 0 || savings.left_out.is_empty();
         let figures = ShadowSavings {

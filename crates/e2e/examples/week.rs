@@ -2,7 +2,8 @@
 //!
 //!   cargo run --release --example week -- OSTLER-BINARY [HOURS [DIRECTORY]]        (`make bench-week`)
 //!
-//! Half of the new pods are Jobs, and the others are replicas of 200 services. One node is replaced each hour. The
+//! Half of the new pods are Jobs, and the others are replicas of 200 services. The nodes are of five groups in
+//! three zones, and one is replaced each hour. The
 //! recording is generated, and written as `ostler record` writes it. It stays if a directory is given.
 //!
 //! Exit code 1: at the full size, it has missed a goal.
@@ -11,8 +12,8 @@
 use ostler_e2e::load_average;
 use ostler_kube_sim::random::Random;
 use ostler_model::kube::{
-    ARCH, Budget, Daemon, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, NODE_POOL, OS, Owner, PODS, Pod,
-    PodSpec, Spread, ZONE,
+    ARCH, Budget, Daemon, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, OS, Owner, PODS, Pod, PodSpec,
+    Spread, ZONE,
 };
 use ostler_model::{Millis, NodeId, Quantity, Resources, Timestamp};
 use ostler_testkit::goals::judge;
@@ -36,7 +37,7 @@ const JOB_MILLICORES: [i64; 3] = [500, 1000, 2000];
 const DAEMON_SPEC: u32 = (SERVICES + JOB_MILLICORES.len()) as u32;
 
 const GOAL_DISK_MB: f64 = 100.0;
-const GOAL_SECONDS: f64 = 600.0;
+const GOAL_SECONDS: f64 = 300.0;
 const GOAL_MEMORY_MB: f64 = 1000.0;
 /// How much longer an hour of the whole recording may take than one of its first part.
 const GOAL_GROWTH: f64 = 1.25;
@@ -214,7 +215,7 @@ impl Generated {
             (HOSTNAME, &*name),
             (ZONE, &zone),
             (INSTANCE_TYPE, "m6i.4xlarge"),
-            (NODE_POOL, "default"),
+            ("eks.amazonaws.com/nodegroup", ["a", "b", "c", "d", "e"][number % 5]),
             (ARCH, "amd64"),
             (OS, "linux"),
         ];

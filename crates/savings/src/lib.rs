@@ -4,19 +4,21 @@
 //! each plan at once, and leaves the evicted pods to the simulator's scheduler, until nothing changes. The result is a state that was reached, not a
 //! bound. The copy keeps every constraint of the pods, which a scenario for `ostler sim` cannot.
 
-mod bargains;
 mod fleet;
 mod other_types;
 mod pools;
 mod report;
+mod restrictions;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod world;
 
-pub use bargains::Bargain;
 pub use fleet::Fleet;
 pub use other_types::capacity_of;
 pub use report::{Addition, PoolSavings, Savings, Size, Staying, difference};
+pub use restrictions::{Restriction, class_of, keep_class};
+pub use usage::Usage;
 
 use ostler_catalogue::Catalogue;
 use ostler_model::kube::Cluster;
@@ -55,55 +57,46 @@ pub fn estimate(
     catalogue: Option<&Catalogue>,
     is_late: &dyn Fn() -> bool,
 ) -> Savings {
-    let mut found = offerings(&question, price, catalogue);
-    let mut savings = settle(question.clone(), &found, is_late);
+    let mut fleet = Fleet::of(&question, price, catalogue);
+    fleet.learn_sizes(|fleet, name| {
+        let nodes = fleet.members.values().filter(|&&place| name.selects(&fleet.offerings[place]));
+        [nodes.count() as u32; 2]
+    });
+    let restrictions = fleet.restrictions();
+    let keeping = |kept: &[Restriction]| settle(question.clone(), &fleet.keeping(kept), is_late);
 
-    // Each bargain that the result rests on is taken away, from the last to the first. Another may then take its place.
-    let mut last = savings.clone();
-    for bargain in Bargain::ALL.into_iter().rev() {
-        let unlike = bargain.unlike_offerings(&found);
-        for (&offering, &nodes) in &unlike {
-            found.stop_at(offering, nodes);
-        }
-        if !found.has_prices
-            || unlike.iter().all(|(&offering, &nodes)| last.nodes_by_offering[offering] <= nodes)
-        {
+    let headline = keeping(&restrictions);
+    let mut last = headline.clone();
+    let mut additions = Vec::new();
+    for (n, &machines) in restrictions.iter().enumerate() {
+        let next = keeping(&restrictions[n + 1..]);
+        // When the time is up, an estimate ends before it has reached what the one before it did.
+        if !next.settled && (next.ostler.price, next.ostler.cpu) >= (last.ostler.price, last.ostler.cpu) {
+            last.settled = false;
             continue;
         }
 
-        savings.additions.insert(0, Addition { machines: bargain, ostler: last.ostler });
-        last = settle(question.clone(), &found, is_late);
-        savings.like_machines = Some(last.ostler);
-        savings.settled &= last.settled;
+        if next.ostler != last.ostler {
+            additions.push(Addition { machines, ostler: next.ostler });
+        }
+        last = Savings { settled: next.settled && last.settled, ..next };
     }
-    savings
-}
 
-/// The offerings of the nodes that run, and those that new nodes could have.
-fn offerings(
-    question: &Question,
-    price: &dyn Fn(&Labels) -> Option<Price>,
-    catalogue: Option<&Catalogue>,
-) -> pools::Found {
-    let mut found = pools::find(question, price);
-    other_types::limit_pods(&mut found.offerings[..question.offerings.len()], &question.cluster.nodes);
-    if let Some(catalogue) = catalogue.filter(|_| question.offerings.is_empty() && found.has_prices) {
-        other_types::add(&mut found, catalogue);
-    }
-    found
+    let like_machines = (!additions.is_empty()).then_some(headline.ostler);
+    Savings { like_machines, additions, caveat: headline.caveat, ..last }
 }
 
 /// Plans until nothing changes.
-fn settle(question: Question, found: &pools::Found, is_late: &dyn Fn() -> bool) -> Savings {
-    let mut world = World::new(question, found);
+fn settle(question: Question, fleet: &Fleet, is_late: &dyn Fn() -> bool) -> Savings {
+    let mut world = World::new(question, fleet);
     let before = world.members.clone();
-    let mut savings = Savings::of(found, &before, &world);
+    let mut savings = Savings::of(fleet, &before, &world);
     let (mut late, mut lowest, mut in_vain) = (0, world.price(), 0);
     for _ in 0..PLANS_MAX {
         world.step();
         late += usize::from(is_late());
         if world.is_complete() {
-            savings = Savings::of(found, &before, &world);
+            savings = Savings::of(fleet, &before, &world);
             in_vain = if world.price() < lowest { 0 } else { in_vain + usize::from(world.has_changed()) };
             lowest = lowest.min(world.price());
         }

@@ -1,6 +1,7 @@
 //! What EC2's types can hold, and which of them a cluster could use in place of those that run.
 
-use crate::pools::{Found, label};
+use crate::fleet::Fleet;
+use crate::pools::label;
 use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Capacity, Catalogue, DISK, Label, MachineType, Operator, PricedType, Requirement,
     Shape, Source, Wish, describes_type, ec2_type,
@@ -48,10 +49,10 @@ pub(crate) fn limit_pods(offerings: &mut [Offering], nodes: &[KubeNode]) {
     }
 }
 
-/// Adds offerings beside the pools that were found from labels. They differ from a running one only in their type.
-pub(crate) fn add(found: &mut Found, catalogue: &Catalogue) {
+/// Further offerings for the pools that were found from labels. They differ from a running one only in their type.
+pub(crate) fn similar(fleet: &Fleet, catalogue: &Catalogue) -> Vec<Offering> {
     let mut alike: BTreeMap<_, Vec<(&Offering, MachineType)>> = BTreeMap::new();
-    for offering in &found.offerings {
+    for offering in &fleet.offerings {
         let is_linux = offering.labels.get(OS).is_none_or(|os| &**os == "linux");
         let Some(machine) = ec2_type(&offering.instance_type).filter(|_| is_linux) else { continue };
         let place =
@@ -73,7 +74,7 @@ pub(crate) fn add(found: &mut Found, catalogue: &Catalogue) {
                 "{}/{}~{}",
                 like.pool.name.as_str(),
                 priced_type.machine.name,
-                found.offerings.len() + others.len()
+                fleet.offerings.len() + others.len()
             );
             others.push(Offering {
                 id: OfferingId::new(id),
@@ -81,7 +82,7 @@ pub(crate) fn add(found: &mut Found, catalogue: &Catalogue) {
             });
         }
     }
-    found.offerings.extend(others);
+    others
 }
 
 fn key(name: &str) -> String {

@@ -1,14 +1,14 @@
 //! Finds the pool of each node: in the configuration, or else from the node's labels.
 
 use crate::Question;
+use crate::fleet::Fleet;
+use crate::usage::Usage;
 use ostler_catalogue::describes_type;
 use ostler_model::kube::{
-    ARCH, HOSTNAME, INSTANCE_TYPE, KubeNode, NodeTemplate, OS, PoolRules, Taint, ZONE, node_labels,
+    ARCH, HOSTNAME, INSTANCE_TYPE, KubeNode, NodeTemplate, OS, Taint, ZONE, node_labels,
 };
-use ostler_model::{
-    Labels, NodeId, Offering, OfferingId, Pool, PoolKind, PoolRef, Price, Quantity, Resources,
-};
-use std::collections::{BTreeMap, BTreeSet};
+use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, Price, Quantity};
+use std::collections::BTreeMap;
 
 /// Labels that name the group of a node.
 const GROUPS: [&str; 10] = [
@@ -36,38 +36,22 @@ const TEMPORARY_TAINTS: [&str; 5] = [
     "karpenter.sh/",
 ];
 /// A pool that was found from labels has no maximum of its own.
-const NODES_MAX: u32 = 100_000;
+pub(crate) const NODES_MAX: u32 = 100_000;
 const GIB: f64 = (1 << 30) as f64;
 
-/// The pools, and which nodes they have.
-#[derive(Debug, Default)]
-pub(crate) struct Found {
-    pub(crate) offerings: Vec<Offering>,
-    /// By place in `pools`.
-    pub(crate) members: BTreeMap<NodeId, usize>,
-    /// The settings of added offerings, which are those of their configured pool.
-    pub(crate) rules: BTreeMap<PoolRef, PoolRules>,
-    /// The number of nodes without a pool, by reason.
-    pub(crate) left_out: BTreeMap<&'static str, usize>,
-    /// The configured pools with offerings that have no price, while others have one. Those get no nodes.
-    pub(crate) unpriced: BTreeSet<String>,
-    /// False if no prices are known. The sizes of the pools are then used as their prices.
-    pub(crate) has_prices: bool,
-}
-
-pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>) -> Found {
-    let mut found = Found { offerings: question.offerings.clone(), ..Found::default() };
-    for offering in found.offerings.iter_mut().filter(|offering| offering.price.is_zero()) {
+pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>) -> Fleet {
+    let mut fleet = Fleet { offerings: question.offerings.clone(), ..Fleet::default() };
+    for offering in fleet.offerings.iter_mut().filter(|offering| offering.price.is_zero()) {
         offering.price = price(&node_labels(offering)).unwrap_or_default();
     }
     let nodes = &question.cluster.nodes;
-    found.has_prices = found.offerings.iter().any(|offering| !offering.price.is_zero())
+    fleet.has_prices = fleet.offerings.iter().any(|offering| !offering.price.is_zero())
         || nodes.iter().any(|node| price(&node.labels).is_some());
     let configured = &question.offerings;
     let mut kinds = BTreeMap::new();
     for node in nodes {
         if let Some(why) = exclusion(node) {
-            *found.left_out.entry(why).or_default() += 1;
+            *fleet.left_out.entry(why).or_default() += 1;
             continue;
         }
         let certain = question
@@ -78,50 +62,44 @@ pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>
         let sibling = configured.iter().position(|offering| offering.pool.name.as_str() == group(node));
         let matched = certain.map(|n| (true, n)).or_else(|| best_match(configured, node, sibling.is_some()));
         // An offering of the same size stands in for a node whose own price is not known.
-        let is_priced = |n: usize| own.is_none() || !found.offerings[n].price.is_zero();
+        let is_priced = |n: usize| own.is_none() || !fleet.offerings[n].price.is_zero();
         let offering = match (matched, own) {
             (Some((true, n)), _) if is_priced(n) => Ok(n),
             (Some((_, n)), None) => Ok(n),
             (None, _) if !configured.is_empty() && sibling.is_none() => {
                 Err("in no pool of the configuration")
             }
-            (None, None) if found.has_prices || !configured.is_empty() => Err("without a price"),
+            (None, None) if fleet.has_prices || !configured.is_empty() => Err("without a price"),
             (_, own) => {
                 let like = matched.map(|(_, n)| n).or(sibling).map(|n| &configured[n]);
-                let price = own.unwrap_or_else(|| weight(&node.allocatable));
+                let price = own.unwrap_or_else(|| Price(Usage::of(&node.allocatable).weight() as u64));
                 let n = *kinds
                     .entry((kind(node), price, like.map(|offering| offering.pool.name.as_str())))
-                    .or_insert(found.offerings.len());
-                found.add(n, node, price, like, question);
+                    .or_insert(fleet.offerings.len());
+                fleet.add(n, node, price, like, question);
                 Ok(n)
             }
         };
         match offering {
-            Ok(n) if found.lacks_price(n) => *found.left_out.entry("without a price").or_default() += 1,
-            Ok(n) => drop(found.members.insert(node.id.clone(), n)),
-            Err(why) => *found.left_out.entry(why).or_default() += 1,
+            Ok(n) if fleet.lacks_price(n) => *fleet.left_out.entry("without a price").or_default() += 1,
+            Ok(n) => drop(fleet.members.insert(node.id.clone(), n)),
+            Err(why) => *fleet.left_out.entry(why).or_default() += 1,
         }
     }
 
     for (n, offering) in configured.iter().enumerate() {
-        if found.lacks_price(n) && offering.max > 0 {
-            found.stop_at(n, 0);
-            found.unpriced.insert(offering.pool.name.as_str().to_owned());
+        if fleet.lacks_price(n) && offering.max > 0 {
+            fleet.offerings[n].max = 0;
+            fleet.offerings[n].min = 0;
+            fleet.unpriced.insert(offering.pool.name.as_str().to_owned());
         }
     }
-    found
+    fleet
 }
 
-impl Found {
+impl Fleet {
     fn lacks_price(&self, offering: usize) -> bool {
         self.has_prices && self.offerings[offering].price.is_zero()
-    }
-
-    /// The offering gets no more nodes than these.
-    pub(crate) fn stop_at(&mut self, offering: usize, nodes: u32) {
-        let offering = &mut self.offerings[offering];
-        offering.max = nodes;
-        offering.min = offering.min.min(nodes);
     }
 
     /// Adds a node to the offering at `n`, which it creates if that is the end of the list. `like` is an offering of its configured pool.
@@ -239,15 +217,4 @@ fn is_of_size(offering: &Offering, node: &KubeNode) -> bool {
         .chain(node.allocatable.iter())
         .filter(|(name, amount)| name.ends_with("/gpu") && !amount.is_zero());
     devices.map(|(name, _)| &**name).chain(["cpu", "memory"]).all(is_close)
-}
-
-/// Stands for a price, in the proportions of the large clouds.
-fn weight(resources: &Resources) -> Price {
-    let gpus: f64 =
-        resources.iter().filter(|(name, _)| name.ends_with("/gpu")).map(|(_, amount)| amount.to_f64()).sum();
-    Price(
-        (32_000.0 * resources.get("cpu").to_f64()
-            + 4_000.0 * resources.get("memory").to_f64() / GIB
-            + 1e6 * gpus) as u64,
-    )
 }

@@ -1,7 +1,8 @@
 //! The result, as `ostler savings --format json` writes it.
 
-use crate::bargains::Bargain;
-use crate::pools::Found;
+use crate::fleet::Fleet;
+use crate::restrictions::Restriction;
+use crate::usage::Usage;
 use crate::world::{Member, World};
 use ostler_model::kube::ZONE;
 use ostler_model::{NodeId, Offering, Price};
@@ -18,9 +19,11 @@ pub struct Savings {
     pub now: Size,
     /// What Ostler would run in their place.
     pub ostler: Size,
-    /// The same without more spot, Arm or burstable machines; `None` if it has none of those anyway.
+    /// The same within all [`Restriction`]s, which is the headline; `None` if they make no difference.
     pub like_machines: Option<Size>,
-    /// The steps from there to `ostler`.
+    /// Why the headline cannot be compared with `now`.
+    pub caveat: Option<String>,
+    /// The steps from the headline to `ostler`.
     pub additions: Vec<Addition>,
     /// Both sides for each pool that has nodes.
     pub pools: Vec<PoolSavings>,
@@ -40,9 +43,8 @@ pub struct Savings {
     pub pods_without_a_node: usize,
     /// Pools with offerings that get no nodes, because their price is not known.
     pub pools_without_a_price: BTreeSet<String>,
-    /// Ostler's nodes, by the place of their offering.
-    #[serde(skip)]
-    pub nodes_by_offering: Vec<u32>,
+    /// Pods that request no CPU, memory or accelerator.
+    pub pods_without_requests: usize,
     /// Why Ostler's nodes would not be fewer, the most common reason first.
     pub staying: Vec<Staying>,
     /// Where the prices are from. The caller knows that.
@@ -51,12 +53,11 @@ pub struct Savings {
     pub settled: bool,
 }
 
-/// Ostler's nodes once one more kind of machine is allowed.
+/// Ostler's nodes once one more restriction is lifted.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Addition {
-    /// The kind.
-    pub machines: Bargain,
-    /// The nodes with it and with those before it.
+    pub machines: Restriction,
+    /// The nodes without it and without those before it.
     pub ostler: Size,
 }
 
@@ -96,27 +97,24 @@ pub struct Staying {
 type Members = BTreeMap<NodeId, Member>;
 
 impl Savings {
-    pub(crate) fn of(found: &Found, before: &Members, world: &World) -> Self {
+    pub(crate) fn of(fleet: &Fleet, before: &Members, world: &World) -> Self {
         let after = &world.members;
         let mut groups: BTreeMap<&str, [Vec<&Member>; 2]> = BTreeMap::new();
         for (side, members) in [before, after].into_iter().enumerate() {
             members.values().for_each(|member| {
-                groups.entry(found.offerings[member.pool].pool.name.as_str()).or_default()[side].push(member)
+                groups.entry(fleet.offerings[member.pool].pool.name.as_str()).or_default()[side].push(member)
             });
         }
         let offering = |(offering, [now, ostler]): (&str, [Vec<&Member>; 2])| PoolSavings {
             pool: offering.to_owned(),
-            now: Size::of(found, now),
-            ostler: Size::of(found, ostler),
+            now: Size::of(fleet, now),
+            ostler: Size::of(fleet, ostler),
         };
         let mut launched = BTreeMap::new();
         for (_, member) in after.iter().filter(|(node, _)| !before.contains_key(*node)) {
-            *launched.entry(kind(&found.offerings[member.pool])).or_default() += 1;
+            *launched.entry(kind(&fleet.offerings[member.pool])).or_default() += 1;
         }
-        let mut nodes_by_offering = vec![0; found.offerings.len()];
-        for member in after.values() {
-            nodes_by_offering[member.pool] += 1;
-        }
+        let requests = || crate::world::requests(&world.cluster, after);
         let moved_to =
             || world.cluster.pods.iter().filter(|pod| world.moved.contains(&pod.uid)).map(|pod| &pod.node);
 
@@ -125,31 +123,39 @@ impl Savings {
             additions: Vec::new(),
             pods_on_left_out_nodes: moved_to().flatten().filter(|node| !after.contains_key(*node)).count(),
             pods_without_a_node: moved_to().filter(|node| node.is_none()).count(),
-            pools_without_a_price: found.unpriced.clone(),
-            nodes_by_offering,
-            now: Size::of(found, before.values().collect()),
-            ostler: Size::of(found, after.values().collect()),
+            pools_without_a_price: fleet.unpriced.clone(),
+            caveat: requests().sum::<Usage>().difference_from(world.initial_usage),
+            pods_without_requests: requests().filter(|usage| *usage == Usage::default()).count(),
+            now: Size::of(fleet, before.values().collect()),
+            ostler: Size::of(fleet, after.values().collect()),
             pools: groups.into_iter().map(offering).collect(),
             removed: before.keys().filter(|node| !after.contains_key(*node)).cloned().collect(),
             launched,
             moved_pods: world.moved.len(),
             pending_pods: world.ignored,
-            left_out: found.left_out.clone(),
+            left_out: fleet.left_out.clone(),
             staying: staying(world),
             prices: Vec::new(),
             settled: false,
         }
     }
 
-    /// What spot, Arm and burstable machines add to the summary, a line each.
+    /// What lifting each restriction adds to the summary, a line each.
     pub fn additions(&self) -> Vec<String> {
         let line = |Addition { machines, ostler }: &Addition| {
-            let price = ostler.price?;
+            let (amount, change) = match self.now.price.zip(ostler.price) {
+                Some((now, price)) => (format!("{price:.2} for"), difference(now, price)),
+                None => (format!("{:.0} cores in", ostler.cpu), difference(self.now.cpu, ostler.cpu)),
+            };
             let nodes = Vocabulary::Kubernetes.nodes(ostler.nodes as u64);
-            let change = difference(self.now.price?, price);
-            Some(format!("Also with more {} machines: {price:.2} for {nodes} ({change})", machines.name()))
+            format!("{}: {amount} {nodes} ({change})", machines.when_lifted())
         };
-        self.additions.iter().filter_map(line).collect()
+        self.additions.iter().map(line).collect()
+    }
+
+    /// Ostler's nodes if only the autoscaler changes.
+    pub fn headline(&self) -> Size {
+        self.like_machines.unwrap_or(self.ostler)
     }
 
     /// What the figures leave out, a line each.
@@ -166,17 +172,21 @@ impl Savings {
             ("Pods that would move onto nodes that are left out", self.pods_on_left_out_nodes),
             ("Expendable pods that would have no node", self.pods_without_a_node),
             ("Pending pods, left out of the comparison", self.pending_pods),
+            ("Pods without requests, which are packed as if they used nothing", self.pods_without_requests),
         ];
         let pods =
             pods.into_iter().filter(|&(_, count)| count > 0).map(|(what, count)| format!("{what}: {count}"));
         nodes.chain(pods).chain(pools).collect()
     }
 
-    /// One sentence with both sides, on like machines.
+    /// One sentence with both sides of the headline.
     pub fn summary(&self) -> String {
-        let (now, ostler, words) =
-            (self.now, self.like_machines.unwrap_or(self.ostler), Vocabulary::Kubernetes);
+        let (now, ostler, words) = (self.now, self.headline(), Vocabulary::Kubernetes);
         let (before, after) = (words.nodes(now.nodes as u64), words.nodes(ostler.nodes as u64));
+        if let Some(caveat) = &self.caveat {
+            return format!("Now {before}; with Ostler {after}, but on those {caveat}");
+        }
+
         match now.price.zip(ostler.price) {
             Some((now, ostler)) => {
                 format!(
@@ -246,16 +256,16 @@ fn staying(world: &World) -> Vec<Staying> {
 }
 
 impl Size {
-    fn of(found: &Found, members: Vec<&Member>) -> Self {
+    fn of(fleet: &Fleet, members: Vec<&Member>) -> Self {
         let total = |name: &str| {
             members.iter().map(|member| member.allocatable.get(name).as_ten_thousandths()).sum::<i128>()
         };
-        let price: Price = members.iter().map(|member| found.offerings[member.pool].price).sum();
+        let price: Price = members.iter().map(|member| fleet.offerings[member.pool].price).sum();
         Self {
             nodes: members.len(),
             cpu: total("cpu") as f64 / 1e4,
             memory: (total("memory") / 10_000) as u64,
-            price: found.has_prices.then_some(price.0 as f64 / 1e6),
+            price: fleet.has_prices.then_some(price.0 as f64 / 1e6),
         }
     }
 

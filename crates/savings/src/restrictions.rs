@@ -1,65 +1,188 @@
-//! Machines that are cheaper because they are different. Any autoscaler would save with them, so they are shown apart.
+//! What the headline keeps as it was, so that only the autoscaler differs. Any autoscaler would save by lifting these.
 
+use crate::fleet::Fleet;
 use crate::other_types::capacity_of;
-use crate::pools::Found;
-use ostler_catalogue::Capacity;
-use ostler_model::Offering;
-use ostler_model::kube::{ARCH, node_labels};
+use crate::pools::NODES_MAX;
+use ostler_model::kube::{ARCH, PodSpec, architecture};
+use ostler_model::{Offering, PoolKind};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-/// A way in which a machine can be cheaper.
+/// Only simulated nodes have this label. A pod selects the class of the machine on which it really ran.
+pub(crate) const CLASS: &str = "ostler.dev/machine-class";
+const BURSTABLE: [&str; 9] =
+    ["t1.", "t2.", "t3.", "t3a.", "t4g.", "Standard_B", "e2-micro", "e2-small", "e2-medium"];
+
+/// The JSON names each by the machines that Ostler may have once it is lifted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Bargain {
-    /// It can be taken away.
+pub enum Restriction {
+    /// A node group keeps the smallest size that it had.
+    #[serde(rename = "below_minimums")]
+    Minimums,
+    /// A pool gets only the types that it had.
+    #[serde(rename = "other_types")]
+    Types,
+    /// A pod keeps its capacity type.
     Spot,
-    /// It needs other images.
+    /// A pod keeps its architecture.
     Arm,
-    /// It cannot use its cores all the time.
+    /// A pod runs on a burstable machine only if it did.
     Burstable,
+    /// Work that waited for longer than a launch takes, as at a maximum or a quota, waits under Ostler too.
+    #[serde(rename = "for_waiting_work")]
+    Waits,
 }
 
-impl Bargain {
-    pub(crate) const ALL: [Self; 3] = [Self::Spot, Self::Arm, Self::Burstable];
+impl Restriction {
+    pub const OF_CLASS: [Self; 3] = [Self::Spot, Self::Arm, Self::Burstable];
 
-    pub(crate) const fn name(self) -> &'static str {
+    /// Begins the line that shows the result without it.
+    pub const fn when_lifted(self) -> &'static str {
         match self {
-            Self::Spot => "spot",
-            Self::Arm => "Arm",
-            Self::Burstable => "burstable",
+            Self::Minimums => "Also without minimum sizes",
+            Self::Types => "Also with other instance types",
+            Self::Spot => "Also with more spot machines",
+            Self::Arm => "Also with more Arm machines",
+            Self::Burstable => "Also with more burstable machines",
+            Self::Waits => "Also with nodes for the work that waited",
         }
     }
 
-    fn describes(self, offering: &Offering) -> bool {
+    fn class_of(self, offering: &Offering) -> Option<&str> {
+        let name = &offering.instance_type;
         match self {
-            Self::Spot => capacity_of(&offering.labels) == Capacity::Spot,
-            Self::Arm => node_labels(offering).get(ARCH).is_some_and(|arch| &**arch == "arm64"),
-            Self::Burstable => {
-                let families =
-                    ["t1.", "t2.", "t3.", "t3a.", "t4g.", "Standard_B", "e2-micro", "e2-small", "e2-medium"];
-                families.iter().any(|family| offering.instance_type.starts_with(family))
+            Self::Spot => Some(capacity_of(&offering.labels).name()),
+            Self::Arm => {
+                offering.labels.get(ARCH).map(|arch| &**arch).or_else(|| architecture(name)).or(Some("amd64"))
+            }
+            Self::Burstable => BURSTABLE.iter().any(|family| name.starts_with(family)).then_some("burstable"),
+            Self::Minimums | Self::Types | Self::Waits => None,
+        }
+    }
+}
+
+/// Names all that the restrictions tell apart, such as `spot.arm64`.
+pub fn class_of(offering: &Offering, kept: &[Restriction]) -> String {
+    Vec::from_iter(kept.iter().filter_map(|one| one.class_of(offering))).join(".")
+}
+
+/// Keeps the pod on machines of the offering's class, if the fleet has several classes.
+pub fn keep_class(spec: &mut PodSpec, offering: &Offering) {
+    if let Some(class) = offering.labels.get(CLASS) {
+        spec.node_selector.insert(CLASS.into(), class.clone());
+    }
+}
+
+impl Fleet {
+    /// The restrictions that can make a difference here, in the order in which they are lifted.
+    pub fn restrictions(&self) -> Vec<Restriction> {
+        let has_minimums = self.minimums.values().any(|&nodes| nodes > 0);
+        let mut all = Vec::from_iter(has_minimums.then_some(Restriction::Minimums));
+
+        all.extend((!self.similar.is_empty()).then_some(Restriction::Types));
+        all.extend(
+            Restriction::OF_CLASS.into_iter().filter(|&one| self.has_prices && self.has_several_classes(one)),
+        );
+        all
+    }
+
+    /// The fleet from which Ostler may choose. Its offerings keep their places.
+    #[must_use]
+    pub fn keeping(&self, kept: &[Restriction]) -> Self {
+        let mut fleet = self.clone();
+        let similar = std::mem::take(&mut fleet.similar);
+        if !kept.contains(&Restriction::Types) {
+            fleet.offerings.extend(similar);
+        }
+
+        if !self.is_configured {
+            fleet.share_bounds();
+        }
+        if kept.contains(&Restriction::Minimums) {
+            fleet.keep_sizes();
+        }
+        if kept.iter().any(|&one| fleet.has_several_classes(one)) {
+            fleet.label_classes(kept);
+            fleet.offer_missing_classes();
+            fleet.leave_room_for_overflow();
+        }
+        fleet
+    }
+
+    fn has_several_classes(&self, restriction: Restriction) -> bool {
+        let in_use = self.members.values().map(|&place| &self.offerings[place]);
+        let open = self.offerings.iter().chain(&self.similar).filter(|offering| offering.max > 0);
+        let for_pods = in_use.chain(open).filter(|offering| offering.node.is_some());
+
+        BTreeSet::from_iter(for_pods.map(|offering| restriction.class_of(offering))).len() > 1
+    }
+
+    /// Only such pools can have one minimum for all offerings. The engine also skips their needless offerings.
+    fn share_bounds(&mut self) {
+        for offering in self.offerings.iter_mut().filter(|offering| !offering.pool.is_plain()) {
+            let pool = offering.pool_mut();
+            pool.kind = PoolKind::Catalogue;
+            pool.max = Some(NODES_MAX);
+        }
+    }
+
+    fn keep_sizes(&mut self) {
+        let minimum = |name: &str| self.minimums.get(name).copied().unwrap_or(0);
+        for offering in &mut self.offerings {
+            offering.min = minimum(offering.id.as_str());
+            if offering.pool.is_plain() {
+                continue;
+            }
+
+            let size = minimum(offering.pool.name.as_str());
+            offering.pool_mut().min = size;
+            if self.unmanaged.contains(offering.pool.name.as_str()) {
+                offering.max = size;
+                offering.pool_mut().max = Some(size);
             }
         }
     }
 
-    /// Its offerings that could grow in pools where most nodes are not like that, each with its number of nodes.
-    pub(crate) fn unlike_offerings(self, found: &Found) -> BTreeMap<usize, u32> {
-        let is_such: Vec<bool> = found.offerings.iter().map(|offering| self.describes(offering)).collect();
-        let mut nodes = vec![0; found.offerings.len()];
-        let mut majority: BTreeMap<&str, i64> = BTreeMap::new();
-        for &offering in found.members.values() {
-            nodes[offering] += 1;
-            *majority.entry(found.offerings[offering].pool.name.as_str()).or_default() +=
-                if is_such[offering] { 1 } else { -1 };
+    fn label_classes(&mut self, kept: &[Restriction]) {
+        for offering in &mut self.offerings {
+            let class = class_of(offering, kept);
+            offering.labels.insert(CLASS.into(), class.into());
         }
+    }
 
-        let is_unlike = |&n: &usize| {
-            let offering = &found.offerings[n];
-            is_such[n]
-                && offering.max > nodes[n]
-                && majority.get(offering.pool.name.as_str()).is_none_or(|&lead| lead <= 0)
+    /// Cheap pools are often at their maximum. A pod that does not fit there would really take a dearer node, but here it
+    /// must keep its class.
+    fn leave_room_for_overflow(&mut self) {
+        let is_cheap = |offering: &Offering| {
+            ["spot", "arm64", "burstable"].iter().any(|name| offering.labels[CLASS].contains(name))
         };
-        (0..found.offerings.len()).filter(is_unlike).map(|n| (n, nodes[n])).collect()
+        let used = self.members.values().map(|&place| &self.offerings[place]).filter(|one| is_cheap(one));
+        let pools = BTreeSet::from_iter(used.map(|offering| offering.pool.name.clone()));
+
+        for offering in self.offerings.iter_mut().filter(|one| one.max > 0 && pools.contains(&one.pool.name))
+        {
+            offering.max = offering.max.saturating_add(1);
+            offering.pool_mut().max = offering.pool.max.map(|max| max.saturating_add(1));
+        }
+    }
+
+    /// If a file allows only spot machines, say, the on-demand types that ran must stay available to their pods.
+    fn offer_missing_classes(&mut self) {
+        let configured = self.offerings.iter().enumerate().filter(|(place, _)| !self.former.contains(place));
+        let open =
+            Vec::from_iter(configured.map(|(_, offering)| offering).filter(|offering| offering.max > 0));
+        let has_successor = |old: &Offering| {
+            let is_pool_gone = open.iter().all(|new| new.pool.name != old.pool.name);
+            let mut successors = open.iter().filter(|new| is_pool_gone || new.pool.name == old.pool.name);
+            successors.any(|new| new.labels.get(CLASS) == old.labels.get(CLASS))
+        };
+
+        let missing =
+            Vec::from_iter(self.former.iter().copied().filter(|&old| !has_successor(&self.offerings[old])));
+        for place in missing {
+            self.former.remove(&place);
+            self.offerings[place].max = NODES_MAX;
+        }
     }
 }

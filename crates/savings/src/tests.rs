@@ -182,8 +182,8 @@ fn a_node_that_another_autoscaler_removes_stays_for_that_reason() {
 fn destination(mut question: Question) -> String {
     let others = &mut Arc::make_mut(&mut question.cluster).nodes[1..];
     others.iter_mut().for_each(|node| node.held = Some("an annotation".into()));
-    let found = crate::pools::find(&question, &price);
-    let mut world = World::new(question, &found);
+    let fleet = crate::pools::find(&question, &price);
+    let mut world = World::new(question, &fleet);
     world.step();
     world.cluster.pods[0].node.as_ref().expect("it has a node").to_string()
 }
@@ -342,4 +342,38 @@ fn pods_that_leave_the_comparison_are_counted() {
     let mut expendable = question(&[(4, 1); 3]);
     Arc::make_mut(&mut expendable.cluster).specs[0].priority = -100;
     assert_eq!(run(expendable).omissions(), ["Expendable pods that would have no node: 3"]);
+}
+
+#[test]
+fn a_node_group_keeps_its_size_in_the_headline() {
+    let mut question = question(&[(4, 1); 4]);
+    for node in &mut Arc::make_mut(&mut question.cluster).nodes {
+        node.labels.retain(|key, _| &**key != "karpenter.sh/nodepool");
+    }
+
+    let savings = run(question);
+    assert_eq!(savings.headline(), savings.now);
+    assert_eq!(savings.additions(), ["Also without minimum sizes: 0.40 for 1 node (75% less)"]);
+}
+
+#[test]
+fn the_headline_moves_no_pod_to_a_spot_node() {
+    let mut question = question(&[(4, 2); 2]);
+    Arc::make_mut(&mut question.cluster).nodes[0]
+        .labels
+        .insert("karpenter.sh/capacity-type".into(), "spot".into());
+
+    let savings = run(question);
+    assert_eq!((savings.headline().nodes, savings.ostler.nodes), (2, 1));
+}
+
+#[test]
+fn a_saving_by_less_work_gets_no_percentage() {
+    let mut question = question(&[(4, 4); 2]);
+    let cluster = Arc::make_mut(&mut question.cluster);
+    cluster.specs.push(PodSpec { priority: -100, ..cluster.specs[0].clone() });
+    cluster.pods[..4].iter_mut().for_each(|pod| pod.spec = 1);
+
+    let expected = "Now 2 nodes; with Ostler 1 node, but on those not all work would have run (50% of the requested CPU)";
+    assert_eq!(run(question).summary(), expected);
 }

@@ -1,10 +1,12 @@
 //! A copy of a cluster in which every plan comes true at once: launched nodes are ready, and drained ones gone.
 
 use crate::Question;
-use crate::pools::Found;
+use crate::fleet::Fleet;
+use crate::restrictions::{CLASS, keep_class};
+use crate::usage::Usage;
 use ostler_kube_sim::{ClosedNodes, nodes, schedule};
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::kube::{Cluster, KubeNode, Pod, Share, ZoneLabels};
+use ostler_model::kube::{Cluster, KubeNode, Pod, PodSpec, Share, ZoneLabels};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeId, NodeKind, NodeStatus, Observed,
     Offering, Price, Resources, WorkloadPolicy, WorkloadState,
@@ -39,6 +41,8 @@ pub(crate) struct World {
     /// Pods that were pending from the start, and are left out.
     pub(crate) ignored: usize,
     pub(crate) report: Option<Report>,
+    /// What the pods on the nodes of the pools requested at the start.
+    pub(crate) initial_usage: Usage,
     pending: usize,
     may_remove: bool,
     is_replacing: bool,
@@ -46,7 +50,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(question: Question, found: &Found) -> Self {
+    pub(crate) fn new(question: Question, fleet: &Fleet) -> Self {
         let Question { now, mut cluster, mut policy, .. } = question;
         // What only paces the changes is taken out, so that a large cluster needs few plans. What forbids them stays.
         if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
@@ -55,7 +59,7 @@ impl World {
             kube.budgets.retain(|budget| {
                 matches!(budget.nodes, Share::Count(0) | Share::Percent(0)) && budget.windows.is_empty()
             });
-            kube.pools.extend(found.rules.clone());
+            kube.pools.extend(fleet.rules.clone());
             kube.pools.values_mut().for_each(|rules| (rules.unneeded, rules.max_age) = (None, None));
         }
         policy.ownership.shared.clear();
@@ -64,28 +68,35 @@ impl World {
         let state = Arc::make_mut(&mut cluster);
         state.pods.retain(|pod| pod.node.is_some() && !pod.terminating);
         state.requests.clear();
+        keep_conditions(state, fleet);
+        use_real_daemon_requests(state);
+        if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
+            kube.schedulers
+                .extend(state.pods.iter().map(|pod| state.specs[pod.spec as usize].scheduler.clone()));
+        }
         let snapshot = Snapshot {
             now,
-            workload: found
+            workload: fleet
                 .offerings
                 .first()
                 .map_or_else(|| WORKLOAD.into(), |offering| offering.pool.workload.clone()),
-            offerings: policy.offerings_at(&found.offerings, now),
+            offerings: policy.offerings_at(&fleet.offerings, now),
             policy,
-            memory: Memory { serial: found.members.len() as u64, ..Memory::default() },
+            memory: Memory { serial: fleet.members.len() as u64, ..Memory::default() },
             state: None,
             listings: BTreeMap::new(),
             reports: Vec::new(),
             instances: Vec::new(),
         };
         let members =
-            cluster.nodes.iter().filter_map(|node| Some((node, *found.members.get(&node.id)?))).zip(1..);
+            cluster.nodes.iter().filter_map(|node| Some((node, *fleet.members.get(&node.id)?))).zip(1..);
         let members = members
             .map(|((node, offering), serial)| {
                 (node.id.clone(), Member::new(&snapshot, node, offering, serial))
             })
             .collect();
         Self {
+            initial_usage: requests(&cluster, &members).sum(),
             snapshot,
             cluster,
             members,
@@ -269,5 +280,56 @@ impl Member {
             .transition(&Event::NodeUp { node: node.id.clone() }, snapshot.now)
             .expect("an adopted machine may come up");
         Self { pool: offering, allocatable: node.allocatable.clone(), record }
+    }
+}
+
+/// The requests of each pod on these nodes, without the pods of DaemonSets.
+pub(crate) fn requests(cluster: &Cluster, members: &BTreeMap<NodeId, Member>) -> impl Iterator<Item = Usage> {
+    let counts =
+        |pod: &&Pod| pod.is_movable() && pod.node.as_ref().is_some_and(|node| members.contains_key(node));
+    cluster.pods.iter().filter(counts).map(|pod| Usage::of(&cluster.specs[pod.spec as usize].requests))
+}
+
+/// Pods keep their class of machine. A node that somebody has cordoned stays, since no autoscaler decides about it.
+fn keep_conditions(cluster: &mut Cluster, fleet: &Fleet) {
+    let offering_of = |node: &NodeId| Some(&fleet.offerings[*fleet.members.get(node)?]);
+    for node in &mut cluster.nodes {
+        if let Some(class) = offering_of(&node.id).and_then(|offering| offering.labels.get(CLASS)) {
+            node.labels.insert(CLASS.into(), class.clone());
+        }
+        if node.unschedulable {
+            node.held.get_or_insert_with(|| "it is cordoned".into());
+        }
+    }
+
+    let mut copies = BTreeMap::new();
+    for pod in cluster.pods.iter_mut().filter(|pod| pod.is_movable()) {
+        let Some(offering) = pod.node.as_ref().and_then(offering_of) else { continue };
+        let Some(class) = offering.labels.get(CLASS) else { continue };
+
+        pod.spec = *copies.entry((pod.spec, class)).or_insert_with(|| {
+            let mut spec = cluster.specs[pod.spec as usize].clone();
+            keep_class(&mut spec, offering);
+            cluster.specs.push(spec);
+            cluster.specs.len() as u32 - 1
+        });
+    }
+}
+
+/// A LimitRange or a VerticalPodAutoscaler may give the pods of a DaemonSet other requests than its template has.
+fn use_real_daemon_requests(cluster: &mut Cluster) {
+    for daemon in &mut cluster.daemons {
+        let Some((namespace, name)) = daemon.name.split_once('/') else { continue };
+        let is_its =
+            |pod: &&Pod| pod.is_of_node() && pod.owner.as_ref().is_some_and(|owner| *owner.name == *name);
+        let specs = cluster.pods.iter().filter(is_its).map(|pod| &cluster.specs[pod.spec as usize]);
+        let largest = specs.filter(|spec| *spec.namespace == *namespace).map(|spec| &spec.requests).max();
+
+        let template = &cluster.specs[daemon.spec as usize];
+        if let Some(requests) = largest.filter(|requests| **requests != template.requests) {
+            let real = PodSpec { requests: requests.clone(), ..template.clone() };
+            daemon.spec = cluster.specs.len() as u32;
+            cluster.specs.push(real);
+        }
     }
 }

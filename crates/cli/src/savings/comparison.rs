@@ -1,17 +1,22 @@
-//! A recorded time as it was and as it would have been: the JSON, and the words that the text and the page share.
+//! A recorded time as it was and as it would have been, which is also the JSON of `ostler savings --from`.
 
-use crate::out::Out;
-use crate::table::table;
-use ostler_console::utc;
+use super::simulations;
 use ostler_model::{Millis, Timestamp, WorkloadId};
-use ostler_savings::difference;
-use ostler_sim::recorded::{Gap, History, Outcome};
+use ostler_savings::Restriction;
+use ostler_sim::recorded::{Gap, History, Outcome, Sources, Trial};
 use ostler_wire::changes::Kind;
 use serde::Serialize;
-use std::io;
+
+/// An amount below this share of the actual bill is not worth a line.
+const NEGLIGIBLE: f64 = 0.005;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Comparison {
+    pub(super) cluster: String,
+    pub(super) currency: Option<String>,
+    /// The pools and settings are those of a file or of the recording, and not the defaults.
+    #[serde(skip)]
+    pub(super) has_settings: bool,
     pub(super) workload: WorkloadId,
     pub(super) kind: Kind,
     pub(super) from: Timestamp,
@@ -24,6 +29,10 @@ pub(super) struct Comparison {
     pub(super) actual: Outcome,
     /// The first is the headline.
     pub(super) rows: Vec<Row>,
+    /// The headline with one restriction lifted after the other, where that makes a difference.
+    pub(super) additions: Vec<Addition>,
+    /// Where the saving of the headline comes from.
+    pub(super) sources: Option<Sources>,
     /// What the figures leave out or assume, a sentence each.
     pub(super) left_out: Vec<String>,
     /// Where the prices are from.
@@ -34,22 +43,29 @@ pub(super) struct Comparison {
 pub(super) struct Row {
     /// `Ostler`, or the file of `--compare`.
     pub(super) name: String,
-    /// No pool has more spot, Arm or burstable nodes than it had, unless most of its nodes were such.
+    /// Work stays on spot, Arm and burstable machines or off them, as it was.
     pub(super) like_machines: bool,
+    /// Why its bill cannot be compared with the actual one.
+    pub(super) caveat: Option<String>,
     #[serde(flatten)]
     pub(super) outcome: Outcome,
 }
 
-impl Row {
-    fn label(&self) -> String {
-        if self.like_machines { self.name.clone() } else { format!("{} + spot, Arm, burstable", self.name) }
-    }
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Addition {
+    pub(super) machines: Restriction,
+    pub(super) caveat: Option<String>,
+    #[serde(flatten)]
+    pub(super) outcome: Outcome,
 }
 
 impl Comparison {
     pub(super) fn new(history: &History, actual: Outcome) -> Self {
         let shortened = "The recording is too long or has too many pods or tasks, so its end is not used";
         Self {
+            cluster: history.workload.to_string(),
+            currency: None,
+            has_settings: false,
             workload: history.workload.clone(),
             kind: history.kind,
             from: history.start,
@@ -59,149 +75,59 @@ impl Comparison {
             step: Millis(0),
             actual,
             rows: Vec::new(),
+            additions: Vec::new(),
+            sources: None,
             left_out: history.is_shortened.then(|| shortened.to_owned()).into_iter().collect(),
             prices: Vec::new(),
         }
     }
 
-    /// The actual side and all rows, each with its name.
-    pub(super) fn sides(&self) -> Vec<(String, &Outcome)> {
-        let rows = self.rows.iter().map(|row| (row.label(), &row.outcome));
-        [("Actual".to_owned(), &self.actual)].into_iter().chain(rows).collect()
+    pub(super) fn matters(&self, amount: f64) -> bool {
+        amount.abs() >= NEGLIGIBLE * self.actual.amount()
     }
 
-    pub(super) fn headline(&self) -> String {
-        let Some(row) = self.rows.first() else { return "There are no nodes to compare.".to_owned() };
-        let length = span(self.recorded);
-        let actual = self.actual.amount();
-        let ostler = row.outcome.amount();
-        let (verb, unit) = if self.actual.cost.is_some() { ("cost", "") } else { ("had", " core-hours") };
+    /// Adds the rows of one configuration. The first configuration also gives the lines below the headline.
+    pub(super) fn simulate(&mut self, name: &str, trial: &Trial<'_>) {
+        let restrictions = trial.restrictions();
+        let outcomes = self.outcomes(name, trial, &restrictions);
+        let caveat = |outcome: &Outcome| outcome.caveat(&self.actual, trial.history);
 
-        let start = format!("In {length}, the nodes {verb} {}{unit}", amount(actual));
-        let change = difference(actual, ostler);
-        if change.ends_with("more") {
-            return format!("{start}. Ostler would have cost more: {} ({change})", amount(ostler));
-        }
-
-        let caveat = if self.serves_less(row) { ", but not all work would have run" } else { "" };
-        format!("{start}; with Ostler {} ({change}){caveat}", amount(ostler))
-    }
-
-    fn serves_less(&self, row: &Row) -> bool {
-        row.outcome.unserved > self.actual.unserved
-    }
-
-    /// What must be read beside the headline, a sentence each.
-    pub(super) fn qualifications(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        if let Some(row) = self.rows.get(1).filter(|row| !row.like_machines) {
-            let change = difference(self.actual.amount(), row.outcome.amount());
-            lines.push(format!(
-                "Also with more spot, Arm or burstable machines: {} ({change})",
-                amount(row.outcome.amount())
-            ));
-        }
-        if let Some(row) = self.rows.first().filter(|row| self.serves_less(row)) {
-            let what = if self.kind == Kind::Kubernetes { "Pods" } else { "Requests" };
-            let Outcome { unserved, .. } = row.outcome;
-            lines.push(format!(
-                "{what} that would never have got a node: {unserved}, against {}",
-                self.actual.unserved
-            ));
-        }
-        if !self.gaps.is_empty() {
-            let missing = Millis(self.gaps.iter().map(|gap| gap.to.since(gap.from).0).sum());
-            let percent = self.recorded.0 * 100 / (self.recorded.0 + missing.0).max(1);
-            let count = self.gaps.len();
-            lines.push(format!(
-                "Gaps, left out of the comparison: {count}, of {} in all. {percent}% of the time is used",
-                span(missing)
-            ));
-        }
-        lines.extend(self.left_out.iter().cloned());
-        lines
-    }
-
-    /// The heads of the table, and its rows. A column that nothing has a figure for is left out.
-    pub(super) fn table(&self) -> (Vec<&'static str>, Vec<Vec<String>>) {
-        let all: Vec<_> = self.sides().into_iter().map(|(name, outcome)| self.cells(name, outcome)).collect();
-        let is_shown = |&column: &usize| all.iter().any(|row| row[column].1.is_some());
-        let columns: Vec<usize> = (0..all[0].len()).filter(is_shown).collect();
-
-        let heads = columns.iter().map(|&column| all[0][column].0).collect();
-        let text = |cell: &Option<String>| cell.clone().unwrap_or_else(|| "-".to_owned());
-        (heads, all.iter().map(|row| columns.iter().map(|&column| text(&row[column].1)).collect()).collect())
-    }
-
-    fn cells(&self, name: String, outcome: &Outcome) -> [(&'static str, Option<String>); 11] {
-        let is_comparable =
-            !std::ptr::eq(outcome, &self.actual) && outcome.cost.is_some() == self.actual.cost.is_some();
-        [
-            ("Settings", Some(name)),
-            ("Cost", outcome.cost.map(amount)),
-            ("Change", is_comparable.then(|| difference(self.actual.amount(), outcome.amount()))),
-            ("Node-hours", Some(amount(outcome.node_hours))),
-            ("Core-hours", outcome.cost.is_none().then(|| amount(outcome.core_hours))),
-            ("Launches", Some(outcome.launches.to_string())),
-            ("Evictions", outcome.evictions.map(|count| count.to_string())),
-            ("Wait (mean)", Some(span(outcome.wait_mean))),
-            ("Wait (95 %)", Some(span(outcome.wait_p95))),
-            ("Wait (max)", Some(span(outcome.wait_max))),
-            ("Unserved", Some(outcome.unserved.to_string())),
-        ]
-    }
-
-    pub(super) fn footnotes(&self) -> Vec<String> {
-        let mut lines = vec![format!("Recorded from {} to {}.", utc(self.from), utc(self.to))];
-        lines.extend(self.prices.iter().map(|source| format!("Prices: {source}")));
-        let billing = match self.kind {
-            Kind::Kubernetes => "Nodes are billed while they exist in the cluster.",
-            Kind::Ray => {
-                "Workers are billed with their boot, and the head not at all. Tasks come when they did, whatever they depend on."
+        let headline = &outcomes[0];
+        let mut additions: Vec<Addition> = Vec::new();
+        for (&machines, outcome) in restrictions.iter().zip(&outcomes[1..]) {
+            let before = additions.last().map_or(headline, |last| &last.outcome);
+            if self.matters(outcome.amount() - before.amount()) {
+                additions.push(Addition { machines, caveat: caveat(outcome), outcome: outcome.clone() });
             }
-            Kind::Polars => "Workers are billed with their boot.",
-        };
-        lines.push(format!("{billing} Spot interruptions and refused launches are not played."));
-        lines
-    }
+        }
 
-    pub(super) fn show(&self, has_settings: bool, out: &mut Out) -> io::Result<()> {
-        out.heading(&self.headline())?;
-        out.lines(self.qualifications())?;
         if self.rows.is_empty() {
-            return Ok(());
+            let has_sources = caveat(headline).is_none() && self.kind != Kind::Polars;
+            self.sources = has_sources.then(|| Sources::of(&self.actual, headline));
+            self.additions.clone_from(&additions);
         }
 
-        let (heads, rows) = self.table();
-        let heads: Vec<String> = heads.iter().map(|head| head.to_uppercase()).collect();
-        out.line("")?;
-        out.lines(table(2, &heads.iter().map(String::as_str).collect::<Vec<_>>(), &rows))?;
-        out.line("")?;
-        out.lines(self.footnotes())?;
-        if self.actual.cost.is_none() {
-            out.line("To compare costs, pass --prices, or give each pool a price.")?;
-        }
-        if !has_settings {
-            out.line("This uses the types that ran, on AWS also similar ones, and Ostler's defaults. -f uses the pools and settings of a file.")?;
-        }
-        Ok(())
+        let row = |outcome: &Outcome, like_machines| Row {
+            name: name.to_owned(),
+            like_machines,
+            caveat: caveat(outcome),
+            outcome: outcome.clone(),
+        };
+        let on_any_machines = additions.iter().rfind(|one| Restriction::OF_CLASS.contains(&one.machines));
+        self.rows.push(row(headline, true));
+        self.rows.extend(on_any_machines.map(|one| row(&one.outcome, false)));
     }
-}
 
-/// With enough digits for a short recording.
-pub(super) fn amount(value: f64) -> String {
-    if value < 1.0 { format!("{value:.4}") } else { format!("{value:.2}") }
-}
+    /// The outcome within all restrictions, and then with one more lifted each time.
+    fn outcomes(&mut self, name: &str, trial: &Trial<'_>, restrictions: &[Restriction]) -> Vec<Outcome> {
+        let trials =
+            Vec::from_iter((0..=restrictions.len()).map(|lifted| trial.keeping(&restrictions[lifted..])));
+        let all = simulations::run(&trials, self.actual.node_hours);
 
-/// Rounded down to its two largest units.
-pub(super) fn span(span: Millis) -> String {
-    let seconds = span.0 / 1000;
-    let ((large, unit), (rest, smaller)) = match seconds {
-        0..10 => return format!("{:.1} s", span.0 as f64 / 1000.0),
-        10..120 => return format!("{seconds} s"),
-        120..3600 => ((seconds / 60, "min"), (seconds % 60, "s")),
-        3600..172_800 => ((seconds / 3600, "h"), (seconds / 60 % 60, "min")),
-        _ => ((seconds / 86_400, "days"), (seconds / 3600 % 24, "h")),
-    };
-    if rest == 0 { format!("{large} {unit}") } else { format!("{large} {unit} {rest} {smaller}") }
+        self.step = all[0].step;
+        if let Some(fault) = all.iter().find_map(|played| played.fault.as_ref()) {
+            self.left_out.push(format!("With {name}, a plan failed. This is a bug in Ostler: {fault}"));
+        }
+        all.into_iter().flat_map(|played| played.outcomes).collect()
+    }
 }

@@ -1,7 +1,7 @@
 //! The report as one HTML file. It has no script and loads nothing, so it can be sent by mail.
 
-use super::comparison::{Comparison, amount};
-use ostler_console::utc;
+use super::comparison::Comparison;
+use super::wording::{amount, date};
 use ostler_model::Millis;
 use ostler_sim::recorded::{Outcome, time_after};
 use std::collections::BTreeSet;
@@ -20,9 +20,9 @@ const HEIGHT: f64 = 280.0;
 const GAPS_MAX: usize = 200;
 
 pub(super) fn html(comparison: &Comparison) -> String {
-    let workload = escaped(comparison.workload.as_str());
+    let cluster = escaped(&comparison.cluster);
     let mut body = format!(
-        "<p class=\"muted\">ostler savings · {workload}</p>\n<h1>{}</h1>\n",
+        "<p class=\"muted\">{cluster} · a simulation by Ostler</p>\n<h1>{}</h1>\n",
         escaped(&comparison.headline())
     );
     body += &list("qualifications", &comparison.qualifications());
@@ -31,6 +31,11 @@ pub(super) fn html(comparison: &Comparison) -> String {
         let has_prices = comparison.actual.cost.is_some();
         let (heads, rows) = comparison.table();
         body += &table("comparison", "Side by side", &heads, &rows);
+        let findings = comparison.findings();
+        if !findings.is_empty() {
+            body += "<h2>Where the money goes</h2>\n";
+            body += &list("findings", &findings);
+        }
         body += &chart(comparison, if has_prices { "Cost per hour" } else { "Cores" });
         body += &pools(comparison, has_prices);
     }
@@ -41,7 +46,7 @@ pub(super) fn html(comparison: &Comparison) -> String {
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
-         <title>What Ostler would have cost: {workload}</title>\n<style>\n{STYLE}</style>\n</head>\n\
+         <title>What Ostler would have cost: {cluster}</title>\n<style>\n{STYLE}</style>\n</head>\n\
          <body>\n<main>\n{body}</main>\n</body>\n</html>\n"
     )
 }
@@ -93,7 +98,12 @@ fn pools(comparison: &Comparison, has_prices: bool) -> String {
 
     let heads: Vec<&str> = ["Pool"].into_iter().chain(sides.iter().map(|(name, _)| name.as_str())).collect();
     let rows: Vec<Vec<String>> = names.into_iter().map(row).collect();
-    table("pools", if has_prices { "Cost by pool" } else { "Node-hours by pool" }, &heads, &rows)
+    let what = if has_prices { "Cost" } else { "Node-hours" };
+    table("pools", &format!("{what} by pool{}", in_currency(comparison)), &heads, &rows)
+}
+
+fn in_currency(comparison: &Comparison) -> String {
+    comparison.currency.as_ref().map(|currency| format!(", in {currency}")).unwrap_or_default()
 }
 
 fn chart(comparison: &Comparison, what: &str) -> String {
@@ -102,7 +112,7 @@ fn chart(comparison: &Comparison, what: &str) -> String {
     let highest = sides.iter().flat_map(|(_, outcome)| &outcome.over_time).copied().fold(0.0, f64::max);
     let tick = round_up(highest / 4.0);
 
-    let title = format!("{what} over time");
+    let title = format!("{what} over time{}", in_currency(comparison));
     let mut html = section("chart", &title);
     let size = format!("0 0 {} {}", LEFT + WIDTH + 10.0, TOP + HEIGHT + 30.0);
     let _ = writeln!(
@@ -150,9 +160,9 @@ fn axes(comparison: &Comparison, tick: f64) -> String {
     }
 
     let x = |after: Millis| LEFT + WIDTH * after.0 as f64 / comparison.recorded.0.max(1) as f64;
-    for (halves, anchor) in [(0, "start"), (1, "middle"), (2, "end")] {
-        let after = Millis(comparison.recorded.0 * halves / 2);
-        let time = utc(time_after(comparison.from, &comparison.gaps, after));
+    for (quarters, anchor) in (0..).zip(["start", "middle", "middle", "middle", "end"]) {
+        let after = Millis(comparison.recorded.0 * quarters / 4);
+        let time = date(time_after(comparison.from, &comparison.gaps, after), "%a %-d %b, %H:%M");
         let _ = writeln!(
             svg,
             "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"{anchor}\">{time}</text>",

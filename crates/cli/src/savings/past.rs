@@ -1,19 +1,21 @@
 //! `ostler savings --from`: what a recorded time cost, and what it would have cost under Ostler.
 
-use super::comparison::{Comparison, Row};
+use super::comparison::Comparison;
 use super::{SavingsArgs, page, priced};
 use crate::args::Format;
 use crate::configuration::{self, Source};
 use crate::exit::{Exit, Trouble};
 use crate::histories::{self, Passes};
 use crate::out::Out;
-use crate::progress;
-use ostler_catalogue::Prices;
+use ostler_catalogue::{Prices, Source as PriceSource};
 use ostler_config::{Overrides, WorkloadConfig};
 use ostler_daemon::Pricing;
+use ostler_model::kube::KubeNode;
 use ostler_model::{Offering, Policy};
-use ostler_sim::recorded::{Detail, History, Outcome, PriceList, Trial, default_policy, play};
-use ostler_wire::changes::Kind;
+use ostler_sim::recorded::{History, PriceList, Trial, default_policy};
+use ostler_wire::changes::{Identity, Kind};
+use std::fs::File;
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 /// The settings of one row, and the prices that go with them.
@@ -29,8 +31,11 @@ pub(super) fn savings(
     args: &SavingsArgs,
     from: &Path,
     given: Option<&Prices>,
+    currency: Option<String>,
     out: &mut Out,
 ) -> Result<Exit, Trouble> {
+    let report_file = args.report.as_deref().filter(|path| *path != Path::new("-"));
+    report_file.map_or(Ok(()), check_writable)?;
     let recorded = histories::read(from, Passes::AsLastResort)?;
     let history = choose(&recorded.histories, args.workload.as_deref())?;
     let source = args.file.as_deref().map(Source::File).or(args.ray.as_deref().map(Source::Ray));
@@ -46,27 +51,62 @@ pub(super) fn savings(
     }
 
     let mut comparison = Comparison::new(history, trial.actual());
+    comparison.cluster =
+        args.name.clone().unwrap_or_else(|| name(history, recorded.clusters.get(&history.workload), &nodes));
+    comparison.has_settings = source.is_some() || history.setup.is_some();
     comparison.prices = own.pricing.sources(&nodes);
+    comparison.currency =
+        currency.or_else(|| built_in_currency(&comparison.prices)).filter(|_| trial.fleet.has_prices);
     comparison.left_out.extend(recorded.flaws);
-    comparison.left_out.extend(trial.omissions());
+    comparison.left_out.extend(trial.keeping(&trial.restrictions()).omissions());
+
     let has_nodes = comparison.actual.node_hours > 0.0;
     if has_nodes {
-        add_rows(&mut comparison, "Ostler", &trial);
+        comparison.simulate("Ostler", &trial);
         for (path, other) in &others {
             let trial = other.with_prices(|prices| trial.with(&other.policy, &other.pools, prices));
-            add_rows(&mut comparison, &path.display().to_string(), &trial);
+            comparison.simulate(&path.display().to_string(), &trial);
         }
     }
 
     match args.format.format {
+        _ if args.report.is_some() && report_file.is_none() => out.verbatim(&page::html(&comparison))?,
         Format::Json => out.json(&comparison)?,
-        Format::Text => comparison.show(source.is_some() || history.setup.is_some(), out)?,
+        Format::Text => comparison.show(out)?,
     }
-    if let Some(path) = &args.report {
-        let unwritable = |error| Trouble::Unwritable { path: path.clone(), error };
+    if let Some(path) = report_file {
+        let unwritable = |error| Trouble::Unwritable { path: path.to_owned(), error };
         std::fs::write(path, page::html(&comparison)).map_err(unwritable)?;
     }
     Ok(if has_nodes { Exit::Done } else { Exit::No })
+}
+
+/// Leaves the path as it was, so that an earlier report survives a failure.
+fn check_writable(path: &Path) -> Result<(), Trouble> {
+    // Opening a pipe twice would end its reader.
+    if path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo()) {
+        return Ok(());
+    }
+
+    let is_new = path.symlink_metadata().is_err();
+    let opened = File::options().append(true).create(true).open(path);
+    let restored = opened.and_then(|_| if is_new { std::fs::remove_file(path) } else { Ok(()) });
+    restored.map_err(|error| Trouble::Unwritable { path: path.to_owned(), error })
+}
+
+/// A recorder in a pod has no context, but some installers label nodes with the name of their cluster.
+fn name(history: &History, cluster: Option<&Identity>, nodes: &[KubeNode]) -> String {
+    const LABELS: [&str; 2] = ["alpha.eksctl.io/cluster-name", "kubernetes.azure.com/cluster"];
+    let recorded = cluster.map(|cluster| cluster.name.as_str()).filter(|name| !name.is_empty());
+    let label = nodes.iter().find_map(|node| LABELS.into_iter().find_map(|key| node.labels.get(key)));
+
+    recorded.or(label.map(|name| &**name)).unwrap_or(history.workload.as_str()).to_owned()
+}
+
+fn built_in_currency(sources: &[String]) -> Option<String> {
+    let built_in = [PriceSource::BuiltIn, PriceSource::OnDemand].map(PriceSource::meaning);
+    (sources.contains(&built_in[0]) && sources.iter().all(|source| built_in.contains(source)))
+        .then(|| "USD".to_owned())
 }
 
 fn choose<'h>(histories: &'h [History], name: Option<&str>) -> Result<&'h History, Trouble> {
@@ -120,28 +160,4 @@ impl Settings {
             catalogue: Some(self.pricing.catalogue()),
         })
     }
-}
-
-/// The row for like machines comes first. Any autoscaler would save with spot, Arm or burstable ones.
-fn add_rows(comparison: &mut Comparison, name: &str, trial: &Trial<'_>) {
-    let outcome = played(comparison, name, trial);
-    let like = trial.on_like_machines(&outcome);
-    if let Some(like) = &like {
-        let outcome = played(comparison, name, like);
-        comparison.rows.push(Row { name: name.to_owned(), like_machines: true, outcome });
-    }
-    comparison.rows.push(Row { name: name.to_owned(), like_machines: like.is_none(), outcome });
-}
-
-fn played(comparison: &mut Comparison, name: &str, trial: &Trial<'_>) -> Outcome {
-    let what = format!("Playing row {}", comparison.rows.len() + 1);
-    progress::bar(&what, 0);
-    let mut played =
-        play(std::slice::from_ref(trial), Detail::Bill, &|percent| progress::bar(&what, percent));
-
-    comparison.step = played.step;
-    if let Some(fault) = played.fault {
-        comparison.left_out.push(format!("With {name}, a plan failed. This is a bug in Ostler: {fault}"));
-    }
-    played.outcomes.remove(0)
 }

@@ -8,7 +8,7 @@ use ostler_model::kube::{
 use ostler_model::{Millis, Observed, Quantity, Timestamp, WorkloadState};
 use ostler_planner::{Memory, Snapshot};
 use ostler_sim::kube::App;
-use ostler_wire::changes::{Differ, Frame, Header, Kind, Writer};
+use ostler_wire::changes::{Differ, Frame, Header, Identity, Kind, Writer};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -107,9 +107,14 @@ pub(crate) struct Recorder {
 impl Recorder {
     /// `number` orders the files.
     pub(crate) fn new(world: &World, kind: Kind, number: u32) -> Self {
+        Self::of_cluster(world, kind, number, "prod")
+    }
+
+    pub(crate) fn of_cluster(world: &World, kind: Kind, number: u32, name: &str) -> Self {
         let path = world.path().join(format!("recorded/prod-{number:013}.changes"));
         std::fs::create_dir_all(world.path().join("recorded")).expect("a directory");
-        let header = Header::new("prod".into(), kind, None);
+        let mut header = Header::new("prod".into(), kind, None);
+        header.cluster = Identity { id: format!("uid-of-{name}"), name: name.to_owned() };
         let writer = Writer::new(File::create(&path).expect("a file"), &header).expect("written");
         Self { path, differ: Differ::default(), writer, shadow: None }
     }

@@ -54,10 +54,16 @@ fn an_hour_side_by_side_with_another_file() {
           Ostler     0.6001  50% less  3.00        0         4          0.0 s        0.0 s        0.0 s       0
           four.yaml  0.9001  25% less  4.50        0         2          0.0 s        0.0 s        0.0 s       0
 
-        Recorded from 2026-09-21T14:13:20Z to 2026-09-21T15:13:20Z.
+        The saving of 0.5999 comes from idle nodes (0), tighter packing (0.5999) and other types (0).
+        Tied up by the wait before a removal: up to 0.2250. To free it, lower `scale_down.unneeded` or `scale_down.empty`.
+
+        Recorded from 21 September 2026, 14:13 to 21 September 2026, 15:13 (UTC).
         Prices: your own prices
-        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not played.
-        This uses the types that ran, on AWS also similar ones, and Ostler's defaults. -f uses the pools and settings of a file.
+        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not simulated.
+        Unserved work waited for longer than two boots, and never got a node.
+        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        In the first line, a pod runs on spot, Arm or burstable machines only if it did.
+        Ostler's figures are from a simulation. In live tests, its bill was off by up to 6%.
         --- exit 0
     "#]]);
 }
@@ -74,10 +80,12 @@ fn without_prices_core_hours_are_compared() {
           Actual    -         0.0667      0.2667      0         0          0.0 s        0.0 s        0.0 s       0
           Ostler    the same  0.0667      0.2667      0         0          0.0 s        0.0 s        0.0 s       0
 
-        Recorded from 2026-09-21T14:13:20Z to 2026-09-21T14:15:20Z.
-        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not played.
+        Recorded from 21 September 2026, 14:13 to 21 September 2026, 14:15 (UTC).
+        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not simulated.
+        Unserved work waited for longer than two boots, and never got a node.
         To compare costs, pass --prices, or give each pool a price.
-        This uses the types that ran, on AWS also similar ones, and Ostler's defaults. -f uses the pools and settings of a file.
+        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        Ostler's figures are from a simulation. In live tests, its bill was off by up to 6%.
         --- exit 0
     "#]]);
 }
@@ -87,8 +95,7 @@ fn it_says_when_ostler_would_have_cost_more() {
     let world = world();
     recorder(&world, 0).steady(600, &cluster(1, 3000).state());
     configure(&world, "ostler.yaml", &pool("price: 0.2, min: 2"));
-    let shown =
-        world.shown(&world.command("savings --from recorded -f ostler.yaml").output().expect("it runs"));
+    let shown = shown(&world, "savings --from recorded -f ostler.yaml");
     assert!(
         shown.starts_with("In 10 min, the nodes cost 0.0333. Ostler would have cost more: 0.06"),
         "{shown}"
@@ -105,10 +112,14 @@ fn pods_that_ostler_would_not_serve_are_named_beside_the_saving() {
         .see(300, cluster(3, 3000).state());
     recorder.finish();
     configure(&world, "ostler.yaml", &pool("price: 0.2").replace("max: 20", "max: 1"));
-    let shown =
-        world.shown(&world.command("savings --from recorded -f ostler.yaml").output().expect("it runs"));
+    let shown = shown(&world, "savings --from recorded -f ostler.yaml");
     let headline = shown.lines().next().expect("a headline");
-    assert!(headline.ends_with("less), but not all work would have run"), "{shown}");
+    assert!(
+        headline.ends_with(", but not all work would have run (34% of the requested CPU)")
+            && !shown.contains("% less"),
+        "{shown}"
+    );
+    assert!(shown.contains("ReplicaSet default/web would have waited: plain"), "{shown}");
     assert_eq!(shown.lines().nth(1), Some("Pods that would never have got a node: 2, against 0"), "{shown}");
 }
 
@@ -212,10 +223,15 @@ fn gaps_and_damaged_files_cost_only_their_own_time() {
           Actual    0.0167  -         0.0833      0         0          0.0 s        0.0 s        0.0 s       0
           Ostler    0.0200  20% more  0.1000      0         0          0.0 s        0.0 s        0.0 s       0
 
-        Recorded from 2026-09-21T14:13:20Z to 2026-09-21T14:19:20Z.
+        Tied up by the wait before a removal: up to 0.0033. To free it, lower `scale_down.unneeded` or `scale_down.empty`.
+
+        Recorded from 21 September 2026, 14:13 to 21 September 2026, 14:19 (UTC).
         Prices: your own prices
-        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not played.
-        This uses the types that ran, on AWS also similar ones, and Ostler's defaults. -f uses the pools and settings of a file.
+        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not simulated.
+        Unserved work waited for longer than two boots, and never got a node.
+        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        In the first line, a pod runs on spot, Arm or burstable machines only if it did.
+        Ostler's figures are from a simulation. In live tests, its bill was off by up to 6%.
         --- exit 0
     "#]]);
 }
@@ -271,8 +287,6 @@ fn wrong_input_is_named() {
         error: ray.yaml must have one workload of kind `kubernetes`, or one with the recorded name `prod` [OSTLER-U000]
         --- exit 2
         $ savings --from recorded --report missing/report.html
-        There are no nodes to compare.
-        No node came for waiting work, so a new one is assumed to take 1 min
         --- stderr
         error: cannot write missing/report.html: No such file or directory (os error 2) [OSTLER-U009]
         --- exit 3
@@ -299,4 +313,109 @@ fn names_stay_text_in_the_report() {
 
     let html = std::fs::read_to_string(world.path().join("report.html")).expect("it was written");
     assert!(html.contains("&lt;script&gt;&quot;&amp;") && !html.contains("<script"), "{html}");
+}
+
+fn shown(world: &World, arguments: &str) -> String {
+    world.shown(&world.command(arguments).output().expect("it runs"))
+}
+
+#[test]
+fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
+    let world = world();
+    let mut cluster = cluster(3, 1000);
+    for node in &mut cluster.0.nodes {
+        node.labels.retain(|key, _| &**key != "karpenter.sh/nodepool");
+    }
+    cluster.pod("queued", None, spec("queued", 4000));
+    recorder(&world, 0).steady(1800, &cluster.state());
+
+    world.check("savings --from recorded --prices prices.txt", expect![[r#"
+        In 30 min, the nodes cost 0.3000; with Ostler 0.3000 (the same)
+        Also without minimum sizes: 0.2001 (33% less)
+        Also with nodes for the work that waited: 0.2967, but more work would have run (132% of the requested memory)
+        Pods that waited for longer than a launch takes, and wait on both sides: 1
+        No node came for waiting work, so a new one is assumed to take 1 min
+
+          SETTINGS  COST    CHANGE    NODE-HOURS  LAUNCHES  EVICTIONS  WAIT (MEAN)  WAIT (95 %)  WAIT (MAX)  UNSERVED
+          Actual    0.3000  -         1.50        0         0          30 min       30 min       30 min      1
+          Ostler    0.3000  the same  1.50        0         0          30 min       30 min       30 min      1
+
+        Tied up by minimum sizes: up to 0.2250. To free it, lower the pool's `min`.
+
+        Recorded from 21 September 2026, 14:13 to 21 September 2026, 14:43 (UTC).
+        Prices: your own prices
+        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not simulated.
+        Unserved work waited for longer than two boots, and never got a node.
+        The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        In the first line, a pod runs on spot, Arm or burstable machines only if it did.
+        Ostler's figures are from a simulation. In live tests, its bill was off by up to 6%.
+        --- exit 0
+    "#]]);
+}
+
+#[test]
+fn an_overlap_counts_once() {
+    let world = world();
+    recorder(&world, 0).steady(60, &cluster(2, 3000).state());
+    let mut second = recorder(&world, 1);
+    second
+        .see(30, cluster(5, 3000).state())
+        .see(40, cluster(2, 3000).state())
+        .see(180, cluster(2, 3000).state());
+    second.finish();
+
+    let result = json(&world, "savings --from recorded");
+    let figures =
+        ["/recorded", "/gaps", "/actual/node_hours", "/actual/launches"].map(|at| result.pointer(at));
+    assert_eq!(json!(figures), json!([180_000, [], 0.1, 0]));
+}
+
+#[test]
+fn two_clusters_are_refused_by_name() {
+    let world = world();
+    recorder(&world, 0).steady(60, &cluster(2, 3000).state());
+    Recorder::of_cluster(&world, Kind::Kubernetes, 1, "staging").steady(90, &cluster(1, 3000).state());
+
+    world.check("savings --from recorded", expect![[r#"
+        --- stderr
+        error: recorded/prod-0000000000001.changes is of the cluster `staging` (uid-of-staging), but the files before it are of another cluster, `prod` (uid-of-prod). Give each its own directory [OSTLER-U030]
+        --- exit 3
+    "#]]);
+}
+
+#[test]
+fn prices_the_report_and_the_recording_pass_through_pipes() {
+    let world = world();
+    let recording = recorder(&world, 0).steady(10, &cluster(1, 3000).state());
+    let prices = world.path().join("prices.csv");
+    std::fs::write(&prices, "Type,Price (EUR),Note\nplain,0.2,\"two\nlines\"\n").expect("written");
+
+    let mut savings = world.command("savings --from recorded --name shop --prices - --report -");
+    let output = savings.stdin(std::fs::File::open(prices).expect("a file")).output().expect("it runs");
+    let page = String::from_utf8_lossy(&output.stdout);
+    assert!(page.starts_with("<!doctype") && page.ends_with("</html>\n"), "{}", world.shown(&output));
+    for text in ["shop · a simulation", "0.0006 EUR", "21 September 2026", "defaults", "off by"] {
+        assert!(page.contains(text), "{text}: {page}");
+    }
+
+    let archive = world.command("record recorded --export").output().expect("it runs").stdout;
+    tar::Archive::new(&archive[..]).unpack(world.path()).expect("an archive");
+    let copy = world.path().join("recording").join(recording.file_name().expect("a name"));
+    assert_eq!(std::fs::read(copy).expect("a copy"), std::fs::read(recording).expect("a file"));
+}
+
+/// `ostler record` wrote these beside a real Ray. In the newer one, the only worker has an actor without resources.
+#[test]
+fn a_ray_node_with_an_actor_is_not_saved() {
+    let world = world();
+    let samples = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../wire/tests");
+    for (sample, copy) in [("format_2/ray.changes", "old.changes"), ("format_3/ray.changes", "new.changes")] {
+        std::fs::copy(samples.join(sample), world.path().join(copy)).expect("copied");
+    }
+    let pools = "{w: {provider: cloud, max: 1, resources: {CPU: 1}}}";
+    configure(&world, "ostler.yaml", &format!("{{kind: ray, policy: {{idle_timeout: 5s}}, pools: {pools}}}"));
+
+    let text = shown(&world, "savings --from new.changes -f ostler.yaml");
+    assert!(text.contains("(the same)") && !text.contains("cannot show"), "{text}");
+    assert!(shown(&world, "savings --from old.changes").contains("cannot show which nodes hold actors"));
 }

@@ -206,7 +206,7 @@ fn ray(used: i64, waiting: u64) -> WorkloadState {
         cloud: None,
         pool: Some("cpu".into()),
         head: false,
-        status: NodeStatus::Running,
+        status: if used > 0 { NodeStatus::Running } else { NodeStatus::Idle },
         idle: Millis(0),
         total: cpus(4),
         available: cpus(4 - used),

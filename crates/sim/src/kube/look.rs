@@ -79,7 +79,7 @@ impl VirtualKube {
             ready_since: lost.unwrap_or(created_at),
             created_at,
             draining: self.draining.contains_key(&member.node),
-            held: member.held.clone(),
+            held: None,
         }
     }
 

@@ -27,8 +27,6 @@ pub(super) struct Member {
     pub(super) ready_at: Option<Timestamp>,
     /// The DaemonSets that have their pod here.
     pub(super) daemons: Vec<usize>,
-    /// Why it must not be removed, if an annotation says so.
-    pub(super) held: Option<Arc<str>>,
     /// The last time at which Ostler might give it up although pods are on it.
     pub(super) may_go_at: Option<Timestamp>,
 }
@@ -144,7 +142,6 @@ impl VirtualKube {
                 habits: habits.clone(),
                 ready_at: (!never).then(|| now + habits.boot),
                 daemons: Vec::new(),
-                held: None,
                 may_go_at: None,
             };
             if let Some(order) = take_oddity(&mut self.odd_nodes, pool) {

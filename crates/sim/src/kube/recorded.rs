@@ -1,8 +1,9 @@
 //! What the player of recordings needs of the cluster, beyond the events of a scenario.
 
 use super::VirtualKube;
-use ostler_model::kube::{Budget, KubeNode, PodSpec};
-use ostler_model::{CloudId, NodeId, Timestamp};
+use ostler_model::kube::{Budget, PodSpec};
+use ostler_model::{CloudId, Labels, NodeId, Quantity, Resources, Timestamp};
+use ostler_savings::Usage;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -13,14 +14,14 @@ impl VirtualKube {
     pub(crate) fn restore_node(
         &mut self,
         machine: &CloudId,
-        recorded: &KubeNode,
+        labels: &Labels,
+        allocatable: &Resources,
         created_at: Timestamp,
     ) -> Option<NodeId> {
         self.touch();
         let member = self.members.get_mut(machine)?;
-        member.labels.extend(recorded.labels.iter().map(|(key, value)| (key.clone(), value.clone())));
-        member.allocatable.overwrite(&recorded.allocatable);
-        member.held = recorded.held.clone();
+        member.labels.extend(labels.iter().map(|(key, value)| (key.clone(), value.clone())));
+        member.allocatable.overwrite(allocatable);
         member.ready_at = Some(created_at);
         Some(member.node.clone())
     }
@@ -35,6 +36,61 @@ impl VirtualKube {
         name
     }
 
+    /// Makes a running pod one of another app, and returns its new name. It is evicted if it outgrows its node.
+    pub(crate) fn update_pod(&mut self, now: Timestamp, pod: &str, app: &Arc<str>) -> Arc<str> {
+        let name = self.create(now, app);
+        let Some(old) = self.pods.remove(pod) else { return name };
+        let Some(member) = self.members.values().find(|member| Some(&member.node) == old.node.as_ref())
+        else {
+            return name;
+        };
+
+        let neighbours =
+            self.pods.values().filter(|other| other.node == old.node).map(|other| self.spec_of(other));
+        let others = Vec::from_iter(neighbours.chain(member.daemons.iter().map(|&n| &self.daemons[n])));
+        let fits = self.apps[app].spec.requests.iter().all(|(resource, amount)| {
+            let taken: Quantity = others.iter().map(|other| other.requests.get(resource)).sum();
+            amount <= self.spec_of(&old).requests.get(resource)
+                || taken + amount <= member.allocatable.get(resource)
+        });
+
+        match self.pods.get_mut(&name).filter(|_| fits) {
+            Some(new) => {
+                (new.node, new.created_at, new.available_at) = (old.node, old.created_at, old.available_at)
+            }
+            None => self.evictions += 1,
+        }
+        name
+    }
+
+    /// The pods that run, each with its machine, its requests and the time of its start.
+    pub(crate) fn running_pods(&self) -> impl Iterator<Item = (&CloudId, Usage, Timestamp)> {
+        let machines =
+            BTreeMap::from_iter(self.members.iter().map(|(machine, member)| (&member.node, machine)));
+        // The pods of an app follow each other, which saves most lookups.
+        let mut last: Option<(&Arc<str>, Usage)> = None;
+
+        self.pods.values().filter_map(move |pod| {
+            let known = last.filter(|(app, _)| **app == pod.app);
+            let (_, usage) =
+                *last.insert(known.unwrap_or_else(|| (&pod.app, Usage::of(&self.spec_of(pod).requests))));
+            Some((*machines.get(pod.node.as_ref()?)?, usage, pod.available_at?))
+        })
+    }
+
+    /// The pods that have waited since before this time, each with its controller as `KIND NAMESPACE/NAME`, and its spec.
+    pub(crate) fn waiting_since(&self, time: Timestamp) -> impl Iterator<Item = (&str, String, &PodSpec)> {
+        let waiting = self.pods.iter().filter(move |(_, pod)| pod.node.is_none() && pod.created_at < time);
+        waiting.map(|(name, pod)| {
+            let spec = self.spec_of(pod);
+            let owner = match &self.apps[&pod.app].controller {
+                Some(owner) => format!("{} {}/{}", owner.kind, spec.namespace, owner.name),
+                None => format!("A pod in {}", spec.namespace),
+            };
+            (&**name, owner, spec)
+        })
+    }
+
     /// The pods of an app that have a node, and since when they run.
     pub(crate) fn placed_pods(&self, app: &str) -> BTreeMap<Arc<str>, Timestamp> {
         let prefix = format!("{app}-");
@@ -43,15 +99,14 @@ impl VirtualKube {
         own.filter_map(|(name, pod)| Some((name.clone(), pod.available_at?))).collect()
     }
 
+    /// Whether nothing has changed since Ostler last looked.
+    pub(crate) const fn is_as_last_seen(&self) -> bool {
+        self.view.is_some()
+    }
+
     /// The names of the pods without a node.
     pub(crate) fn waiting_pods(&self) -> Vec<Arc<str>> {
         self.pods.iter().filter(|(_, pod)| pod.node.is_none()).map(|(name, _)| name.clone()).collect()
-    }
-
-    /// The number of nodes that have no pods but those of DaemonSets.
-    pub(crate) fn empty_nodes(&self) -> usize {
-        let has_pods = |node: &NodeId| self.listed_pods().any(|(_, pod)| pod.node.as_ref() == Some(node));
-        self.members.values().filter(|member| !has_pods(&member.node)).count()
     }
 
     /// Ends a pod that its controller does not make again.

@@ -14,7 +14,7 @@ pub(super) struct Terminating {
 
 impl VirtualKube {
     /// A pod without a node has nothing to stop.
-    pub(super) fn terminate(&mut self, now: Timestamp, name: &Arc<str>) {
+    pub(crate) fn terminate(&mut self, now: Timestamp, name: &Arc<str>) {
         self.touch();
         let Some(mut pod) = self.pods.remove(name) else { return };
         if pod.node.is_none() {

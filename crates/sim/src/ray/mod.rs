@@ -6,6 +6,7 @@
 
 mod node;
 mod place;
+mod recorded;
 mod trouble;
 mod work;
 
@@ -20,6 +21,7 @@ use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Labels, Millis, Node, NodeId,
     NodeStatus, Offering, OfferingId, PoolName, Resources, Shape, Timestamp, WorkloadState,
 };
+use ostler_savings::Usage;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
 use trouble::Trouble;
@@ -31,6 +33,8 @@ pub struct VirtualRay {
     pub work: Vec<Work>,
     /// How long the work waited that is over, and no longer in `work`.
     put_away: Vec<Millis>,
+    /// What that work requested, times its hours.
+    put_away_usage: Usage,
     /// Nodes that died with work on them, oldest first.
     killed: Vec<Killed>,
     nodes: BTreeMap<NodeId, VirtualNode>,
@@ -70,6 +74,7 @@ impl VirtualRay {
         let mut ray = Self {
             work: Vec::new(),
             put_away: Vec::new(),
+            put_away_usage: Usage::default(),
             killed: Vec::new(),
             nodes: BTreeMap::new(),
             speed: speed.clone(),
@@ -97,21 +102,6 @@ impl VirtualRay {
     /// Its nodes, dead ones too for a while.
     pub fn nodes(&self) -> impl Iterator<Item = &VirtualNode> {
         self.nodes.values()
-    }
-
-    /// Keeps only the waits of work that is over, so that a long recording does not slow the cluster down.
-    pub(crate) fn put_away_finished_work(&mut self) {
-        // A placement group that waits is known to Ostler by its place in the list.
-        let is_known = |work: &Work| matches!((&work.kind, &work.stage), (Kind::Gang { .. }, Stage::Waiting));
-        let fixed = self.work.iter().rposition(is_known).map_or(0, |place| place + 1);
-
-        for work in self.work.extract_if(fixed.., |work| work.is_done()) {
-            if let Some(started) = work.started {
-                self.put_away.push(started.since(work.arrives));
-            }
-        }
-        self.open = self.open.min(fixed);
-        self.started = self.started.min(fixed);
     }
 
     /// Where the head's raylet listens. Every other new head is on a new host.

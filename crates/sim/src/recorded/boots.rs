@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 /// A recording in which no node came for waiting work does not show how long that takes.
 const ASSUMED_START: Millis = Millis::secs(60);
 
+/// Work that has waited for longer than this when its node appears was kept waiting by a maximum or a quota.
+const LAUNCH_MAX: Millis = Millis::secs(900);
 /// The time from a change to Ostler's look at it.
 pub(super) const NOTICE: Millis = Millis(500);
 
@@ -28,11 +30,11 @@ pub(super) struct Timing {
 impl Timing {
     /// `leads` are the times for which work had waited when a node appeared for it.
     pub(super) fn observed(kind: Kind, nodes: &[NodeLife], leads: Vec<Millis>) -> Self {
-        let new = nodes.iter().filter(|node| !node.is_initial);
+        let new = nodes.iter().filter(|node| node.is_launched);
         let boots = median(new.filter_map(|node| Some(between(node.from, node.ready_at?))).collect());
         let stops =
             nodes.iter().filter_map(|node| Some(between(node.leaving_since?.max(node.emptied_at), node.to?)));
-        let appears = median(leads);
+        let appears = median(leads.into_iter().filter(|&lead| lead <= LAUNCH_MAX).collect());
 
         let boots = boots.filter(|_| kind == Kind::Kubernetes).unwrap_or_default();
         Self {
@@ -64,6 +66,11 @@ impl Timing {
         between(NOTICE, self.appears)
     }
 
+    /// Work that waits for longer than this does not wait for a launch.
+    pub(super) const fn patience(self) -> Millis {
+        Millis(Millis::secs(10).0 + 2 * self.start().0)
+    }
+
     /// From work that waits to a node that is ready.
     pub(super) const fn start(self) -> Millis {
         Millis(self.appears.0 + self.boots.0)
@@ -73,6 +80,10 @@ impl Timing {
 /// Zero if `later` is not.
 pub(super) const fn between(earlier: Millis, later: Millis) -> Millis {
     Millis(later.0.saturating_sub(earlier.0))
+}
+
+pub(crate) fn hours(span: Millis) -> f64 {
+    span.0 as f64 / 3_600_000.0
 }
 
 pub(super) fn median(mut spans: Vec<Millis>) -> Option<Millis> {

@@ -1,15 +1,17 @@
 //! Asks a simulated Kubernetes cluster for the pods of a history, as their controllers did.
 
-use super::pods::{Change, PodHistory, RecordedApp};
+use super::boots::hours;
+use super::script::{Change, RecordedApp};
 use crate::kube::{App, VirtualKube};
 use ostler_model::kube::Eviction;
 use ostler_model::{Millis, NodeId, Timestamp};
+use ostler_savings::Usage;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub(super) struct Controllers<'h> {
-    apps: &'h [RecordedApp],
+pub(super) struct Controllers {
+    pub(super) apps: Vec<RecordedApp>,
     script: VecDeque<(Millis, Change)>,
     /// The simulated nodes that stand for those of the start, by their place in the history.
     pub(super) initial_nodes: BTreeMap<usize, NodeId>,
@@ -19,6 +21,8 @@ pub(super) struct Controllers<'h> {
     ending: BTreeSet<usize>,
     /// Pods that had a node from the start.
     pub(super) initial_pods: u64,
+    /// The work that Jobs have lost or gained because their ends are rounded to a step.
+    pub(super) rounding: Usage,
 }
 
 /// The run times of an app's pods. Its pods are equal, so it does not matter which gets which.
@@ -28,11 +32,12 @@ struct Job {
     running: BTreeMap<Arc<str>, Millis>,
 }
 
-impl<'h> Controllers<'h> {
-    pub(super) fn new(pods: &'h PodHistory, counted: &[bool]) -> Self {
+impl Controllers {
+    pub(super) fn new(apps: Vec<RecordedApp>, changes: Vec<(Millis, Change)>) -> Self {
         Self {
-            apps: &pods.apps,
-            script: pods.script(counted).into(),
+            apps,
+            script: changes.into(),
+            rounding: Usage::default(),
             initial_nodes: BTreeMap::new(),
             jobs: BTreeMap::new(),
             ending: BTreeSet::new(),
@@ -43,7 +48,8 @@ impl<'h> Controllers<'h> {
     /// Makes the changes up to `due` of the recorded time, and ends the pods that complete within `ahead`.
     pub(super) fn act(&mut self, cluster: &mut VirtualKube, now: Timestamp, due: Millis, ahead: Millis) {
         for (&app, job) in &mut self.jobs {
-            job.follow(cluster, &name(app), now + ahead);
+            let hours = job.follow(cluster, &name(app), now, ahead);
+            self.rounding += Usage::of(&self.apps[app].spec.requests).times(hours);
         }
         let finished = self.jobs.extract_if(.., |_, job| job.waiting.is_empty() && job.running.is_empty());
         self.ending.extend(finished.map(|(app, _)| app));
@@ -58,20 +64,63 @@ impl<'h> Controllers<'h> {
     fn apply(&mut self, cluster: &mut VirtualKube, now: Timestamp, change: Change) {
         match change {
             Change::Arrive { app, runs, node } => self.add_pod(cluster, now, app, runs, node),
-            Change::Leave { app } if self.apps[app].completes => {}
-            Change::Leave { app } => {
-                let Some(simulated) = cluster.apps.get_mut(&name(app)) else { return };
-                simulated.replicas = simulated.replicas.saturating_sub(1);
-                if simulated.replicas == 0 {
-                    self.ending.insert(app);
+            Change::Leave { app, .. } if self.apps[app].completes => {}
+            Change::Leave { app, node } => {
+                if let Some(pod) = self.pod_on(cluster, app, node) {
+                    cluster.terminate(now, &pod);
                 }
+                self.shrink(cluster, app);
             }
+            Change::Update { from, to, node } => self.update_pod(cluster, now, from, to, node),
             Change::Daemons(daemons) => {
                 cluster.replace_daemons(daemons.into_iter().map(|(_, spec)| spec).collect())
             }
             Change::Headroom(headroom) => cluster.headroom = headroom,
             Change::Budget(name, Some(budget)) => _ = cluster.shared_budgets.insert(name, budget),
             Change::Budget(name, None) => _ = cluster.shared_budgets.remove(&name),
+        }
+    }
+
+    fn grow(&mut self, cluster: &mut VirtualKube, app: usize) {
+        cluster.apps.entry(name(app)).or_insert_with(|| simulated(&self.apps[app])).replicas += 1;
+        self.ending.remove(&app);
+    }
+
+    fn shrink(&mut self, cluster: &mut VirtualKube, app: usize) {
+        let Some(simulated) = cluster.apps.get_mut(&name(app)) else { return };
+        simulated.replicas = simulated.replicas.saturating_sub(1);
+        if simulated.replicas == 0 {
+            self.ending.insert(app);
+        }
+    }
+
+    /// A pod of the app on the simulated node that stands for this recorded one.
+    fn pod_on(&self, cluster: &VirtualKube, app: usize, node: Option<usize>) -> Option<Arc<str>> {
+        let node = self.initial_nodes.get(&node?)?;
+        cluster.placed_pods(&name(app)).into_keys().find(|pod| cluster.pods[pod].node.as_ref() == Some(node))
+    }
+
+    fn update_pod(
+        &mut self,
+        cluster: &mut VirtualKube,
+        now: Timestamp,
+        from: usize,
+        to: usize,
+        node: Option<usize>,
+    ) {
+        let pod =
+            self.pod_on(cluster, from, node).or_else(|| cluster.placed_pods(&name(from)).into_keys().next());
+        let runs = self.jobs.get_mut(&from).and_then(|job| job.take(pod.as_deref()));
+        // A Job that got its node sooner than in the recording may be over.
+        if self.apps[from].completes && runs.is_none() {
+            return;
+        }
+
+        self.grow(cluster, to);
+        let pod = pod.map(|pod| cluster.update_pod(now, &pod, &name(to)));
+        self.shrink(cluster, from);
+        if let Some(runs) = runs {
+            self.jobs.entry(to).or_default().add(pod, runs);
         }
     }
 
@@ -83,41 +132,47 @@ impl<'h> Controllers<'h> {
         runs: Millis,
         node: Option<usize>,
     ) {
-        let recorded = &self.apps[app];
-        cluster.apps.entry(name(app)).or_insert_with(|| simulated(recorded)).replicas += 1;
-        self.ending.remove(&app);
+        self.grow(cluster, app);
 
         let node = node.and_then(|node| self.initial_nodes.get(&node));
         let pod = node.map(|node| cluster.start_pod(now, &name(app), node));
         self.initial_pods += u64::from(pod.is_some());
-        if !recorded.completes {
-            return;
-        }
-
-        let job = self.jobs.entry(app).or_default();
-        match pod {
-            Some(pod) => _ = job.running.insert(pod, runs),
-            None => job.waiting.push_back(runs),
+        if self.apps[app].completes {
+            self.jobs.entry(app).or_default().add(pod, runs);
         }
     }
 }
 
 impl Job {
-    /// A pod that was evicted or preempted begins again.
-    fn follow(&mut self, cluster: &mut VirtualKube, app: &str, until: Timestamp) {
+    fn add(&mut self, pod: Option<Arc<str>>, runs: Millis) {
+        match pod {
+            Some(pod) => _ = self.running.insert(pod, runs),
+            None => self.waiting.push_back(runs),
+        }
+    }
+
+    fn take(&mut self, pod: Option<&str>) -> Option<Millis> {
+        pod.and_then(|pod| self.running.remove(pod)).or_else(|| self.waiting.pop_front())
+    }
+
+    /// A pod that was evicted or preempted begins again. Returns by how many hours pods have completed early.
+    fn follow(&mut self, cluster: &mut VirtualKube, app: &str, now: Timestamp, ahead: Millis) -> f64 {
+        let mut early = 0.0;
         let placed = cluster.placed_pods(app);
         for (_, runs) in self.running.extract_if(.., |pod, _| !placed.contains_key(pod)) {
             self.waiting.push_front(runs);
         }
 
         for (pod, placed_at) in placed {
-            let Some(runs) = self.running.remove(&pod).or_else(|| self.waiting.pop_front()) else { continue };
-            if placed_at + runs <= until {
+            let Some(runs) = self.take(Some(&pod)) else { continue };
+            if placed_at + runs <= now + ahead {
                 cluster.complete(&pod);
+                early += hours(runs) - hours(now.since(placed_at));
             } else {
                 self.running.insert(pod, runs);
             }
         }
+        early
     }
 }
 

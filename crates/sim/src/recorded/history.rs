@@ -41,6 +41,8 @@ pub struct History {
     /// The last settings of the Ostler that recorded it, if one did.
     pub setup: Option<Setup>,
     pub(super) nodes: Vec<NodeLife>,
+    /// The number of nodes whose machine was ever stopped.
+    pub(super) stopped_nodes: usize,
     pub(super) timing: Timing,
     pub(super) pods: PodHistory,
     pub(super) tasks: TaskHistory,
@@ -209,7 +211,8 @@ impl Reading {
             is_shortened: self.is_shortened,
             is_sparse: false,
             timing: Timing::observed(self.kind, &self.nodes.lives, leads),
-            nodes: self.nodes.lives,
+            stopped_nodes: self.nodes.stopped.len(),
+            nodes: self.nodes.finish(self.length),
             pods,
             tasks,
             events: self.queries.finish(self.length),

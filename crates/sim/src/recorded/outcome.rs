@@ -1,18 +1,20 @@
 //! What a recorded time came to, as it was or as it would have been. Both are counted in the same way.
 
-use super::boots::between;
+use super::boots::{between, hours};
 use super::history::History;
+use super::meter::TiedUp;
+use super::sources::Spending;
 use crate::score::percentile;
 use ostler_model::Millis;
-use ostler_savings::Fleet;
+use ostler_savings::{Fleet, Usage};
+use ostler_wire::changes::Kind;
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// A week has one point for each hour.
 const POINTS: u64 = 168;
-/// Work that never got a node is unserved if it waited for this long, and for two boots. Other work was only short-lived.
-const PATIENCE: Millis = Millis::secs(10);
-const HOUR: f64 = 3_600_000.0;
+/// The longest wait has grown much if it is over twice as long, and this much more.
+const LONG_WAIT: Millis = Millis::secs(600);
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Outcome {
@@ -20,6 +22,8 @@ pub struct Outcome {
     pub cost: Option<f64>,
     pub node_hours: f64,
     pub core_hours: f64,
+    /// The requested resource-hours that ran.
+    pub work: Usage,
     /// Nodes that came after the start.
     pub launches: usize,
     /// `None` unless the workload has pods.
@@ -35,9 +39,14 @@ pub struct Outcome {
     pub pools: Vec<PoolOutcome>,
     /// The mean price per hour in equal parts of the recorded time, or without prices the cores.
     pub over_time: Vec<f64>,
-    /// The offerings of the nodes that came.
+    /// Why some of the work waited for long in the simulation.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub waiting: Vec<String>,
+    /// What keeps Ostler from removing unused capacity, the most expensive first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tied_up: Vec<TiedUp>,
     #[serde(skip)]
-    pub(super) launched: BTreeSet<usize>,
+    pub(super) spending: Spending,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -52,9 +61,21 @@ pub struct PoolOutcome {
 pub(super) struct Lease {
     /// By place in the fleet.
     pub(super) offering: usize,
-    pub(super) is_initial: bool,
+    pub(super) is_launched: bool,
     pub(super) from: Millis,
     pub(super) to: Millis,
+    /// For how much of that time it had no work.
+    pub(super) idle: Millis,
+}
+
+impl Lease {
+    pub(super) const fn new(offering: usize, span: Range<Millis>) -> Self {
+        Self { offering, is_launched: false, from: span.start, to: span.end, idle: Millis(0) }
+    }
+
+    pub(super) const fn length(&self) -> Millis {
+        between(self.from, self.to)
+    }
 }
 
 /// How pods or tasks fared.
@@ -63,25 +84,37 @@ pub(super) struct Service {
     pub(super) waits: Vec<Millis>,
     /// The waits of those that never got a node.
     pub(super) in_vain: Vec<Millis>,
-    pub(super) evictions: Option<usize>,
+    pub(super) evictions: usize,
+    pub(super) usage: Usage,
+}
+
+impl Service {
+    pub(super) fn add_wait(&mut self, wait: Millis, got_a_node: bool) {
+        if got_a_node { self.waits.push(wait) } else { self.in_vain.push(wait) }
+    }
+}
+
+/// What an hour of the offering adds to [`Outcome::amount`].
+pub(super) fn rate(fleet: &Fleet, offering: usize) -> f64 {
+    let offering = &fleet.offerings[offering];
+    if fleet.has_prices { offering.price.0 as f64 / 1e6 } else { offering.resources.cpus().to_f64() }
 }
 
 impl Outcome {
     pub(super) fn new(history: &History, fleet: &Fleet, leases: &[Lease], service: Service) -> Self {
-        let Service { mut waits, in_vain, evictions } = service;
-        let patience = Millis(PATIENCE.0 + 2 * history.timing.start().0);
-        let unserved = in_vain.iter().filter(|&&wait| wait > patience).count() as u64;
+        let Service { mut waits, in_vain, evictions, usage } = service;
+        let unserved = in_vain.iter().filter(|&&wait| wait > history.timing.patience()).count() as u64;
         waits.extend(in_vain);
         waits.sort_unstable();
 
         let length = history.length;
-        let new = || leases.iter().filter(|lease| !lease.is_initial);
         let mut outcome = Self {
             cost: fleet.has_prices.then_some(0.0),
             node_hours: 0.0,
             core_hours: 0.0,
-            launches: new().count(),
-            evictions,
+            work: usage,
+            launches: leases.iter().filter(|lease| lease.is_launched).count(),
+            evictions: (history.kind == Kind::Kubernetes).then_some(evictions),
             wait_mean: Millis(waits.iter().map(|wait| wait.0).sum::<u64>() / waits.len().max(1) as u64),
             wait_p50: percentile(&waits, 50),
             wait_p95: percentile(&waits, 95),
@@ -89,7 +122,9 @@ impl Outcome {
             unserved,
             pools: Vec::new(),
             over_time: vec![0.0; POINTS.min(length.0) as usize],
-            launched: new().map(|lease| lease.offering).collect(),
+            waiting: Vec::new(),
+            tied_up: Vec::new(),
+            spending: Spending::of(fleet, leases),
         };
         for lease in leases {
             outcome.bill(fleet, lease, length);
@@ -102,6 +137,26 @@ impl Outcome {
         self.cost.unwrap_or(self.core_hours)
     }
 
+    /// Why its bill cannot be compared with the `actual` one, if it cannot.
+    pub fn caveat(&self, actual: &Self, history: &History) -> Option<String> {
+        // A recording of Polars shows neither the resources nor the waits of queries.
+        let shows_waits = history.kind != Kind::Polars;
+        let has_grown =
+            |wait: Millis, before: Millis, slack: Millis| shows_waits && wait.0 > 2 * before.0 + slack.0;
+        let patience = history.timing.patience();
+
+        if let Some(difference) = self.work.difference_from(actual.work) {
+            return Some(difference);
+        }
+        if self.unserved > actual.unserved {
+            return Some("not all work would have run".to_owned());
+        }
+
+        let waits_longer = has_grown(self.wait_p95, actual.wait_p95, patience)
+            || has_grown(self.wait_max, actual.wait_max, LONG_WAIT.max(patience));
+        waits_longer.then(|| "work would have waited much longer".to_owned())
+    }
+
     fn pool(&mut self, name: &str) -> &mut PoolOutcome {
         let place = self.pools.partition_point(|known| known.pool.as_str() < name);
         if self.pools.get(place).is_none_or(|known| known.pool != name) {
@@ -112,7 +167,7 @@ impl Outcome {
 
     fn bill(&mut self, fleet: &Fleet, lease: &Lease, length: Millis) {
         let offering = &fleet.offerings[lease.offering];
-        let hours = between(lease.from, lease.to).0 as f64 / HOUR;
+        let hours = hours(lease.length());
         let cores = offering.resources.cpus().to_f64();
         let price = fleet.has_prices.then_some(offering.price.0 as f64 / 1e6);
         let add_cost = |sum: Option<f64>| price.map(|price| sum.unwrap_or_default() + price * hours);

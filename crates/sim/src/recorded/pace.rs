@@ -15,12 +15,18 @@ const PODS_FOR_A_STEP: usize = 750;
 /// It still looks this often while a node is unneeded.
 const LOOKS_WHILE_UNNEEDED: u64 = 6;
 
+/// Ostler looks at least this often in a recording of pods, however little happens.
+const QUIET_LOOKS: u64 = 360;
+const QUIET_REST_MAX: Millis = Millis::secs(240);
+
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pace {
     /// Demand changes at this interval.
     pub(super) step: Millis,
     /// Ostler looks at this one while nothing is pressing. It is a number of steps.
     pub(super) rest: Millis,
+    /// The same while no pod changes and no node waits for its removal.
+    pub(super) quiet_rest: Millis,
 }
 
 impl Pace {
@@ -30,7 +36,10 @@ impl Pace {
         let step = Millis::secs(length.0 / STEPS / 1000).clamp(STEP_MIN, step_max);
 
         let steps = trials.iter().map(|trial| steps_of_rest(trial, step)).min().unwrap_or(1);
-        Self { step, rest: Millis(steps * step.0) }
+        let quiet_steps =
+            if has_only_pods { (length.0 / QUIET_LOOKS).min(QUIET_REST_MAX.0) / step.0 } else { 1 };
+
+        Self { step, rest: Millis(steps * step.0), quiet_rest: Millis(steps.max(quiet_steps) * step.0) }
     }
 }
 

@@ -3,25 +3,29 @@
 //! Each step of the [`Pace`] brings the demand that is nearest to it, and then Ostler looks. So no wait grows by the length
 //! of a step.
 
-use super::boots::{NOTICE, between};
+use super::boots::NOTICE;
+use super::bounds::Bounds;
 use super::controllers::Controllers;
-use super::outcome::{Lease, Outcome, Service};
+use super::meter::Meter;
+use super::outcome::{Lease, Outcome};
 use super::pace::Pace;
+use super::pins::Pins;
+use super::script::{RecordedApp, Script};
 use super::tasks::Request;
 use super::trial::{Trial, empty_scenario};
-use crate::cluster::{AnyCluster, Progress};
-use crate::ray::Work;
+use crate::cluster::AnyCluster;
+use crate::kube::VirtualKube;
+use crate::ray::{VirtualRay, Work};
 use crate::score::Score;
 use crate::simulation::Simulation;
-use crate::world::{START, Site, World, named_id};
+use crate::world::{START, Site, World, named_id, split};
 use ostler_config::scenario::{Cloud, Habits, Happening, Scenario};
 use ostler_config::{OfferingConfig, WorkloadConfig};
 use ostler_engine::Source;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{self, HOSTNAME, ZoneLabels, node_labels};
 use ostler_model::{
-    CloudId, CloudPhase, InstanceId, Labels, LaunchToken, Millis, NodeKind, Offering, OfferingId, Pool,
-    ProviderId, Timestamp,
+    CloudId, InstanceId, Labels, LaunchToken, Millis, NodeKind, Offering, Pool, ProviderId, Timestamp,
 };
 use ostler_provider::{LaunchSpec, tags};
 use ostler_wire::changes::Kind;
@@ -83,23 +87,26 @@ pub fn play(trials: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Pla
 
         run_until(&mut simulation, at + NOTICE.0 - 1);
         for part in &mut parts {
-            part.prompt_ostler(&mut simulation, pace.rest);
+            part.prompt_ostler(&mut simulation, pace);
         }
         run_until(&mut simulation, at + step.0);
+        for part in &mut parts {
+            part.measure(&simulation, origin + Millis(at));
+        }
     }
 
     let mut score = Score { simulated: length, ..Score::of(&simulation.world) };
     score.served += parts.iter().map(|part| part.controllers.initial_pods).sum::<u64>();
     let removed =
         (score.machines + initial_machines).saturating_sub(simulation.world.machines().count() as u64);
-    let outcomes = parts.into_iter().map(|part| part.finish(&simulation.world, length, step)).collect();
+    let outcomes = parts.into_iter().map(|part| part.finish(&simulation.world)).collect();
     Played { outcomes, score, removed, step, fault }
 }
 
 fn scenario(trials: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
     let mut scenario = Scenario { end: length, workloads: Vec::new(), ..empty_scenario(Kind::Kubernetes) };
     // The player has Ostler look before a poll is due.
-    scenario.speed.poll = Millis(pace.rest.0 + NOTICE.0 / 2);
+    scenario.speed.poll = Millis(pace.quiet_rest.0 + NOTICE.0 / 2);
     let usual = scenario.providers.pop_first().expect("the empty scenario has a provider").1;
 
     for trial in trials {
@@ -150,14 +157,12 @@ fn workload(trial: &Trial<'_>) -> WorkloadConfig {
 #[derive(Debug)]
 struct Part<'t> {
     trial: &'t Trial<'t>,
-    origin: Timestamp,
-    offerings: BTreeMap<&'t OfferingId, usize>,
-    controllers: Controllers<'t>,
+    meter: Meter<'t>,
+    bounds: Bounds<'t>,
+    pins: Pins,
+    controllers: Controllers,
     /// Those that have yet to come.
     requests: &'t [Request],
-    /// The nodes that exist. Their ends are not known yet.
-    open: BTreeMap<CloudId, Lease>,
-    closed: Vec<Lease>,
     /// When Ostler last looked at the workload, and what was pressing then.
     last_look: Option<(Timestamp, Pressing)>,
 }
@@ -168,33 +173,33 @@ type Pressing = (Vec<Arc<str>>, usize);
 impl<'t> Part<'t> {
     fn begin(trial: &'t Trial<'t>, world: &mut World, detail: Detail) -> Self {
         let history = trial.history;
+        let Script { apps, changes, copied } = Script::of(trial);
         let mut part = Self {
             trial,
-            origin: world.now,
-            offerings: trial
-                .fleet
-                .offerings
-                .iter()
-                .enumerate()
-                .map(|(place, pool)| (&pool.id, place))
-                .collect(),
-            controllers: Controllers::new(&history.pods, &trial.counted()),
+            meter: Meter::new(trial, world.now, copied),
+            bounds: Bounds::of(trial),
+            pins: Pins::of(trial),
+            controllers: Controllers::new(apps, changes),
             requests: &history.tasks.requests,
-            open: BTreeMap::new(),
-            closed: Vec::new(),
             last_look: None,
         };
 
-        let initial = trial.members().filter(|(_, node, _)| node.is_initial);
+        let initial = trial.members().filter(|(_, node, _)| node.is_initial && node.hold.is_none());
         let machines: Vec<_> = initial
             .map(|(place, node, offering)| (place, node, part.add_machine(world, place, offering)))
             .collect();
         world.turn();
 
+        // Held nodes are not simulated, but the score must have their cost.
+        for lease in &part.meter.closed {
+            let price = trial.fleet.offerings[lease.offering].price;
+            world.tally.cost_ms += u128::from(price.0) * u128::from(lease.length().0);
+        }
+
         let now = world.now;
         let site = part.site(world);
         if history.kind == Kind::Kubernetes {
-            describe_nodes(trial, site);
+            describe_nodes(trial, &part.controllers.apps, site);
         }
         if let AnyCluster::Kube(cluster) = &mut site.cluster {
             cluster.skips_books = detail == Detail::Bill;
@@ -202,7 +207,7 @@ impl<'t> Part<'t> {
             for (place, node, machine) in machines {
                 let Some(recorded) = node.kube() else { continue };
                 let created_at = now - history.start.since(recorded.created_at);
-                let name = cluster.restore_node(&machine, recorded, created_at);
+                let name = cluster.restore_node(&machine, &recorded.labels, &node.allocatable(), created_at);
                 part.controllers.initial_nodes.extend(name.map(|name| (place, name)));
             }
         }
@@ -242,7 +247,7 @@ impl<'t> Part<'t> {
             .expect("each trial has a provider in the scenario")
             .insert(id.clone(), tags);
         let id = named_id(&provider, &id);
-        self.open.insert(id.clone(), Lease { offering, is_initial: true, from: Millis(0), to: Millis(0) });
+        self.meter.open.insert(id.clone(), Lease::new(offering, Millis(0)..Millis(0)));
         id
     }
 
@@ -254,30 +259,60 @@ impl<'t> Part<'t> {
 
         match &mut site.cluster {
             AnyCluster::Kube(cluster) => self.controllers.act(cluster, now, due, half),
-            AnyCluster::Ray(cluster) => {
-                cluster.put_away_finished_work();
-                let (arrived, later) =
-                    self.requests.split_at(self.requests.partition_point(|one| one.arrived_at <= due));
-                cluster.work.extend(arrived.iter().flat_map(|request| work(request, now)));
-                self.requests = later;
-            }
+            AnyCluster::Ray(cluster) => self.submit_tasks(cluster, now, due),
             AnyCluster::Polars(_) => {}
         }
 
-        self.follow_machines(site, between(half, at));
-        if self.shrink_former_offerings(site) {
+        let has_new_bounds = self.bounds.apply(due, &mut site.setup.offerings);
+        if self.shrink_former_offerings(site) || has_new_bounds {
+            self.end_deleted_offerings(&mut simulation.world, due);
+            self.last_look = None;
             simulation.reconfigured();
         }
     }
 
+    fn submit_tasks(&mut self, cluster: &mut VirtualRay, now: Timestamp, due: Millis) {
+        let trial = self.trial;
+        cluster.put_away_finished_work(now);
+        self.meter.closed.extend(self.pins.act(cluster, &trial.fleet.offerings, now, due));
+
+        let (arrived, later) =
+            self.requests.split_at(self.requests.partition_point(|one| one.arrived_at <= due));
+        self.requests = later;
+        for request in arrived {
+            if trial.keeps_waits() && trial.is_unserved(request) {
+                (0..request.count).for_each(|_| self.meter.service.add_wait(trial.wait_of(request), false));
+            } else {
+                cluster.work.extend(work(request, now));
+            }
+        }
+    }
+
+    /// Whoever deleted a node group would have done so under Ostler too.
+    fn end_deleted_offerings(&self, world: &mut World, at: Millis) {
+        let deleted = self.meter.open.iter().filter(|(_, lease)| self.bounds.is_deleted(lease.offering, at));
+        for (provider, machine) in deleted.filter_map(|(machine, _)| split(machine)) {
+            world.clouds.entry(provider).and_modify(|cloud| cloud.kill(&machine));
+        }
+    }
+
     /// Ostler looks at the workload when it has rested for long enough, or sooner if something is pressing or under way.
-    fn prompt_ostler(&mut self, simulation: &mut Simulation, rest: Millis) {
+    fn prompt_ostler(&mut self, simulation: &mut Simulation, pace: Pace) {
+        // An unchanged listing causes no plan. After a minute without any input, the engine would believe that its host had slept.
         simulation.look_at(Source::Provider(provider(self.trial)));
+
+        let report = simulation.plans.get(&self.trial.history.workload).map(|plan| &plan.report);
+        let is_settled = report.is_some_and(|report| {
+            report.hold.is_none() && report.instances.iter().all(|one| one.goes_at.is_none())
+        });
 
         let now = simulation.world.now;
         let site = self.site(&mut simulation.world);
         let pressing =
-            site.cluster.kube().map(|kube| (kube.waiting_pods(), kube.empty_nodes())).unwrap_or_default();
+            site.cluster.kube().map(|kube| (kube.waiting_pods(), self.meter.idle_nodes)).unwrap_or_default();
+        let is_quiet = is_settled && site.cluster.kube().is_some_and(VirtualKube::is_as_last_seen);
+        let rest = if is_quiet { pace.quiet_rest } else { pace.rest };
+
         let mut states = site.records.values().map(|record| record.state().name());
         let is_under_way = states.any(|state| state != StateName::Running && !state.is_final());
         let may_rest = |(at, known): &(Timestamp, Pressing)| now.since(*at) < rest && *known == pressing;
@@ -289,26 +324,10 @@ impl<'t> Part<'t> {
         simulation.look_at(Source::Workload(self.trial.history.workload.clone()));
     }
 
-    fn follow_machines(&mut self, site: &Site, ended_at: Millis) {
-        let history = self.trial.history;
-        let is_billed = |phase| phase != CloudPhase::Pending || history.is_billed_from_launch();
-        let machines = || site.machines.iter().filter(|machine| is_billed(machine.phase));
-        let existing: BTreeSet<&CloudId> = machines().map(|machine| &machine.id).collect();
-        for (_, lease) in self.open.extract_if(.., |id, _| !existing.contains(id)) {
-            self.closed.push(Lease { to: ended_at, ..lease });
-        }
-
-        let unbilled = if history.is_billed_from_launch() { Millis(0) } else { history.timing.launch() };
-        for machine in machines() {
-            let Some(&offering) = self.offerings.get(&machine.pool) else { continue };
-            let from = (machine.created_at.unwrap_or(self.origin) + unbilled).since(self.origin);
-            self.open.entry(machine.id.clone()).or_insert(Lease {
-                offering,
-                is_initial: false,
-                from,
-                to: from,
-            });
-        }
+    fn measure(&mut self, simulation: &Simulation, since: Timestamp) {
+        let workload = &self.trial.history.workload;
+        let report = simulation.plans.get(workload).map(|plan| &plan.report);
+        self.meter.measure(&simulation.world.sites[workload], report, since, simulation.world.now);
     }
 
     /// Ostler must not replace a node of an offering that its settings do not have. Returns whether a maximum has changed.
@@ -316,29 +335,21 @@ impl<'t> Part<'t> {
         let mut has_changed = false;
         for &offering in &self.trial.fleet.former {
             let pool = &mut site.setup.offerings[offering];
-            let nodes =
-                self.open.values().filter(|lease| lease.offering == offering && lease.is_initial).count()
-                    as u32;
+            let nodes = self
+                .meter
+                .open
+                .values()
+                .filter(|lease| lease.offering == offering && !lease.is_launched)
+                .count() as u32;
             has_changed |= nodes < pool.max;
             pool.max = pool.max.min(nodes);
         }
         has_changed
     }
 
-    fn finish(mut self, world: &World, length: Millis, step: Millis) -> Outcome {
-        let site = &world.sites[&self.trial.history.workload];
-        self.follow_machines(site, between(Millis(step.0 / 2), length));
-        self.closed.extend(self.open.into_values().map(|lease| Lease { to: length, ..lease }));
-
-        let kube = site.cluster.kube();
-        let mut service = Service { evictions: kube.map(|cluster| cluster.evictions), ..Service::default() };
-        service.in_vain.extend(kube.iter().flat_map(|cluster| &cluster.abandoned));
-        for request in site.cluster.served(world.now) {
-            let has_node = request.progress != Progress::Waiting;
-            let waits = if has_node { &mut service.waits } else { &mut service.in_vain };
-            waits.push(request.waited);
-        }
-        Outcome::new(self.trial.history, &self.trial.fleet, &self.closed, service)
+    fn finish(mut self, world: &World) -> Outcome {
+        self.meter.service.usage += self.controllers.rounding;
+        self.meter.finish(&world.sites[&self.trial.history.workload], world.now)
     }
 }
 
@@ -349,7 +360,7 @@ fn work(request: &Request, now: Timestamp) -> impl Iterator<Item = Work> {
 }
 
 /// New nodes get what the recorded nodes of their offering had beyond its settings, and the labels that follow from their zone.
-fn describe_nodes(trial: &Trial<'_>, site: &mut Site) {
+fn describe_nodes(trial: &Trial<'_>, apps: &[RecordedApp], site: &mut Site) {
     let mut shared: BTreeMap<usize, Labels> = BTreeMap::new();
     for (_, life, offering) in trial.members().filter(|(_, life, _)| life.ready_at.is_some()) {
         let Some(node) = life.kube() else { continue };
@@ -358,12 +369,11 @@ fn describe_nodes(trial: &Trial<'_>, site: &mut Site) {
             node.labels.get(key) == Some(&*value) && &**key != HOSTNAME && **value != *node.id.as_str()
         });
         site.habits.entry(trial.fleet.offerings[offering].id.clone()).or_default().allocatable =
-            node.allocatable.clone();
+            life.allocatable();
     }
     site.configured();
 
-    let specs =
-        trial.history.pods.apps.iter().map(|app| &*app.spec).collect::<BTreeSet<_>>().into_iter().cloned();
+    let specs = apps.iter().map(|app| &*app.spec).collect::<BTreeSet<_>>().into_iter().cloned();
     let zone_labels = ZoneLabels::of(&kube::Cluster { specs: specs.collect(), ..kube::Cluster::default() });
     let AnyCluster::Kube(cluster) = &mut site.cluster else { return };
     for (offering, pool) in trial.fleet.offerings.iter().enumerate() {

@@ -1,15 +1,16 @@
-//! What was asked of a Kubernetes cluster, apart from what its autoscaler did.
-//!
-//! A pod that was evicted and the pod that took its place are one *seat*, so evictions add no demand. A pod that runs to
-//! completion keeps its run time, but not its wait.
+//! The pods of a recording: where each ran, what it asked for at each time, and which pod took its place.
 
-use super::boots::{between, median};
+use super::boots::between;
+use super::daemons::DaemonReading;
 use super::history::Moment;
-use super::nodes::{NodeLife, Nodes};
+use super::nodes::{Hold, NodeLife, Nodes};
+use super::script::Change;
+use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{Budget, Eviction, Owner, Pod, PodSpec};
-use ostler_model::{Labels, Millis};
+use ostler_model::{Labels, Millis, NodeId};
 use ostler_wire::changes::Frame;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A ReplicaSet replaces a pod at once, so the two watches may show the successor first.
@@ -22,111 +23,83 @@ const BUDGET_SETTLES: Millis = Millis::secs(300);
 /// One pod.
 #[derive(Debug)]
 pub(super) struct PodLife {
-    spec: Arc<PodSpec>,
-    owner: Option<Arc<Owner>>,
-    eviction: Eviction,
-    runs_to_completion: bool,
+    /// Its last one, which knows where its volumes are. The requests are those of `stays`.
+    pub(super) spec: Arc<PodSpec>,
+    pub(super) owner: Option<Arc<Owner>>,
+    pub(super) runs_to_completion: bool,
+    /// There is at least one. The first begins when the pod gets its node, if it does.
+    stays: Vec<Stay>,
     /// It had a node when the recording began.
     pub(super) was_running: bool,
     is_initial: bool,
     pub(super) created_at: Millis,
     pub(super) placed_at: Option<Millis>,
-    /// By place among the nodes.
-    pub(super) node: Option<usize>,
+    pub(super) host: Option<NodeId>,
     /// When it was deleted, or completed.
     pub(super) ended_at: Option<Millis>,
-    gone_at: Option<Millis>,
-    /// Its node was being removed when it ended.
-    was_displaced: bool,
+    pub(super) gone_at: Option<Millis>,
+    /// Who was removing its node when it ended.
+    displaced_by: Option<Remover>,
     /// The pod that took its place after an eviction.
     pub(super) successor: Option<usize>,
-    is_successor: bool,
+    pub(super) is_successor: bool,
 }
 
-/// Equal pods of one controller.
+/// A time in which neither a pod nor the hold of its node changes.
 #[derive(Debug)]
-pub(super) struct RecordedApp {
+pub(super) struct Stay {
+    from: Millis,
+    /// By place among the nodes. A pod that waits or whose node is stopped has none.
+    pub(super) node: Option<usize>,
     pub(super) spec: Arc<PodSpec>,
-    pub(super) owner: Option<Arc<Owner>>,
     pub(super) eviction: Eviction,
-    /// Its pods end when they have run for their time, and not at a certain moment.
-    pub(super) completes: bool,
-    /// How long its pods took to stop.
-    pub(super) grace_period: Millis,
 }
 
-/// A change of what is asked for. Apps are known by their place in [`PodHistory::apps`].
-#[derive(Debug, Clone)]
-pub(super) enum Change {
-    /// One more pod. `node` is where it was when the recording began.
-    Arrive {
-        app: usize,
-        runs: Millis,
-        node: Option<usize>,
-    },
-    /// One fewer.
-    Leave {
-        app: usize,
-    },
-    Daemons(Vec<(Arc<str>, PodSpec)>),
-    Headroom(Vec<(PodSpec, u32)>),
-    /// `allowed` is how many of its pods may be unavailable. `None`: it was deleted.
-    Budget(String, Option<Budget>),
-}
-
-#[derive(Debug)]
-struct Seat {
-    app: usize,
-    /// Its first pod and its last.
-    first: usize,
-    last: usize,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Remover {
+    Autoscaler,
+    /// An upgrade, a person, or the cloud.
+    Other,
 }
 
 #[derive(Debug)]
 pub(super) struct PodHistory {
     pub(super) lives: Vec<PodLife>,
-    pub(super) apps: Vec<RecordedApp>,
     pub(super) namespaces: BTreeMap<Arc<str>, Labels>,
-    pub(super) has_static_pods: bool,
-    seats: Vec<Seat>,
-    others: Vec<(Millis, Change)>,
+    /// The changes of DaemonSets, buffers and budgets.
+    pub(super) others: Vec<(Millis, Change)>,
 }
 
 impl PodLife {
-    /// Pods that ran on a node that does not count are left out with it.
-    pub(super) fn counts(&self, counted: &[bool]) -> bool {
-        self.placed_at.is_none() || self.node.is_some_and(|node| counted[node])
+    /// Each stay with its time. `end` is that of a pod which outlives the recording.
+    pub(super) fn stays(&self, end: Millis) -> impl Iterator<Item = (Range<Millis>, &Stay)> {
+        let ends = self.stays.iter().skip(1).map(|stay| stay.from).chain([self.ended_at.unwrap_or(end)]);
+        self.stays.iter().zip(ends).map(|(stay, to)| (stay.from..to, stay))
+    }
+
+    pub(super) fn first_node(&self) -> Option<usize> {
+        self.stays.first()?.node
+    }
+
+    fn last_node(&self) -> Option<usize> {
+        self.stays.last()?.node
+    }
+
+    pub(super) fn wait(&self, end: Millis) -> Millis {
+        between(self.created_at, self.placed_at.or(self.ended_at).unwrap_or(end))
+    }
+
+    pub(super) fn evicted_by(&self) -> Option<Remover> {
+        self.successor.and(self.displaced_by)
     }
 }
 
 impl PodHistory {
-    /// All changes in order of time. `counted` says for each node whether it counts.
-    pub(super) fn script(&self, counted: &[bool]) -> Vec<(Millis, Change)> {
-        let mut script = self.others.clone();
-        for &Seat { app, first, last } in &self.seats {
-            let first = &self.lives[first];
-            let last = &self.lives[last];
-            if !last.counts(counted) {
-                continue;
-            }
-
-            let runs =
-                last.placed_at.zip(last.ended_at).map_or(Millis::NEVER, |(from, to)| between(from, to));
-            let node = first.node.filter(|&node| first.was_running && counted[node]);
-            script.push((first.created_at, Change::Arrive { app, runs, node }));
-            if let Some(at) = last.ended_at {
-                script.push((at, Change::Leave { app }));
-            }
-        }
-        script.sort_by_key(|(at, _)| *at);
-        script
-    }
-
     /// For each new node that pods were waiting for, how long the first of them had waited when it appeared.
     pub(super) fn leads(&self, nodes: &[NodeLife]) -> Vec<Millis> {
         let mut leads: BTreeMap<usize, Millis> = BTreeMap::new();
         for pod in self.lives.iter().filter(|pod| !pod.is_initial) {
-            let Some(node) = pod.node.filter(|&node| !nodes[node].is_initial) else { continue };
+            let Some(node) = pod.first_node().filter(|&node| nodes[node].is_launched) else { continue };
             if pod.created_at <= nodes[node].from {
                 leads.entry(node).or_insert(between(pod.created_at, nodes[node].from));
             }
@@ -144,8 +117,9 @@ pub(super) struct PodReading {
     /// The pods that exist, by their unique id.
     present: BTreeMap<Arc<str>, usize>,
     namespaces: BTreeMap<Arc<str>, Labels>,
-    has_static_pods: bool,
-    daemons: Vec<(Arc<str>, PodSpec)>,
+    /// The number of stays beyond the first of each pod.
+    changes: usize,
+    daemons: DaemonReading,
     headroom: Vec<(PodSpec, u32)>,
     /// Every version of each budget.
     budgets: BTreeMap<String, Vec<(Millis, Option<Budget>)>>,
@@ -154,7 +128,7 @@ pub(super) struct PodReading {
 
 impl PodReading {
     pub(super) const fn len(&self) -> usize {
-        self.lives.len()
+        self.lives.len() + self.changes
     }
 
     pub(super) fn read(&mut self, now: Moment, mut frame: Frame, nodes: &mut Nodes) {
@@ -162,6 +136,11 @@ impl PodReading {
             self.specs.clear();
         }
         self.specs.extend(std::mem::take(&mut frame.specs).into_iter().map(Arc::new));
+
+        self.others.extend(self.daemons.read(&frame, &self.specs).map(|all| (now.at, Change::Daemons(all))));
+        if !nodes.changed.is_empty() {
+            self.present.values().for_each(|&place| self.lives[place].follow_node(now.at, nodes));
+        }
 
         for uid in frame.pods.gone_from(&self.present, frame.is_whole) {
             let Some(place) = self.present.remove(&uid) else { continue };
@@ -173,15 +152,20 @@ impl PodReading {
         self.read_others(now.at, frame);
     }
 
-    fn see(&mut self, now: Moment, uid: Arc<str>, pod: Pod, nodes: &Nodes) {
+    fn see(&mut self, now: Moment, uid: Arc<str>, pod: Pod, nodes: &mut Nodes) {
         let Some(spec) = self.specs.get(pod.spec as usize) else { return };
         if pod.is_of_node() {
-            self.has_static_pods |= pod.owner.as_ref().is_some_and(|owner| &*owner.kind == "Node");
+            let is_static = pod.owner.is_some_and(|owner| &*owner.kind == "Node");
+            if let Some(&node) = pod.node.and_then(|node| nodes.present.get(&node)).filter(|_| is_static) {
+                nodes.lives[node].static_pods.insert(pod.name, spec.requests.clone());
+            }
             return;
         }
-
         if let Some(&place) = self.present.get(&uid) {
-            self.lives[place].update(now.at, pod, spec, nodes);
+            let life = &mut self.lives[place];
+            let stays = life.stays.len();
+            life.update(now.at, pod, spec, nodes);
+            self.changes += life.stays.len() - stays;
             return;
         }
         // A pod that is held back asks for nothing until it is let go.
@@ -196,14 +180,6 @@ impl PodReading {
 
     fn read_others(&mut self, at: Millis, frame: Frame) {
         let spec = |number: u32| self.specs.get(number as usize).map(|spec| PodSpec::clone(spec));
-        if let Some(daemons) = frame.daemons {
-            let daemons: Vec<_> =
-                daemons.into_iter().filter_map(|one| Some((one.name, spec(one.spec)?))).collect();
-            if daemons != self.daemons {
-                self.daemons.clone_from(&daemons);
-                self.others.push((at, Change::Daemons(daemons)));
-            }
-        }
         if let Some(headroom) = frame.headroom {
             let headroom: Vec<_> =
                 headroom.iter().filter_map(|one| Some((spec(one.spec)?, one.count))).collect();
@@ -226,13 +202,11 @@ impl PodReading {
 
     pub(super) fn finish(mut self) -> PodHistory {
         link_successors(&mut self.lives);
-        let (apps, seats) = seats(&self.lives);
         for (name, versions) in &self.budgets {
             self.others
                 .extend(settled(versions).map(|(at, one)| (*at, Change::Budget(name.clone(), one.clone()))));
         }
-        let Self { lives, namespaces, has_static_pods, others, .. } = self;
-        PodHistory { lives, apps, namespaces, has_static_pods, seats, others }
+        PodHistory { lives: self.lives, namespaces: self.namespaces, others: self.others }
     }
 }
 
@@ -241,33 +215,56 @@ impl PodLife {
         Self {
             spec: spec.clone(),
             owner: pod.owner.clone(),
-            eviction: Eviction::default(),
+            stays: Vec::with_capacity(1),
             runs_to_completion: pod.runs_to_completion(),
             was_running: now.is_first && pod.node.is_some(),
             is_initial: now.is_first,
             created_at: now.at,
             placed_at: None,
-            node: None,
+            host: None,
             ended_at: None,
             gone_at: None,
-            was_displaced: false,
+            displaced_by: None,
             successor: None,
             is_successor: false,
         }
     }
 
     fn update(&mut self, at: Millis, pod: Pod, spec: &Arc<PodSpec>, nodes: &Nodes) {
-        if let Some(node) = pod.node.as_ref().filter(|_| self.placed_at.is_none()) {
-            self.placed_at = Some(at);
-            self.node = nodes.present.get(node).copied();
-        }
-        if pod.terminating {
-            self.end(at, nodes);
+        if self.ended_at.is_some() {
             return;
         }
+        if self.placed_at.is_none() {
+            self.placed_at = pod.node.is_some().then_some(at);
+            self.host = pod.node;
+            self.stays.clear();
+        }
 
-        // Simulated Ray workers do not leave when they are asked, so they are ordinary pods of their RayCluster.
-        self.eviction = Eviction { worker: None, is_exempt_from_budget: false, ..pod.eviction };
+        let eviction = as_simulated(pod.eviction);
+        let is_as_before = |last: &Stay| last.spec.requests == spec.requests && last.eviction == eviction;
+        if !self.stays.last().is_some_and(|last| pod.terminating || is_as_before(last)) {
+            let node = self.host.as_ref().and_then(|host| nodes.present.get(host)).copied();
+            self.stays.push(Stay { from: at, node, spec: spec.clone(), eviction });
+        }
+
+        if pod.terminating { self.end(at, nodes) } else { self.merge(spec) }
+    }
+
+    fn follow_node(&mut self, at: Millis, nodes: &Nodes) {
+        if let Some(host) = self.host.as_ref().filter(|host| nodes.changed.contains(*host))
+            && let Some(last) = self.stays.last().filter(|_| self.ended_at.is_none())
+        {
+            let node = nodes.present.get(host).copied();
+            self.stays.push(Stay {
+                from: at,
+                node,
+                spec: last.spec.clone(),
+                eviction: last.eviction.clone(),
+            });
+        }
+    }
+
+    fn merge(&mut self, spec: &Arc<PodSpec>) {
         if self.spec == *spec {
             return;
         }
@@ -284,14 +281,18 @@ impl PodLife {
             return;
         }
         self.ended_at = Some(at);
-        let node = self.node.map(|node| &nodes.lives[node]);
-        self.was_displaced = node.is_some_and(|node| node.leaving_since.is_some() || node.to.is_some());
+        let Some(node) = self.last_node().map(|node| &nodes.lives[node]) else { return };
+        self.displaced_by = match node.hold {
+            Some(Hold::Cordoned | Hold::NotReady) => Some(Remover::Other),
+            _ if node.leaving_since.is_some() => Some(Remover::Autoscaler),
+            _ => node.to.map(|_| Remover::Other),
+        };
     }
 
     fn leave(&mut self, at: Millis, nodes: &mut Nodes) {
         self.end(at, nodes);
         self.gone_at = Some(at);
-        if let Some(node) = self.node {
+        if let Some(node) = self.last_node() {
             nodes.lives[node].emptied_at = at;
         }
     }
@@ -314,7 +315,7 @@ fn link_successors(lives: &mut [PodLife]) {
 
     for siblings in by_owner.values() {
         let mut displaced: Vec<usize> =
-            siblings.iter().copied().filter(|&pod| lives[pod].was_displaced).collect();
+            siblings.iter().copied().filter(|&pod| lives[pod].displaced_by.is_some()).collect();
         displaced.sort_by_key(|&pod| lives[pod].ended_at);
         for pod in displaced {
             let Some(successor) = find_successor(lives, siblings, pod) else { continue };
@@ -335,43 +336,16 @@ fn find_successor(lives: &[PodLife], siblings: &[usize], place: usize) -> Option
     in_time.find(|&other| !lives[other].is_initial && lives[other].could_replace(pod))
 }
 
-fn seats(lives: &[PodLife]) -> (Vec<RecordedApp>, Vec<Seat>) {
-    let mut apps: Vec<RecordedApp> = Vec::new();
-    let mut stop_times: Vec<Vec<Millis>> = Vec::new();
-    // An eviction has no order, so the apps of one key are searched for it.
-    let mut known: BTreeMap<_, Vec<usize>> = BTreeMap::new();
-    let mut seats = Vec::new();
-
-    for first in (0..lives.len()).filter(|&pod| !lives[pod].is_successor) {
-        let chain = || std::iter::successors(Some(first), |&pod| lives[pod].successor);
-        let last = chain().last().unwrap_or(first);
-        let pod = &lives[last];
-        let completes = pod.runs_to_completion && pod.placed_at.is_some();
-
-        let owner = pod.owner.as_ref().map(|owner| &owner.uid).ok_or(last);
-        let alike = known.entry((owner, completes, &pod.spec)).or_default();
-        let app = alike.iter().copied().find(|&app| apps[app].eviction == pod.eviction).unwrap_or(apps.len());
-        if app == apps.len() {
-            alike.push(app);
-            stop_times.push(Vec::new());
-            apps.push(RecordedApp {
-                spec: pod.spec.clone(),
-                owner: pod.owner.clone(),
-                eviction: pod.eviction.clone(),
-                completes,
-                grace_period: Millis(0),
-            });
-        }
-
-        stop_times[app]
-            .extend(chain().filter_map(|pod| Some(between(lives[pod].ended_at?, lives[pod].gone_at?))));
-        seats.push(Seat { app, first, last });
+/// Drops the marks of drains in progress. Simulated Ray workers cannot be asked to leave, so busy ones are protected.
+fn as_simulated(eviction: Eviction) -> Eviction {
+    let is_busy = eviction.worker.is_some_and(|worker| worker.is_busy);
+    Eviction {
+        worker: None,
+        safe: eviction.safe.or(is_busy.then_some(false)),
+        is_exempt_from_budget: false,
+        surge: eviction.surge.map(|_| Surge::Possible),
+        ..eviction
     }
-
-    for (app, times) in apps.iter_mut().zip(stop_times) {
-        app.grace_period = median(times).unwrap_or_default();
-    }
-    (apps, seats)
 }
 
 /// The versions of a budget, without the dips that evictions and rollouts of the time caused.

@@ -1,17 +1,15 @@
 //! A history with the settings under which it is to be played, and an offering for each of its nodes.
 
-use super::boots::between;
+use super::bounds;
 use super::history::History;
 use super::nodes::NodeLife;
-use super::outcome::{Lease, Outcome, Service};
-use crate::ray;
 use ostler_catalogue::Catalogue;
 use ostler_config::scenario::{Scenario, load_scenario};
 use ostler_model::kube::{Cluster, INSTANCE_TYPE, KubeNode};
-use ostler_model::{Labels, Millis, Offering, OfferingId, Policy, Pool, PoolKind, Price, WorkloadPolicy};
-use ostler_savings::{Fleet, Question};
+use ostler_model::{Labels, Offering, OfferingId, Policy, Pool, PoolKind, Price, WorkloadPolicy};
+use ostler_savings::{Fleet, Question, Restriction};
 use ostler_wire::changes::{Kind, Worker};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -20,6 +18,9 @@ use std::sync::Arc;
 const WORKERS_MAX: u32 = 10_000;
 /// The name of the pool of a Ray cluster's head, if the settings have none.
 const HEAD: &str = "head~";
+
+/// If long waits have cost less than this share of the work, they are not worth a simulation of their own.
+const NEGLIGIBLE_WAITS: f64 = 0.005;
 
 /// The prices of nodes whose pool has none.
 #[derive(Clone, Copy)]
@@ -46,6 +47,9 @@ pub struct Trial<'h> {
     pub history: &'h History,
     pub fleet: Fleet,
     pub(super) policy: Policy,
+    /// The schedulers that placed recorded pods, and that the settings did not name.
+    pub(super) added_schedulers: BTreeSet<Arc<str>>,
+    kept: Vec<Restriction>,
 }
 
 impl<'h> Trial<'h> {
@@ -64,8 +68,11 @@ impl<'h> Trial<'h> {
             WorkloadPolicy::Polars(_) => {}
         }
 
-        let mut trial = Self { history, fleet, policy };
+        fleet.learn_sizes(|fleet, name| bounds::sizes(history, fleet, name));
+
+        let mut trial = Self { history, fleet, policy, added_schedulers: BTreeSet::new(), kept: Vec::new() };
         trial.close_former_offerings();
+        trial.follow_recorded_schedulers();
         trial
     }
 
@@ -102,78 +109,28 @@ impl<'h> Trial<'h> {
         other
     }
 
-    /// The same without more spot, Arm or burstable nodes than there were. `None` if the outcome has bought none of them.
-    pub fn on_like_machines(&self, outcome: &Outcome) -> Option<Self> {
-        if outcome.launched.is_disjoint(&self.fleet.bargains) {
-            return None;
+    /// The restrictions that can make a difference here, in the order in which they are lifted.
+    pub fn restrictions(&self) -> Vec<Restriction> {
+        let mut all = self.fleet.restrictions();
+        let missed = self.missed_usage();
+        if missed.share_of(self.usage() + missed) > NEGLIGIBLE_WAITS {
+            all.push(Restriction::Waits);
         }
-
-        let leases = self.leases();
-        let mut like = self.clone();
-        for &offering in &self.fleet.bargains {
-            let own = || leases.iter().filter(|lease| lease.offering == offering);
-            let time: u64 = own().map(|lease| between(lease.from, lease.to).0).sum();
-            let mean = (time + self.history.length.0 / 2) / self.history.length.0.max(1);
-            let initial = own().filter(|lease| lease.is_initial).count() as u64;
-            stop_at(
-                &mut like.fleet.offerings[offering],
-                u32::try_from(mean.max(initial)).unwrap_or(u32::MAX),
-            );
-        }
-        Some(like)
+        all
     }
 
-    /// What the recorded nodes cost at the prices of this trial, and how pods or tasks fared on them.
-    pub fn actual(&self) -> Outcome {
-        let service =
-            if self.history.kind == Kind::Kubernetes { self.pod_service() } else { self.task_service() };
-        Outcome::new(self.history, &self.fleet, &self.leases(), service)
+    #[must_use]
+    pub fn keeping(&self, kept: &[Restriction]) -> Self {
+        Self { fleet: self.fleet.keeping(kept), kept: kept.to_vec(), ..self.clone() }
+    }
+
+    pub(super) fn keeps_waits(&self) -> bool {
+        self.kept.contains(&Restriction::Waits)
     }
 
     /// The Kubernetes nodes that count.
     pub fn kube_nodes(&self) -> Vec<KubeNode> {
         self.members().filter_map(|(_, node, _)| node.kube()).cloned().collect()
-    }
-
-    /// What the figures leave out or assume, a sentence each.
-    pub fn omissions(&self) -> Vec<String> {
-        let History { pods, tasks, timing, .. } = self.history;
-        let mut lines = Vec::new();
-        if self.history.is_sparse {
-            lines.push(
-                "The recording has only single passes, so whatever happened between them is missing"
-                    .to_owned(),
-            );
-        }
-        for (why, count) in &self.fleet.left_out {
-            lines.push(format!("Nodes {why}, left out of the comparison: {count}"));
-        }
-        let counted = self.counted();
-        let left_out = pods.lives.iter().filter(|pod| !pod.counts(&counted)).count();
-        if left_out > 0 {
-            lines.push(format!("Pods that ran on nodes that are left out, left out with them: {left_out}"));
-        }
-        for pool in &self.fleet.unpriced {
-            lines.push(format!("Machines of pool {pool} without a price are left out"));
-        }
-        if pods.has_static_pods {
-            lines.push("Static pods take no room in the simulation".to_owned());
-        }
-
-        let guessed = tasks.guessed_percent();
-        if guessed > 0 {
-            lines.push(format!("The size of tasks that never waited is a guess: {guessed}% of the run time"));
-        }
-        if tasks.has_mixed_gangs {
-            lines.push("A placement group with different bundles is played as several groups".to_owned());
-        }
-        if timing.is_assumed {
-            lines.push(format!(
-                "No node came for waiting work, so a new one is assumed to take {}",
-                timing.start()
-            ));
-        }
-        lines
     }
 
     /// The nodes that count: the place of each among all nodes, and its offering.
@@ -182,8 +139,19 @@ impl<'h> Trial<'h> {
         nodes.filter_map(|(place, node)| Some((place, node, *self.fleet.members.get(&node.id)?)))
     }
 
-    pub(super) fn counted(&self) -> Vec<bool> {
-        self.history.nodes.iter().map(|node| self.fleet.members.contains_key(&node.id)).collect()
+    /// The offering of the node at this place in the history, if the node counts.
+    pub(super) fn offering_of(&self, node: usize) -> Option<usize> {
+        self.fleet.members.get(&self.history.nodes[node].id).copied()
+    }
+
+    fn follow_recorded_schedulers(&mut self) {
+        let placed = self.pods().filter(|pod| pod.placed_at.is_some());
+        let mut schedulers = BTreeSet::from_iter(placed.map(|pod| pod.spec.scheduler.clone()));
+        let WorkloadPolicy::Kubernetes(kube) = &mut self.policy.workload else { return };
+
+        schedulers.retain(|name| !kube.follows_scheduler(name));
+        kube.schedulers.extend(schedulers.iter().cloned());
+        self.added_schedulers = schedulers;
     }
 
     /// An offering that the settings do not have keeps the nodes that it has at the start, and gets no more.
@@ -195,44 +163,6 @@ impl<'h> Trial<'h> {
         for &offering in &self.fleet.former {
             stop_at(&mut self.fleet.offerings[offering], initial[offering]);
         }
-    }
-
-    fn leases(&self) -> Vec<Lease> {
-        let unseen =
-            if self.history.is_billed_from_launch() { self.history.timing.launch() } else { Millis(0) };
-        let lease = |(_, node, offering): (usize, &NodeLife, usize)| Lease {
-            offering,
-            is_initial: node.is_initial,
-            from: between(unseen, node.from),
-            to: node.to.unwrap_or(self.history.length),
-        };
-        self.members().map(lease).collect()
-    }
-
-    fn pod_service(&self) -> Service {
-        let counted = self.counted();
-        let pods = || self.history.pods.lives.iter().filter(|pod| pod.counts(&counted));
-        let new = pods().filter(|pod| !pod.was_running);
-        let unplaced = pods().filter(|pod| pod.placed_at.is_none());
-        Service {
-            waits: new.filter_map(|pod| Some(between(pod.created_at, pod.placed_at?))).collect(),
-            in_vain: unplaced
-                .map(|pod| between(pod.created_at, pod.ended_at.unwrap_or(self.history.length)))
-                .collect(),
-            evictions: Some(pods().filter(|pod| pod.successor.is_some()).count()),
-        }
-    }
-
-    fn task_service(&self) -> Service {
-        let mut service = Service::default();
-        for request in
-            self.history.tasks.requests.iter().filter(|one| !matches!(one.kind, ray::Kind::Floor { .. }))
-        {
-            let wait = between(request.arrived_at, request.started_at.unwrap_or(self.history.length));
-            let waits = if request.started_at.is_some() { &mut service.waits } else { &mut service.in_vain };
-            waits.extend(std::iter::repeat_n(wait, request.count as usize));
-        }
-        service
     }
 }
 
@@ -308,7 +238,8 @@ fn kube_fleet(history: &History, policy: &Policy, offerings: &[Offering], prices
 
 /// Ray does not say which task ran on which node, so no worker can be left out. Unless all have a price, none is used.
 fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>) -> Fleet {
-    let mut fleet = Fleet { offerings: offerings.to_vec(), ..Fleet::default() };
+    let mut fleet =
+        Fleet { offerings: offerings.to_vec(), is_configured: !offerings.is_empty(), ..Fleet::default() };
     for node in history.nodes.iter().filter(|node| !node.is_head()) {
         let Some(worker) = node.worker() else { continue };
         let claimed = node.pool.as_ref().or(worker.pool.as_ref());
@@ -322,7 +253,7 @@ fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>
         }
         fleet.members.insert(node.id.clone(), offering);
     }
-    if !offerings.is_empty() {
+    if fleet.is_configured {
         fleet.former.extend(offerings.len()..fleet.offerings.len());
     }
 

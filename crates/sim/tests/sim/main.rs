@@ -19,6 +19,7 @@ mod recorded;
 mod repair;
 mod reports;
 mod requirements;
+mod savings;
 mod scenario;
 mod setbacks;
 mod settings;

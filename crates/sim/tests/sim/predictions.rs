@@ -1,6 +1,8 @@
 //! A recording of Ostler predicts its own bill.
 
+use crate::savings::{report, seeds};
 use ostler_kube_sim::random::Random;
+use ostler_model::Labels;
 use ostler_sim::recorded::{Detail, History, PriceList, Reading, Trial, play};
 use ostler_sim::{Score, Simulation, load_scenario};
 use ostler_wire::changes::{Differ, Header, Kind, Reader, Writer};
@@ -12,7 +14,7 @@ fn record(text: &str) -> (History, Score) {
     let scenario = load_scenario(text, Path::new("day.yaml")).unwrap_or_else(|all| panic!("{all}\n{text}"));
     let workload = &scenario.workloads[0];
     let header = Header::new(workload.id.clone(), Kind::of(&workload.policy), None);
-    let mut simulation = Simulation::unchecked(scenario);
+    let mut simulation = Simulation::unchecked(scenario).without_books();
     simulation.snapshots = Some(Vec::new());
     simulation.keeps_quiet_snapshots = true;
     simulation.run().expect("no plan fails");
@@ -111,4 +113,97 @@ timeline:
   - {at: 17min, event: placement_group, strategy: STRICT_SPREAD, count: 3, shape: {CPU: 2}, lasts: 5min}
 ",
     );
+}
+
+/// A day with spot and Arm nodes, a fixed system group, a pool at its maximum, pods without requests, and nodes that
+/// fail or are replaced.
+fn ordinary_day(seed: u64) -> String {
+    let mut random = Random::stream(seed, "ordinary day");
+    let pool = |name: &str, kind: &str, label: &str, settings: &str| {
+        let labels = format!("{{eks.amazonaws.com/nodegroup: {name}, {label}}}");
+        let machine =
+            format!("instance_type: {kind}, resources: {{cpu: 4, memory: 16Gi}}, template: {{boot: 45s}}");
+        format!("      {name}: {{provider: cloud, labels: {labels}, {machine}, {settings}}}\n")
+    };
+
+    let mut text = String::from(
+        "end: 24h
+speed: {poll: 15s}
+providers: {cloud: {appears: 0s, boots: 0s, stops: 0s}}
+workloads:
+  prod:
+    kind: kubernetes
+    pools:
+",
+    );
+    text += &pool("main", "m6i.xlarge", "team: all", "price: 0.2, max: 12");
+    text += &pool("spot", "m6i.xlarge", "karpenter.sh/capacity-type: spot", "price: 0.07, max: 2");
+    text += &pool("arm", "m6g.xlarge", "kubernetes.io/arch: arm64", "price: 0.15, max: 2");
+    text += &pool(
+        "system",
+        "m6i.xlarge",
+        "team: system",
+        "price: 0.2, min: 3, max: 3, taints: ['system:NoSchedule']",
+    );
+    text += &pool("batch", "m6i.xlarge", "team: batch", "price: 0.2, max: 1, taints: ['batch:NoSchedule']");
+
+    let [unready, lost, drained] = [0; 3].map(|_| random.between(60, 1380));
+    let _ = write!(text, "timeline:
+  - {{at: 0s, event: daemon_set, requests: {{cpu: 200m}}}}
+  - {{at: 0s, event: pods, app: bare, replicas: 5, requests: {{cpu: 0}}}}
+  - {{at: 0s, event: pods, app: queue, replicas: 2, requests: {{cpu: 3}}, node_selector: {{team: batch}}, tolerations: ['batch:NoSchedule']}}
+  - {{at: {unready}min, event: not_ready, percent: 5, lasts: 8min}}
+  - {{at: {lost}min, event: kill, pool: spot}}
+  - {{at: {drained}min, event: operator, action: drain, pool: main, lasts: 10min}}
+");
+    for service in 0..8 {
+        let cpu = random.pick(&[250, 500, 750, 1000]);
+        for minute in (service..1440).step_by(100 + 7 * service) {
+            let pods =
+                format!("app: web-{service}, replicas: {}, requests: {{cpu: {cpu}m}}", random.between(3, 10));
+            let _ = writeln!(
+                text,
+                "  - {{at: {minute}min, event: pods, {pods}, rollout: {}}}",
+                random.chance(10)
+            );
+        }
+    }
+    for job in 0..10 {
+        let start = random.between(30, 1300);
+        let pods = format!("event: pods, app: job-{job}, job: true, requests: {{cpu: 2}}");
+        let _ = writeln!(text, "  - {{at: {start}min, {pods}, replicas: 1}}");
+        let _ = writeln!(text, "  - {{at: {}min, {pods}, replicas: 0}}", start + random.between(10, 90));
+    }
+    text
+}
+
+#[test]
+fn ostler_does_not_beat_itself() {
+    let mut errors = Vec::new();
+    for seed in seeds(2) {
+        let (history, _) = record(&ordinary_day(seed));
+        let setup = history.setup.as_ref().expect("Ostler recorded it");
+        let price = |labels: &Labels| {
+            let group = labels.get("eks.amazonaws.com/nodegroup")?;
+            Some(setup.offerings.iter().find(|offering| *offering.id.as_str() == **group)?.price)
+        };
+
+        // On every other day the pools are unknown, as in a recording of `ostler record`.
+        let pools = if seed.is_multiple_of(2) { &setup.offerings[..] } else { &[] };
+        let trial = Trial::new(&history, &setup.policy, pools, PriceList { price: &price, catalogue: None });
+        let played = play(&[trial.keeping(&trial.restrictions())], Detail::Bill, &|_| {});
+        let (actual, predicted) = (trial.actual(), &played.outcomes[0]);
+
+        let error = predicted.amount() / actual.amount() - 1.0;
+        report(&format!(
+            "{seed}: {error:+.3} {:?} {:?}",
+            predicted.caveat(&actual, &history),
+            predicted.waiting
+        ));
+        assert_eq!(played.fault, None, "{seed}");
+        errors.push(error.abs());
+    }
+
+    let mean = errors.iter().sum::<f64>() / errors.len() as f64;
+    assert!(mean <= 0.03 && errors.iter().all(|&error| error <= 0.08), "{mean:.3} {errors:.3?}");
 }

@@ -2,7 +2,7 @@
 
 use super::Draft;
 use super::names::Names;
-use crate::recorded::pods::RecordedApp;
+use crate::recorded::script::RecordedApp;
 use ostler_config::scenario::write_resources;
 use ostler_model::kube::{
     AffinityTerm, Field, HostPort, LabelSelector, NodeOperator, NodeSelectorTerm, PODS, PodSpec, Spread,

@@ -2,7 +2,7 @@
 
 use super::{Draft, manifests};
 use crate::recorded::events::whole_seconds;
-use crate::recorded::pods::{Change, RecordedApp};
+use crate::recorded::script::{Change, RecordedApp, Script};
 use crate::recorded::trial::Trial;
 use ostler_config::scenario::{app_name, flow, write_span};
 use ostler_model::Millis;
@@ -22,21 +22,24 @@ struct Written {
 }
 
 pub(super) fn write(trial: &Trial<'_>, draft: &mut Draft) {
-    let pods = &trial.history.pods;
-    let counted = trial.counted();
-    if pods.lives.iter().any(|pod| !pod.counts(&counted)) {
+    let script = Script::of(trial);
+    if trial.history.pods.lives.iter().any(|pod| !trial.counts(pod)) {
         draft.left_out.insert("the pods of nodes that are in no pool");
     }
 
+    if script.copied.usage.weight() > 0.0 {
+        draft.left_out.insert("the pods of nodes that are cordoned, protected or not ready");
+    }
+
     let mut written = Written::default();
-    for changes in pods.script(&counted).chunk_by(|(a, _), (b, _)| a == b) {
+    for changes in script.changes.chunk_by(|(a, _), (b, _)| a == b) {
         let at = changes[0].0;
         let mut changed_apps = BTreeSet::new();
         for (_, change) in changes {
             changed_apps.extend(written.apply(at, change, draft));
         }
         for app in changed_apps {
-            written.scale(at, app, &pods.apps[app], trial, draft);
+            written.scale(at, app, &script.apps[app], trial, draft);
         }
     }
 }
@@ -49,7 +52,12 @@ impl Written {
                 *self.replicas.entry(*app).or_default() += 1;
                 return vec![*app];
             }
-            Change::Leave { app } => {
+            Change::Update { from, to, .. } => {
+                self.replicas.entry(*from).and_modify(|count| *count = count.saturating_sub(1));
+                *self.replicas.entry(*to).or_default() += 1;
+                return vec![*from, *to];
+            }
+            Change::Leave { app, .. } => {
                 self.replicas.entry(*app).and_modify(|count| *count = count.saturating_sub(1));
                 return vec![*app];
             }

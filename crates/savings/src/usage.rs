@@ -1,0 +1,97 @@
+//! How much work ran. Two bills can be compared only if they paid for the same work.
+
+use ostler_model::Resources;
+use serde::Serialize;
+use std::iter::Sum;
+use std::ops::{Add, AddAssign};
+
+const GIB: f64 = (1 << 30) as f64;
+/// Amounts that differ by at most this share are the same work.
+const TOLERANCE: f64 = 0.02;
+
+/// Amounts of the resources that cost money, at one moment or multiplied by hours.
+#[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
+pub struct Usage {
+    pub cpu: f64,
+    /// In GiB.
+    pub memory: f64,
+    pub accelerators: f64,
+}
+
+impl Usage {
+    pub fn of(resources: &Resources) -> Self {
+        let mut usage = Self::default();
+        for (name, amount) in resources.iter() {
+            match name.rsplit('/').next() {
+                Some("cpu" | "CPU") => usage.cpu += amount.to_f64(),
+                Some("memory") => usage.memory += amount.to_f64() / GIB,
+                Some("gpu" | "GPU" | "tpu" | "TPU" | "neuron" | "neuron_cores") => {
+                    usage.accelerators += amount.to_f64()
+                }
+                _ => {}
+            }
+        }
+        usage
+    }
+
+    #[must_use]
+    pub fn times(self, factor: f64) -> Self {
+        Self {
+            cpu: self.cpu * factor,
+            memory: self.memory * factor,
+            accelerators: self.accelerators * factor,
+        }
+    }
+
+    /// Stands for a price in millionths, in the proportions of the large clouds.
+    pub fn weight(self) -> f64 {
+        32_000.0 * self.cpu + 4_000.0 * self.memory + 1e6 * self.accelerators
+    }
+
+    /// The largest share that it takes of any resource of `whole`.
+    pub fn share_of(self, whole: Self) -> f64 {
+        self.ratios(whole).map(|(_, ratio)| ratio).fold(0.0, f64::max)
+    }
+
+    /// Says how this work differs from the `actual` one, unless they are the same.
+    pub fn difference_from(self, actual: Self) -> Option<String> {
+        let differences = self.ratios(actual).filter(|(_, ratio)| (ratio - 1.0).abs() > TOLERANCE);
+        let (resource, ratio) = differences.min_by(|a, b| a.1.total_cmp(&b.1))?;
+        let how_much = if ratio < 1.0 { "not all" } else { "more" };
+
+        Some(format!("{how_much} work would have run ({:.0}% of the requested {resource})", 100.0 * ratio))
+    }
+
+    fn ratios(self, whole: Self) -> impl Iterator<Item = (&'static str, f64)> {
+        let all = [
+            ("CPU", self.cpu, whole.cpu),
+            ("memory", self.memory, whole.memory),
+            ("accelerators", self.accelerators, whole.accelerators),
+        ];
+        all.into_iter().filter(|&(_, _, whole)| whole > 0.0).map(|(name, part, whole)| (name, part / whole))
+    }
+}
+
+impl Add for Usage {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            cpu: self.cpu + other.cpu,
+            memory: self.memory + other.memory,
+            accelerators: self.accelerators + other.accelerators,
+        }
+    }
+}
+
+impl AddAssign for Usage {
+    fn add_assign(&mut self, other: Self) {
+        *self = *self + other;
+    }
+}
+
+impl Sum for Usage {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), Add::add)
+    }
+}
