@@ -37,8 +37,8 @@ const EXAMPLES: &[(&str, &str)] = &[
          ostler record week/
          # A Ray cluster
          ostler record week/ --address 127.0.0.1:6379
-         # Copy a recording out of the chart's pod
-         kubectl exec deploy/ostler -- ostler record /var/lib/ostler/recording --export > week.tar",
+         # Print a recording as a tar archive, to get it out of a pod
+         ostler record week/ --export",
     ),
     (
         "handover",

@@ -9,7 +9,7 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 
 /// Only simulated nodes have this label. A pod selects the class of the machine on which it really ran.
-pub(crate) const CLASS: &str = "ostler.dev/machine-class";
+pub(crate) const CLASS: &str = "machine-class";
 const BURSTABLE: [&str; 9] =
     ["t1.", "t2.", "t3.", "t3a.", "t4g.", "Standard_B", "e2-micro", "e2-small", "e2-medium"];
 

@@ -154,7 +154,8 @@ impl Cluster for VirtualKube {
             self.meet_nodes(now, machines);
             self.touch();
         }
-        if now < self.idle_until && self.draining.is_empty() && self.lost.is_empty() {
+        let has_pods_to_evict = || self.draining.keys().any(|node| self.has_pods(node));
+        if now < self.idle_until && !has_pods_to_evict() && self.lost.is_empty() {
             return;
         }
         // Whatever changes below calls for another round.

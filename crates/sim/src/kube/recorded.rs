@@ -99,14 +99,9 @@ impl VirtualKube {
         own.filter_map(|(name, pod)| Some((name.clone(), pod.available_at?))).collect()
     }
 
-    /// Whether nothing has changed since Ostler last looked.
-    pub(crate) const fn is_as_last_seen(&self) -> bool {
-        self.view.is_some()
-    }
-
-    /// The names of the pods without a node.
-    pub(crate) fn waiting_pods(&self) -> Vec<Arc<str>> {
-        self.pods.iter().filter(|(_, pod)| pod.node.is_none()).map(|(name, _)| name.clone()).collect()
+    /// Whether no pod waits, and nothing has changed since Ostler last looked.
+    pub(crate) fn is_as_last_seen(&self) -> bool {
+        self.view.is_some() && self.waiting() == 0
     }
 
     /// Ends a pod that its controller does not make again.

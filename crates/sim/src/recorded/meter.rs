@@ -37,8 +37,6 @@ pub(super) struct Meter<'t> {
     pub(super) open: BTreeMap<CloudId, Lease>,
     pub(super) closed: Vec<Lease>,
     pub(super) service: Service,
-    /// The number of nodes without work at the end of the last step.
-    pub(super) idle_nodes: usize,
     tied_up: BTreeMap<[&'static str; 2], f64>,
     /// Why the pods of each controller waited.
     waiting: BTreeMap<String, String>,
@@ -54,7 +52,6 @@ impl<'t> Meter<'t> {
             open: BTreeMap::new(),
             closed: trial.held_leases(),
             service: copied,
-            idle_nodes: 0,
             tied_up: BTreeMap::new(),
             waiting: BTreeMap::new(),
         }
@@ -66,10 +63,8 @@ impl<'t> Meter<'t> {
         self.follow_machines(site, between(Millis(step.0 / 2), now.since(self.origin)));
 
         let loads = self.measure_work(site, since, now);
-        self.idle_nodes = 0;
         for (_, lease) in self.open.iter_mut().filter(|(machine, _)| !loads.contains_key(machine)) {
             lease.idle.0 += step.0;
-            self.idle_nodes += 1;
         }
 
         let Some(report) = report else { return };

@@ -10,9 +10,9 @@ const STEP_MIN: Millis = Millis::secs(1);
 /// Pods last for minutes, and Ray's tasks often for seconds.
 const POD_STEP_MAX: Millis = Millis::secs(30);
 const TASK_STEP_MAX: Millis = Millis::secs(5);
-/// A plan takes longer the more pods there are, so Ostler rests for one more step with each so many.
+/// A plan takes longer the more pods there are, so a step grows by its own length with each so many.
 const PODS_FOR_A_STEP: usize = 750;
-/// It still looks this often while a node is unneeded.
+/// Ostler still looks this often while a node is unneeded.
 const LOOKS_WHILE_UNNEEDED: u64 = 6;
 
 /// Ostler looks at least this often in a recording of pods, however little happens.
@@ -23,10 +23,8 @@ const QUIET_REST_MAX: Millis = Millis::secs(240);
 pub(super) struct Pace {
     /// Demand changes at this interval.
     pub(super) step: Millis,
-    /// Ostler looks at this one while nothing is pressing. It is a number of steps.
+    /// Ostler looks at this one while nothing changes and no node waits for its removal. It is a number of steps.
     pub(super) rest: Millis,
-    /// The same while no pod changes and no node waits for its removal.
-    pub(super) quiet_rest: Millis,
 }
 
 impl Pace {
@@ -35,15 +33,15 @@ impl Pace {
         let step_max = if has_only_pods { POD_STEP_MAX } else { TASK_STEP_MAX };
         let step = Millis::secs(length.0 / STEPS / 1000).clamp(STEP_MIN, step_max);
 
-        let steps = trials.iter().map(|trial| steps_of_rest(trial, step)).min().unwrap_or(1);
-        let quiet_steps =
-            if has_only_pods { (length.0 / QUIET_LOOKS).min(QUIET_REST_MAX.0) / step.0 } else { 1 };
+        let stretch = trials.iter().map(|trial| stretch(trial, step)).min().unwrap_or(1);
+        let step = Millis(stretch * step.0);
 
-        Self { step, rest: Millis(steps * step.0), quiet_rest: Millis(steps.max(quiet_steps) * step.0) }
+        let rest = if has_only_pods { (length.0 / QUIET_LOOKS).min(QUIET_REST_MAX.0) } else { 0 };
+        Self { step, rest: Millis((rest / step.0).max(1) * step.0) }
     }
 }
 
-fn steps_of_rest(trial: &Trial<'_>, step: Millis) -> u64 {
+fn stretch(trial: &Trial<'_>, step: Millis) -> u64 {
     let Some(policy) = trial.policy.kubernetes() else { return 1 };
     let pods = trial.history.pods.lives.iter().filter(|pod| pod.was_running).count();
     let unneeded = policy.pools.values().filter_map(|rules| rules.unneeded).fold(policy.unneeded, Ord::min);

@@ -21,7 +21,7 @@ use crate::simulation::Simulation;
 use crate::world::{START, Site, World, named_id, split};
 use ostler_config::scenario::{Cloud, Habits, Happening, Scenario};
 use ostler_config::{OfferingConfig, WorkloadConfig};
-use ostler_engine::Source;
+use ostler_engine::{Input, Source};
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{self, HOSTNAME, ZoneLabels, node_labels};
 use ostler_model::{
@@ -30,7 +30,9 @@ use ostler_model::{
 use ostler_provider::{LaunchSpec, tags};
 use ostler_wire::changes::Kind;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+
+/// After a minute without any input, the engine would believe that its host had slept.
+const TICK: Millis = Millis::secs(30);
 
 /// How much is counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +89,11 @@ pub fn play(trials: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Pla
 
         run_until(&mut simulation, at + NOTICE.0 - 1);
         for part in &mut parts {
-            part.prompt_ostler(&mut simulation, pace);
+            part.prompt_ostler(&mut simulation, pace.rest);
+        }
+        for tick in (at..at + step.0).step_by(TICK.0 as usize).skip(1) {
+            run_until(&mut simulation, tick);
+            simulation.tell(Input::Tick);
         }
         run_until(&mut simulation, at + step.0);
         for part in &mut parts {
@@ -106,7 +112,7 @@ pub fn play(trials: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Pla
 fn scenario(trials: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
     let mut scenario = Scenario { end: length, workloads: Vec::new(), ..empty_scenario(Kind::Kubernetes) };
     // The player has Ostler look before a poll is due.
-    scenario.speed.poll = Millis(pace.quiet_rest.0 + NOTICE.0 / 2);
+    scenario.speed.poll = Millis(pace.rest.0 + NOTICE.0 / 2);
     let usual = scenario.providers.pop_first().expect("the empty scenario has a provider").1;
 
     for trial in trials {
@@ -163,12 +169,9 @@ struct Part<'t> {
     controllers: Controllers,
     /// Those that have yet to come.
     requests: &'t [Request],
-    /// When Ostler last looked at the workload, and what was pressing then.
-    last_look: Option<(Timestamp, Pressing)>,
+    /// When Ostler last looked at the workload with the present bounds.
+    last_look: Option<Timestamp>,
 }
-
-/// The pods that wait, and the nodes that are empty.
-type Pressing = (Vec<Arc<str>>, usize);
 
 impl<'t> Part<'t> {
     fn begin(trial: &'t Trial<'t>, world: &mut World, detail: Detail) -> Self {
@@ -296,32 +299,29 @@ impl<'t> Part<'t> {
         }
     }
 
-    /// Ostler looks at the workload when it has rested for long enough, or sooner if something is pressing or under way.
-    fn prompt_ostler(&mut self, simulation: &mut Simulation, pace: Pace) {
-        // An unchanged listing causes no plan. After a minute without any input, the engine would believe that its host had slept.
+    /// An unchanged listing causes no plan, but each look at the workload does. So a quiet cluster is looked at less often.
+    fn prompt_ostler(&mut self, simulation: &mut Simulation, rest: Millis) {
         simulation.look_at(Source::Provider(provider(self.trial)));
 
-        let report = simulation.plans.get(&self.trial.history.workload).map(|plan| &plan.report);
-        let is_settled = report.is_some_and(|report| {
-            report.hold.is_none() && report.instances.iter().all(|one| one.goes_at.is_none())
-        });
-
         let now = simulation.world.now;
-        let site = self.site(&mut simulation.world);
-        let pressing =
-            site.cluster.kube().map(|kube| (kube.waiting_pods(), self.meter.idle_nodes)).unwrap_or_default();
-        let is_quiet = is_settled && site.cluster.kube().is_some_and(VirtualKube::is_as_last_seen);
-        let rest = if is_quiet { pace.quiet_rest } else { pace.rest };
-
-        let mut states = site.records.values().map(|record| record.state().name());
-        let is_under_way = states.any(|state| state != StateName::Running && !state.is_final());
-        let may_rest = |(at, known): &(Timestamp, Pressing)| now.since(*at) < rest && *known == pressing;
-        if !is_under_way && self.last_look.as_ref().is_some_and(may_rest) {
+        if self.last_look.is_some_and(|at| now.since(at) < rest) && self.is_quiet(simulation) {
             return;
         }
 
-        self.last_look = Some((now, pressing));
+        self.last_look = Some(now);
         simulation.look_at(Source::Workload(self.trial.history.workload.clone()));
+    }
+
+    fn is_quiet(&self, simulation: &Simulation) -> bool {
+        let workload = &self.trial.history.workload;
+        let site = &simulation.world.sites[workload];
+        let Some(plan) = simulation.plans.get(workload) else { return false };
+        let mut states = site.records.values().map(|record| record.state().name());
+
+        site.cluster.kube().is_some_and(VirtualKube::is_as_last_seen)
+            && plan.report.hold.is_none()
+            && plan.report.instances.iter().all(|one| one.goes_at.is_none())
+            && states.all(|state| state == StateName::Running || state.is_final())
     }
 
     fn measure(&mut self, simulation: &Simulation, since: Timestamp) {
