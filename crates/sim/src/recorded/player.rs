@@ -21,7 +21,7 @@ use crate::simulation::Simulation;
 use crate::world::{START, Site, World, named_id, split};
 use ostler_config::scenario::{Cloud, Habits, Happening, Scenario};
 use ostler_config::{OfferingConfig, WorkloadConfig};
-use ostler_engine::{Input, Source};
+use ostler_engine::Source;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{self, HOSTNAME, ZoneLabels, node_labels};
 use ostler_model::{
@@ -31,7 +31,7 @@ use ostler_provider::{LaunchSpec, tags};
 use ostler_wire::changes::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// After a minute without any input, the engine would believe that its host had slept.
+/// After a minute without any input, the engine would believe that its host had slept. So it gets a listing this often.
 const TICK: Millis = Millis::secs(30);
 
 /// How much is counted.
@@ -93,7 +93,7 @@ pub fn play(trials: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Pla
         }
         for tick in (at..at + step.0).step_by(TICK.0 as usize).skip(1) {
             run_until(&mut simulation, tick);
-            simulation.tell(Input::Tick);
+            trials.iter().for_each(|trial| simulation.look_at(Source::Provider(provider(trial))));
         }
         run_until(&mut simulation, at + step.0);
         for part in &mut parts {
