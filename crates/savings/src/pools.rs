@@ -2,7 +2,7 @@
 
 use crate::Question;
 use crate::fleet::Fleet;
-use crate::usage::Usage;
+use crate::usage::{GIB, Usage};
 use ostler_catalogue::describes_type;
 use ostler_model::kube::{
     ARCH, HOSTNAME, INSTANCE_TYPE, KubeNode, NodeTemplate, OS, Taint, ZONE, node_labels,
@@ -37,7 +37,6 @@ const TEMPORARY_TAINTS: [&str; 5] = [
 ];
 /// A pool that was found from labels has no maximum of its own.
 pub(crate) const NODES_MAX: u32 = 100_000;
-const GIB: f64 = (1 << 30) as f64;
 
 pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>) -> Fleet {
     let mut fleet = Fleet { offerings: question.offerings.clone(), ..Fleet::default() };

@@ -5,7 +5,7 @@ use serde::Serialize;
 use std::iter::Sum;
 use std::ops::{Add, AddAssign};
 
-const GIB: f64 = (1 << 30) as f64;
+pub(crate) const GIB: f64 = (1 << 30) as f64;
 /// Amounts that differ by at most this share are the same work.
 const TOLERANCE: f64 = 0.02;
 

@@ -22,7 +22,6 @@ pub(super) fn sizes(history: &History, fleet: &Fleet, name: &PoolRef) -> [u32; 2
         *changes.entry(node.from).or_default() += 1;
         *changes.entry(node.to.unwrap_or(end)).or_default() -= 1;
     }
-    changes.retain(|&at, change| *change != 0 || at == start || at == end);
 
     let mut size: i32 = 0;
     let mut spans = Vec::new();

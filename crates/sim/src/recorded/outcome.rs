@@ -180,11 +180,12 @@ impl Outcome {
         pool.cost = add_cost(pool.cost);
         pool.node_hours += hours;
 
+        let rate = rate(fleet, lease.offering);
         let width = length.0 as f64 / self.over_time.len() as f64;
         for (n, point) in self.over_time.iter_mut().enumerate() {
             let from = (n as f64 * width).max(lease.from.0 as f64);
             let to = ((n + 1) as f64 * width).min(lease.to.0 as f64);
-            *point += price.unwrap_or(cores) * (to - from).max(0.0) / width;
+            *point += rate * (to - from).max(0.0) / width;
         }
     }
 }

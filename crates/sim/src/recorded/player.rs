@@ -291,7 +291,7 @@ impl<'t> Part<'t> {
         }
     }
 
-    /// Whoever deleted a node group would have done so under Ostler too.
+    /// Deleting a node group is the user's decision, so it also happens in the simulation.
     fn end_deleted_offerings(&self, world: &mut World, at: Millis) {
         let deleted = self.meter.open.iter().filter(|(_, lease)| self.bounds.is_deleted(lease.offering, at));
         for (provider, machine) in deleted.filter_map(|(machine, _)| split(machine)) {

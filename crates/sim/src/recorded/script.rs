@@ -198,10 +198,10 @@ impl<'h> Writer<'_, 'h> {
     }
 
     fn as_simulated(&mut self, pod: &PodLife, stay: &Stay) -> (Arc<PodSpec>, Eviction) {
-        let mut spec = PodSpec { requests: stay.spec.requests.clone(), ..PodSpec::clone(&pod.spec) };
         let mut eviction = stay.eviction.clone();
         let Some(node) = stay.node else { return (pod.spec.clone(), eviction) };
         let life = &self.trial.history.nodes[node];
+        let mut spec = PodSpec { requests: stay.spec.requests.clone(), ..PodSpec::clone(&pod.spec) };
 
         // Under Ostler, a local volume would have been made on another node, and would have kept its pod there.
         if let Some(unbound) = life.kube().and_then(|host| without_host(&spec, host)) {
@@ -242,7 +242,7 @@ impl<'h> Writer<'_, 'h> {
                     Change::Leave { app: last.app, node: last.node.filter(|_| goes_on) },
                 ));
             }
-            // The simulated pod ends too, so Ostler has the gain of this eviction.
+            // The simulation repeats this move, so the eviction counts against Ostler too.
             copied.evictions += usize::from(last.pod.evicted_by() == Some(Remover::Autoscaler));
         }
     }
