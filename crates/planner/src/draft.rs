@@ -295,6 +295,10 @@ impl<'a> Draft<'a> {
         self.note(Subject::Workload, Severity::Error, Reason::WorkloadHeld { why });
         // Nodes had no chance to be listed: their time to be heard of again begins anew.
         self.memory.missing_since.clear();
+        // If a move fails now, the outage or an unseen change of the load may be to blame.
+        for last in self.memory.kube.last_moves.values_mut().filter(|last| last.bounces == 0) {
+            last.load = None;
+        }
         self.finish()
     }
 

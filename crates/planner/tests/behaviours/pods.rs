@@ -196,3 +196,25 @@ fn a_move_is_not_blamed_when_other_pods_have_taken_the_room() {
     let last = &plan.memory.expect("the change of the load is remembered").kube.last_moves["web"];
     assert_eq!((last.bounces, last.load), (0, None));
 }
+
+fn last_move_after(text: &str) -> LastMove {
+    let start = "policy kubernetes\npool a cpu=4 pods=110";
+    let plan = changed(&format!("{start}\n{text}"), |snapshot| {
+        snapshot.policy.drain_grace = Millis::secs(2);
+        let moved = LastMove { at: snapshot.now, replicas: 1, load: Some(1), ..LastMove::default() };
+        snapshot.memory.kube.last_moves.insert("web".into(), moved);
+    });
+    plan.memory.expect("something is remembered").kube.last_moves["web"].clone()
+}
+
+#[test]
+fn a_drain_that_is_rejected_late_is_no_bounce() {
+    let last =
+        last_move_after("inst i1 a drain_requested age=10\npod first cpu=2 on=n-i1\nreport i1 rejected");
+    assert_eq!(last.bounces, 0);
+}
+
+#[test]
+fn a_move_is_not_blamed_after_an_outage() {
+    assert_eq!(last_move_after("inst i1 a running\nunobserved denied").load, None);
+}

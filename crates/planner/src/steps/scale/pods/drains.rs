@@ -65,10 +65,11 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
     if let (Some(node), Some(_)) = (node, draft.snapshot.policy.kubernetes()) {
         draft.memory.kube.nodes.update(&node, |node| node.drain_failed_at = Some(draft.snapshot.now));
         failed_drains::count(draft, serial);
-        // A drain that was cut short says nothing about whether the pods can be moved. One that ran out of time does.
-        if draft.snapshot.now.since(draft.instances[&serial].since()).0
-            >= draft.snapshot.policy.drain_grace.0 / 2
-        {
+        // Only a drain that has begun and has run out of time shows that the pods cannot be moved.
+        let record = &draft.instances[&serial];
+        let has_lasted =
+            draft.snapshot.now.since(record.since()).0 >= draft.snapshot.policy.drain_grace.0 / 2;
+        if record.state().name() == StateName::Draining && has_lasted {
             bounces::notice_timeout(draft, &node);
         }
     }
