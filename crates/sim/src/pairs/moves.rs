@@ -12,6 +12,8 @@ pub(super) struct Minute {
     /// Where the steady pod runs.
     node: Option<NodeId>,
     bill: Price,
+    /// The replicas that all apps ask for. The CronJob is left out, because a move must leave room for it.
+    load: usize,
     is_draining: bool,
 }
 
@@ -20,7 +22,9 @@ impl Minute {
         let clusters = || world.sites.values().filter_map(|site| site.cluster.kube());
         let steady =
             clusters().flat_map(|cluster| &cluster.pods).find(|(name, _)| name.starts_with("steady-"));
+        let apps = clusters().flat_map(|cluster| &cluster.apps).filter(|(name, _)| ***name != *"tick");
         Self {
+            load: apps.map(|(_, app)| app.replicas).sum(),
             node: steady.and_then(|(_, pod)| pod.node.clone()),
             bill: world.sites.values().map(|site| site.price).sum(),
             is_draining: clusters().any(|cluster| cluster.is_draining()),
@@ -32,11 +36,19 @@ impl Minute {
 pub(super) fn of(minutes: &[Minute]) -> Vec<bool> {
     let has_moved = |&at: &usize| minutes[at - 1].node.is_some() && minutes[at - 1].node != minutes[at].node;
     let fell = |at: usize| {
-        let before = minutes[at.saturating_sub(BEFORE)].bill;
+        let start = at.saturating_sub(BEFORE);
         let draining = minutes[at..].iter().take_while(|minute| minute.is_draining).count();
-        minutes[at..].iter().take(draining + AFTER).any(|minute| minute.bill < before)
+        let is_cheaper = |end: usize| minutes[end].bill < minutes[start].bill + growth(minutes, start, end);
+        (at..minutes.len()).take(draining + AFTER).any(is_cheaper)
     };
     (1..minutes.len()).filter(has_moved).map(fell).collect()
+}
+
+/// What was added to the bill for new replicas between these minutes. A launch shows in the minute after its pods.
+fn growth(minutes: &[Minute], start: usize, end: usize) -> Price {
+    let follows_new_load = |&at: &usize| at >= 2 && minutes[at - 1].load > minutes[at - 2].load;
+    let added = |at: usize| Price(minutes[at].bill.0.saturating_sub(minutes[at - 1].bill.0));
+    (start + 1..=end).filter(follows_new_load).map(added).sum()
 }
 
 #[cfg(test)]
@@ -52,9 +64,27 @@ mod tests {
             (1, "new", bill_after, false),
         ];
         let stretch = |(length, node, bill, is_draining)| {
-            (0..length).map(move |_| Minute { node: Some(NodeId::new(node)), bill: Price(bill), is_draining })
+            (0..length).map(move |_| Minute {
+                node: Some(NodeId::new(node)),
+                bill: Price(bill),
+                load: 1,
+                is_draining,
+            })
         };
         stretches.into_iter().flat_map(stretch).collect()
+    }
+
+    #[test]
+    fn only_a_launch_for_new_replicas_is_excused() {
+        let with_launch = |bill_after, load| {
+            let mut minutes = day(bill_after, 0);
+            minutes[15..].iter_mut().for_each(|minute| minute.load = load);
+            minutes[16..].iter_mut().for_each(|minute| minute.bill.0 += 50);
+            of(&minutes)
+        };
+        assert_eq!(with_launch(80, 2), [true]);
+        assert_eq!(with_launch(80, 1), [false]);
+        assert_eq!(with_launch(100, 2), [false]);
     }
 
     #[test]
