@@ -41,6 +41,8 @@ pub struct Tuning {
     pub prefers_waiting_nodes: bool,
     /// While the load stays the same, one wait covers all nodes of the same apps.
     pub waits_once_at_a_steady_load: bool,
+    /// While pods keep arriving, moving a pod costs as much as running it for so many times `unneeded`.
+    pub move_cost: u64,
     /// So many machines may be added to a replacement that the scheduler would not fill as planned.
     pub most_added_machines: usize,
     /// A replacement must also work if the scheduler deviates from its model.
@@ -69,6 +71,7 @@ const DEFAULT: Tuning = Tuning {
     tries_each_offering_for_a_leader: true,
     prefers_waiting_nodes: true,
     waits_once_at_a_steady_load: true,
+    move_cost: 5,
     most_added_machines: 8,
     allows_for_deviations: true,
     allows_for_parallel_drains: true,
@@ -101,6 +104,7 @@ pub const RULES: &[Rule] = &[
     ("swaps", |tuning| tuning.tries_each_offering_for_a_leader = false),
     ("waiting-first", |tuning| tuning.prefers_waiting_nodes = false),
     ("steady-wait", |tuning| tuning.waits_once_at_a_steady_load = false),
+    ("move-cost", |tuning| tuning.move_cost = 0),
     ("more-machines", |tuning| tuning.most_added_machines = 0),
     ("deviations", |tuning| tuning.allows_for_deviations = false),
     ("drains-at-once", |tuning| tuning.allows_for_parallel_drains = false),

@@ -9,7 +9,7 @@ use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::EndCause;
+use ostler_model::{EndCause, Timestamp};
 
 /// What is under way in one part.
 #[derive(Clone, Default)]
@@ -24,6 +24,8 @@ pub(super) struct Part {
     pub(super) is_replacing: bool,
     /// It does not even exist yet. The next replacement waits for that, however often Ostler plans.
     pub(super) awaits_a_launch: bool,
+    /// When the youngest pod of a service was created.
+    pub(super) newest_pod: Timestamp,
 }
 
 impl Part {
@@ -141,6 +143,14 @@ impl Parts {
 
     fn note_pods(&mut self, sim: &Simulation<'_>, decision: &Decision) {
         let problem = sim.problem;
+        for pod in &problem.cluster.pods {
+            let Some(&number) = self.numbers.get(self.offerings + pod.spec as usize) else { continue };
+            let newest = &mut self.parts[number].newest_pod;
+            if pod.created_at > *newest && pod.is_movable() && !problem.must_complete(pod) {
+                *newest = pod.created_at;
+            }
+        }
+
         let mut queued = 0;
         for &(pod, place) in &decision.placed {
             let pod = &problem.cluster.pods[pod];

@@ -16,7 +16,7 @@ use crate::pods::worth::Worth;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::kube::EvictionBlocker;
-use ostler_model::{EndCause, Price, Timestamp};
+use ostler_model::{EndCause, Millis, Price, Timestamp};
 
 /// What becomes of a machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -255,7 +255,7 @@ impl<'a> Review<'a> {
         let is_empty = sim.foreign(machine).next().is_none();
         let (since, shortest) =
             (record.unneeded_since.unwrap_or(problem.now), problem.unneeded_for(machine, is_empty));
-        let own = since + shortest;
+        let own = since + shortest.max(self.payback(sim, machine, per_hour));
         // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
         let steady = record.apps_moved_at.filter(|&at| {
             !is_empty && problem.tuning.waits_once_at_a_steady_load && problem.now < at + shortest
@@ -266,6 +266,21 @@ impl<'a> Review<'a> {
         };
         self.machines[machine].waste = Some(Waste { since, until, per_hour });
         until <= problem.now
+    }
+
+    /// How long the machine takes to waste what moving its pods would cost. While pods come and go, it often becomes
+    /// empty or needed before that. A small saving counts as the worth of the pods, which bounds the wait.
+    fn payback(&self, sim: &Simulation<'_>, machine: MachineIx, saving: Price) -> Millis {
+        let problem = sim.problem;
+        let unneeded = problem.unneeded_for(machine, false);
+        let has_new_pods = problem.now.since(self.parts.around(sim, machine).newest_pod) < unneeded;
+        if !has_new_pods || !problem.consolidates(machine) {
+            return Millis(0);
+        }
+
+        let moved = self.worth.of_machine(sim, machine).unwrap_or(0).min(saving.0);
+        let percent = moved.saturating_mul(100) / saving.0.max(1);
+        Millis(unneeded.0.saturating_mul(problem.tuning.move_cost * percent) / 100)
     }
 
     /// Drains the machine if all budgets allow it.
