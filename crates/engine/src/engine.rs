@@ -77,6 +77,13 @@ impl Engine {
 
     /// Handles one input, and returns what to do.
     pub fn handle(&mut self, now: Timestamp, input: Input) -> Vec<Output> {
+        let mut outputs = self.handle_without_planning(now, input);
+        self.plan_what_is_due(self.latest, &mut outputs);
+        outputs
+    }
+
+    /// For a caller that will soon [`handle`](Self::handle) another input, so that one plan serves both.
+    pub fn handle_without_planning(&mut self, now: Timestamp, input: Input) -> Vec<Output> {
         let mut outputs = Vec::new();
         let now = self.tell_time(now);
         match input {
@@ -144,7 +151,6 @@ impl Engine {
         for session in self.sessions.values_mut().filter(|session| matches!(session.stage, Stage::Idle)) {
             session.answer(now, &self.listings, &mut outputs);
         }
-        self.plan_what_is_due(now, &mut outputs);
         outputs
     }
 

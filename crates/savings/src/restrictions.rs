@@ -158,7 +158,8 @@ impl Fleet {
             ["spot", "arm64", "burstable"].iter().any(|name| offering.labels[CLASS].contains(name))
         };
         let used = self.members.values().map(|&place| &self.offerings[place]).filter(|one| is_cheap(one));
-        let pools = BTreeSet::from_iter(used.map(|offering| offering.pool.name.clone()));
+        let mut pools = BTreeSet::from_iter(used.map(|offering| offering.pool.name.clone()));
+        pools.retain(|name| !self.unmanaged.contains(name.as_str()));
 
         for offering in self.offerings.iter_mut().filter(|one| one.max > 0 && pools.contains(&one.pool.name))
         {

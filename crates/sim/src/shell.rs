@@ -34,6 +34,8 @@ pub(crate) struct Shell {
     seed: u64,
     asked: BTreeMap<u64, WorkloadId>,
     requests: u64,
+    /// Otherwise, what a listing shows waits for the plan after the next look at the workload.
+    pub(crate) plans_after_listings: bool,
 }
 
 /// What is under way for one source.
@@ -78,12 +80,27 @@ impl Shell {
         let term =
             store.acquire("sim", now, Millis::secs(10)).map_err(|error| format!("no term: {error}"))?;
         let (looks, asked) = (BTreeMap::new(), BTreeMap::new());
-        Ok(Self { engine: Engine::new(), store, term, poll, looks, seed, asked, requests: 0 })
+        Ok(Self {
+            engine: Engine::new(),
+            store,
+            term,
+            poll,
+            looks,
+            seed,
+            asked,
+            requests: 0,
+            plans_after_listings: true,
+        })
     }
 
     /// Tells the engine something.
     pub(crate) fn handle(&mut self, now: Timestamp, input: Input) -> Vec<Output> {
-        self.engine.handle(now, input)
+        match input {
+            Input::Listed { .. } if !self.plans_after_listings => {
+                self.engine.handle_without_planning(now, input)
+            }
+            input => self.engine.handle(now, input),
+        }
     }
 
     /// Everything is looked at when a life begins: providers stay configured when their last pool goes, since its

@@ -59,10 +59,10 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
             found.push(format!("{} is for demand that nobody asked", born.id()));
         }
     }
+    let for_min: Vec<&Instance> =
+        world.births().filter(|i| i.launched_for() == Some(LaunchCause::Min)).collect();
     for offering in &world.snapshot.offerings {
-        let for_min =
-            |i: &&Instance| i.offering() == &offering.id && i.launched_for() == Some(LaunchCause::Min);
-        let count = world.births().filter(for_min).count();
+        let count = for_min.iter().filter(|i| i.offering() == &offering.id).count();
         let min = offering.min.max(offering.pool.min);
         if count as u64 > u64::from(min) {
             found.push(format!("{count} machines of pool {} for a minimum of {min}", offering.id));

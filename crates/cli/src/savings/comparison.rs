@@ -120,8 +120,10 @@ impl Comparison {
 
     /// The outcome within all restrictions, and then with one more lifted each time.
     fn outcomes(&mut self, name: &str, trial: &Trial<'_>, restrictions: &[Restriction]) -> Vec<Outcome> {
-        let trials =
-            Vec::from_iter((0..=restrictions.len()).map(|lifted| trial.keeping(&restrictions[lifted..])));
+        // Further configurations show only the headline and the result on any machines.
+        let is_shown = |one: &Restriction| self.rows.is_empty() || Restriction::OF_CLASS.contains(one);
+        let most = restrictions.iter().rposition(is_shown).map_or(0, |last| last + 1);
+        let trials = Vec::from_iter((0..=most).map(|lifted| trial.keeping(&restrictions[lifted..])));
         let all = simulations::run(&trials, self.actual.node_hours);
 
         self.step = all[0].step;

@@ -121,34 +121,52 @@ fn victims<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<usize> {
         return Vec::new();
     }
 
-    let topologies = topologies(set[0].spec);
-    let mut left: Vec<usize> = (0..set.len()).collect();
+    let domain = |key| Groups::by(set.iter().map(|replica| replica.node_labels.get(key)));
+    let mut domains: Vec<Groups> = topologies(set[0].spec).into_iter().map(domain).collect();
+    let mut nodes = Groups::by(set.iter().map(|replica| replica.node));
+    let places: Vec<_> = set.iter().map(|replica| order.get(replica.node).unwrap_or(&usize::MAX)).collect();
+
     let mut victims = Vec::new();
-    while left.len() > 1 && victims.len() < VICTIMS {
-        let replicas: Vec<_> = left.iter().map(|&replica| &set[replica]).collect();
-        victims.push(left.remove(next_victim(&replicas, &topologies, order)));
+    for left in (2..=set.len()).rev().take(VICTIMS) {
+        // The fullest domain comes first, then a node with half of the replicas, and then the order of the nodes.
+        let rank = |&at: &usize| {
+            let neighbours: usize = domains.iter().map(|domain| domain.size_around(at)).sum();
+            let is_crowded = nodes.size_around(at) > 1 && 2 * nodes.size_around(at) >= left;
+            (Reverse(neighbours), !is_crowded, places[at], set[at].cost)
+        };
+        let Some(victim) = (0..set.len()).filter(|at| !victims.contains(at)).min_by_key(rank) else { break };
+
+        domains.iter_mut().chain([&mut nodes]).for_each(|groups| groups.remove(victim));
+        victims.push(victim);
     }
     victims
 }
 
-/// Takes from the fullest domain first, then from a node with half of the replicas, and then in the order of the nodes.
-fn next_victim<P>(replicas: &[&Replica<'_, P>], topologies: &BTreeSet<&str>, order: &NodeOrder) -> usize {
-    let mut in_domain = BTreeMap::new();
-    let mut on_node = BTreeMap::new();
-    for replica in replicas {
-        *on_node.entry(replica.node).or_insert(0) += 1;
-        for &key in topologies {
-            *in_domain.entry((key, replica.node_labels.get(key))).or_insert(0) += 1;
-        }
+/// Counts the replicas that share a node or a topology domain.
+struct Groups {
+    /// For each replica, the first one of its group.
+    firsts: Vec<usize>,
+    /// By the first replica of each group.
+    sizes: Vec<usize>,
+}
+
+impl Groups {
+    fn by<K: Ord>(keys: impl Iterator<Item = K>) -> Self {
+        let mut seen = BTreeMap::new();
+        let firsts: Vec<usize> = keys.enumerate().map(|(at, key)| *seen.entry(key).or_insert(at)).collect();
+
+        let mut sizes = alloc::vec![0; firsts.len()];
+        firsts.iter().for_each(|&first| sizes[first] += 1);
+        Self { firsts, sizes }
     }
 
-    let rank = |&at: &usize| {
-        let Replica { node, node_labels, cost, .. } = *replicas[at];
-        let neighbours: usize = topologies.iter().map(|&key| in_domain[&(key, node_labels.get(key))]).sum();
-        let is_crowded = on_node[node] > 1 && 2 * on_node[node] >= replicas.len();
-        (Reverse(neighbours), !is_crowded, order.get(node).unwrap_or(&usize::MAX), cost)
-    };
-    (0..replicas.len()).min_by_key(rank).unwrap_or(0)
+    fn size_around(&self, replica: usize) -> usize {
+        self.sizes[self.firsts[replica]]
+    }
+
+    fn remove(&mut self, replica: usize) {
+        self.sizes[self.firsts[replica]] -= 1;
+    }
 }
 
 /// The labels of nodes over which the replicas ask to be spread.

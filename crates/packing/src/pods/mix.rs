@@ -72,12 +72,21 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
         } else {
             problem.tuning.peak_unfilled_percent
         };
-        let class = Class { sim, probes, offerings: &offerings, pods: &pods };
+        let class = Class { sim, probes, offerings: &offerings, pods: &merge_equal_requests(sim, &pods) };
         let Some((mix, best)) = class.mix(unfilled_percent) else { continue };
         let fitting = pods.iter().filter(|(spec, _)| has_room(sim.ledger.request(*spec), &probes.free[best]));
         mixes.extend(fitting.map(|&(spec, _)| (spec, mix.clone())));
     }
     mixes
+}
+
+/// Many apps ask for the same amounts, so the first spec stands for all of them.
+fn merge_equal_requests(sim: &Simulation<'_>, pods: &[(u32, u128)]) -> Vec<(u32, u128)> {
+    let mut by_request = BTreeMap::new();
+    for &(spec, count) in pods {
+        by_request.entry(sim.ledger.request(spec)).or_insert((spec, 0)).1 += count;
+    }
+    by_request.into_values().collect()
 }
 
 /// Does a port, an anti-affinity or a spread keep its replicas from sharing a host?

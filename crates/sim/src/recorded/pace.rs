@@ -11,7 +11,7 @@ const STEP_MIN: Millis = Millis::secs(1);
 const POD_STEP_MAX: Millis = Millis::secs(30);
 const TASK_STEP_MAX: Millis = Millis::secs(5);
 /// A plan takes longer the more pods there are, so a step grows by its own length with each so many.
-const PODS_FOR_A_STEP: usize = 750;
+const PODS_FOR_A_STEP: usize = 600;
 /// Ostler still looks this often while a node is unneeded.
 const LOOKS_WHILE_UNNEEDED: u64 = 6;
 

@@ -67,8 +67,11 @@ pub fn play(trials: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Pla
 
     let mut simulation = Simulation::unchecked(scenario(trials, length, pace)).beginning_at(origin);
     simulation.world.measure_use = detail == Detail::Score;
-    let mut parts: Vec<Part<'_>> =
-        trials.iter().map(|trial| Part::begin(trial, &mut simulation.world, detail)).collect();
+    let mut parts: Vec<Part<'_>> = trials
+        .iter()
+        .zip(providers())
+        .map(|(trial, provider)| Part::begin(trial, provider, &mut simulation.world, detail))
+        .collect();
     let initial_machines = simulation.world.machines().count() as u64;
 
     let mut fault = None;
@@ -88,12 +91,15 @@ pub fn play(trials: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Pla
         simulation.world.turn();
 
         run_until(&mut simulation, at + NOTICE.0 - 1);
+        if let Some(shell) = &mut simulation.shell {
+            shell.plans_after_listings = false;
+        }
         for part in &mut parts {
             part.prompt_ostler(&mut simulation, pace.rest);
         }
         for tick in (at..at + step.0).step_by(TICK.0 as usize).skip(1) {
             run_until(&mut simulation, tick);
-            trials.iter().for_each(|trial| simulation.look_at(Source::Provider(provider(trial))));
+            parts.iter().for_each(|part| simulation.look_at(Source::Provider(part.provider.clone())));
         }
         run_until(&mut simulation, at + step.0);
         for part in &mut parts {
@@ -115,13 +121,13 @@ fn scenario(trials: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
     scenario.speed.poll = Millis(pace.rest.0 + NOTICE.0 / 2);
     let usual = scenario.providers.pop_first().expect("the empty scenario has a provider").1;
 
-    for trial in trials {
+    for (trial, provider) in trials.iter().zip(providers()) {
         let history = trial.history;
         let timing = history.timing;
         let cloud =
             Cloud { appears: Millis(0), boots: timing.launch(), stops: timing.stops, ..usual.clone() };
-        scenario.providers.insert(provider(trial), cloud);
-        scenario.workloads.push(workload(trial));
+        scenario.workloads.push(workload(trial, &provider));
+        scenario.providers.insert(provider, cloud);
 
         for offering in &trial.fleet.offerings {
             let habits = Habits { boot: timing.boots, ..Habits::default() };
@@ -136,15 +142,16 @@ fn scenario(trials: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
 }
 
 /// Each workload has a cloud of its own, which takes as long as its recorded one did.
-fn provider(trial: &Trial<'_>) -> ProviderId {
-    ProviderId::new(format!("cloud-{}", trial.history.workload.as_str().replace('/', "-")))
+/// Its name becomes part of every node's, and short names are faster to compare.
+fn providers() -> impl Iterator<Item = ProviderId> {
+    (0..).map(|number: u32| ProviderId::new(number.to_string()))
 }
 
-fn workload(trial: &Trial<'_>) -> WorkloadConfig {
+fn workload(trial: &Trial<'_>, provider: &ProviderId) -> WorkloadConfig {
     let id = &trial.history.workload;
     let config = |offering: &Offering| OfferingConfig {
         offering: Offering {
-            pool: Pool { workload: id.clone(), provider: provider(trial), ..Pool::clone(&offering.pool) }
+            pool: Pool { workload: id.clone(), provider: provider.clone(), ..Pool::clone(&offering.pool) }
                 .into(),
             ..offering.clone()
         },
@@ -163,6 +170,7 @@ fn workload(trial: &Trial<'_>) -> WorkloadConfig {
 #[derive(Debug)]
 struct Part<'t> {
     trial: &'t Trial<'t>,
+    provider: ProviderId,
     meter: Meter<'t>,
     bounds: Bounds<'t>,
     pins: Pins,
@@ -174,11 +182,12 @@ struct Part<'t> {
 }
 
 impl<'t> Part<'t> {
-    fn begin(trial: &'t Trial<'t>, world: &mut World, detail: Detail) -> Self {
+    fn begin(trial: &'t Trial<'t>, provider: ProviderId, world: &mut World, detail: Detail) -> Self {
         let history = trial.history;
         let Script { apps, changes, copied } = Script::of(trial);
         let mut part = Self {
             trial,
+            provider,
             meter: Meter::new(trial, world.now, copied),
             bounds: Bounds::of(trial),
             pins: Pins::of(trial),
@@ -224,7 +233,7 @@ impl<'t> Part<'t> {
     /// It has Ostler's tags, so Ostler adopts it.
     fn add_machine(&mut self, world: &mut World, number: usize, offering: usize) -> CloudId {
         let pool = &self.trial.fleet.offerings[offering];
-        let name = format!("initial-{number}");
+        let name = format!("i{number}");
         let spec = LaunchSpec {
             workload: self.trial.history.workload.clone(),
             pool: pool.id.clone(),
@@ -242,14 +251,13 @@ impl<'t> Part<'t> {
         let tags =
             tags::write("sim", &spec, &LaunchToken::of(&spec.instance, 0)).expect("it has no tags of a user");
 
-        let provider = provider(self.trial);
         let id = CloudId::new(name);
         world
             .clouds
-            .get_mut(&provider)
+            .get_mut(&self.provider)
             .expect("each trial has a provider in the scenario")
             .insert(id.clone(), tags);
-        let id = named_id(&provider, &id);
+        let id = named_id(&self.provider, &id);
         self.meter.open.insert(id.clone(), Lease::new(offering, Millis(0)..Millis(0)));
         id
     }
@@ -299,9 +307,9 @@ impl<'t> Part<'t> {
         }
     }
 
-    /// An unchanged listing causes no plan, but each look at the workload does. So a quiet cluster is looked at less often.
+    /// Each look at the workload causes a plan, so a quiet cluster is looked at less often.
     fn prompt_ostler(&mut self, simulation: &mut Simulation, rest: Millis) {
-        simulation.look_at(Source::Provider(provider(self.trial)));
+        simulation.look_at(Source::Provider(self.provider.clone()));
 
         let now = simulation.world.now;
         if self.last_look.is_some_and(|at| now.since(at) < rest) && self.is_quiet(simulation) {

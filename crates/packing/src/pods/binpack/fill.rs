@@ -131,7 +131,14 @@ impl<'a> Scene<'a> {
         let mut by_price: Vec<OfferingIx> = OfferingIx::all(self.kinds.len()).collect();
         by_price.sort_by_key(|&k| (self.ask.kinds[k].price, k));
         for run in by_price.chunk_by(|&a, &b| self.ask.kinds[a].price == self.ask.kinds[b].price) {
-            for &a in run {
+            for (at, &a) in run.iter().enumerate() {
+                // The same type in another zone has the same result.
+                if let Some(&twin) = run[..at].iter().rfind(|&&b| self.are_equal(a, b)) {
+                    let Sort { scaled, fills, alike, .. } = &self.kinds[twin];
+                    (self.kinds[a].scaled, self.kinds[a].fills, self.kinds[a].alike) =
+                        (scaled.clone(), fills.clone(), alike.clone());
+                    continue;
+                }
                 let alike = |&b: &OfferingIx| are_alike(&self.ask.kinds[a], &self.ask.kinds[b]);
                 let mut others: Vec<OfferingIx> = run.iter().copied().filter(alike).collect();
                 others.retain(|&b| self.kinds[b].takers == self.kinds[a].takers);
@@ -151,13 +158,18 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// Whether `a` has exactly the size of `b`, for which it was already found to be as good.
+    fn are_equal(&self, a: OfferingIx, b: OfferingIx) -> bool {
+        self.kinds[b].alike.contains(&a) && self.ask.kinds[a].has == self.ask.kinds[b].has
+    }
+
     /// A type has an offering in each zone. One of them is enough for the search, since balancing spreads its machines afterwards.
     fn close_twins(&mut self) {
         for k in OfferingIx::all(self.kinds.len()) {
             let own = &self.kinds[k];
             let is_twin = |&first: &OfferingIx| {
                 let other = &self.kinds[first];
-                first < k && other.open && other.alike == own.alike && self.ask.supply.shares_room(k, first)
+                first < k && other.open && self.ask.supply.shares_room(k, first) && other.alike == own.alike
             };
             if own.alike.iter().any(is_twin) {
                 self.kinds[k].open = false;
