@@ -2,7 +2,7 @@
 
 use crate::seeds;
 use clap::Args;
-use ostler_sim::bad_days::{play, scenario, shorten, steady};
+use ostler_generators::bad_days::{play, scenario, shorten, steady};
 use ostler_sim::{Score, Simulation, load_scenario};
 use std::path::{Path, PathBuf};
 use std::time::Instant;

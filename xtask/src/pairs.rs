@@ -2,8 +2,8 @@
 
 use crate::seeds;
 use clap::{Args, ValueEnum};
-use ostler_sim::pairs::{self, Days, Pair};
-use ostler_sim::ray_pairs;
+use ostler_generators::pairs::{self, Days, Pair};
+use ostler_generators::ray_pairs;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 

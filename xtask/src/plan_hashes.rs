@@ -2,8 +2,9 @@
 
 use crate::seeds;
 use clap::Args;
-use ostler_sim::bad_days::{self, steady};
-use ostler_sim::{Simulation, load_scenario, pairs, ray_pairs};
+use ostler_generators::bad_days::{self, steady};
+use ostler_generators::{pairs, ray_pairs};
+use ostler_sim::{Simulation, load_scenario};
 use ostler_wire::{Recording, memory_to_text};
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -48,6 +48,7 @@ const RINGS: &[&[&str]] = &[
         "ostler-daemon",
         "ostler-sim",
         "ostler-demo",
+        "ostler-generators",
         "ostler-cli",
         "ostler-testkit",
         "ostler-e2e",
@@ -69,6 +70,8 @@ const MAY_ALSO: &[(&str, &str)] = &[
     ("ostler-cli", "ostler-console"),
     ("ostler-cli", "ostler-sim"),
     ("ostler-e2e", "ostler-testkit"),
+    ("ostler-generators", "ostler-sim"),
+    ("xtask", "ostler-generators"),
     ("xtask", "ostler-sim"),
 ];
 

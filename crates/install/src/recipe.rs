@@ -55,11 +55,6 @@ impl Recipe {
         })
     }
 
-    /// Is there a command that starts the worker?
-    pub fn starts_something(&self) -> bool {
-        !self.start_commands.is_empty()
-    }
-
     /// Whether machines need `rsync`.
     pub fn copies_files(&self) -> bool {
         !self.file_mounts.is_empty() || !self.cluster_synced_files.is_empty()

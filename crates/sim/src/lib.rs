@@ -1,11 +1,10 @@
 //! A virtual world in virtual time: clouds, clusters of Ray, Kubernetes and Polars, a store, and one Ostler after the
 //! other in it.
 //!
-//! The engine, the planner and the audit in here are those of the daemon; only what is around them is played. A
-//! run depends on its [`Scenario`] alone, so whatever is found is found again: [`bad_days`] draws scenarios in which
-//! many things break, a [`CrashPoint`] kills Ostler at any of its outputs, and checks judge after every event.
+//! The engine, the planner and the audit in here are those of the daemon; only what is around them is simulated.
+//! A run depends on its [`Scenario`] alone, so every failure can be repeated. A [`CrashPoint`] kills Ostler at any of
+//! its outputs, and the invariants are checked after every event.
 
-pub mod bad_days;
 mod call;
 mod check;
 pub mod cluster;
@@ -15,14 +14,12 @@ mod end;
 mod expect;
 mod happen;
 pub mod kube;
-pub mod manifests;
 mod mistakes;
+pub mod neighbour;
 mod operator;
-pub mod pairs;
 pub mod polars;
 mod prices;
 pub mod ray;
-pub mod ray_pairs;
 pub mod recorded;
 mod score;
 mod shell;

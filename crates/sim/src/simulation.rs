@@ -41,7 +41,7 @@ pub struct Simulation {
     /// Plans in force since somebody last took them, if that is wanted.
     pub published: Option<Vec<(WorkloadId, Arc<Plan>)>>,
     /// When a plan last changed a record.
-    pub(crate) changed_at: Timestamp,
+    pub changed_at: Timestamp,
     /// How many outputs the engine gave, over all lives.
     pub(crate) outputs: u64,
     pub(crate) scenario: Arc<Scenario>,
@@ -155,6 +155,11 @@ impl Simulation {
     /// The same without checks of Ostler's promises, for those who only want to know what comes of a scenario.
     pub fn unchecked(scenario: Scenario) -> Self {
         Self { checks: Vec::new(), checks_again: false, ..Self::new(scenario) }
+    }
+
+    /// Runs an Ostler in shadow mode beside the live one, and checks that it changes nothing.
+    pub fn add_shadow(&mut self, inherits_records: bool) {
+        self.checks.push(Box::new(check::Shadow::new(inherits_records)));
     }
 
     /// Leaves out the floor and the spending of Kubernetes clusters, which take much of the time.

@@ -80,7 +80,7 @@ pub struct Site {
     /// When its configuration last changed.
     pub reconfigured_at: Timestamp,
     /// What its machines cost for an hour.
-    pub(crate) price: Price,
+    pub price: Price,
     /// How much of them is in use, in thousandths of a machine.
     in_use: u64,
     /// The record of each machine, as far as it is known: [`record_of`](crate::check) looks here first.

@@ -1,13 +1,13 @@
 //! A case at the moment when an autoscaler sees it: the scheduler has placed what fits, and the rest is pending.
 
 use super::peer::Answer;
+use ostler_generators::manifests::{Case, NODES_MAX, Offering};
 use ostler_kube_sim::{ClosedNodes, nodes, schedule};
 use ostler_model::kube::{Cluster, Daemon, KubePolicy, Owner, Pod, PodSpec};
 use ostler_model::{Pool, PoolKind, Price, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::decide;
 use ostler_packing::pods::problem::{Machine, OfferingOption, Problem};
-use ostler_sim::manifests::{Case, NODES_MAX, Offering};
 use ostler_workload_kubernetes::map;
 use ostler_workload_kubernetes::map::manifests::{Manifests, Workload, pod_of};
 use serde_json::{Value, json};

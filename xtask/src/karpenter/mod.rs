@@ -5,7 +5,7 @@ mod peer;
 
 use clap::Args;
 use cluster::Seen;
-use ostler_sim::manifests::Case;
+use ostler_generators::manifests::Case;
 use peer::{Answer, Karpenter};
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,8 @@
 //! Days on which many things break at once. `cargo xtask bad-days --seeds N` plays more of them.
 
 use flate2::read::MultiGzDecoder;
+use ostler_generators::bad_days::{play, scenario, steady};
 use ostler_model::Millis;
-use ostler_sim::bad_days::{play, scenario, steady};
 use ostler_sim::{Simulation, load_scenario};
 use std::io::Read;
 use std::path::Path;

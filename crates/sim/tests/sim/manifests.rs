@@ -73,7 +73,7 @@ fn mistakes_name_their_object() {
     for (wrong, error) in [
         (CHART.replace("cpu: 2", "cpu: lots"), "StatefulSet db: "),
         (CHART.replace("replicas: 3", "replicas: 1000000"), "`replicas` must be a number from 0 to 1000"),
-        (CHART.replace("kind: Service", "kind: CronJob"), "CronJob db: it cannot be played"),
+        (CHART.replace("kind: Service", "kind: CronJob"), "CronJob db: it cannot be simulated"),
         (CHART.replace("{name: db}", "{}"), "a Service has no `metadata.name`"),
         (CHART.replace("{name: db}", "{name: db"), "document 1 is not valid YAML"),
         ("just words".to_owned(), "an object has no `kind`"),

@@ -1,6 +1,6 @@
 //! No single mistake of an operator ends running work, and nothing is left over once it is corrected.
 
-use ostler_sim::bad_days::{self, play};
+use ostler_generators::bad_days::{self, play};
 use ostler_sim::{Careless, Simulation, load_scenario};
 use std::path::Path;
 

@@ -1,7 +1,7 @@
 //! The first few of the paired days. `cargo xtask pairs` plays more.
 
-use ostler_sim::pairs::{Days, Law, Pair};
-use ostler_sim::ray_pairs::{self, Workload};
+use ostler_generators::pairs::{Days, Law, Pair};
+use ostler_generators::ray_pairs::{self, Workload};
 
 const SEEDS: u64 = 5;
 

@@ -1,7 +1,7 @@
 //! A Kubernetes node that has registered can get a pod at any moment, also while Ostler is giving it up.
 
+use ostler_generators::bad_days::play;
 use ostler_sim::Score;
-use ostler_sim::bad_days::play;
 use std::ops::Range;
 
 const WITHOUT_ITS_GPU: &str =

@@ -99,16 +99,6 @@ impl<'a> Ledger<'a> {
         })
     }
 
-    /// Why [`Self::static_fit`] says no.
-    pub fn static_unfit(&self, spec: u32, node: NodeIx) -> Option<Unfit> {
-        let asked = self.question(spec, node).and_then(|question| {
-            question.judged()?;
-            question.first_statics()?;
-            question.last_statics()
-        });
-        asked.err().map(|no| explain::unfit(self, spec, node, no))
-    }
-
     fn question(&self, number: u32, at: NodeIx) -> Result<Question<'_, 'a>, No> {
         self.checks.set(self.checks.get() + 1);
         let (Some(spec), Some(kind)) = (self.spec(number), self.kind(number)) else {

@@ -12,12 +12,12 @@ const TURN: Millis = Millis::secs(2);
 /// Ends the ids of the other's machines, because each simulation numbers its own from one.
 const THEIRS: &str = "-theirs";
 
-pub(super) fn has_one(scenario: &Scenario) -> bool {
+pub fn has_one(scenario: &Scenario) -> bool {
     scenario.seed % EVERY == EVERY - 1
 }
 
 /// Plays the day of both. The neighbour's last machines stay in the listings afterwards.
-pub(super) fn run_beside(first: &mut Simulation) -> Result<(), Broken> {
+pub fn run_beside(first: &mut Simulation) -> Result<(), Broken> {
     let scenario = (*first.scenario).clone();
     let end = START + scenario.end;
     let mut second = Simulation::unchecked(Scenario { seed: !scenario.seed, ..scenario });
@@ -53,7 +53,7 @@ fn take_turn(own: &mut Simulation, other: &World, until: Timestamp) -> Result<()
 }
 
 /// No record may have a machine of the other: Ostler terminates only machines on record.
-pub(super) fn left_alone(world: &World) -> Result<(), Broken> {
+pub fn left_alone(world: &World) -> Result<(), Broken> {
     let records = world.sites.values().flat_map(|site| &site.owners);
     let mut taken = records.filter(|(machine, _)| machine.as_str().ends_with(THEIRS));
     taken.next().map_or(Ok(()), |(machine, record)| {

@@ -1,7 +1,7 @@
 //! What an operator gets wrong. Mistakes have their own random numbers, so that the rest of a day stays as it is.
 
 use super::{Facts, TROUBLE_S, line};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 
 /// The share of the days with a mistake, in percent.
 const SHARE: u64 = 35;

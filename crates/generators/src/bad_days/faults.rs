@@ -1,7 +1,7 @@
 //! What goes wrong.
 
 use super::{Facts, TROUBLE_S, line};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 
 /// One kind of trouble: its name, its share of the seeds, and a line of it after `at`. `None`: it cannot happen in this
 /// world.

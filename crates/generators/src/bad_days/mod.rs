@@ -7,7 +7,6 @@ mod features;
 mod fragile;
 mod manifests;
 mod mistakes;
-mod neighbour;
 mod requirements;
 mod setbacks;
 mod shorten;
@@ -16,13 +15,13 @@ mod world;
 
 pub use shorten::shorten;
 
-use crate::check::Shadow;
-use crate::random::Random;
-use crate::simulation::{Broken, Simulation};
 use features::Features;
 use mistakes::Mistakes;
 use ostler_config::scenario::load_scenario;
+use ostler_kube_sim::random::Random;
 use ostler_model::Millis;
+use ostler_sim::neighbour;
+use ostler_sim::{Broken, Simulation};
 use setbacks::Setbacks;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -72,7 +71,7 @@ pub fn play(text: &str, trace: bool) -> (Result<(), Broken>, Simulation) {
     let mut simulation = Simulation::new(scenario);
     simulation.trace.wanted = trace;
     if random.chance(SHADOWED) {
-        simulation.checks.push(Box::new(Shadow::new(random.chance(50))));
+        simulation.add_shadow(random.chance(50));
     }
     let day = if has_neighbour { neighbour::run_beside(&mut simulation) } else { simulation.run() };
     let settled = day.and_then(|()| simulation.settle(QUIET, WITHIN));

@@ -1,7 +1,7 @@
 //! On half of the days, each workload has a further pool with `requirements`: with spot, quotas, selectors and a minimum.
 
 use super::{TROUBLE_S, line};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 
 const SHARE: u64 = 50;
 const TYPES: [&str; 5] = ["c6a.large", "c5a.large", "m6a.large", "c6a.xlarge", "r6a.2xlarge"];

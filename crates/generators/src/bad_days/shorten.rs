@@ -1,8 +1,8 @@
 //! The shortest part of a scenario that still fails in the same way.
 
 use super::play;
-use crate::simulation::Broken;
 use ostler_config::scenario::load_scenario;
+use ostler_sim::Broken;
 use std::path::Path;
 
 /// A scenario is played at most so often.

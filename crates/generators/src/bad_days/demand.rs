@@ -1,7 +1,7 @@
 //! What is asked of the clusters.
 
 use super::{Facts, Features, TROUBLE_S, line};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 
 pub(super) fn write(text: &mut String, random: &mut Random, facts: &Facts, features: &mut Features) {
     for workload in facts.workloads() {

@@ -3,7 +3,7 @@
 
 use super::requirements::Requirements;
 use super::{Facts, PoolFacts, Setbacks, TROUBLE_S, line};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Feature {

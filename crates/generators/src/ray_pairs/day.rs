@@ -1,6 +1,6 @@
 //! A small cluster with tight limits, one request, and whether any fleet holds it.
 
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 use ostler_model::kube::INSTANCE_TYPE;
 use std::fmt::Write;
 

@@ -1,7 +1,7 @@
 //! Whether the moves of a day's steady pod have paid.
 
-use crate::world::World;
 use ostler_model::{NodeId, Price};
+use ostler_sim::World;
 
 /// A replacement is launched up to so many minutes before the move.
 const BEFORE: usize = 5;

@@ -2,9 +2,9 @@
 
 pub(crate) mod apps;
 
-use crate::random::Random;
 use apps::{Offered, Size};
 use ostler_config::scenario::flow;
+use ostler_kube_sim::random::Random;
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
 use serde::Serialize;
 use serde_json::{Value, json};

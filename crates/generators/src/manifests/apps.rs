@@ -1,7 +1,7 @@
 //! Random workloads with the constraints that Helm charts have.
 
 use super::{CAPACITY, FAMILY};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 use ostler_model::kube::{HOSTNAME, ZONE};
 use serde_json::{Value, json};
 

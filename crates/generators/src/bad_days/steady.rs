@@ -1,11 +1,11 @@
 //! Small Kubernetes clusters whose pods stop changing. Their nodes must stop changing too, and end up no more expensive.
 
 use super::line;
-use crate::random::Random;
-use crate::simulation::{Broken, Simulation};
-use crate::world::START;
 use ostler_config::scenario::load_scenario;
+use ostler_kube_sim::random::Random;
 use ostler_model::Millis;
+use ostler_sim::START;
+use ostler_sim::{Broken, Simulation};
 use std::path::Path;
 
 /// The pods change only within so many minutes.
@@ -65,7 +65,7 @@ pub fn play(text: &str, trace: bool) -> (Result<(), Broken>, Simulation) {
 }
 
 fn settles(simulation: &mut Simulation) -> Result<(), Broken> {
-    let waits = |simulation: &Simulation| crate::Score::of(&simulation.world).waiting > 0;
+    let waits = |simulation: &Simulation| ostler_sim::Score::of(&simulation.world).waiting > 0;
     let price =
         |simulation: &Simulation| simulation.world.sites.values().map(|site| site.price.0).sum::<u64>();
     simulation.run_until(START + Millis::secs(BUSY_MINUTES * 60 + 30))?;

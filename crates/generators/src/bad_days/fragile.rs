@@ -1,7 +1,7 @@
 //! Work on Kubernetes that does not survive every removal, and faults that make healthy nodes look dead.
 
 use super::{Facts, TROUBLE_S, line};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 
 /// Its name, its share of the seeds, and what it adds to the timeline.
 type Kind = (&'static str, u64, fn(&mut String, &mut Random));

@@ -1,7 +1,7 @@
 //! Providers, workloads and pools. The time limits are short, so that little of a scenario is waiting.
 
 use super::{Facts, Features, Mistakes, PoolFacts, line};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 
 const RAY: &str = "launch_backoff: 5s, launch_backoff_max: 30s, drain_grace: 20s, \
     timeouts: {request: 30s, allocate: 60s, install: 60s, drain_request: 20s, terminate: 30s}";

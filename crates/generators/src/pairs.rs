@@ -5,13 +5,13 @@ mod moves;
 mod offerings;
 mod unrelated;
 
-use crate::random::Random;
-use crate::score::Score;
-use crate::simulation::Simulation;
-use crate::world::START;
 use moves::Minute;
 use ostler_config::scenario::load_scenario;
+use ostler_kube_sim::random::Random;
 use ostler_model::{Millis, Price};
+use ostler_sim::START;
+use ostler_sim::Score;
+use ostler_sim::Simulation;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;

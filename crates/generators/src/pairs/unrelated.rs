@@ -1,11 +1,11 @@
 //! Team A's load shrinks once. Its machines must change as soon beside team B as they do alone.
 
 use super::Pair;
-use crate::load_scenario;
-use crate::random::Random;
-use crate::simulation::Simulation;
-use crate::world::START;
+use ostler_kube_sim::random::Random;
 use ostler_model::Millis;
+use ostler_sim::START;
+use ostler_sim::Simulation;
+use ostler_sim::load_scenario;
 use std::fmt::Write;
 use std::path::Path;
 

@@ -5,12 +5,12 @@ mod day;
 mod setbacks;
 
 use crate::pairs::Pair;
-use crate::random::Random;
-use crate::score::Score;
-use crate::simulation::Simulation;
 use day::{Day, Request};
 use ostler_config::scenario::load_scenario;
+use ostler_kube_sim::random::Random;
 use ostler_model::Millis;
+use ostler_sim::Score;
+use ostler_sim::Simulation;
 use std::path::Path;
 
 pub use day::Workload;

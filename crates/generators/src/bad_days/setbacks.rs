@@ -2,7 +2,7 @@
 //! has its own random numbers, so that the rest of a day stays as it is.
 
 use super::{Facts, TROUBLE_S, line};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 
 pub(super) struct Setbacks {
     /// `None` on a day without any.

@@ -1,10 +1,10 @@
 //! A fault of a whole pool must not be found out once for each of its offerings.
 
 use super::Pair;
-use crate::random::Random;
-use crate::score::Score;
-use crate::simulation::Simulation;
 use ostler_config::scenario::load_scenario;
+use ostler_kube_sim::random::Random;
+use ostler_sim::Score;
+use ostler_sim::Simulation;
 use std::path::Path;
 
 /// Each of these has over a hundred offerings in three zones.

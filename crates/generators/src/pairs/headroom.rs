@@ -1,7 +1,7 @@
 //! Bursts that recur or grow in steps, without and with `headroom: auto`. What it costs must shorten the waits.
 
 use super::{Pair, play};
-use crate::random::Random;
+use ostler_kube_sim::random::Random;
 use std::fmt::Write;
 
 /// A bill that rises above this percentage needs a mean wait below the other.

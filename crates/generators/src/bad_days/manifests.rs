@@ -2,8 +2,8 @@
 
 use super::{Facts, TROUBLE_S, line};
 use crate::manifests::apps::{self, Offered, Size};
-use crate::random::Random;
 use ostler_config::scenario::flow;
+use ostler_kube_sim::random::Random;
 use serde_json::json;
 
 const SHARE: u64 = 30;
