@@ -20,6 +20,7 @@ SANDBOX = ROOT / "tools/suite/sandbox.sh"
 GO_SETTINGS = {"GOGC": "400"}
 
 CARGO_RESULT = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed", re.MULTILINE)
+PANIC = re.compile(r"^thread .* panicked at .*(\n.*){0,15}", re.MULTILINE)
 UNITTEST_RESULT = re.compile(r"^Ran (\d+) tests? in .*\n\nOK", re.MULTILINE)
 
 
@@ -63,6 +64,10 @@ class Result:
 
     def output(self) -> str:
         return self.log.read_text(errors="replace")
+
+    def first_panic(self) -> str:
+        found = PANIC.search(self.output())
+        return "".join(f"{line[:300]}\n" for line in found[0].splitlines()) if found else ""
 
     def counts(self) -> tuple[int, int]:
         """Tests that passed and that failed. A program that reports no numbers is one test."""

@@ -225,6 +225,7 @@ async def lint(suite: Suite) -> None:
     jobs = [
         check("rustfmt", "cargo", "fmt", "--all", "--check"),
         check("clippy", "cargo", "clippy", "--all-targets", "--", "-D", "warnings"),
+        check("links in comments", "cargo", "doc", "--no-deps", "--document-private-items"),
     ]
     if "rust" not in suite.parts:
         tests = ["--test=cli", "--test=walls", "--", "released::", "dependency"]
@@ -232,6 +233,8 @@ async def lint(suite: Suite) -> None:
     await suite.run_all(jobs)
     await suite.need(make("lint-env"))
     await suite.run(check("other languages", sys.executable, "tools/lint/lint.py"))
+    await suite.run(check("workflows", str(CACHE / "lint-env/bin/actionlint")))
+    await suite.run(check("licenses", str(CACHE / "lint-env/bin/cargo-deny"), "check", "licenses", "sources"))
 
 
 async def tools(suite: Suite) -> None:

@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import textwrap
 import time
 from collections.abc import Sequence
 
@@ -70,6 +71,8 @@ def report(runner: Runner, unfinished: Sequence[str], began: float) -> int:
         print(f"skipped {job.part}: {job.name}: {reason}")
     for result in failures:
         print(f"FAILED {result.job.part}: {result.job.name} {result.problem}; its log is {result.log}")
+        # A long report is often cut in the middle, so the cause is repeated at its end.
+        print(textwrap.indent(result.first_panic(), "    "), end="")
     for sentence in unfinished:
         print(f"FAILED {sentence}")
     skipped = f", {len(runner.skipped)} skipped" if runner.skipped else ""

@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from jobs import Job, Runner
+from jobs import ROOT, Job, Runner
 from parts import PARTS, Suite, setup
 from run import play, report
 
@@ -41,6 +41,13 @@ class RunTest(unittest.TestCase):
         bad = shell("echo 'test result: FAILED. 1 passed; 2 failed; 0 ignored'; exit 101", "bad")
         failed, printed = self.play(good, bad, shell("true", "plain"), needs=[setup("download", "true")])
         self.assertEqual((failed, printed.splitlines()[-1]), (2, "5 passed, 2 failed"))
+
+    def test_the_workflow_runs_every_part(self):
+        self.assertIn(f"part: [{', '.join(PARTS)}]", (ROOT / ".github/workflows/test.yml").read_text())
+
+    def test_a_panic_is_repeated_at_the_end_however_long_the_log_is(self):
+        _, printed = self.play(shell("echo 'thread a panicked at b.rs:1:'; echo the cause; seq 500; exit 101"))
+        self.assertIn("    the cause", printed.splitlines()[-20:])
 
     def test_a_missing_tool_is_named_with_its_part_and_log(self):
         failed, printed = self.play(Job("part", "job", ["no-such-tool"]))
