@@ -15,6 +15,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ostl
 # A binary that is linked for an old glibc also asks for the libraries that newer ones have merged into libc.
 MERGED = ["libpthread.so.", "libdl.so.", "librt.so.", "libutil.so."]
 PACKAGES = {"bash-static": ["bin/bash-static"], "libc6": ["ld-linux", "libc.so.", "libm.so.", *MERGED], "libgcc-s1": ["libgcc_s.so."]}
+COMMON_LICENSES = ["GPL-2", "GPL-3", "LGPL-2.1", "MPL-2.0"]
 AUTHORITIES = "etc/ssl/certs/ca-certificates.crt"
 MACHINE = platform.machine()
 OWN_ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[MACHINE]
@@ -39,6 +40,13 @@ def debian_files():
                 continue
             is_link = member.issym()
             files[name] = member.linkname if is_link else (0o755, tarfile_contents(unpacked, member.name))
+    for package in [*PACKAGES, "ca-certificates"]:
+        holder = copyright_holder(package)
+        text = tarfile_contents(package_files(holder), f"./usr/share/doc/{holder}/copyright")
+        files[f"usr/share/doc/{package}/copyright"] = (0o644, text)
+    # The copyright files refer to these.
+    for name in COMMON_LICENSES:
+        files[f"usr/share/common-licenses/{name}"] = (0o644, Path("/usr/share/common-licenses", name).read_bytes())
     # An installation would join the authorities into one file.
     unpacked = package_files("ca-certificates")
     names = sorted(name for name in tarfile.open(fileobj=io.BytesIO(unpacked)).getnames() if name.endswith(".crt"))
@@ -48,6 +56,12 @@ def debian_files():
     files["bin/sh"] = "bash-static"
     files["etc/nsswitch.conf"] = (0o644, b"hosts: files dns\n")
     return files
+
+
+def copyright_holder(package: str) -> str:
+    """Packages that are built from the same source may share one directory of documents."""
+    with tarfile.open(fileobj=io.BytesIO(package_files(package))) as tar:
+        return tar.getmember(f"./usr/share/doc/{package}").linkname or package
 
 
 def package_files(package):
@@ -64,6 +78,7 @@ def tarfile_contents(archive, name):
 
 def ostler_files(binary):
     return {
+        **{f"usr/share/doc/ostler/{file.name}": (0o644, file.read_bytes()) for file in Path(binary).parent.glob("LICENSE*")},
         "usr/local/bin/ostler": (0o755, Path(binary).read_bytes()),
         "usr/local/bin/ray": (0o755, (HERE / "ray.sh").read_bytes()),
     }

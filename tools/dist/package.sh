@@ -14,6 +14,8 @@ case " $* " in *' --zig '*) packages="$packages ziglang==0.17.1" ;; esac
 "$env/bin/pip" install --quiet --disable-pip-version-check $packages
 
 rm -rf "$dir"/ostler* "$dir/unpacked"
+# pyproject.toml puts this file into the wheel.
+"$env/bin/python" tools/dist/licenses.py >LICENSE-THIRD-PARTY
 PATH=$env/bin:$PATH maturin build --out "$dir" "$@"
 
 # The tarball has the wheel's binary.
@@ -25,8 +27,9 @@ name=ostler-$version-$machine-linux
 "$env/bin/python" -m zipfile -e "$wheel" "$dir/unpacked"
 mkdir "$dir/$name"
 install -m 755 "$dir"/unpacked/*.data/scripts/ostler "$dir/$name/ostler"
-cp README.md LICENSE "$dir/$name"
+cp README.md LICENSE LICENSE-THIRD-PARTY "$dir/$name"
 tar -C "$dir" -czf "$dir/$name.tar.gz" "$name"
 tools/dist/image.py "$dir/$name/ostler" "$dir/$name-image.tar"
 rm -r "$dir/unpacked" "${dir:?}/$name"
+(cd "$dir" && sha256sum ostler* >SHA256SUMS)
 ls -sh "$dir" >&2

@@ -23,6 +23,12 @@ unshare --map-root-user "$(command -v chroot)" "$work/image" /bin/sh -c '/usr/lo
 image=$(sed -n 's/^ *image: //p' deploy/ostler.yaml)
 tar -xOf "$dir"/*-image.tar index.json | grep -qF "/$image\""
 
+(cd "$dir" && [ "$(sha256sum --check SHA256SUMS | grep -c ': OK$')" = 3 ])
+for licenses in "$work/tarball" "$work/image/usr/share/doc/ostler" "$work"/venv/lib/*/site-packages/ostler*/licenses; do
+    grep -q '^tokio ' "$licenses/LICENSE-THIRD-PARTY"
+done
+grep -q 'Free Software Foundation' "$work/image/usr/share/doc/libgcc-s1/copyright"
+
 for bin in "$work/venv/bin" "$work/tarball"; do
     ostler() { env -i PATH="$bin" HOME="$work" ostler "$@"; }
     ostler --version
