@@ -25,6 +25,7 @@ WORDS = {
 
 
 def tutorial(demo, words):
+    expect(demo.page.locator("#paused")).to_be_visible()
     """Four small pods fill the machine, the fifth waits for a new one, and machines go when their pods fit elsewhere."""
     demo.expect(ready=1, coming=0, waits=0)
     expect(demo.machine("node-1")).to_contain_text(words["empty"])

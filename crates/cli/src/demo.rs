@@ -32,6 +32,7 @@ pub(crate) fn demo(args: &DemoArgs, out: &mut Out) -> Result<Exit, Trouble> {
         })?;
         let page = format!("http://{}/", listener.local_addr().unwrap_or(wanted));
         out.line(&format!("The demo runs at {page} until you press Ctrl-C."))?;
+        out.line("Its clock is paused. Add a few pods, and then press Run.")?;
         out.flush()?;
         if !args.no_browser {
             open(&page);

@@ -29,6 +29,7 @@ export const japanese = {
   ticks: (n) => `${n} 周期`,
   worlds: "シナリオ", add: { small: "小さい Pod", medium: "中くらいの Pod", large: "大きい Pod", huge: "1 台に収まらない Pod" },
   remove: "Pod を消す", step: "周期を進める", run: "自動で進める", pause: "止める", again: "最初から",
+  clockPaused: "シミュレーションは一時停止中です。「自動で進める」で開始し、「周期を進める」で一回だけ進めます。",
   rules: (boot, threshold) => `ノードの起動には ${boot}かかる。使用率がしきい値の ${threshold}% を下回ると削除の候補になる。`,
   world: {
     tutorial: ["チュートリアル", "小さい Pod は 1 台に 4 つ入る。5 つ目は Pending になる。周期を進めると、新しい 1 台に載るかを確かめてからノードが増える。Pod を消していくと、行き先を確かめたうえで台数が減る。"],

@@ -35,6 +35,7 @@ export function drawStage(place, scene, redraw) {
         button("step", t.step, () => act({ do: "step" })),
         button("run", running ? t.pause : t.run, () => run(redraw)),
         button("again", t.again, again))),
+    el("p", { id: "paused", className: "intro", hidden: Boolean(running) }, t.clockPaused),
     el("p", { id: "said", role: "status" }),
   ]);
   write(byId("tick"), moment(clock.at));

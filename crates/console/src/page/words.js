@@ -32,6 +32,7 @@ const english = {
   ticks: (n) => `${n} tick${s(n)}`,
   worlds: "Worlds", add: { small: "Small pod", medium: "Medium pod", large: "Large pod", huge: "Pod that fits no node" },
   remove: "Remove a pod", step: "Step", run: "Run", pause: "Pause", again: "Start over",
+  clockPaused: "The simulation is paused. Press Run to start it, or Step to advance it once.",
   rules: (boot, threshold) => `A node takes ${boot} to boot. Below the threshold of ${threshold}% utilization, it is a candidate for removal.`,
   world: {
     tutorial: ["Tutorial", "Four small pods fill a node. Add a fifth: it waits until Ostler has checked that a new node would help, and that node has booted. Then remove pods: a node is removed once its pods fit elsewhere."],
