@@ -8,7 +8,7 @@ use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
 use ostler_kube_client::{SITE, now, status};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL};
-use ostler_model::{PoolName, WorkloadId};
+use ostler_model::{Access, PoolName, WorkloadId};
 use ostler_provider::{Listing, ServedPool};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,9 +23,15 @@ pub(crate) struct ConvertedPools {
     drifts: Mutex<BTreeMap<PoolKey, Drifts>>,
     /// As of the last listing. `None` if they cannot be read.
     node_pools: Mutex<Option<NodePools>>,
+    /// A shadow is meant to run beside Karpenter's own scaling.
+    is_shadow: bool,
 }
 
 impl ConvertedPools {
+    pub(crate) fn new(access: Access) -> Self {
+        Self { is_shadow: access == Access::ReadOnly, ..Self::default() }
+    }
+
     pub(crate) fn configure(&self, pools: &[ServedPool]) {
         let converted = pools.iter().filter(|pool| pool.template.get("node_pool").is_some());
         let by_pool: BTreeMap<PoolKey, _> =
@@ -85,7 +91,7 @@ impl ConvertedPools {
                 ));
             }
         }
-        listing.warnings.extend(node_pools.rivals(|name| names.contains(name)));
+        listing.warnings.extend(node_pools.rivals(|name| !self.is_shadow && names.contains(name)));
         listing.warnings.extend(templates.values().filter_map(|template| node_pools.warning(template)));
 
         *self.node_pools.lock() = Some(node_pools);

@@ -66,10 +66,10 @@ impl NodeClaimsProvider {
             client.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P621", error.message))?;
         let claims = Machines::new(client.clone(), kind(), None, &config.site);
         Ok(Self {
+            converted: ConvertedPools::new(config.connection.access),
             config,
             client,
             claims,
-            converted: ConvertedPools::default(),
             give_up_after: GIVE_UP_AFTER,
         })
     }
