@@ -6,7 +6,7 @@ use crate::codec;
 use crate::random::Random;
 use crate::world::World;
 use ostler_engine::{Ask, Declined, Engine, Input, Output, Request, Source};
-use ostler_lifecycle::{Act, Effect, due_effect};
+use ostler_lifecycle::{Act, Effect, StateName, due_effect};
 use ostler_model::{
     EffectOutcome, EffectReport, FailureClass, Millis, Scale, ScaleRequest, Timestamp, WorkloadId,
 };
@@ -96,11 +96,21 @@ impl Shell {
     /// Tells the engine something.
     pub(crate) fn handle(&mut self, now: Timestamp, input: Input) -> Vec<Output> {
         match input {
-            Input::Listed { .. } if !self.plans_after_listings => {
+            Input::Listed { .. } if !self.plans_after_listings && !self.has_queued_launches() => {
                 self.engine.handle_without_planning(now, input)
             }
             input => self.engine.handle(now, input),
         }
+    }
+
+    /// These wait for the listing of earlier launches.
+    fn has_queued_launches(&self) -> bool {
+        self.looks.keys().any(|source| match source {
+            Source::Workload(id) => {
+                self.engine.records(id).any(|one| one.state().name() == StateName::Queued)
+            }
+            Source::Provider(_) => false,
+        })
     }
 
     /// Everything is looked at when a life begins: providers stay configured when their last pool goes, since its
