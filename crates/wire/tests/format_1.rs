@@ -73,10 +73,10 @@ fn timers_back_offs_and_overrides_keep_their_effect() {
     for name in LIVE_RUNS.into_iter().flat_map(|release| WORKLOADS.map(|kind| format!("{release}/{kind}"))) {
         let Recording { snapshot, plan: recorded, .. } = recording(&name);
         let mut expected = recorded.expect("a plan").report;
-        // The timer of this node keeps its start. Its wait follows from the cost of a move, which was 2 and is 5.
+        // That release added 18 s to the 15 minutes of this node, because replacing it saves little.
         if name == "3c758af8/kubernetes" {
             let node = &mut expected.instances[1];
-            node.goes_at = node.goes_at.map(|at| at - Millis::secs(2 * 459) + Millis::secs(5 * 459));
+            node.goes_at = node.goes_at.map(|at| at - Millis::secs(18));
         }
 
         assert_eq!(effects(&plan(&snapshot).report), effects(&expected), "{name}");
