@@ -5,7 +5,6 @@ providers: {cloud: {boots: 60s}}
 workloads:
   prod:
     kind: kubernetes
-    scale_down: {deletion_costs: false}
     pools:
       nodes: {provider: cloud, resources: {cpu: 8.5, memory: 32Gi}, max: 5, price: 0.4}
 timeline:

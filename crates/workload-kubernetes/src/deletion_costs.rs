@@ -60,6 +60,10 @@ impl DeletionCosts {
         self.warning.lock().clone()
     }
 
+    pub(crate) fn are_forbidden(&self) -> bool {
+        self.warning.lock().as_deref() == Some(FORBIDDEN)
+    }
+
     /// Runs until it is dropped, or until it is off and has removed all costs.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut budget = WriteBudget::default();

@@ -104,7 +104,8 @@ impl Workload for KubernetesWorkload {
     }
 
     async fn observe(&self) -> Result<WorkloadState, WorkloadError> {
-        self.looks.look(&self.cache).await
+        let state = self.looks.look(&self.cache).await?;
+        Ok(WorkloadState { refuses_deletion_costs: self.deletion_costs.are_forbidden(), ..state })
     }
 
     async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {

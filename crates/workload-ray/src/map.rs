@@ -36,6 +36,7 @@ pub fn workload_state(state: ray::ClusterResourceState) -> WorkloadState {
         other_autoscaler: None,
         head: None,
         former_head: None,
+        refuses_deletion_costs: false,
         cluster: None,
         skipped: bounded(skipped),
     }

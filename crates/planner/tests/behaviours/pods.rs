@@ -218,3 +218,29 @@ fn a_drain_that_is_rejected_late_is_no_bounce() {
 fn a_move_is_not_blamed_after_an_outage() {
     assert_eq!(last_move_after("inst i1 a running\nunobserved denied").load, None);
 }
+
+#[test]
+fn a_move_waits_longer_only_where_deletion_costs_can_empty_the_node() {
+    let text = "policy kubernetes\npool a cpu=4 pods=110\ninst i1 a running\ninst i2 a running
+                pod first cpu=2 on=n-i1\npod second cpu=2 on=n-i2";
+    let wait = |are_on, are_refused| {
+        let plan = changed(text, |snapshot| {
+            let now = snapshot.now;
+            cluster(snapshot).pods[0].created_at = now;
+            snapshot.offerings.iter_mut().for_each(|offering| offering.price = ostler_model::Price(400_000));
+            snapshot.state.as_mut().unwrap().result.as_mut().unwrap().refuses_deletion_costs = are_refused;
+            if let ostler_model::WorkloadPolicy::Kubernetes(policy) = &mut snapshot.policy.workload {
+                policy.deletion_costs = are_on;
+            }
+        });
+        plan.report
+            .instances
+            .iter()
+            .find_map(|one| one.goes_at)
+            .expect("an unneeded node")
+            .since(plan.report.at)
+    };
+
+    assert!(wait(true, false) > Millis::secs(1800));
+    assert_eq!([wait(false, false), wait(true, true)], [Millis::secs(900); 2]);
+}

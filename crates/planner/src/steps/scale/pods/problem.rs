@@ -57,6 +57,11 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
         turn: turn(draft),
         ..Problem::new(snapshot.now, cluster, policy, offerings, machines)
     };
+    // Without deletion costs, a node does not become empty by itself, so a longer wait would only cost money.
+    if !policy.deletion_costs || snapshot.seen().is_some_and(|(state, _)| state.refuses_deletion_costs) {
+        problem.tuning.move_cost = 0;
+    }
+
     rules::apply(&mut problem);
     bounces::recall(draft, &mut problem);
     Question { problem, serials }
