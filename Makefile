@@ -111,7 +111,7 @@ browser-env: ## Chromium and what drives it, outside of the clone (half a minute
 ssh-env: ## sshd and rsync, outside of the clone
 	tools/debian/unpack.sh $(CACHE)/ssh-env openssh-server rsync
 
-moto-env: ## A stand-in for AWS, outside of the clone
+moto-env: ## A mock of AWS, outside of the clone
 	tools/moto/make-env.sh
 
 ray-env: ## The Python environments with the real Rays, outside of the clone
@@ -155,7 +155,7 @@ oracle-karpenter: controllers ## Compare the nodes for generated manifests with 
 	$(BENCH)/xtask oracle karpenter $(KARPENTER) \
 		$(if $(SMALLEST),--seeds 200 --also 810019 --also 810500 --also 811549 --brief --answers tools/controllers/oracle/answers.json,--from $(or $(SEED),$$RANDOM) --seeds $(or $(CASES),2000))
 
-oracle-karpenter-live: controllers ## Play such cases with the real scheduler, and expect every planned pod to run (SEED=N, CASES=N)
+oracle-karpenter-live: controllers ## Run such cases with the real scheduler, and expect every planned pod to run (SEED=N, CASES=N)
 	cargo build --profile test --bins --test kubernetes
 	rm -rf $(CARGO_TARGET_DIR)/cases && mkdir $(CARGO_TARGET_DIR)/cases
 	-$(DEBUG)/xtask oracle karpenter $(KARPENTER) --brief --from $(or $(SEED),0) --seeds $(or $(CASES),20) --save $(CARGO_TARGET_DIR)/cases
@@ -172,7 +172,7 @@ ifndef OSTLER
 	$(bench-build) --bin ostler
 endif
 	@python3 tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(PREDICT),--predict) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
-		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(POLICY:%=--policy %) \
+		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(POLICY:%=--policy %) $(FEATURE_GATES:%=--feature-gates %) \
 		$(if $(TAKE_OVER),--take-over) $(if $(DELETION_COSTS),--deletion-costs) $(if $(SEEDS),--seeds $(SEEDS))
 
 bench-ray: ray-env ## Time planning against Ray's own scheduler (QUICK=1 for a subset)
@@ -200,7 +200,7 @@ bench-offerings: kube-lab ## Time to plan and memory with every EC2 type, for 1,
 	$(bench-build) --bin ostler --example offerings
 	$(BENCH)/examples/offerings $(BENCH)/ostler $(if $(SMALLEST),1,50) $(SEARCH)
 
-bench-week: ## Size of a recorded week of 100 nodes and 3,000 pods, and the time and memory to play it (HOURS=N)
+bench-week: ## Size of a recorded week of 100 nodes and 3,000 pods, and the time and memory to simulate it (HOURS=N)
 	$(call step,building ostler and the benchmark)
 	$(bench-build) --bin ostler --example week
 	$(BENCH)/examples/week $(BENCH)/ostler $(if $(SMALLEST),0.1,$(HOURS))
@@ -210,7 +210,7 @@ bench-kuberay: controllers ray-env ## Compare Ostler with Ray's own autoscaler o
 	$(bench-build) --bin ostler --example kuberay_side_by_side
 	OSTLER_BIN=$(BENCH)/ostler $(SANDBOX) --as namespace-root $(BENCH)/examples/kuberay_side_by_side $(if $(SMALLEST),1,$(or $(RUNS),10))
 
-bench-page: browser-env ## Time the page in Chromium with 5,000 machines, of which 100 change each second
+bench-page: browser-env ## Time the web console in Chromium with 5,000 machines, of which 100 change each second
 	$(call step,building the benchmark)
 	$(bench-build) --example crowd
 	$(CACHE)/browser-env/bin/python tools/browser/bench.py $(BENCH)/examples/crowd $(if $(SMALLEST),--smallest)

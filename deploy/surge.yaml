@@ -1,4 +1,4 @@
-# The permission that Ostler needs in addition to deploy/rbac.yaml to start the successor of a lone replica (docs/guides/moves.md).
+# The permission that Ostler needs in addition to deploy/rbac.yaml to start the successor of a single replica (docs/guides/moves.md).
 # To grant it for one namespace only, use a RoleBinding there instead of the ClusterRoleBinding.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

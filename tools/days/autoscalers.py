@@ -125,4 +125,6 @@ def karpenter(controllers: Path, lab: Lab, day: Day, settings: Settings) -> Auto
         "BATCH_IDLE_DURATION": BATCH_IDLE,
         "BATCH_MAX_DURATION": BATCH_MAX,
     }
+    if settings.feature_gates:
+        environment["FEATURE_GATES"] = settings.feature_gates
     return Autoscaler([controllers / "karpenter"], environment, has_kubelet=False)

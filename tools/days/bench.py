@@ -29,6 +29,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--hours", type=float, help="default: 24, or 12 if live")
     parser.add_argument("--speed", type=float, default=48, help="seconds of a live day per real second; default: 48")
     parser.add_argument("--policy", choices=POLICIES, default=POLICIES[0], help="Karpenter's consolidationPolicy")
+    parser.add_argument("--feature-gates", default="", help="Karpenter's, such as PodDeletionCostManagement=true")
     parser.add_argument("--deletion-costs", action="store_true", help="set Ostler's scale_down.deletion_costs")
     parser.add_argument("--smallest", action="store_true", help="one seed, half an hour, and a tenth of the pods")
     parser.add_argument("--keep", action="store_true", help="keep the scenarios and logs")
@@ -53,7 +54,7 @@ def arguments() -> argparse.Namespace:
 def play(day: Day, args: argparse.Namespace, directory: Path) -> tuple[dict[str, Outcome], float]:
     """Returns the outcome under each autoscaler, and the floor."""
     recorder = str(args.ostler) if args.predict else ""
-    settings = Settings(args.speed, args.policy, args.deletion_costs, recorder, args.take_over)
+    settings = Settings(args.speed, args.policy, args.deletion_costs, recorder, args.take_over, args.feature_gates)
     directory.mkdir()
     if not args.live:
         outcome, floor = simulate(day, settings, args.ostler, directory)

@@ -17,6 +17,8 @@ class Settings(NamedTuple):
     recorder: str = ""
     # Whether Ostler starts from the nodes that Karpenter has launched.
     take_over: bool = False
+    # These are Karpenter's, such as `PodDeletionCostManagement=true`.
+    feature_gates: str = ""
 
     def scale_down(self) -> Json:
         """Defaults are left out, because older releases would refuse a setting that they do not know."""

@@ -225,11 +225,11 @@ async def lint(suite: Suite) -> None:
     jobs = [
         check("rustfmt", "cargo", "fmt", "--all", "--check"),
         check("clippy", "cargo", "clippy", "--all-targets", "--", "-D", "warnings"),
-        check("links in comments", "cargo", "doc", "--no-deps", "--document-private-items"),
     ]
     if "rust" not in suite.parts:
         tests = ["--test=cli", "--test=walls", "--", "released::", "dependency"]
         jobs.append(check("released output, unused dependencies", "cargo", "test", *tests))
+        jobs.append(check("links in comments", "cargo", "doc", "--no-deps", "--document-private-items"))
     await suite.run_all(jobs)
     await suite.need(make("lint-env"))
     await suite.run(check("other languages", sys.executable, "tools/lint/lint.py"))

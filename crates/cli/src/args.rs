@@ -86,15 +86,15 @@ pub(crate) enum Command {
     Adopt(AdoptArgs),
     /// Drain and terminate every machine that Ostler launched
     Down(DownArgs),
-    /// Play scenarios in a simulated cluster, and compare what settings would cost
+    /// Run scenarios in a simulated cluster, and compare what settings would cost
     Sim(SimArgs),
-    /// Record the state of a Ray cluster for `ostler plan`, without changing anything
+    /// Take a plan snapshot of a Ray cluster for `ostler plan`, without changing anything
     Snapshot(SnapshotArgs),
-    /// Show what Ostler would do for a recorded state, without changing anything
+    /// Show what Ostler would do for a plan snapshot, without changing anything
     Plan(PlanArgs),
-    /// Plan recorded states again and show which plans differ
+    /// Plan again from plan snapshots, and show which plans differ
     Replay(ReplayArgs),
-    /// Play with a simulated cluster in the browser
+    /// Try a simulated cluster in the browser
     Demo(DemoArgs),
     /// Scale a RayCluster of KubeRay, in place of Ray's own autoscaler
     #[command(name = "kuberay-autoscaler")]

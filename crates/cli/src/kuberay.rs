@@ -39,7 +39,7 @@ pub(crate) struct KubeRayArgs {
     /// Whether to annotate the head and busy workers, so that node autoscalers leave their nodes alone [default: true]
     #[arg(long, value_name = "BOOL", env = "OSTLER_MARK_BUSY")]
     mark_busy: Option<bool>,
-    /// How long a worker must have been idle before its node may go, or `never` [default: 1min]
+    /// How long a worker must have been idle before its node may be removed, or `never` [default: 1min]
     #[arg(long, value_name = "DURATION", env = "OSTLER_UNMARK_AFTER")]
     unmark_after: Option<OrNever>,
     /// Scoring policy [default: ray]

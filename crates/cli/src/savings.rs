@@ -204,7 +204,7 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
         out.lines(more(rows.len()))
     };
     let removed = savings.removed.iter().map(|node| vec![node.to_string()]);
-    list(format!("Nodes that would go: {}", savings.removed.len()), removed.collect())?;
+    list(format!("Nodes that would be removed: {}", savings.removed.len()), removed.collect())?;
     let launched = savings.launched.iter().map(|(kind, count)| vec![count.to_string(), kind.clone()]);
     list(format!("Nodes that would come: {}", savings.launched.values().sum::<usize>()), launched.collect())?;
     let staying = savings.staying.iter().map(|one| vec![one.nodes.to_string(), one.example.clone()]);

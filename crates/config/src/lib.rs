@@ -98,7 +98,7 @@ pub fn load(
             Code::UnknownKey,
             Place::START,
             "this is a scenario".to_owned(),
-            "play it with `ostler sim`",
+            "run it with `ostler sim`",
         );
         None
     } else {

@@ -86,7 +86,7 @@ settings! {
         idle_timeout: OrNever = "5min";
         /// Cancel launches that have not been needed for this long. With `never`, machines that were requested from the
         /// provider may join, and launches that were not requested yet are dropped at once (except with `ray-exact`).
-        pending_idle_timeout: Option<OrNever> = ("as `never`, but a node that nothing has needed for most of its boot goes when it has joined");
+        pending_idle_timeout: Option<OrNever> = ("as `never`, but a node that nothing has needed for most of its boot is removed when it has joined");
         /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. It does not limit
         /// minimums, `request_resources` and placement groups.
         upscaling_speed: Hundredths = "1.0";
@@ -106,7 +106,7 @@ settings! {
         launch_backoff: Millis = "30s";
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "10min";
-        /// How long the work on a busy node may take to finish when the node must go, for example because of a lower limit.
+        /// How long the work on a busy node may take to finish when the node must be removed, for example because of a lower limit.
         /// A node with actors or a placement group stays until they are gone, unless you drain it or its provider takes it away.
         drain_grace: Millis = "10min";
         /// What to do with machines that make no progress.

@@ -348,7 +348,7 @@ async fn metrics_for_a_scraper() {
         # TYPE ostler_machines_held gauge
         # HELP ostler_machines_held_price_per_hour What those machines cost in an hour, from the configured prices.
         # TYPE ostler_machines_held_price_per_hour gauge
-        # HELP ostler_nodes_overdue Nodes that should have gone, and stay for work that would not survive their removal. The label says why they should go.
+        # HELP ostler_nodes_overdue Nodes that should have gone, and stay for work that would not survive their removal. The label says why they should be removed.
         # TYPE ostler_nodes_overdue gauge
         # HELP ostler_pool_machines Machines of the pool by state, without terminated ones.
         # TYPE ostler_pool_machines gauge
@@ -403,7 +403,7 @@ async fn metrics_for_a_scraper() {
         # TYPE ostler_nodes_cordoned gauge
         ostler_nodes_cordoned{workload="batch"} 0.0
         ostler_nodes_cordoned{workload="demo"} 0.0
-        # HELP ostler_nodes_unneeded Nodes that nothing needs. They go when their timers and budgets allow it.
+        # HELP ostler_nodes_unneeded Nodes that nothing needs. They are removed when their timers and budgets allow it.
         # TYPE ostler_nodes_unneeded gauge
         ostler_nodes_unneeded{workload="batch"} 0.0
         ostler_nodes_unneeded{workload="demo"} 0.0

@@ -23,7 +23,7 @@ config: |
 # Only report what Ostler would do. Use this next to another autoscaler.
 shadow: false
 
-# Only record the cluster for `ostler savings --from` (docs/guides/savings.md), with rights to read and nothing else. `config` is
+# Only record the cluster for `ostler savings --from` (docs/guides/savings.md), with permission to read and nothing else. `config` is
 # not used. The recording is on a volume as `persistence` describes it, whether that is enabled or not.
 # Give it 2Gi. Helm never deletes that volume.
 record: false
@@ -56,7 +56,7 @@ env: []                            # - {name: HTTPS_PROXY, value: "http://proxy.
 # Permissions for moves without an eviction (docs/guides/moves.md).
 permissions:
   annotatePods: true               # patch pods, for Ray workers and for `deletion_costs`
-  surge: false                     # patch Deployments, to start the successor of a lone replica
+  surge: false                     # patch Deployments, to start the successor of a single replica
 
 # For the Prometheus Operator. Set the `labels` that your Prometheus selects.
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}

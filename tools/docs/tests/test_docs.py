@@ -81,9 +81,13 @@ class Links(unittest.TestCase):
 
     def test_the_index_lists_every_page(self):
         index = ROOT / "docs/README.md"
-        listed = {(index.parent / link.partition("#")[0]).resolve() for link in LINK.findall(index.read_text())}
+        listed = {
+            (page.parent / link.partition("#")[0]).resolve()
+            for page in (index, ROOT / "docs/internals/adr/README.md")
+            for link in LINK.findall(page.read_text())
+        }
         manual = [page for page in pages() if page.is_relative_to(index.parent) and page != index]
-        self.assertEqual([page for page in manual if not listed & {page, page.parent}], [])
+        self.assertEqual([page for page in manual if page not in listed], [])
 
 
 class Examples(unittest.TestCase):

@@ -284,7 +284,7 @@ fn explain_machines() {
             node i-0000002a-2 of demo
               running for 1 h
               Reason: in use [kept]
-                It can go once its tasks and actors have ended, its objects are released and the idle timeout has passed.
+                It can be removed once its tasks and actors have ended, its objects are released and the idle timeout has passed.
 
               node type     cpu
               launched      to reach the minimum
@@ -305,7 +305,7 @@ fn explain_machines() {
             node i-0000002a-3 of demo
               running for 10 min
               Reason: idle for less than the idle timeout [kept]
-                It goes sooner with a shorter idle timeout.
+                It is removed sooner with a shorter idle timeout.
 
               node type     cpu
               launched      for pending tasks and actors

@@ -142,11 +142,11 @@ fn help_and_version_are_results() {
           uncap               Restore the configured maximum of a pool
           adopt               Manage machines that Ostler leaves alone because they may belong to another cluster
           down                Drain and terminate every machine that Ostler launched
-          sim                 Play scenarios in a simulated cluster, and compare what settings would cost
-          snapshot            Record the state of a Ray cluster for `ostler plan`, without changing anything
-          plan                Show what Ostler would do for a recorded state, without changing anything
-          replay              Plan recorded states again and show which plans differ
-          demo                Play with a simulated cluster in the browser
+          sim                 Run scenarios in a simulated cluster, and compare what settings would cost
+          snapshot            Take a plan snapshot of a Ray cluster for `ostler plan`, without changing anything
+          plan                Show what Ostler would do for a plan snapshot, without changing anything
+          replay              Plan again from plan snapshots, and show which plans differ
+          demo                Try a simulated cluster in the browser
           kuberay-autoscaler  Scale a RayCluster of KubeRay, in place of Ray's own autoscaler
           completions         Print a completion script for a shell
           man                 Print or install the man pages

@@ -171,7 +171,7 @@ fn workers() {
             worker i-0000002a-1 of analytics
               running for 1 h
               Reason: the scheduler asked to keep it [kept]
-                It can go once the scheduler requests fewer workers and does not keep this one.
+                It can be removed once the scheduler requests fewer workers and does not keep this one.
 
               pool         spot
               launched     requested by the scheduler

@@ -191,7 +191,7 @@ fn what_does_not_apply() {
          --> spot.yaml:1:1
         1 | # Ten tasks arrive while the cheap pool is sold out.
           | ^
-         hint: play it with `ostler sim`
+         hint: run it with `ostler sim`
 
         1 error
         --- exit 1
@@ -248,7 +248,7 @@ workloads:
               other.yaml   0.0851  32.3 s       32.2 s         32.5 s       0         3         3        29 %
 
             --- stderr
-            note: The recording has only single passes, so whatever happened between them is missing
+            note: The recording has only plan snapshots, so whatever happened between them is missing
             --- exit 0
         "#]],
     );

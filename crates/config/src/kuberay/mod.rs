@@ -36,7 +36,7 @@ settings! {
         /// Annotate the head, and workers that may be at work, so that node autoscalers leave their nodes alone. `false` removes
         /// these annotations.
         mark_busy: bool = true;
-        /// How long a worker must have been idle before its node may go.
+        /// How long a worker must have been idle before its node may be removed.
         unmark_after: OrNever = "1min";
         /// How to reach the API server.
         connection: KubeConnection = flat;

@@ -70,7 +70,7 @@ settings! {
         duration: Millis [2 * SECOND..=DAY] = "10s";
     }
 
-    /// To drain a node, Ostler taints it, checks once more that it may go, and then evicts its pods.
+    /// To drain a node, Ostler taints it, checks once more that it may be removed, and then evicts its pods.
     struct DrainConfig("workloads.NAME.drain (kind: kubernetes)") {
         /// How long to wait after tainting a node, so that the scheduler has seen the taint before the last check.
         settle: Millis [0..=DAY] = "2s";
@@ -138,7 +138,7 @@ settings! {
         launch_backoff_max: Millis = "30min";
         /// How long to wait for a launched machine to appear before launching again.
         launch_timeout: Millis = "10min";
-        /// How long a machine may take until its node is ready and has everything its pool promises. After that, it is
+        /// How long a machine may take until its node is ready and has everything its pool declares. After that, it is
         /// replaced.
         node_timeout: Millis = "15min";
         /// How long a terminated machine may still be listed before it is terminated again.
@@ -162,7 +162,8 @@ settings! {
         /// With `consolidate: false`, remove only nodes whose utilization is below this percentage. Utilization is what the
         /// pods request of CPU or memory, whichever is higher, or of GPUs if the node has any.
         utilization_threshold: u32 [0..=100] = 50;
-        /// How long a node must have been unneeded. Time in which it is needed in between is taken off.
+        /// How long a node must have been unneeded. Time in which it is needed in between is taken off. While new
+/// pods keep arriving, `consolidate` waits up to five times as long before it moves the pods of a well-used node.
         unneeded: Option<Millis> [0..=DAY] = ("`15min`");
         /// The same for a node without pods, other than those of DaemonSets.
         empty: Option<Millis> [0..=DAY] = ("`unneeded` if that is set, otherwise `1min`");
@@ -179,7 +180,7 @@ settings! {
         delay_after_failure: Millis [0..=DAY] = "3min";
         /// Also replace nodes with cheaper ones.
         consolidate: bool = true;
-        /// Give nodes that should go the taint `ostler.dev/closed:PreferNoSchedule`, so that new pods go elsewhere.
+        /// Give nodes that should be removed the taint `ostler.dev/closed:PreferNoSchedule`, so that new pods go elsewhere.
         close: bool = true;
         /// Set `pod-deletion-cost` on a few replicas of each Deployment, so that it empties nodes when it shrinks. See
         /// `docs/guides/moves.md`.

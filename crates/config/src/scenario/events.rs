@@ -262,7 +262,7 @@ settings! {
     struct Kill("event: kill") {
         /// When.
         when: When = flat;
-        /// The pool. Its oldest machine goes.
+        /// The pool. Its oldest machine is terminated.
         pool: String = required;
         /// Only those of its offerings that have these labels.
         labels: Labels = ("all offerings");
@@ -272,7 +272,7 @@ settings! {
     struct Reclaim("event: reclaim") {
         /// When.
         when: When = flat;
-        /// The pool. Its oldest machine goes.
+        /// The pool. Its oldest machine is terminated.
         pool: String = required;
         /// Only those of its offerings that have these labels.
         labels: Labels = ("all offerings");

@@ -31,31 +31,32 @@ impl Because {
 }
 
 const MINIMUM: Advice =
-    ["It can go if you lower the minimum of its pool.", "プールの最小台数を下げれば削除できる。"];
+    ["It can be removed if you lower the minimum of its pool.", "プールの最小台数を下げれば削除できる。"];
 
-const HEADROOM: Advice = ["It can go if you configure less headroom.", "余裕の設定を減らせば削除できる。"];
+const HEADROOM: Advice =
+    ["It can be removed if you configure less headroom.", "余裕の設定を減らせば削除できる。"];
 
 const fn node(why: Keep) -> Option<Advice> {
     Some(match why {
         Keep::Busy => [
-            "It can go once its tasks and actors have ended, its objects are released and the idle timeout has passed.",
+            "It can be removed once its tasks and actors have ended, its objects are released and the idle timeout has passed.",
             "タスクとアクターが終わり、オブジェクトが解放され、アイドルタイムアウトが過ぎれば削除できる。",
         ],
         Keep::NeededByFloor => [
-            "It can go if you ask for less with `request_resources`. A request stays after its job has ended.",
+            "It can be removed if you ask for less with `request_resources`. A request stays after its job has ended.",
             "`request_resources` の要求を減らせば削除できる。要求はジョブの終了後も残る。",
         ],
         Keep::Headroom => HEADROOM,
         Keep::Min => MINIMUM,
         Keep::NotIdleLongEnough => [
-            "It goes sooner with a shorter idle timeout.",
+            "It is removed sooner with a shorter idle timeout.",
             "アイドルタイムアウトを短くすれば早く削除される。",
         ],
         Keep::NoTimeout => {
-            ["It can go if you set an idle timeout.", "アイドルタイムアウトを設定すれば削除できる。"]
+            ["It can be removed if you set an idle timeout.", "アイドルタイムアウトを設定すれば削除できる。"]
         }
         Keep::Kept | Keep::Counted => [
-            "It can go once the scheduler requests fewer workers and does not keep this one.",
+            "It can be removed once the scheduler requests fewer workers and does not keep this one.",
             "スケジューラが台数を減らし、このワーカーを手放せば削除できる。",
         ],
         _ => return None,
@@ -67,33 +68,33 @@ const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
         NodeStays::Min => MINIMUM,
         NodeStays::Headroom => HEADROOM,
         NodeStays::Used { .. } => [
-            "It can go once its utilization is below the threshold and its pods fit on other nodes.",
+            "It can be removed once its utilization is below the threshold and its pods fit on other nodes.",
             "使用率がしきい値を下回り、Pod を他へ移せれば削除できる。",
         ],
         NodeStays::NoPlace { .. } | NodeStays::Due { .. } => [
-            "It can go once that pod ends or another node has room for it.",
+            "It can be removed once that pod ends or another node has room for it.",
             "その Pod が終わるか、他のノードに空きができれば削除できる。",
         ],
         NodeStays::Blocked { .. } => [
-            "It can go once that pod ends or may be evicted.",
+            "It can be removed once that pod ends or may be evicted.",
             "その Pod が終わるか、退避できるようになれば削除できる。",
         ],
         NodeStays::PendingPod { .. } => [
-            "It can go once that pod is scheduled or deleted.",
+            "It can be removed once that pod is scheduled or deleted.",
             "その Pod が配置されるか消されれば削除できる。",
         ],
         NodeStays::NotLongEnough => [
-            "It goes sooner with a shorter `scale_down.unneeded`.",
+            "It is removed sooner with a shorter `scale_down.unneeded`.",
             "`scale_down.unneeded` を短くすれば早く削除される。",
         ],
         NodeStays::DrainBudget => {
-            ["It goes sooner with a larger disruption budget.", "バジェットを増やせば早く削除される。"]
+            ["It is removed sooner with a larger disruption budget.", "バジェットを増やせば早く削除される。"]
         }
         NodeStays::Held => [
-            "If an annotation keeps it, it can go once you remove that.",
+            "If an annotation keeps it, it can be removed once you remove that.",
             "アノテーションが原因なら、それを外せば削除できる。",
         ],
-        NodeStays::Off => ["It can go if you enable scale-down.", "縮小を有効にすれば削除できる。"],
+        NodeStays::Off => ["It can be removed if you enable scale-down.", "縮小を有効にすれば削除できる。"],
         _ => return None,
     })
 }

@@ -1,4 +1,4 @@
-//! The commands of the README, as they are written.
+//! The commands of the Ray guide for one machine, as they are written.
 
 use ostler_e2e::{alone, ostler_binary};
 use ostler_testkit::ray::{NEWEST, environment};
@@ -7,11 +7,11 @@ use std::process::Command;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 #[test]
-fn the_readme_starts_a_cluster_runs_a_task_and_cleans_up() {
+fn the_guide_starts_a_cluster_runs_a_task_and_cleans_up() {
     let _alone = alone();
-    let readme = std::fs::read_to_string(format!("{ROOT}/README.md")).expect("the README");
-    let blocks = readme.split("```sh\n").skip(1).filter_map(|rest| rest.split("\n```").next());
-    let mut blocks = blocks.skip_while(|block| !block.contains("ray start --head"));
+    let guide = std::fs::read_to_string(format!("{ROOT}/docs/guides/ray.md")).expect("the guide");
+    let blocks = guide.split("```sh\n").skip(1).filter_map(|rest| rest.split("\n```").next());
+    let mut blocks = blocks.skip_while(|block| !block.contains("examples/ray-local.yaml"));
     let (first, second) = (blocks.next().expect("the start"), blocks.next().expect("the other terminal"));
 
     // The commands use fixed ports and directories, and leave the head running.

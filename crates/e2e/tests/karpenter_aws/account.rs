@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::process::{Child, Command};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(300);
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+pub(crate) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const KUBELETS: &str = "ec2";
 /// Only the machines of this node class get a node.
 pub(crate) const JOINING: &str = "default";
@@ -42,9 +42,6 @@ impl Account {
 
         let metrics = free_port();
         let karpenter = Controller::karpenter_on_aws(&lab, aws, metrics).await;
-        for manifest in ["rbac.yaml", "karpenter.yaml"] {
-            lab.create(format!("{ROOT}/deploy/{manifest}").as_ref());
-        }
 
         let admin = lab.client().await;
         let kubelets = KwokProvider::with_client(KUBELETS, admin.clone()).expect("a good site");

@@ -1,5 +1,6 @@
 //! Ostler with Karpenter's real provider for AWS, in front of moto.
 
 mod account;
+mod eks;
 mod switch;
 mod types;

@@ -1,6 +1,6 @@
 //! The way of `docs/providers/karpenter.md`: convert, switch, grow, be refused, shrink, and go back.
 
-use crate::account::{Account, JOINING, PATIENCE};
+use crate::account::{Account, JOINING, PATIENCE, ROOT};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_model::kube::{CAPACITY_TYPE, EFA, INSTANCE_TYPE, OWN_POOL};
@@ -12,6 +12,9 @@ const FAMILY: &str = "karpenter.k8s.aws/instance-family";
 #[tokio::test(flavor = "multi_thread")]
 async fn the_manual_leads_there_and_back() {
     let account = Account::new().await;
+    for manifest in ["rbac.yaml", "karpenter.yaml"] {
+        account.lab.create(format!("{ROOT}/deploy/{manifest}").as_ref());
+    }
     // The NodePool allows Arm, which is cheaper, but its node class has no image for that.
     let class = account.node_class(JOINING, &["x86_64"]);
     account.create(&json!({
@@ -110,7 +113,7 @@ async fn on_demand_follows_the_spot_quota(account: &Account) {
 }
 
 /// Returns the claim of the node on which its one pod runs.
-async fn deploy(account: &Account, app: &str, limits: Value, selector: Value) -> DynamicObject {
+pub(crate) async fn deploy(account: &Account, app: &str, limits: Value, selector: Value) -> DynamicObject {
     let labels = json!({"app": app});
     account.create(&json!({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": app, "namespace": "default"},

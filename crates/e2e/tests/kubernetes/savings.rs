@@ -38,7 +38,7 @@ async fn the_estimate_comes_true() {
         savings(&["-f", "ostler.yaml"]),
         "Now 3.00 per hour for 6 nodes; with Ostler 1.00 for 2 nodes (67% less)",
     );
-    for line in [summary, "  general  6 → 2", "Nodes that would go: 4", "Pods that would move: 4"] {
+    for line in [summary, "  general  6 → 2", "Nodes that would be removed: 4", "Pods that would move: 4"] {
         assert!(text.contains(line), "{line}:\n{text}");
     }
 

@@ -115,7 +115,7 @@ reasons! {
     Self::PodIgnored { .. } => "pod_ignored", "Ostler launches no node for this pod.", "";
     Self::Kept { .. } => "kept", "The node stays.", "";
     Self::NodeKept { .. } => "node_kept", "The node stays.", "";
-    Self::NodeClosed { .. } => "node_closed", "The node should go, or its room is kept for large pods, so it has the taint `ostler.dev/closed:PreferNoSchedule`. The scheduler places a pod there only if no open node has room.", "`scale_down.close: false` turns this off.";
+    Self::NodeClosed { .. } => "node_closed", "The node should be removed, or its room is kept for large pods, so it has the taint `ostler.dev/closed:PreferNoSchedule`. The scheduler places a pod there only if no open node has room.", "`scale_down.close: false` turns this off.";
     Self::NotTaken { .. } => "not_taken", "A pod should fit on a node, but the scheduler has not placed it there for a long time. Ostler no longer keeps the node for it, and launches no more nodes of that pool for pods like it.", "`kubectl describe pod` shows the scheduler's reason. Ostler tries again when the pool changes, when such a pod runs there, or after `not_taken_retry`.";
     Self::TasksNotTaken { .. } => "tasks_not_taken", "A pending task or actor fits on a free node, but Ray has not started it there for `not_taken_after`. Ostler no longer counts on that node. If another node does not take the task either, Ostler launches no more nodes for it, and tries again after an hour. That wait doubles each time, up to a day.", "Must the task run on one particular node (`NodeAffinitySchedulingStrategy`)? If not, read the raylet's log on the node.";
     Self::HeadroomShort { .. } => "headroom_short", "A pool cannot keep all of its `headroom` free.", "The message names the reason: use a smaller `shape` or `count`, or raise the limit.";
@@ -147,7 +147,7 @@ reasons! {
     Self::IdleStop { .. } => "idle_stop",
         "The cluster has been idle for `idle_stop.after`. Ostler runs the command or calls the webhook.",
         "If the cluster keeps running, read Ostler's log.";
-    Self::PoolGone => "pool_gone", "A pool that still has nodes is no longer configured. Its nodes go once their pods fit on other nodes.", "To keep them, put the pool back into the configuration.";
+    Self::PoolGone => "pool_gone", "A pool that still has nodes is no longer configured. Its nodes are removed once their pods fit on other nodes.", "To keep them, put the pool back into the configuration.";
     Self::Acted { .. } => "action", "An operator paused or resumed scaling, drained or protected a node, capped a pool, or adopted a machine.", "";
     Self::Protected => "protected", "The node is not scaled down, even if it is idle, outdated or above a maximum.", "Remove its protection in the console.";
     Self::WorkloadHeld { why: H::Paused } => "paused", "Nothing is launched or removed because an operator paused scaling.", "Resume scaling in the console.";

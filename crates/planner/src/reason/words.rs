@@ -204,7 +204,7 @@ impl Reason {
             Self::Acted { action } => action.text(),
             Self::Protected => "protected by an operator".to_string(),
             Self::PoolGone => {
-                "no longer configured; its nodes go once their pods fit on other nodes".to_string()
+                "no longer configured; its nodes are removed once their pods fit on other nodes".to_string()
             }
             Self::Scheduled { name, min } => format!("`schedule.{name}` raises its minimum to {min}"),
             Self::LimitReached { limit } => format!("another {node} would exceed {limit}"),

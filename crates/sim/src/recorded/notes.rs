@@ -12,7 +12,7 @@ impl Trial<'_> {
         let mut lines = Vec::new();
         if self.history.is_sparse {
             lines.push(
-                "The recording has only single passes, so whatever happened between them is missing"
+                "The recording has only plan snapshots, so whatever happened between them is missing"
                     .to_owned(),
             );
         }

@@ -125,10 +125,10 @@ impl Manifests {
             "StatefulSet" => self.learn_claims_of(facts, &key, &object)?,
             "StorageClass" => _ = facts.classes.set(key, Ok(Some(super::class(object)?))),
             "CronJob" => {
-                return Err("it cannot be played; use the event `pods` with `job` and `every`".to_owned());
+                return Err("it cannot be simulated; use the event `pods` with `job` and `every`".to_owned());
             }
             "CapacityBuffer" | "ProvisioningRequest" | "RayCluster" | "Node" => {
-                return Err("this kind cannot be played".to_owned());
+                return Err("this kind cannot be simulated".to_owned());
             }
             _ => {}
         }
