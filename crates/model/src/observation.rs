@@ -51,7 +51,7 @@ pub struct WorkloadState {
     /// Pods, and nodes as the scheduler sees them. Kubernetes only. Shared, because it is large and never changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<Arc<Cluster>>,
-    /// Ostler lacks the permission to set them. Kubernetes only.
+    /// Ostler may not patch pods to set deletion costs. Kubernetes only.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub refuses_deletion_costs: bool,
 }

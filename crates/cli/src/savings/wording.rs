@@ -205,7 +205,7 @@ fn predicted_evictions(count: usize) -> String {
 /// `docs/guides/recording.md` has the measurements.
 const fn measured_error(kind: Kind) -> &'static str {
     match kind {
-        Kind::Kubernetes => "In live tests, its bill was off by up to 6%.",
+        Kind::Kubernetes => "In live tests, its bill was off by up to 10%.",
         Kind::Ray => "In a live test, its bill was off by 3%.",
         Kind::Polars => "Its error has not been measured for Polars.",
     }

@@ -163,7 +163,7 @@ settings! {
         /// pods request of CPU or memory, whichever is higher, or of GPUs if the node has any.
         utilization_threshold: u32 [0..=100] = 50;
         /// How long a node must have been unneeded. Time in which it is needed in between is taken off. While new
-/// pods keep arriving, `consolidate` waits up to five times as long before it moves the pods of a well-used node.
+        /// pods keep arriving, `consolidate` waits up to five times as long before it moves the pods of a well-used node.
         unneeded: Option<Millis> [0..=DAY] = ("`15min`");
         /// The same for a node without pods, other than those of DaemonSets.
         empty: Option<Millis> [0..=DAY] = ("`unneeded` if that is set, otherwise `1min`");
