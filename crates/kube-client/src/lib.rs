@@ -1,7 +1,7 @@
 //! The connection to a Kubernetes API server, for the providers and workloads that need one.
 //!
 //! [`Connection`] finds the server and the credentials, [`KubeError`] says in one sentence what went wrong and what to do, and
-//! [`denied`] finds missing permissions before they are needed. [`Machines`] is for providers whose machines are objects.
+//! [`require`] finds missing permissions before they are needed. [`Machines`] is for providers whose machines are objects.
 
 mod connection;
 pub mod convert;

@@ -1,4 +1,4 @@
-//! What we decide. [`plan`] turns one immutable [`Snapshot`] into one [`Plan`]: total (no error, no panic),
+//! What we decide. [`plan()`] turns one immutable [`Snapshot`] into one [`Plan`]: total (no error, no panic),
 //! deterministic, and independent of the order of its input. Trouble is part of the [`Report`].
 //!
 //! The steps stand in [`steps`], one file each, in the order in which they run.

@@ -3,7 +3,7 @@
 //!
 //! A workload never sees a provider and holds no policy. It is looked at ([`Workload::observe`]), asked to
 //! let a node go ([`Workload::drain`]), and told what is planned ([`Workload::publish`]).
-//! What an implementation must keep is written at each method and, as code, in [`conformance`].
+//! What an implementation must keep is written at each method and, as code, in the module `conformance`.
 
 #![warn(missing_docs)]
 
