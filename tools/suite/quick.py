@@ -14,6 +14,8 @@ XTASK = TARGET / "debug/xtask"
 
 # An edit in one of these crates can change what Ostler decides, so it is also tried in the simulator.
 DECIDING = {"model", "packing", "lifecycle", "planner", "audit", "kube-sim", "engine", "catalogue", "sim"}
+# The generators decide nothing, but the simulated days are their test.
+DECIDING |= {"generators"}
 BAD_DAYS = 20
 # Short ones, for each workload and each way in which a machine comes and goes.
 SCENARIOS = [
