@@ -68,8 +68,8 @@ const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
         NodeStays::Min => MINIMUM,
         NodeStays::Headroom => HEADROOM,
         NodeStays::Used { .. } => [
-            "It can be removed once its utilization is below the threshold and its pods fit on other nodes.",
-            "使用率がしきい値を下回り、Pod を他へ移せれば削除できる。",
+            "It can be removed once it is less utilized and its pods fit on other nodes.",
+            "使用率が下がり、Pod を他へ移せれば削除できる。",
         ],
         NodeStays::NoPlace { .. } | NodeStays::Due { .. } => [
             "It can be removed once that pod ends or another node has room for it.",
