@@ -55,11 +55,10 @@ TRIPLE_amd64 := x86_64-unknown-linux-gnu
 TRIPLE_arm64 := aarch64-unknown-linux-gnu
 TRIPLE = $(or $(TRIPLE_$(ARCH)),$(error ARCH is amd64 or arm64, not $(ARCH)))
 
-# With one unit of code generation for each crate, generic code is compiled once and the packages are smaller.
 dist: ## Build a wheel, a tarball and a container image for Linux, in dist/ (ARCH=arm64 for Arm, in dist/arm64/)
 	$(call step,building the packages (about 20 minutes on two cores the first time))
 	$(if $(ARCH),rustup target add $(TRIPLE))
-	CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 tools/dist/package.sh dist$(ARCH:%=/%) --release --zig --compatibility manylinux_2_17 \
+	tools/dist/package.sh dist$(ARCH:%=/%) --release --zig --compatibility manylinux_2_17 \
 		$(if $(ARCH),--target $(TRIPLE))
 
 picture: browser-env ## Update the picture in the README
