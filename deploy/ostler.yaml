@@ -63,7 +63,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: ostler
-          image: ostler:0.4.0
+          image: ostler:0.5.0
           imagePullPolicy: IfNotPresent
           args: [run, -f, /etc/ostler/ostler.yaml, --store, /var/lib/ostler/ostler.db, --log-format, json]
           # For `ostler journal` and `ostler explain` in this container.

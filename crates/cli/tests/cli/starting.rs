@@ -79,7 +79,7 @@ fn man_pages_and_version() {
     world.check("man uncap", expect![[r#"
         .ie \n(.g .ds Aq \(aq
         .el .ds Aq '
-        .TH ostler-uncap 1  "Ostler 0.4.0" 
+        .TH ostler-uncap 1  "Ostler 0.5.0" 
         .SH NAME
         ostler\-uncap \- Restore the configured maximum of a pool
         .SH SYNOPSIS
@@ -144,7 +144,7 @@ fn man_pages_and_version() {
     world.check(
         "version",
         expect![[r#"
-        ostler 0.4.0
+        ostler 0.5.0
         --- exit 0
     "#]],
     );
