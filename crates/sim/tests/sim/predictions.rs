@@ -115,8 +115,8 @@ timeline:
     );
 }
 
-/// A day with spot and Arm nodes, a fixed system group, a pool at its maximum, pods without requests, and nodes that
-/// fail or are replaced.
+/// A day with spot and Arm nodes, a fixed system group and a pool at its maximum. Some pods have no requests, are resized
+/// or have local data. Some nodes fail, are replaced or are protected.
 fn ordinary_day(seed: u64) -> String {
     let mut random = Random::stream(seed, "ordinary day");
     let pool = |name: &str, kind: &str, label: &str, settings: &str| {
@@ -147,7 +147,10 @@ workloads:
     );
     text += &pool("batch", "m6i.xlarge", "team: batch", "price: 0.2, max: 1, taints: ['batch:NoSchedule']");
 
-    let [unready, lost, drained] = [0; 3].map(|_| random.between(60, 1380));
+    let [unready, lost, drained, protected, resized, stored] = [0; 6].map(|_| random.between(60, 1380));
+    let local = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: store}, spec: {replicas: 1, \
+        selector: {matchLabels: {app: store}}, template: {metadata: {labels: {app: store}}, spec: {\
+        volumes: [{name: data, hostPath: {path: /data}}], containers: [{name: main, resources: {requests: {cpu: 1}}}]}}}}";
     let _ = write!(text, "timeline:
   - {{at: 0s, event: daemon_set, requests: {{cpu: 200m}}}}
   - {{at: 0s, event: pods, app: bare, replicas: 5, requests: {{cpu: 0}}}}
@@ -155,6 +158,10 @@ workloads:
   - {{at: {unready}min, event: not_ready, percent: 5, lasts: 8min}}
   - {{at: {lost}min, event: kill, pool: spot}}
   - {{at: {drained}min, event: operator, action: drain, pool: main, lasts: 10min}}
+  - {{at: {protected}min, event: operator, action: protect, pool: main, lasts: 50min}}
+  - {{at: 0s, event: pods, app: cache, replicas: 3, requests: {{cpu: 2}}}}
+  - {{at: {resized}min, event: pods, app: cache, replicas: 3, requests: {{cpu: 500m}}}}
+  - {{at: {stored}min, event: apply, manifests: [{local}]}}
 ");
     for service in 0..8 {
         let cpu = random.pick(&[250, 500, 750, 1000]);
@@ -183,8 +190,10 @@ fn ostler_does_not_beat_itself() {
     for seed in seeds(2) {
         let (history, _) = record(&ordinary_day(seed));
         let setup = history.setup.as_ref().expect("Ostler recorded it");
+        // On every fourth day, the price list lacks a group.
+        let unpriced = if seed % 4 == 3 { "arm" } else { "" };
         let price = |labels: &Labels| {
-            let group = labels.get("eks.amazonaws.com/nodegroup")?;
+            let group = labels.get("eks.amazonaws.com/nodegroup").filter(|group| ***group != *unpriced)?;
             Some(setup.offerings.iter().find(|offering| *offering.id.as_str() == **group)?.price)
         };
 
