@@ -1,4 +1,4 @@
-//! Real clusters, stand-ins and clients for tests.
+//! Real clusters, mocks and clients for tests.
 
 #[cfg(feature = "gcs")]
 pub mod gcs;
@@ -18,4 +18,12 @@ pub fn cache() -> PathBuf {
     let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let cache = set("XDG_CACHE_HOME").or_else(|| set("HOME").map(|home| home.join(".cache")));
     cache.expect("HOME is set").join("ostler")
+}
+
+/// The program that `make helm` builds.
+pub fn helm() -> PathBuf {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/helm/build.sh");
+    let built = std::process::Command::new(script).output().expect("a shell");
+    assert!(built.status.success(), "{script}: {}", String::from_utf8_lossy(&built.stderr));
+    String::from_utf8(built.stdout).expect("a path").trim().into()
 }

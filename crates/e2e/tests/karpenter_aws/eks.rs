@@ -74,7 +74,7 @@ impl Terminal<'_> {
 
         let Some(arguments) = line.strip_prefix("helm ") else { return self.account.run(line).await };
         let arguments = arguments.replace("deploy/", &format!("{ROOT}/deploy/"));
-        let said = self.account.run(&format!("{} {arguments}", helm())).await;
+        let said = self.account.run(&format!("{} {arguments}", ostler_testkit::helm().display())).await;
         if !arguments.starts_with("uninstall") {
             self.restart_pod().await;
         }
@@ -118,10 +118,4 @@ impl Terminal<'_> {
             pod.kill().await.expect("it ends");
         }
     }
-}
-
-fn helm() -> String {
-    let script = format!("{ROOT}/tools/helm/build.sh");
-    let path = std::process::Command::new(script).arg("--where").output().expect("a shell").stdout;
-    String::from_utf8_lossy(&path).trim().to_owned()
 }

@@ -13,9 +13,7 @@ pub(crate) fn project(name: &str) -> String {
 }
 
 pub(crate) fn helm() -> Command {
-    let built = Command::new(project("tools/helm/build.sh")).output().expect("a shell");
-    assert!(built.status.success(), "tools/helm/build.sh: {}", String::from_utf8_lossy(&built.stderr));
-    Command::new(String::from_utf8(built.stdout).expect("a path").trim())
+    Command::new(ostler_testkit::helm())
 }
 
 /// What Helm makes of the chart, in a file.
