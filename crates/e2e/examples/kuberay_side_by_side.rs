@@ -1,5 +1,4 @@
-//! Ostler and Ray's own autoscaler with the same RayCluster and the same work, one after the other. `make bench-kuberay` runs this; the results
-//! are in `docs/benchmarks.md`.
+//! Ostler and Ray's own autoscaler with the same RayCluster and the same work, one after the other. `make bench-kuberay` runs this.
 //!
 //! `kuberay_side_by_side [RUNS]`; `OSTLER_BIN` names the binary. `make bench-kuberay` runs it in a sandbox.
 #![allow(clippy::print_stdout, reason = "its purpose")]
