@@ -56,7 +56,7 @@ TRIPLE_arm64 := aarch64-unknown-linux-gnu
 TRIPLE = $(or $(TRIPLE_$(ARCH)),$(error ARCH is amd64 or arm64, not $(ARCH)))
 
 dist: ## Build a wheel, a tarball and a container image for Linux, in dist/ (ARCH=arm64 for Arm, in dist/arm64/)
-	$(call step,building the packages (about 20 minutes on two cores the first time))
+	$(call step,building the packages (about 25 minutes on two cores the first time))
 	$(if $(ARCH),rustup target add $(TRIPLE))
 	tools/dist/package.sh dist$(ARCH:%=/%) --release --zig --compatibility manylinux_2_17 \
 		$(if $(ARCH),--target $(TRIPLE))
