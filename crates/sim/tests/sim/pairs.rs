@@ -47,7 +47,7 @@ fn unrelated_pools_begin_their_replacements_in_the_same_plan() {
 }
 
 #[test]
-fn headroom_never_pays_for_nothing() {
+fn headroom_that_raises_the_bill_shortens_the_waits_of_the_first_days() {
     pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Headroom);
 }
 
