@@ -12,9 +12,9 @@ import textwrap
 import time
 from collections.abc import Sequence
 
-import dependencies
+import builds
 from cargo import TARGET
-from jobs import Runner
+from jobs import ROOT, Runner
 from needs import missing
 from parts import PARTS, Blocked, Suite
 from quick import quick
@@ -94,7 +94,7 @@ def main() -> int:
         return 2
 
     began = time.monotonic()
-    dependencies.restore(TARGET)
+    builds.restore(ROOT, TARGET)
     shutil.rmtree(LOGS, ignore_errors=True)
     LOGS.mkdir(parents=True)
     print(f"The logs are in {LOGS}", flush=True)
@@ -102,7 +102,7 @@ def main() -> int:
     runner = Runner(LOGS, len(os.sched_getaffinity(0)))
     unfinished = asyncio.run(play(Suite(runner, parts)))
     if not named and not unfinished:
-        dependencies.save(TARGET)
+        builds.save(ROOT, TARGET)
     return 1 if report(runner, unfinished, began) else 0
 
 

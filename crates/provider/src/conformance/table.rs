@@ -7,8 +7,9 @@ use std::path::Path;
 /// Compares the row of a provider type with what the provider can do; `UPDATE_EXPECT=1` writes it. `can` is that of a provider
 /// with default settings.
 pub fn documented(provider_type: &str, can: &Capabilities) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/providers/README.md");
-    let page = std::fs::read_to_string(&path).expect("docs/providers/README.md is there");
+    // Tests run in their crate's directory. With an absolute path, clones could not share the builds that use this crate.
+    let path = Path::new("../../docs/providers/README.md");
+    let page = std::fs::read_to_string(path).expect("docs/providers/README.md is there");
     let name = format!("| `{provider_type}` |");
     let row = format!("{name} {} |", cells(can).join(" | "));
     if page.lines().any(|line| line == row) {
@@ -22,7 +23,7 @@ pub fn documented(provider_type: &str, can: &Capabilities) {
     let before =
         lines[head..].iter().take_while(|line| line.starts_with('|') && **line < row.as_str()).count();
     lines.insert(head + before, &row);
-    std::fs::write(&path, lines.join("\n") + "\n").expect("docs/providers/README.md is written");
+    std::fs::write(path, lines.join("\n") + "\n").expect("docs/providers/README.md is written");
 }
 
 fn is_head(line: &str) -> bool {
