@@ -1,10 +1,11 @@
-//! Live prices for pools with `requirements`, and which of their offerings must stay.
+//! Live prices and node classes for pools with `requirements`, and which of their offerings must stay.
 
 use crate::clock::now;
 use crate::connections::Connections;
 use ostler_catalogue::{Live, NodeClass, Prices};
 use ostler_config::{Configuration, ProviderConfig};
 use ostler_http::Client;
+use ostler_kube_client::Connection;
 use ostler_model::kube::Cluster;
 use ostler_model::{Access, Backoff, Millis, OfferingId, ProviderId, Timestamp, WorkloadId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,9 @@ use tokio::task::JoinSet;
 
 /// For all calls to one source. EC2 needs a dozen.
 const LIMIT: Duration = Duration::from_secs(60);
+const NODE_CLASSES_WITHIN: Duration = Duration::from_secs(20);
+/// The start waits this long for live prices, and then goes on with the built-in ones.
+const FIRST_PRICES_WITHIN: Duration = Duration::from_secs(10);
 /// If a source did not answer. The wait doubles, up to `prices_every`.
 const AGAIN: Millis = Millis::secs(30);
 /// Karpenter's metrics for all machines of a cloud have some megabytes.
@@ -24,12 +28,25 @@ const ATTEMPTS: u32 = 6;
 
 pub(crate) type Answers = BTreeMap<ProviderId, Answer>;
 
-/// What one provider's sources have answered.
-pub(crate) struct Answer {
-    /// `None` if it has no source of prices.
-    prices: Option<Result<Prices, String>>,
-    /// Those that could be read.
-    node_classes: BTreeMap<String, NodeClass>,
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Question {
+    NodeClasses,
+    Prices,
+}
+
+/// Node classes come first, because a launch can do without live prices, but not without an image.
+const QUESTIONS: [Question; 2] = [Question::NodeClasses, Question::Prices];
+
+/// What one provider's source has answered.
+pub(crate) enum Answer {
+    NodeClasses { read: BTreeMap<String, NodeClass>, has_failed: bool },
+    Prices(Result<Prices, String>),
+}
+
+impl Answer {
+    const fn has_failed(&self) -> bool {
+        matches!(self, Self::NodeClasses { has_failed: true, .. } | Self::Prices(Err(_)))
+    }
 }
 
 /// What decides the offerings, apart from the configuration.
@@ -60,9 +77,9 @@ impl Market {
     pub(crate) fn update(&mut self, answers: Answers) {
         for (provider, answer) in answers {
             let live = self.live.entry(provider).or_default();
-            live.node_classes.extend(answer.node_classes);
-            if let Some(prices) = answer.prices {
-                live.update(prices, now());
+            match answer {
+                Answer::NodeClasses { read, .. } => live.node_classes.extend(read),
+                Answer::Prices(prices) => live.update(prices, now()),
             }
         }
     }
@@ -141,47 +158,47 @@ fn has_prices(provider: &ProviderConfig) -> bool {
         || provider.prices().is_some_and(|prices| prices.prices_url.is_some())
 }
 
-async fn ask(config: &Configuration, is_due: impl Fn(&ProviderId) -> bool) -> Answers {
+async fn ask(config: &Configuration, question: Question, is_due: impl Fn(&ProviderId) -> bool) -> Answers {
     let mut calls = JoinSet::new();
     for (id, provider) in sources(config).into_iter().filter(|(id, _)| is_due(id)) {
-        let pools = config.workloads.iter().flat_map(|workload| workload.expansion.subnets(id));
-        let subnets = pools.cloned().collect();
-        let classes = config.workloads.iter().flat_map(|workload| workload.expansion.node_classes(id));
-        let classes = classes.map(|class| (class.to_string(), class.clone())).collect();
+        let expansions = config.workloads.iter().map(|workload| &workload.expansion);
+        let id = id.clone();
 
-        let (id, provider) = (id.clone(), provider.clone());
-        calls.spawn(async move {
-            let prices = tokio::time::timeout(LIMIT, ask_one(&provider, &subnets));
-            let classes = tokio::time::timeout(LIMIT / 6, node_classes(&provider, classes));
-            let (prices, classes) = tokio::join!(prices, classes);
-            let prices =
-                prices.unwrap_or_else(|_| Err(format!("there was no answer within {} s", LIMIT.as_secs())));
-            (
-                id,
-                Answer {
-                    prices: has_prices(&provider).then_some(prices),
-                    node_classes: classes.unwrap_or_default(),
-                },
-            )
-        });
+        match (question, provider) {
+            (Question::NodeClasses, ProviderConfig::NodeClaims(claims)) => {
+                let classes = expansions.flat_map(|expansion| expansion.node_classes(&id));
+                let named = classes.map(|class| (class.to_string(), class.clone())).collect();
+                let answer = node_classes(crate::kubernetes::connection(&claims.connection), named);
+                calls.spawn(async { (id, answer.await) });
+            }
+            (Question::Prices, _) if has_prices(provider) => {
+                let subnets = expansions.flat_map(|expansion| expansion.subnets(&id)).cloned().collect();
+                let answer = prices(provider.clone(), subnets);
+                calls.spawn(async { (id, answer.await) });
+            }
+            _ => {}
+        }
     }
     calls.join_all().await.into_iter().collect()
 }
 
-async fn node_classes(
-    provider: &ProviderConfig,
-    named: BTreeMap<String, serde_json::Value>,
-) -> BTreeMap<String, NodeClass> {
-    let mut classes = BTreeMap::new();
-    let ProviderConfig::NodeClaims(config) = provider else { return classes };
-
-    let connection = crate::kubernetes::connection(&config.connection);
-    for (key, reference) in named {
-        if let Some(class) = ostler_provider_nodeclaims::read_node_class(&connection, &reference).await {
-            classes.insert(key, class);
+async fn node_classes(connection: Connection, named: BTreeMap<String, serde_json::Value>) -> Answer {
+    let deadline = tokio::time::Instant::now() + NODE_CLASSES_WITHIN;
+    let mut read = BTreeMap::new();
+    for (key, reference) in &named {
+        let class = ostler_provider_nodeclaims::read_node_class(&connection, reference);
+        if let Ok(Some(class)) = tokio::time::timeout_at(deadline, class).await {
+            read.insert(key.clone(), class);
         }
     }
-    classes
+    Answer::NodeClasses { has_failed: read.len() < named.len(), read }
+}
+
+async fn prices(provider: ProviderConfig, subnets: BTreeSet<String>) -> Answer {
+    let prices = tokio::time::timeout(LIMIT, ask_one(&provider, &subnets)).await;
+    Answer::Prices(
+        prices.unwrap_or_else(|_| Err(format!("there was no answer within {} s", LIMIT.as_secs()))),
+    )
 }
 
 async fn ask_one(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> Result<Prices, String> {
@@ -218,44 +235,74 @@ async fn fetch(url: &str) -> Result<Prices, String> {
 /// The configuration at the prices that its sources give now, and what is wrong with each source.
 pub async fn at_live_prices(config: &Configuration) -> (Configuration, BTreeMap<ProviderId, String>) {
     let mut market = Market::default();
-    market.update(ask(config, |_| true).await);
+    for question in QUESTIONS {
+        market.update(ask(config, question, |_| true).await);
+    }
     let problems = market.problems(now()).map(|(provider, problem)| (provider.clone(), problem));
     (market.expand(config, None), problems.collect())
 }
 
-/// Asks at once, after each reload, and whenever a source is due. Sends a message after each round. Needs a Tokio runtime.
+/// When a source is asked again.
+struct Due {
+    at: Instant,
+    failures_in_a_row: u32,
+}
+
+impl Due {
+    fn after(answer: &Answer, earlier: Option<Self>, every: Millis) -> Self {
+        let from_now = |pause: Millis| Instant::now() + Duration::from_millis(pause.0);
+        if !answer.has_failed() {
+            return Self { at: from_now(every), failures_in_a_row: 0 };
+        }
+
+        let failures_in_a_row = earlier.map_or(1, |earlier| earlier.failures_in_a_row.saturating_add(1));
+        let backoff = Backoff { first: AGAIN, most: every };
+        Self { at: from_now(backoff.after(failures_in_a_row)), failures_in_a_row }
+    }
+}
+
+/// Waits for what the first plan should know: the node classes, and the prices unless they are slow.
+pub(crate) async fn first_answers(rounds: &mut mpsc::Receiver<bool>) {
+    let deadline = tokio::time::Instant::now() + FIRST_PRICES_WITHIN;
+    rounds.recv().await;
+    let _ = tokio::time::timeout_at(deadline, rounds.recv()).await;
+}
+
+/// Asks at once, after each reload, and whenever a source is due. After each of `QUESTIONS`, it sends whether the
+/// configuration has changed. Needs a Tokio runtime.
 pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<bool> {
-    let (sender, rounds) = mpsc::channel(1);
+    let (sender, rounds) = mpsc::channel(QUESTIONS.len());
     tokio::spawn(async move {
-        let mut due: BTreeMap<ProviderId, Instant> = BTreeMap::new();
-        let mut failures: BTreeMap<ProviderId, u32> = BTreeMap::new();
+        let mut schedule: BTreeMap<Question, BTreeMap<ProviderId, Due>> = BTreeMap::new();
         while let Some(config) = connections.written() {
-            let answers = ask(&config, |id| due.get(id).is_none_or(|at| *at <= Instant::now())).await;
-            for (id, answer) in &answers {
-                let every = config.providers[id].prices().map_or(AGAIN, |prices| prices.prices_every);
-                let in_a_row = failures.entry(id.clone()).or_default();
-                let failure = answer.prices.as_ref().and_then(|prices| prices.as_ref().err());
-                *in_a_row = if failure.is_none() { 0 } else { in_a_row.saturating_add(1) };
-                let backoff = Backoff { first: AGAIN, most: every };
-                let pause = if failure.is_none() { every } else { backoff.after(*in_a_row) };
-                due.insert(id.clone(), Instant::now() + Duration::from_millis(pause.0));
-                if let Some(why) = failure {
-                    tracing::warn!(provider = %id, why, "cannot refresh prices");
+            for question in QUESTIONS {
+                let due = schedule.entry(question).or_default();
+                let answers =
+                    ask(&config, question, |id| due.get(id).is_none_or(|due| due.at <= Instant::now())).await;
+                for (id, answer) in &answers {
+                    let every = config.providers[id].prices().map_or(AGAIN, |prices| prices.prices_every);
+                    let next = Due::after(answer, due.remove(id), every);
+                    due.insert(id.clone(), next);
+                    if let Answer::Prices(Err(why)) = answer {
+                        tracing::warn!(provider = %id, why, "cannot refresh prices");
+                    }
+                }
+                if sender.send(connections.priced(answers)).await.is_err() {
+                    return;
                 }
             }
-            if sender.send(connections.priced(answers)).await.is_err() {
-                return;
-            }
-            let next = due.values().min().copied().unwrap_or_else(|| Instant::now() + LIMIT);
+
+            let next = schedule.values().flat_map(BTreeMap::values).map(|due| due.at).min();
+            let next = next.unwrap_or_else(|| Instant::now() + LIMIT);
             tokio::select! {
                 () = tokio::time::sleep_until(next.into()) => {}
-                () = connections.prices_reloaded.notified() => {
-                    due.clear();
-                    failures.clear();
-                }
+                () = connections.prices_reloaded.notified() => schedule.clear(),
                 () = sender.closed() => return,
             }
         }
     });
     rounds
 }
+
+#[cfg(test)]
+mod tests;

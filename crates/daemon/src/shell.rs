@@ -34,8 +34,6 @@ use tokio::sync::mpsc;
 
 /// Inputs that wait. A source that is faster than the loop waits for it.
 const INPUTS_MAX: usize = 1024;
-/// The start waits this long for live prices, and then goes on with the built-in ones.
-const FIRST_PRICES_WITHIN: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// How the daemon is run.
 #[derive(Debug)]
@@ -73,9 +71,9 @@ pub async fn run(
 ) -> Result<(), DaemonError> {
     tokio::pin!(shutdown);
     let mut prices = crate::prices::follow(options.connections.clone());
-    let first_prices = tokio::time::timeout(FIRST_PRICES_WITHIN, prices.recv());
+    let first_prices = crate::prices::first_answers(&mut prices);
     let known = tokio::select! {
-        (known, _) = async { tokio::join!(offers::learn(&options.connections), first_prices) } => known,
+        (known, ()) = async { tokio::join!(offers::learn(&options.connections), first_prices) } => known,
         () = &mut shutdown => return Ok(()),
     };
     options.connections.learned(known);

@@ -1,0 +1,91 @@
+use super::*;
+use crate::connect::RealOutside;
+use ostler_model::kube::ARCH;
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::path::Path;
+
+/// An API server with the node class `default`, which has no image for Arm.
+fn object(path: &str) -> Option<Value> {
+    let version = json!({"groupVersion": "karpenter.k8s.aws/v1", "version": "v1"});
+    let kind = json!({"name": "ec2nodeclasses", "singularName": "", "kind": "EC2NodeClass", "namespaced": false, "verbs": ["get"]});
+    let image = json!({"requirements": [{"key": ARCH, "operator": "In", "values": ["amd64"]}]});
+    Some(match path {
+        "/apis" => json!({"groups": [{"name": "karpenter.k8s.aws", "versions": [version]}]}),
+        "/apis/karpenter.k8s.aws/v1" => json!({"groupVersion": version["groupVersion"], "resources": [kind]}),
+        "/apis/karpenter.k8s.aws/v1/ec2nodeclasses/default" => {
+            json!({"metadata": {}, "status": {"amis": [image]}})
+        }
+        _ => return None,
+    })
+}
+
+/// Returns the address of a server that never answers a request for prices.
+fn serve() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address");
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: String = lines.take_while(|line| !line.is_empty()).collect();
+            let path = head.split([' ', '?']).nth(1).unwrap_or_default();
+            if path == "/metrics" {
+                std::mem::forget(stream);
+                continue;
+            }
+
+            let (status, body) =
+                object(path).map_or(("503 Unavailable", Value::Null), |body| ("200 OK", body));
+            let _ = write!(stream, "HTTP/1.1 {status}\r\nconnection: close\r\n\r\n{body}");
+        }
+    });
+    format!("http://{address}")
+}
+
+fn configuration(directory: &Path, class: &str) -> Configuration {
+    let server = serve();
+    let kubeconfig = directory.join("kubeconfig");
+    let access = json!({
+        "clusters": [{"name": "a", "cluster": {"server": server}}], "users": [{"name": "a", "user": {}}],
+        "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}], "current-context": "a",
+    });
+    std::fs::write(&kubeconfig, access.to_string()).expect("a file");
+
+    let pool = json!({
+        "provider": "karpenter", "max": 1,
+        "requirements": [{"key": "karpenter.k8s.aws/instance-family", "operator": "In", "values": ["m6g", "m6i"]}],
+        "template": {"node_class": {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": class}},
+    });
+    let text = json!({
+        "workloads": {"prod": {"kind": "kubernetes", "kubeconfig": kubeconfig, "pools": {"general": pool}}},
+        "providers": {"karpenter": {"type": "nodeclaims", "kubeconfig": kubeconfig, "prices_url": format!("{server}/metrics")}},
+    });
+    crate::reload::tests::configuration(&text.to_string())
+}
+
+#[tokio::test]
+async fn slow_prices_do_not_hide_the_node_class_from_the_first_plan() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let connections =
+        Connections::new(Arc::new(RealOutside::default()), configuration(directory.path(), "default"));
+    let connections = Arc::new(connections.expect("connections"));
+    let offers = |family: &str| {
+        let config = connections.config().expect("a configuration");
+        config.workloads[0].offerings.iter().any(|one| one.offering.id.as_str().contains(family))
+    };
+    assert!(offers("m6g"));
+
+    first_answers(&mut follow(connections.clone())).await;
+    assert!(offers("m6i") && !offers("m6g"));
+}
+
+#[tokio::test]
+async fn a_node_class_that_cannot_be_read_is_soon_tried_again() {
+    let directory = tempfile::tempdir().expect("a directory");
+    for (class, is_soon) in [("default", false), ("unavailable", true)] {
+        let answers = ask(&configuration(directory.path(), class), Question::NodeClasses, |_| true).await;
+        let due = Due::after(answers.values().next().expect("an answer"), None, Millis::secs(3600));
+        assert_eq!(due.at < Instant::now() + Duration::from_secs(60), is_soon, "{class}");
+    }
+}
