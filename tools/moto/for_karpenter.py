@@ -10,6 +10,7 @@ import json
 import logging
 import signal
 import sys
+import threading
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +31,8 @@ ROWS = [line.split() for line in TABLE.read_text().splitlines() if not line.star
 PRICES = {name: float(price) for name, price in ROWS}
 
 create_any_fleet = Fleets.create_fleet
+# Moto fails when two launches take an address from a subnet at once.
+launching = threading.Lock()
 
 
 def spot_prices(_: SpotInstances) -> ActionResult:
@@ -74,7 +77,8 @@ def create_fleet(request: Fleets) -> ActionResult:
     template, override = choices[1 if is_spot and len(choices) > 1 else 0]
     name_security_groups(request)
     configs[:] = [{"LaunchTemplateSpecification": template, "Overrides": [override]}]
-    return create_any_fleet(request)
+    with launching:
+        return create_any_fleet(request)
 
 
 def account() -> dict[str, Any]:

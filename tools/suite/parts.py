@@ -133,7 +133,10 @@ async def kubernetes(suite: Suite) -> None:
         tests_of("kubernetes", scenarios, CONTROL_PLANE, "--exact", *share, name=name)
         for name, share in shares.items()
     ]
-    jobs += [tests_of("kubernetes", built[name], CONTROL_PLANE) for name in SYSTEM_TESTS["kubernetes"][1:]]
+    for name in SYSTEM_TESTS["kubernetes"][1:]:
+        # Moto and Karpenter are busy with hundreds of launches.
+        cores = 2 * CONTROL_PLANE if name == "karpenter_aws" else CONTROL_PLANE
+        jobs.append(tests_of("kubernetes", built[name], cores))
     jobs.append(Job("kubernetes", "oracle-karpenter", ["make", "oracle-karpenter", "SMALLEST=1"], 0))
     await suite.run_all(jobs)
     # Without Helm, as in `make check`, this program leaves out the chart.

@@ -17,8 +17,9 @@ fn start(cluster: &Cluster) -> String {
     let (mark, value) = cluster.mark();
     let ray = cluster.environment().join("bin/ray");
     format!(
-        "{mark}={value} {} start --address=$RAY_HEAD_IP:{} --disable-usage-stats --node-ip-address=127.0.0.1 --min-worker-port=0 \
+        "{mark}={value} PYTHONPATH={} {} start --address=$RAY_HEAD_IP:{} --disable-usage-stats --node-ip-address=127.0.0.1 --min-worker-port=0 \
          --max-worker-port=0 --object-store-memory=80000000 --temp-dir={value}/$OSTLER_INSTANCE_ID",
+        ostler_testkit::ray::minimal(cluster.environment()).display(),
         ray.display(),
         cluster.address().rsplit_once(':').expect("it has a port").1
     )
@@ -251,8 +252,23 @@ fn in_namespaces(script: &str) -> (String, String) {
     let logs =
         state.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|end| end == "log"));
     let log: String = logs.filter_map(|path| fs::read_to_string(path).ok()).collect();
-    let all = format!("{said}\n{}\nOstler:\n{log}", String::from_utf8_lossy(&output.stderr));
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let all = format!("{said}\n{errors}\nOstler:\n{log}");
+
+    // The report of a test run repeats only the first lines of a panic, so the likely cause comes first.
+    assert!(
+        output.status.success(),
+        "{script}: {}\n{}\n{}\n\n{all}",
+        output.status,
+        last_lines(&said),
+        last_lines(&errors)
+    );
     (said, all)
+}
+
+fn last_lines(text: &str) -> String {
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    lines[lines.len().saturating_sub(7)..].join("\n")
 }
 
 #[test]
