@@ -206,7 +206,7 @@ fn predicted_evictions(count: usize) -> String {
 const fn measured_error(kind: Kind) -> &'static str {
     match kind {
         Kind::Kubernetes => "In live tests, its bill was off by up to 10%.",
-        Kind::Ray => "In a live test, its bill was off by 3%.",
+        Kind::Ray => "In a live test, the two bills were off by up to 7%.",
         Kind::Polars => "Its error has not been measured for Polars.",
     }
 }
