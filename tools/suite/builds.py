@@ -27,7 +27,7 @@ PROFILES = ["debug", "dist-build/debug"]
 # Cargo names the files of one compilation after its crate, and ends the name with a hash.
 FOLDERS = [".fingerprint", "build", "deps"]
 HASH = re.compile(r"-([0-9a-f]{16})\b")
-COMPILED_IN_PATH = re.compile(rb"^# env-dep:CARGO_(MANIFEST_|BIN_EXE_|TARGET_TMPDIR)", re.MULTILINE)
+COMPILED_IN_VARIABLE = re.compile(r"^# env-dep:CARGO_[^=\n]+=(.*)", re.MULTILINE)
 
 
 def restore(clone: Path, target: Path, saved: Path = SAVED) -> None:
@@ -93,7 +93,10 @@ def _copy_portable(clone: Path, source: Path, destination: Path) -> None:
     """Leaves out the builds that refer to this clone by an absolute path, which Cargo would not notice."""
     inputs = source.glob(".fingerprint/*/dep-*")
     tied = {_hash(file.parent) for file in inputs if bytes(clone) + b"/" in file.read_bytes()}
-    tied |= {_hash(file) for file in source.rglob("*.d") if COMPILED_IN_PATH.search(file.read_bytes())}
+    for file in source.rglob("*.d"):
+        values = map(Path, COMPILED_IN_VARIABLE.findall(file.read_text()))
+        if any(value.is_relative_to(clone) or value.is_relative_to(source.parent) for value in values):
+            tied.add(_hash(file))
 
     for folder in FOLDERS:
         for entry in source.glob(f"{folder}/*"):
