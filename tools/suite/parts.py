@@ -257,7 +257,7 @@ async def dist(suite: Suite) -> None:
         # It is needed last, so it does not compete with the builds that the other parts wait for.
         await suite.standalone()
     await suite.need(make("image-packages"))
-    await suite.need(replace(package, environment={"CARGO_TARGET_DIR": str(target)}))
+    await suite.need(replace(package, environment={"CARGO_TARGET_DIR": str(target), "GZIP_LEVEL": "1"}))
     await suite.run(Job("dist", "the wheel, the tarball and the image", ["tools/dist/test.sh", target / "dist"]))
 
 
