@@ -13,6 +13,7 @@ use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
 use ostler_provider_kwok::ENDED;
 use ostler_testkit::kube::Lab;
+use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_address;
 use serde_json::json;
 use std::fs::{self, File};
@@ -106,8 +107,7 @@ async fn show(begun: Instant, lab: &Lab, binary: &Path, dir: &Path) -> bool {
         }
     } else {
         let log = fs::read_to_string(dir.join("log")).unwrap_or_default();
-        let lines: Vec<_> = log.lines().collect();
-        eprintln!("--- Ostler:\n{}", lines[lines.len().saturating_sub(30)..].join("\n"));
+        eprintln!("--- Ostler:\n{}", last_lines(log.lines(), 30));
     }
     seen
 }

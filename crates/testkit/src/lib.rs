@@ -27,3 +27,9 @@ pub fn helm() -> PathBuf {
     assert!(built.status.success(), "{script}: {}", String::from_utf8_lossy(&built.stderr));
     String::from_utf8(built.stdout).expect("a path").trim().into()
 }
+
+/// The end of a log, for the message of a failure.
+pub fn last_lines<'a>(lines: impl Iterator<Item = &'a str>, count: usize) -> String {
+    let lines: Vec<_> = lines.collect();
+    lines[lines.len().saturating_sub(count)..].join("\n")
+}

@@ -9,6 +9,7 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Client, ResourceExt};
 use ostler_provider::tags;
 use ostler_testkit::kube::Lab;
+use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_address;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -78,8 +79,7 @@ impl Cluster {
     /// The end of Ostler's log, without what it says of each look.
     pub(crate) fn last_words(&self) -> String {
         let log = fs::read_to_string(self.log()).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().filter(|line| !line.contains("\"DEBUG\"")).collect();
-        lines[lines.len().saturating_sub(20)..].join("\n")
+        last_lines(log.lines().filter(|line| !line.contains("\"DEBUG\"")), 20)
     }
 
     /// The first line of the log in which Ostler reports a fault of its own, such as a plan that it had to discard.

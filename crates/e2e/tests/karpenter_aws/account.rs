@@ -7,6 +7,7 @@ use kube::{Client, ResourceExt};
 use ostler_e2e::ostler_binary;
 use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
+use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_port;
 use ostler_testkit::ray::{NEWEST, environment};
 use serde_json::{Value, json};
@@ -113,9 +114,7 @@ impl Account {
 
     /// The ends of Karpenter's and Ostler's.
     pub(crate) fn logs(&self) -> String {
-        let end = |log: String| {
-            log.lines().skip(log.lines().count().saturating_sub(15)).collect::<Vec<_>>().join("\n")
-        };
+        let end = |log: String| last_lines(log.lines(), 15);
         [self.karpenter.log(), self.ostler_log()].map(end).join("\n")
     }
 }

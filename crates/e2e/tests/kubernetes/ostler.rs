@@ -2,6 +2,7 @@
 
 use ostler_e2e::ostler_binary;
 use ostler_testkit::kube::wait_until;
+use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_address;
 use serde_json::Value;
 use std::fs::{self, OpenOptions};
@@ -119,9 +120,7 @@ impl Ostler {
 
     /// The end of its log.
     pub(crate) fn last_words(&self) -> String {
-        let log = self.log();
-        let lines: Vec<_> = log.lines().collect();
-        lines[lines.len().saturating_sub(40)..].join("\n")
+        last_lines(self.log().lines(), 40)
     }
 
     /// What a command of `ostler` says of it, such as `status`; empty while it does not answer.

@@ -14,6 +14,7 @@ use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_provider_nodeclaims::{NodeClaimsConfig, NodeClaimsProvider};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
+use ostler_testkit::last_lines;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -85,9 +86,7 @@ impl Cluster {
     }
 
     pub(crate) fn karpenter_log(&self) -> String {
-        let log = self.karpenter().log();
-        let lines: Vec<_> = log.lines().collect();
-        lines[lines.len().saturating_sub(15)..].join("\n")
+        last_lines(self.karpenter().log().lines(), 15)
     }
 }
 

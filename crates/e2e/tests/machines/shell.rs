@@ -2,6 +2,7 @@
 
 use ostler_e2e::ostler_binary;
 use ostler_testkit::kube::{Lab, wait_until};
+use ostler_testkit::last_lines;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -117,8 +118,7 @@ impl<'a> Shell<'a> {
     fn logs(&self) -> String {
         let karpenter =
             std::fs::read_to_string(self.lab.directory().join("karpenter.log")).unwrap_or_default();
-        let end =
-            |log: String| Vec::from_iter(log.lines().skip(log.lines().count().saturating_sub(20))).join("\n");
+        let end = |log: String| last_lines(log.lines(), 20);
         [karpenter, self.read("ostler.log")].map(end).join("\n")
     }
 }

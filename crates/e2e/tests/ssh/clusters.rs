@@ -4,8 +4,9 @@ use crate::occupied::Raylet;
 use crate::spec;
 use ostler_e2e::{Hosts, Ostler, World, alone, ostler_binary, step};
 use ostler_provider::{LaunchSpec, tags};
+use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_port;
-use ostler_testkit::ray::{Cluster, NEWEST, Options, environment, wait_for};
+use ostler_testkit::ray::{Cluster, NEWEST, Options, environment, minimal, wait_for};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -19,7 +20,7 @@ fn start(cluster: &Cluster) -> String {
     format!(
         "{mark}={value} PYTHONPATH={} {} start --address=$RAY_HEAD_IP:{} --disable-usage-stats --node-ip-address=127.0.0.1 --min-worker-port=0 \
          --max-worker-port=0 --object-store-memory=80000000 --temp-dir={value}/$OSTLER_INSTANCE_ID",
-        ostler_testkit::ray::minimal(cluster.environment()).display(),
+        minimal(cluster.environment()).display(),
         ray.display(),
         cluster.address().rsplit_once(':').expect("it has a port").1
     )
@@ -245,6 +246,7 @@ fn in_namespaces(script: &str) -> (String, String) {
         .args(["bash", &format!("{tests}/{script}")])
         .current_dir(dir.path())
         .env("PATH", format!("{}:{}:{path}", dir.path().display(), ray.display()))
+        .env("MINIMAL_RAY", minimal(&environment(NEWEST)))
         .output()
         .expect("it runs");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -256,19 +258,15 @@ fn in_namespaces(script: &str) -> (String, String) {
     let all = format!("{said}\n{errors}\nOstler:\n{log}");
 
     // The report of a test run repeats only the first lines of a panic, so the likely cause comes first.
+    let end = |text: &str| last_lines(text.lines().filter(|line| !line.trim().is_empty()), 7);
     assert!(
         output.status.success(),
         "{script}: {}\n{}\n{}\n\n{all}",
         output.status,
-        last_lines(&said),
-        last_lines(&errors)
+        end(&said),
+        end(&errors)
     );
     (said, all)
-}
-
-fn last_lines(text: &str) -> String {
-    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-    lines[lines.len().saturating_sub(7)..].join("\n")
 }
 
 #[test]

@@ -55,7 +55,7 @@ worker_setup_commands: []
 head_start_ray_commands:
   - ray start --head --port=6380 --include-dashboard=false $ray --autoscaling-config=~/ray_bootstrap_config.yaml
 worker_start_ray_commands:
-  - PYTHONPATH=$(dirname "$(command -v ray)")/../minimal ray start --address=127.0.0.1:6380 $ray --temp-dir=\$HOME
+  - PYTHONPATH=$MINIMAL_RAY ray start --address=127.0.0.1:6380 $ray --temp-dir=\$HOME
 END
 
 ray up --yes --no-config-cache cluster.yaml

@@ -6,8 +6,7 @@ here=$PWD
 export PYTHONPATH="$here" PYTHONDONTWRITEBYTECODE=1 RAY_USAGE_STATS_ENABLED=0
 
 # The second `ray up` starts three nodes at once, and a raylet waits only 15 seconds for its agent.
-minimal=$(dirname "$(command -v ray)")/../minimal
-
+# So the hosts get the minimal Ray, whose directory is in MINIMAL_RAY.
 ssh-keygen -q -t ed25519 -N "" -f key
 cp key.pub authorized_keys
 for host in 1 2 3; do
@@ -22,7 +21,7 @@ PidFile none
 StrictModes no
 UsePAM no
 MaxSessions 100
-SetEnv HOME=$here/$host PATH=$PATH PYTHONPATH=$here:$minimal RAY_USAGE_STATS_ENABLED=0
+SetEnv HOME=$here/$host PATH=$PATH PYTHONPATH=$here:$MINIMAL_RAY RAY_USAGE_STATS_ENABLED=0
 END
     echo "export PATH=$PATH" >"$host/.bashrc"
     sshd -D -e -f "$here/$host/sshd_config" 2>"$host/sshd.log" &

@@ -3,6 +3,7 @@
 use super::flags::{self, Ports};
 use super::pki::Pki;
 use super::{Component, Request, audit, program};
+use crate::last_lines;
 use crate::ports::free_port;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::ServiceAccount;
@@ -231,10 +232,10 @@ impl Lab {
                 assert!(
                     ended.is_none(),
                     "{component} ended: {ended:?}\n{}",
-                    last_lines(&self.log(*component))
+                    last_lines(self.log(*component).lines(), 20)
                 );
             }
-            let said = || last_lines(&self.log(Component::ApiServer));
+            let said = || last_lines(self.log(Component::ApiServer).lines(), 20);
             assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}; it says:\n{}", said());
             tokio::time::sleep(PAUSE).await;
         }
@@ -269,11 +270,6 @@ pub async fn wait_until(what: &str, patience: Duration, look: impl AsyncFn() -> 
         assert!(begun.elapsed() < patience, "waited {patience:?} for {what}; last seen: {seen}");
         tokio::time::sleep(PAUSE * 4).await;
     }
-}
-
-fn last_lines(log: &str) -> String {
-    let lines: Vec<_> = log.lines().collect();
-    lines[lines.len().saturating_sub(20)..].join("\n")
 }
 
 /// A new directory, named after this process. A process that was killed could not remove its own: that is done

@@ -8,6 +8,7 @@ use ostler_provider::ServedPool;
 use ostler_provider_cluster_api::{ClusterApiConfig, ClusterApiProvider};
 use ostler_provider_kwok::{Behaviour, KwokProvider, NodeSpec};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
+use ostler_testkit::last_lines;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -102,7 +103,7 @@ impl Cluster {
         wait_until("the webhooks of Cluster API", PATIENCE, async || {
             cluster
                 .apply(&cluster.prod())
-                .map_err(|error| format!("{error}\n{}", last_lines(&controller.log())))
+                .map_err(|error| format!("{error}\n{}", last_lines(controller.log().lines(), 15)))
         })
         .await;
         cluster
@@ -220,9 +221,4 @@ async fn provide(machines: Api<DynamicObject>, kubelets: KwokProvider) {
             }
         }
     }
-}
-
-fn last_lines(log: &str) -> String {
-    let lines: Vec<_> = log.lines().collect();
-    lines[lines.len().saturating_sub(15)..].join("\n")
 }
