@@ -20,8 +20,8 @@ from pathlib import Path
 from jobs import CACHE
 
 SAVED = CACHE / "builds"
-# This file has the time of each source, by its name and content. It is written last.
-SOURCES = "sources.json"
+# This file has the path of the clone, and the time of each source by its name and content. It is written last.
+ORIGIN = "origin.json"
 # Where Cargo puts the builds of the tests, and of the packages.
 PROFILES = ["debug", "dist-build/debug"]
 # Cargo names the files of one compilation after its crate, and ends the name with a hash.
@@ -39,13 +39,15 @@ def restore(clone: Path, target: Path, saved: Path = SAVED) -> None:
     partial = target / "partial"
     shutil.rmtree(partial, ignore_errors=True)
     with _locked(saved):
-        if not (saved / SOURCES).exists():
+        if not (saved / ORIGIN).exists():
             return
         shutil.copytree(saved, partial)
 
-    known = json.loads((partial / SOURCES).read_text())
+    origin = json.loads((partial / ORIGIN).read_text())
     times: dict[Path, float] = {file: file.stat().st_mtime_ns for file in partial.rglob("*")}
-    times |= {path: known.get(key, math.inf) for key, path in sources.items()}
+    times |= {path: origin["times"].get(key, math.inf) for key, path in sources.items()}
+    for inputs in partial.rglob(".fingerprint/*/dep-*"):
+        _relocate(inputs, Path(origin["clone"]), clone)
     _touch_in_order(times)
 
     for profile in PROFILES:
@@ -57,14 +59,14 @@ def restore(clone: Path, target: Path, saved: Path = SAVED) -> None:
 def save(clone: Path, target: Path, saved: Path = SAVED) -> None:
     """Replaces all that was saved, because a crate works only with the very builds that it was compiled against."""
     with _locked(saved):
-        (saved / SOURCES).unlink(missing_ok=True)
+        (saved / ORIGIN).unlink(missing_ok=True)
         shutil.rmtree(saved, ignore_errors=True)
         saved.mkdir()
         for profile in PROFILES:
             _copy_portable(clone, target / profile, saved / profile)
 
         times = {key: path.stat().st_mtime_ns for key, path in _sources(clone).items()}
-        (saved / SOURCES).write_text(json.dumps(times))
+        (saved / ORIGIN).write_text(json.dumps({"clone": str(clone), "times": times}))
 
 
 def _sources(clone: Path) -> dict[str, Path]:
@@ -89,10 +91,20 @@ def _touch_in_order(times: Mapping[Path, float]) -> None:
         os.utime(path, ns=(new[old], new[old]))
 
 
+def _relocate(inputs: Path, old: Path, new: Path) -> None:
+    """Cargo lists a file outside of the crate by its absolute path, after four bytes with the length of that path."""
+
+    def moved(found: re.Match[bytes]) -> bytes:
+        length = int.from_bytes(found[1], "little") + len(bytes(new)) - len(bytes(old))
+        return length.to_bytes(4, "little") + bytes(new)
+
+    prefix = re.compile(rb"(..\x00\x00)" + re.escape(bytes(old)) + b"(?=/)", re.DOTALL)
+    inputs.write_bytes(prefix.sub(moved, inputs.read_bytes()))
+
+
 def _copy_portable(clone: Path, source: Path, destination: Path) -> None:
-    """Leaves out the builds that refer to this clone by an absolute path, which Cargo would not notice."""
-    inputs = source.glob(".fingerprint/*/dep-*")
-    tied = {_hash(file.parent) for file in inputs if bytes(clone) + b"/" in file.read_bytes()}
+    """Leaves out the builds that have the path of this clone compiled in, which Cargo would not notice."""
+    tied = set()
     for file in source.rglob("*.d"):
         values = map(Path, COMPILED_IN_VARIABLE.findall(file.read_text()))
         if any(value.is_relative_to(clone) or value.is_relative_to(source.parent) for value in values):

@@ -32,8 +32,8 @@ class ClonesTest(unittest.TestCase):
             (clone / name).write_text(text)
 
     def clones(self, *contents):
-        """All are made at once, so their files are older than any build."""
-        clones = [self.dir / str(number) for number in range(len(contents))]
+        """All are made at once, so their files are older than any build. Their paths differ in length."""
+        clones = [self.dir / str(10**number) for number in range(len(contents))]
         for clone, files in zip(clones, contents, strict=True):
             self.write(clone, WORKSPACE | files)
             shutil.copy(Path(__file__).parents[3] / "rust-toolchain.toml", clone)
@@ -72,5 +72,20 @@ class ClonesTest(unittest.TestCase):
 
     def test_a_file_outside_of_the_crate_is_the_clones_own(self):
         page = word('include_str!("../../page")')
-        clones = self.clones(page | {"page": "a"}, page | {"page": "b"})
-        self.assertEqual([self.run_in(clone)[0] for clone in clones], ["a", "b"])
+        first, same, other = self.clones(*(page | {"page": text} for text in "aab"))
+        self.run_in(first)
+        self.assertEqual(self.run_in(same), ("a", []))
+        self.assertEqual(self.run_in(other), ("b", ["word", "app"]))
+
+    def test_clippy_checks_what_differs(self):
+        def clippy(clone):
+            builds.restore(clone, clone / "target", self.saved)
+            command = ["cargo", "clippy", "--offline", "--color=never", "--target-dir=target"]
+            done = subprocess.run(command, cwd=clone, capture_output=True, text=True, check=True)
+            builds.save(clone, clone / "target", self.saved)
+            shutil.rmtree(clone)
+            return "Checking" in done.stderr, "warning" in done.stderr
+
+        good, bad = word('"a"'), word('&"a"')
+        results = [clippy(clone) for clone in self.clones(good, good, bad, bad)]
+        self.assertEqual(results, [(True, False), (False, False), (True, True), (False, True)])
