@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn each_rule_has_a_scenario_that_fails_without_it() {
         let is_needless = |rule: &&str| {
-            let file = format!("{}/../scenarios/{}.yaml", env!("CARGO_MANIFEST_DIR"), scenario_of(rule));
+            let file = format!("../scenarios/{}.yaml", scenario_of(rule));
             meets_expectations(without(&load(file.as_ref(), None).unwrap(), rule))
         };
         assert_eq!(RULES.iter().map(|&(name, _)| name).filter(is_needless).collect::<Vec<_>>(), [""; 0]);

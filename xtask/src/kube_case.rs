@@ -196,14 +196,14 @@ pub(crate) mod tests {
 
     /// The cases that the filters of kube-scheduler wrote and that are kept, by version.
     pub(crate) fn kept() -> BTreeMap<String, Vec<Value>> {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/kube-oracle/cases");
+        let folder = Path::new("../tools/kube-oracle/cases");
         let read = |file: std::io::Result<std::fs::DirEntry>| {
             let file = file.unwrap().path();
             let text = std::fs::read_to_string(&file).unwrap();
             let cases = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
             (file.file_stem().unwrap().to_string_lossy().into_owned(), cases)
         };
-        std::fs::read_dir(&folder).unwrap().map(read).collect()
+        std::fs::read_dir(folder).unwrap().map(read).collect()
     }
 
     /// All agree, and every filter said no to some of them.

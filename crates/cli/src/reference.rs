@@ -13,7 +13,7 @@ const COMMON: usize = 3;
 #[test]
 fn the_page_of_commands_is_fresh() {
     let page = page();
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/cli.md");
+    let path = "../../docs/reference/cli.md";
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(path, &page).expect("the page can be written");
     }

@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn the_page_of_metrics_is_fresh() {
         let page = page();
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md");
+        let path = "../../docs/reference/metrics.md";
         if std::env::var_os("UPDATE_DOCS").is_some() {
             std::fs::write(path, &page).expect("the page can be written");
         }

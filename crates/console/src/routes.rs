@@ -219,7 +219,7 @@ fn metrics_of(model: Arc<dyn ReadModel>) -> Result<Response, Problem> {
 mod tests {
     #[test]
     fn the_documentation_has_every_path_and_code() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/api.md");
+        let path = "../../docs/reference/api.md";
         let page = std::fs::read_to_string(path).expect("docs/reference/api.md is there");
         let routes =
             include_str!("routes.rs").split(".route(\"").skip(1).filter_map(|rest| rest.split('"').next());

@@ -10,7 +10,7 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 /// The program of a worker. Like one of Polars, it finds its name in `$PC_CUBLET__instance_id`.
-pub const WORKER: &str = concat!("python3 ", env!("CARGO_MANIFEST_DIR"), "/../../tools/polars/worker.py");
+pub const WORKER: &str = "tools/polars/worker.py";
 /// Most workers at a time.
 pub const WORKERS_MAX: usize = 16;
 

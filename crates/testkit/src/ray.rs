@@ -26,7 +26,6 @@ pub const TOKEN: &str = "5e5a3e5e5a3e5e5a3e5e5a3e5e5a3e5e";
 
 /// Anything that should happen happens within this time, on a loaded machine too.
 pub const PATIENCE: Duration = Duration::from_secs(180);
-const PAUSE: Duration = Duration::from_millis(100);
 const CLUSTER_MARK: &str = "OSTLER_TEST_CLUSTER";
 const NODE_MARK: &str = "OSTLER_TEST_NODE";
 
@@ -85,11 +84,12 @@ pub fn minimal(environment: &Path) -> PathBuf {
 pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
+        let asked = Instant::now();
         if let Some(found) = look() {
             return found;
         }
         assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}");
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(crate::pause_after(asked.elapsed()));
     }
 }
 

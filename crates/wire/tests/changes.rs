@@ -111,7 +111,7 @@ fn a_full_disk_loses_no_frame_that_was_written() {
 #[test]
 fn format_2_opens_whole() {
     for (name, kind) in [("cluster.changes", Kind::Kubernetes), ("ray.changes", Kind::Ray)] {
-        let file = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format_2").join(name));
+        let file = File::open(Path::new("tests/format_2").join(name));
         let mut reader = Reader::new(file.expect("it is there")).expect("a header");
         let frames: Vec<Frame> = reader.by_ref().collect();
 
@@ -126,7 +126,7 @@ fn format_2_opens_whole() {
 /// `ostler record` wrote this beside a real Ray, whose worker had an actor without resources.
 #[test]
 fn format_3_opens_whole() {
-    let file = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format_3/ray.changes"));
+    let file = File::open("tests/format_3/ray.changes");
     let mut reader = Reader::new(file.expect("it is there")).expect("a header");
     let frames: Vec<Frame> = reader.by_ref().collect();
 

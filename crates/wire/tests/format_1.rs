@@ -15,7 +15,7 @@ const RELEASES: [&str; 4] = [".", "784708c", "e7f56f0", "3c758af8"];
 const LIVE_RUNS: [&str; 3] = ["784708c", "e7f56f0", "3c758af8"];
 
 fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format_1").join(name)
+    Path::new("tests/format_1").join(name)
 }
 
 fn recording(workload: &str) -> Recording {

@@ -5,7 +5,7 @@ use super::{run, units, verify};
 use expect_test::{Expect, expect};
 
 fn check(name: &str, expected: &Expect) {
-    let path = format!("{}/tests/scenarios/{name}.json", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("tests/scenarios/{name}.json");
     let text = std::fs::read_to_string(&path).expect("the scenario is there");
     let scenario = Scenario::of(&text).expect("it is one");
     let outcome = run::run(&scenario, None);
@@ -41,8 +41,7 @@ fn growth_with_pods_that_must_lie_evenly() {
 
 #[test]
 fn the_bound_counts_with_maximums() {
-    let path = format!("{}/tests/scenarios/up-S-5.json", env!("CARGO_MANIFEST_DIR"));
-    let text = std::fs::read_to_string(&path).expect("the scenario is there");
+    let text = std::fs::read_to_string("tests/scenarios/up-S-5.json").expect("the scenario is there");
     let mut file: serde_json::Value = serde_json::from_str(&text).unwrap();
     file["apps"]
         .as_array_mut()
@@ -63,8 +62,7 @@ fn shrinking_to_the_end() {
 
 #[test]
 fn the_verifier_sees_what_is_wrong() {
-    let path = format!("{}/tests/scenarios/up-XS-5.json", env!("CARGO_MANIFEST_DIR"));
-    let text = std::fs::read_to_string(&path).expect("the scenario is there");
+    let text = std::fs::read_to_string("tests/scenarios/up-XS-5.json").expect("the scenario is there");
     let outcome = run::run(&Scenario::of(&text).expect("it is one"), None);
     let faults = |change: &dyn Fn(&mut super::Plan)| {
         let mut plan = outcome.plan.clone();

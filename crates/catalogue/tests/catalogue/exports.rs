@@ -5,7 +5,7 @@ use ostler_catalogue::{Capacity, Catalogue, Excluded, Prices, Source, Wish};
 use ostler_model::Quantity;
 
 fn sample(name: &str) -> String {
-    std::fs::read_to_string(format!("{}/tests/exports/{name}", env!("CARGO_MANIFEST_DIR"))).expect("a sample")
+    std::fs::read_to_string(format!("tests/exports/{name}")).expect("a sample")
 }
 
 fn catalogue(text: &str) -> Catalogue {

@@ -11,6 +11,7 @@ use ostler_provider::tags;
 use ostler_testkit::kube::Lab;
 use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_address;
+use ostler_testkit::project;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// What Ostler may do in a cluster, as users apply it.
-const RIGHTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/rbac.yaml");
+const RIGHTS: &str = "deploy/rbac.yaml";
 /// FlowSchemas by which the API server counts requests.
 const OSTLER: &str = "load-ostler";
 const SIMULATOR: &str = "load-simulator";
@@ -36,7 +37,7 @@ impl Cluster {
     pub(crate) async fn start(binary: &Path, size: Size) -> Self {
         let lab = Lab::start().await;
         let client = lab.client().await;
-        let applied = lab.kubectl(&["apply", "-f", RIGHTS]);
+        let applied = lab.kubectl(&["apply", "-f", &project(RIGHTS)]);
         assert!(applied.status.success(), "{}", String::from_utf8_lossy(&applied.stderr));
         let dir = tempfile::tempdir().expect("a directory");
         for object in accounts() {

@@ -1,3 +1,4 @@
+use ostler_testkit::project;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -32,8 +33,8 @@ pub(crate) struct Running {
 impl Running {
     pub(crate) fn start() -> Self {
         let mut process = python()
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/aws/cloud.py"))
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/providers/aws.md"))
+            .arg(project("crates/e2e/tests/aws/cloud.py"))
+            .arg(project("docs/providers/aws.md"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

@@ -4,12 +4,13 @@
 use crate::cloud::{Cloud, Running, python};
 use crate::contract::launch;
 use ostler_provider::Provider;
+use ostler_testkit::project;
 use serde_json::json;
 
 #[test]
 fn every_field_that_is_read_is_in_an_answer() {
     let mut check = python();
-    check.current_dir(env!("CARGO_MANIFEST_DIR")).args(["tests/aws/models.py", "../provider-aws/src"]);
+    check.current_dir(project("crates/e2e")).args(["tests/aws/models.py", "../provider-aws/src"]);
     assert!(check.status().expect("it starts").success());
 }
 

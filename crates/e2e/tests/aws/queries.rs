@@ -1,5 +1,6 @@
 use crate::cloud::Running;
 use ostler_e2e::{Scheduler, WORKER, alone};
+use ostler_testkit::project;
 use ostler_testkit::ray::wait_for;
 use std::process::Command;
 
@@ -21,7 +22,7 @@ fn no_query_fails_on_workers_of_an_auto_scaling_group() {
     let exports = scheduler.variables().map(|(name, value)| format!("export {name}='{value}'\n")).concat();
     cloud.make_group(
         "workers",
-        &format!("{}{exports}exec {WORKER}\n", user_data("For Polars, the user data is")),
+        &format!("{}{exports}exec python3 {}\n", user_data("For Polars, the user data is"), project(WORKER)),
     );
     let provider = format!("    type: aws\n    region: us-west-2\n    endpoint: {}\n", cloud.url);
     scheduler.serve(dir.path(), &provider, "{auto_scaling_group: workers}", |program| {

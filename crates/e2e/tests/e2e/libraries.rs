@@ -1,9 +1,10 @@
 //! Ray's libraries, from zero workers through a renewal and back to zero. The programs are those of `make bench-libraries`.
 
 use ostler_e2e::{Gate, World, alone, pools, step};
+use ostler_testkit::project;
 use ostler_testkit::ray::{Cluster, Options, TOKEN, WITH_LIBRARIES, wait_for};
 
-const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/ray/library_programs.py");
+const PROGRAMS: &str = "tools/ray/library_programs.py";
 
 #[test]
 fn data() {
@@ -46,7 +47,8 @@ fn through_a_renewal(library: &str, reaction: &str) {
     let gate = Gate::new(&cluster, "work");
     let driver = cluster.start_driver(&gate.script(&format!(
         "def work():\n    open({starts:?}, 'a').write('x')\n    gate()\n\
-         import runpy\nrunpy.run_path({PROGRAMS:?})['run']({library:?}, 2, work)"
+         import runpy\nrunpy.run_path({:?})['run']({library:?}, 2, work)",
+        project(PROGRAMS)
     )));
     wait_for("the work to begin", || (count() > 0).then_some(()));
 
@@ -71,8 +73,10 @@ fn a_train_run_above_the_maximum_fails_early_and_keeps_nothing() {
     let cluster = Cluster::start(Options::of(WITH_LIBRARIES));
     let world = World::start(&cluster, &cluster_file(&cluster, "old"));
 
-    let outcome = cluster
-        .run_driver(&format!("import runpy\nrunpy.run_path({PROGRAMS:?})['run']('train', 7, lambda: None)"));
+    let outcome = cluster.run_driver(&format!(
+        "import runpy\nrunpy.run_path({:?})['run']('train', 7, lambda: None)",
+        project(PROGRAMS)
+    ));
     assert!(outcome.output.contains(r#"a maximum of {"CPU": 6}"#), "{}", outcome.output);
     world.settle("");
 }

@@ -9,6 +9,7 @@ use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::last_lines;
 use ostler_testkit::ports::free_port;
+use ostler_testkit::project;
 use ostler_testkit::ray::{NEWEST, environment};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -17,7 +18,6 @@ use std::time::Duration;
 use tokio::process::{Child, Command};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(300);
-pub(crate) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const KUBELETS: &str = "ec2";
 /// Only the machines of this node class get a node.
 pub(crate) const JOINING: &str = "default";
@@ -36,8 +36,7 @@ impl Account {
         let lab = Lab::start().await;
         let aws = free_port();
         let mut moto = Command::new(environment(NEWEST).with_file_name("moto").join("bin/python"));
-        moto.args(["-B", &format!("{ROOT}/tools/moto/for_karpenter.py"), &aws.to_string()])
-            .arg(lab.directory());
+        moto.args(["-B", &project("tools/moto/for_karpenter.py"), &aws.to_string()]).arg(lab.directory());
         let moto = moto.kill_on_drop(true).spawn().expect("moto: run `make moto-env`");
         wait_until("moto answers", PATIENCE, async || resources(&lab).map(drop)).await;
 

@@ -1,11 +1,12 @@
 //! The commands of `docs/getting-started/eks.md`, as they are written.
 
-use crate::account::{Account, JOINING, PATIENCE, ROOT};
+use crate::account::{Account, JOINING, PATIENCE};
 use crate::switch::deploy;
 use kube::ResourceExt;
 use ostler_model::kube::OWN_POOL;
 use ostler_testkit::kube::wait_until;
 use ostler_testkit::ports::free_port;
+use ostler_testkit::project;
 use serde_json::json;
 use tokio::process::Child;
 
@@ -69,11 +70,13 @@ impl Terminal<'_> {
             if arguments.ends_with("--replicas=0") {
                 self.stop_pod().await;
             }
-            return self.account.kubectl(&arguments.replace("-f deploy/", &format!("-f {ROOT}/deploy/")));
+            return self
+                .account
+                .kubectl(&arguments.replace("-f deploy/", &format!("-f {}", project("deploy/"))));
         }
 
         let Some(arguments) = line.strip_prefix("helm ") else { return self.account.run(line).await };
-        let arguments = arguments.replace("deploy/", &format!("{ROOT}/deploy/"));
+        let arguments = arguments.replace("deploy/", &project("deploy/"));
         let said = self.account.run(&format!("{} {arguments}", ostler_testkit::helm().display())).await;
         if !arguments.starts_with("uninstall") {
             self.restart_pod().await;

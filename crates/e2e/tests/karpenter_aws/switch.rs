@@ -1,10 +1,11 @@
 //! The way of `docs/providers/karpenter.md`: convert, switch, grow, be refused, shrink, and go back.
 
-use crate::account::{Account, JOINING, PATIENCE, ROOT};
+use crate::account::{Account, JOINING, PATIENCE};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_model::kube::{CAPACITY_TYPE, EFA, INSTANCE_TYPE, OWN_POOL};
 use ostler_testkit::kube::wait_until;
+use ostler_testkit::project;
 use serde_json::{Value, json};
 
 const FAMILY: &str = "karpenter.k8s.aws/instance-family";
@@ -13,7 +14,7 @@ const FAMILY: &str = "karpenter.k8s.aws/instance-family";
 async fn the_manual_leads_there_and_back() {
     let account = Account::new().await;
     for manifest in ["rbac.yaml", "karpenter.yaml"] {
-        account.lab.create(format!("{ROOT}/deploy/{manifest}").as_ref());
+        account.lab.create(project(&format!("deploy/{manifest}")).as_ref());
     }
     // The NodePool allows Arm, which is cheaper, but its node class has no image for that.
     let class = account.node_class(JOINING, &["x86_64"]);

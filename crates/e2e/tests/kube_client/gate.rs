@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_model::NodeStatus;
+use ostler_testkit::project;
 use ostler_workload::{DrainAnswer, DrainCause};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -129,8 +130,8 @@ async fn the_last_ready_pod_of_a_stuck_rollout_stays_and_gets_traffic() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_gets_traffic_until_the_successor_of_its_pod_is_ready() {
     let world = World::shared().await;
-    let permission = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/surge.yaml");
-    assert!(world.lab.kubectl(&["apply", "-f", permission]).status.success());
+    let permission = project("deploy/surge.yaml");
+    assert!(world.lab.kubectl(&["apply", "-f", &permission]).status.success());
     world.node_with("lone-1", json!({"app": "lone"}), json!([])).await;
     let lone = deployment("lone", 1, json!({"ostler.dev/surge": "true"}));
     world.make_one(lone.clone()).await;
@@ -152,7 +153,7 @@ async fn a_node_gets_traffic_until_the_successor_of_its_pod_is_ready() {
     world.seen("the node is out of load balancers", is_excluded).await;
     world.status_is(&workload, "lone-1", NodeStatus::Drained).await;
 
-    assert!(world.lab.kubectl(&["delete", "-f", permission]).status.success());
+    assert!(world.lab.kubectl(&["delete", "-f", &permission]).status.success());
     world.delete(lone).await;
     world.clean(&["lone-1", "lone-2"], &[]).await;
 }

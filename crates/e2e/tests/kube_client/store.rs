@@ -8,6 +8,7 @@ use ostler_model::{InstanceId, Millis, Timestamp};
 use ostler_store::conformance::{self, Death, JOURNAL_ENTRIES};
 use ostler_store::{Commit, CommitError, JournalQuery, LeaderError, Store, Term};
 use ostler_store_kubernetes::{Document, KubernetesStore};
+use ostler_testkit::project;
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
@@ -48,7 +49,7 @@ async fn config_maps_of_format_1_open_whole() {
         ("e7f56f0", "released", [("kubernetes", 14, 3), ("polars", 9, 3), ("ray", 5, 2)], 38),
         ("3c758af8", "third", [("kubernetes", 13, 5), ("polars", 5, 2), ("ray", 5, 1)], 34),
     ] {
-        let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/tests/format_1");
+        let samples = project("crates/wire/tests/format_1");
         world.lab.create(format!("{samples}/{release}/configmaps.json").as_ref());
         let store = KubernetesStore::open(&connection(&world), "default", name, 5000).expect("it opens");
         for (workload, version, records) in workloads {

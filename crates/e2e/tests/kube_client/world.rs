@@ -10,6 +10,7 @@ use ostler_kube_client::Connection;
 use ostler_model::kube::{Cluster, DrainRules, KubeNode};
 use ostler_model::{Millis, Node as Worker, NodeId, NodeStatus, WorkloadState};
 use ostler_testkit::kube::{Lab, client_of, wait_until};
+use ostler_testkit::project;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, Workload};
 use ostler_workload_kubernetes::{Config, Farewell, KubernetesWorkload};
 use serde_json::{Value, json};
@@ -56,8 +57,8 @@ impl World {
     }
 
     async fn of(lab: Arc<Lab>, turn: Option<MutexGuard<'static, ()>>) -> Self {
-        let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/rbac.yaml");
-        let applied = lab.kubectl(&["apply", "-f", manifest]);
+        let manifest = project("deploy/rbac.yaml");
+        let applied = lab.kubectl(&["apply", "-f", &manifest]);
         assert!(applied.status.success(), "{applied:?}");
         let admin = lab.client().await;
         let account = lab.kubeconfig_of("ostler", "ostler").await;

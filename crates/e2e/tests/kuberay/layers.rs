@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::Api;
 use ostler_testkit::kube::{Controller, wait_until};
+use ostler_testkit::project;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::Child;
@@ -157,7 +158,7 @@ async fn node_layer(rig: &Rig, max_age: &str) -> Value {
 }
 
 fn manifest(name: &str) -> std::path::PathBuf {
-    std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(name)
+    project(&format!("deploy/{name}")).into()
 }
 
 impl Stage {

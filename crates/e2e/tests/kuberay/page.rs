@@ -2,10 +2,11 @@
 
 use crate::rig::{PATIENCE, Rig};
 use ostler_testkit::kube::wait_until;
+use ostler_testkit::project;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cluster_of_the_page_is_scaled() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/kuberay.md");
+    let page = project("docs/guides/kuberay.md");
     let page = std::fs::read_to_string(page).expect("the page");
     let between = |from: &str, to: &str| {
         let rest = page.split_once(from).unwrap_or_else(|| panic!("the page has no {from:?}")).1;

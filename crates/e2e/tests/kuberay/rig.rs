@@ -4,6 +4,7 @@ use k8s_openapi::api::core::v1::{Pod, ResourceQuota};
 use kube::api::{Api, ListParams, PostParams};
 use kube::{Client, ResourceExt};
 use ostler_testkit::kube::{Controller, Lab, Machine, Podlet, wait_until};
+use ostler_testkit::project;
 use ostler_testkit::ray::{NEWEST, environment, minimal};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -162,7 +163,7 @@ impl Rig {
 
 /// The image that `make dist` makes, as a container runtime would unpack it.
 fn unpacked_image() -> tempfile::TempDir {
-    let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tools/dist");
+    let tools = PathBuf::from(project("tools/dist"));
     let dir = tempfile::tempdir().expect("a temporary directory");
     let archive = dir.path().join("image.tar");
     let run = |program: &str, arguments: &[&Path]| {

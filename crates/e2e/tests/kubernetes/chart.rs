@@ -1,6 +1,6 @@
 //! `helm install`, and Ostler with the configuration, token and service account of the release.
 
-use crate::deploy::{helm, project};
+use crate::deploy::helm;
 use crate::make::{Deployment, Pool};
 use crate::ostler::Ostler;
 use crate::watch::{Seen, is_ready};
@@ -8,6 +8,7 @@ use crate::world::{PATIENCE, World};
 use k8s_openapi::ByteString;
 use kube::ResourceExt;
 use ostler_testkit::kube::wait_until;
+use ostler_testkit::project;
 use serde_json::{Value, json};
 
 const CHART: &str = "deploy/helm/ostler";

@@ -1,15 +1,12 @@
 //! The manifests and the chart of `deploy/`, as a real API server takes them.
 
 use ostler_testkit::kube::Lab;
+use ostler_testkit::project;
 use std::path::PathBuf;
 use std::process::Command;
 
 pub(crate) fn manifest(name: &str) -> String {
     project(&format!("deploy/{name}"))
-}
-
-pub(crate) fn project(name: &str) -> String {
-    format!("{}/../../{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 pub(crate) fn helm() -> Command {

@@ -4,14 +4,15 @@
 use crate::watch::Seen;
 use crate::world::{PATIENCE, World};
 use kube::ResourceExt;
+use ostler_testkit::project;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/manifests");
+const DIRECTORY: &str = "scenarios/manifests";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_planned_pod_runs() {
-    let directory = std::env::var("OSTLER_SCENARIOS").unwrap_or_else(|_| DIRECTORY.to_owned());
+    let directory = std::env::var("OSTLER_SCENARIOS").unwrap_or_else(|_| project(DIRECTORY));
     let mut files: Vec<_> =
         std::fs::read_dir(directory).expect("a directory").map(|one| one.expect("a file").path()).collect();
     files.sort();

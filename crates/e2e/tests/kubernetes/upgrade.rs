@@ -1,10 +1,10 @@
 //! Rolling upgrades while pods come and go: onto a store of 0.1.0, and from there to records in the cluster.
 
-use crate::deploy::project;
 use crate::make::{Deployment, Pool};
 use crate::ostler::Ostler;
 use crate::watch::Seen;
 use crate::world::World;
+use ostler_testkit::project;
 use rusqlite::Connection;
 use serde_json::{Value, json};
 use std::path::Path;

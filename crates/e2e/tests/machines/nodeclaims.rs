@@ -15,6 +15,7 @@ use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_provider_nodeclaims::{NodeClaimsConfig, NodeClaimsProvider};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::last_lines;
+use ostler_testkit::project;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -45,8 +46,7 @@ impl Cluster {
         let lab = Lab::start().await;
         let karpenter = Controller::karpenter(&lab).await.into();
         for manifest in ["rbac.yaml", "karpenter.yaml"] {
-            let text =
-                std::fs::read_to_string(format!("{}/../../deploy/{manifest}", env!("CARGO_MANIFEST_DIR")));
+            let text = std::fs::read_to_string(project(&format!("deploy/{manifest}")));
             let text = text.expect("a manifest").replace("karpenter.k8s.aws", "karpenter.kwok.sh");
             let file = lab.directory().join(manifest);
             std::fs::write(&file, text.replace("ec2nodeclasses", "kwoknodeclasses")).expect("a file");

@@ -16,6 +16,7 @@ use ostler_provider_pods::{PodsConfig, PodsProvider};
 use ostler_testkit::kube::{Lab, wait_until};
 use ostler_testkit::polars::Client as Scheduler;
 use ostler_testkit::ports::free_address;
+use ostler_testkit::project;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -39,8 +40,8 @@ impl Cluster {
         let lab = Lab::shared().await;
         let admin = lab.client().await;
         assert!(lab.kubectl(&["create", "namespace", namespace]).status.success());
-        let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/polars.yaml");
-        let applied = lab.kubectl(&["apply", "--namespace", namespace, "-f", manifest]);
+        let manifest = project("deploy/polars.yaml");
+        let applied = lab.kubectl(&["apply", "--namespace", namespace, "-f", &manifest]);
         assert!(applied.status.success(), "{applied:?}");
         let accounts: Api<ServiceAccount> = Api::namespaced(admin.clone(), namespace);
         wait_until("the account of pods", PATIENCE, async || {

@@ -9,6 +9,7 @@ use ostler_model::{Access, CloudId, CloudPhase, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{DryRun, LaunchSpec, Provider, conformance, tags};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
+use ostler_testkit::project;
 use ostler_testkit::ray::{NEWEST, environment};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -104,8 +105,9 @@ impl Account {
     }
 
     fn config(&self, site: &str) -> RayNodesConfig {
+        let sdks = project("crates/e2e/tests/ssh/sdks");
         let variables = [
-            ("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ssh/sdks")),
+            ("PYTHONPATH", sdks.as_str()),
             ("PYTHONDONTWRITEBYTECODE", "1"),
             ("ACCOUNT", &self.file().display().to_string()),
         ];

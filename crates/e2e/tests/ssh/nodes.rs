@@ -9,6 +9,7 @@ use ostler_model::{CloudId, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
+use ostler_testkit::project;
 use ostler_testkit::ray::{NEWEST, environment, wait_for};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,14 +42,15 @@ impl Place {
         let hosts: Vec<_> = (1..=9).map(|n| format!("10.0.0.{n}")).collect();
         provider["file"] = json!(self.dir.path().join("nodes.json"));
         provider["hosts"] = json!(hosts);
-        let module = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ssh");
+        let module = project("crates/e2e/tests/ssh");
         RayNodesConfig {
             site: site.into(),
             provider,
             cluster_name: "test".into(),
             python: Some(environment(NEWEST).join("bin/python").display().to_string()),
             environment: BTreeMap::from(
-                [("PYTHONPATH", module), ("PYTHONDONTWRITEBYTECODE", "1")].map(|(k, v)| (k.into(), v.into())),
+                [("PYTHONPATH", module.as_str()), ("PYTHONDONTWRITEBYTECODE", "1")]
+                    .map(|(k, v)| (k.into(), v.into())),
             ),
             login: None,
             state_dir: self.dir.path().join(site),
@@ -249,7 +251,7 @@ async fn machines_come_from_aws() {
     let python = cache.join("bin/python");
     assert!(python.exists(), "there is no stand-in for AWS: run `make moto-env`");
     let mut aws = Command::new(python)
-        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ssh/aws.py"))
+        .arg(project("crates/e2e/tests/ssh/aws.py"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())

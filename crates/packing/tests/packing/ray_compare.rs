@@ -15,7 +15,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 fn data(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(format!("ray-2.60.0-{name}.jsonl"))
+    Path::new("tests/data").join(format!("ray-2.60.0-{name}.jsonl"))
 }
 
 fn read(path: &Path) -> Vec<Case> {
@@ -102,15 +102,15 @@ fn figures_are_in_the_document() {
         return;
     }
     let figures = figures(&["cases", "sequences", "surprises"].map(data));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/ray-differences.md");
-    let text = read_to_string(&path).unwrap();
+    let path = Path::new("../../docs/internals/ray-differences.md");
+    let text = read_to_string(path).unwrap();
     let (before, rest) = text.split_once(BEGIN).expect("where the figures begin");
     let (old, after) = rest.split_once(END).expect("where the figures end");
     if old == figures {
         return;
     }
     if std::env::var_os("UPDATE_EXPECT").is_some() {
-        write(&path, format!("{before}{BEGIN}{figures}{END}{after}")).unwrap();
+        write(path, format!("{before}{BEGIN}{figures}{END}{after}")).unwrap();
         return;
     }
     panic!(
@@ -121,7 +121,7 @@ fn figures_are_in_the_document() {
 /// Every surprise has a line in the document.
 #[test]
 fn every_surprise_is_in_the_document() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/ray-differences.md");
+    let path = Path::new("../../docs/internals/ray-differences.md");
     let text = read_to_string(path).unwrap();
     let names: Vec<String> = read(&data("surprises")).into_iter().map(|case| case.name).collect();
     let missing: Vec<&String> = names.iter().filter(|name| !text.contains(&format!("`{name}`"))).collect();

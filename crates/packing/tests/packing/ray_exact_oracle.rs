@@ -8,7 +8,7 @@ use ostler_ray_cases::{Case, RayExact, Verdict, check};
 
 /// Compares all cases of a file; gives what was noted on those that passed.
 fn check_file(name: &str, cases: usize) -> Vec<String> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(name);
+    let path = Path::new("tests/data").join(name);
     let lines = BufReader::new(File::open(path).unwrap()).lines();
     let (mut notes, mut failures, mut count) = (Vec::new(), Vec::new(), 0);
     for line in lines {

@@ -17,7 +17,7 @@ fn files() -> Vec<PathBuf> {
     if let Some(more) = std::env::var_os("RAY_CASES") {
         return std::env::split_paths(&more).collect();
     }
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
+    let data = Path::new("tests/data");
     ["cases", "sequences", "surprises"]
         .iter()
         .map(|name| data.join(format!("ray-2.60.0-{name}.jsonl")))

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 fn docs() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs")
+    PathBuf::from("../../docs")
 }
 
 /// Every Rust source of the workspace's crates, as one text.
@@ -25,7 +25,7 @@ fn ray_behaviours_names_tests_that_exist() {
     let page = fs::read_to_string(docs().join("internals/ray-behaviours.md"))
         .expect("docs/internals/ray-behaviours.md");
     let mut code = String::new();
-    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut code);
+    sources(Path::new(".."), &mut code);
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| ")).collect();
     for number in 1..=103 {
         let cell = format!("| {number} |");

@@ -124,7 +124,7 @@ async fn odd_sizes_and_ids_do_no_harm() {
 }
 
 fn pem(name: &str) -> Vec<u8> {
-    let path = format!("{}/tests/tls/{name}", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("tests/tls/{name}");
     std::fs::read(path).expect("a file of the test")
 }
 

@@ -70,7 +70,7 @@ fn endless_renewals_keep_every_promise() {
 
 /// The name and the text of each file in a folder of `tests`.
 fn files(folder: &str) -> Vec<(String, String)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(folder);
+    let folder = Path::new("tests").join(folder);
     let files =
         std::fs::read_dir(&folder).expect("the folder is there").map(|file| file.expect("a file").path());
     let read = |file: std::path::PathBuf| {

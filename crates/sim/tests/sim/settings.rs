@@ -8,7 +8,7 @@ use ostler_sim::{Simulation, load_scenario};
 use std::path::Path;
 use std::sync::Arc;
 
-const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/settings");
+const DIR: &str = "../../scenarios/settings";
 
 fn read(name: &str) -> String {
     std::fs::read_to_string(Path::new(DIR).join(name)).expect("it can be read")

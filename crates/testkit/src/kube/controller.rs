@@ -4,7 +4,7 @@ use super::Lab;
 use crate::ports::free_port;
 use k8s_openapi::ByteString;
 use std::fs::{self, OpenOptions};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 /// A running controller. It ends when it is dropped, and when this process ends, however it does.
@@ -142,9 +142,9 @@ impl Drop for Controller {
 
 /// What `make controllers` has built.
 fn place() -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tools/controllers/build.sh");
+    let script = crate::project("tools/controllers/build.sh");
     let asked = Command::new(&script).arg("--where").output();
-    let output = asked.unwrap_or_else(|error| panic!("{}: {error}", script.display()));
+    let output = asked.unwrap_or_else(|error| panic!("{script}: {error}"));
     let place = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
     assert!(place.is_dir(), "there are no controllers in {}: run `make controllers`", place.display());
     place

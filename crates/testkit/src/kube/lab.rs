@@ -266,9 +266,10 @@ pub async fn client_of(kubeconfig: &Path) -> Client {
 pub async fn wait_until(what: &str, patience: Duration, look: impl AsyncFn() -> Result<(), String>) {
     let begun = Instant::now();
     loop {
+        let asked = Instant::now();
         let Err(seen) = look().await else { return };
         assert!(begun.elapsed() < patience, "waited {patience:?} for {what}; last seen: {seen}");
-        tokio::time::sleep(PAUSE * 4).await;
+        tokio::time::sleep(crate::pause_after(asked.elapsed())).await;
     }
 }
 

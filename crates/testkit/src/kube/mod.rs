@@ -20,7 +20,7 @@ pub use large::{Large, POOL as LARGE_POOL};
 pub use podlet::{Machine, Podlet};
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 /// The servers, in the order of their start.
@@ -62,9 +62,9 @@ pub fn program() -> PathBuf {
     if let Some(set) = std::env::var_os("KUBE_LAB").filter(|value| !value.is_empty()) {
         return set.into();
     }
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tools/kube-lab/build.sh");
+    let script = crate::project("tools/kube-lab/build.sh");
     let asked = Command::new(&script).arg("--where").output();
-    let output = asked.unwrap_or_else(|error| panic!("{}: {error}", script.display()));
+    let output = asked.unwrap_or_else(|error| panic!("{script}: {error}"));
     let path = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
     assert!(path.is_file(), "there is no Kubernetes in {}: run `make kube-lab`", path.display());
     path

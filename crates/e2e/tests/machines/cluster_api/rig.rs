@@ -9,6 +9,7 @@ use ostler_provider_cluster_api::{ClusterApiConfig, ClusterApiProvider};
 use ostler_provider_kwok::{Behaviour, KwokProvider, NodeSpec};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::last_lines;
+use ostler_testkit::project;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -58,7 +59,7 @@ async fn shared() -> &'static Shared {
 }
 
 fn manifest(name: &str) -> PathBuf {
-    PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy")).join(name)
+    project(&format!("deploy/{name}")).into()
 }
 
 fn write(lab: &Lab, name: &str, object: &Value) {

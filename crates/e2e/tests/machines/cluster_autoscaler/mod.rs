@@ -7,6 +7,7 @@ use crate::cloud::{Cloud, Running};
 use crate::shell::{Shell, printed};
 use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_testkit::kube::Lab;
+use ostler_testkit::project;
 use serde_json::{Value, json};
 
 const PAGE: &str = include_str!("../../../../../docs/guides/cluster-autoscaler.md");
@@ -18,7 +19,7 @@ async fn the_manual_leads_there_and_back() {
     let (aws, lab) = (Running::start(), Lab::start().await);
     let cloud = &aws.cloud;
     cloud.eks("make");
-    lab.create(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/rbac.yaml").as_ref());
+    lab.create(project("deploy/rbac.yaml").as_ref());
     let _kubelets = KwokProvider::with_client("ec2", lab.client().await).expect("a good site");
 
     let mut shell = Shell::new(&lab);
@@ -68,8 +69,7 @@ async fn all_setups_convert(shell: &Shell<'_>) {
         shell.write("setup.yaml", &json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string());
         shell.run("ostler init --from-cluster-autoscaler -f setup.yaml > ostler.yaml", 0, &[]).await;
 
-        let file =
-            format!("{}/tests/machines/cluster_autoscaler/converted/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+        let file = project(&format!("crates/e2e/tests/machines/cluster_autoscaler/converted/{name}.yaml"));
         expect_test::expect_file![file].assert_eq(&shell.read("ostler.yaml"));
         assert!(!shell.run("ostler check ostler.yaml", 0, &[]).await.contains("warning"));
     }
