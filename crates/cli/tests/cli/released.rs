@@ -2,6 +2,7 @@
 
 use crate::world::World;
 use ostler_planner::REASONS;
+use ostler_testkit::project;
 use ostler_wire::{Recording, Status};
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,7 +15,7 @@ type Names = BTreeSet<String>;
 /// `UPDATE_EXPECT=1` adds new names to the list. Nothing takes one away.
 #[test]
 fn every_released_name_is_still_offered() {
-    let path = project("crates/cli/tests/data/released/names.txt");
+    let path = PathBuf::from(project("crates/cli/tests/data/released/names.txt"));
     let released: Names = read(&path).lines().map(str::to_owned).collect();
     let mut offered = Names::new();
     for add in [commands, outputs, settings, metrics, literals] {
@@ -50,7 +51,7 @@ fn plans_keep_every_released_field() {
 
 /// Reads the documents that releases have printed, and prints them again as today's commands would.
 fn keeps_every_field(kind: &str, print_again: impl Fn(&Value) -> Value) {
-    let folder = files(&project("crates/cli/tests/data/released"));
+    let folder = files(project("crates/cli/tests/data/released").as_ref());
     let named =
         |file: &&PathBuf| file.file_name().is_some_and(|name| name.to_string_lossy().starts_with(kind));
     let (mut lost, mut documents) = (Names::new(), 0);
@@ -181,7 +182,9 @@ fn metrics(names: &mut Names) {
     let mut answer = agent.get(format!("{}/metrics", world.api())).call().expect("it answers");
     let served = answer.body_mut().read_to_string().expect("it is text");
     names.extend(served.lines().filter_map(|line| Some(format!("metric {}", line.strip_prefix("# TYPE ")?))));
-    for row in read(&project("docs/reference/metrics.md")).lines().filter(|line| line.starts_with("| `")) {
+    for row in
+        read(project("docs/reference/metrics.md").as_ref()).lines().filter(|line| line.starts_with("| `"))
+    {
         let cells: Vec<&str> = row.split('|').map(|cell| cell.trim().trim_matches('`')).collect();
         let labels = cells[3].split("`, `").filter(|label| !label.is_empty());
         names.extend(labels.map(|label| format!("label {} {label}", cells[1])));
@@ -203,17 +206,13 @@ fn literals(names: &mut Names) {
 
 /// A recording of the first release.
 fn sample(workload: &str) -> Value {
-    json(read(&project(&format!("crates/wire/tests/format_1/{workload}.json"))).as_bytes()).remove(0)
+    json(read(project(&format!("crates/wire/tests/format_1/{workload}.json")).as_ref()).as_bytes()).remove(0)
 }
 
 fn recording_with(plan: &Value) -> String {
     let mut recording = sample("ray");
     recording["plan"] = plan.clone();
     recording.to_string()
-}
-
-fn project(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {
