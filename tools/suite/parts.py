@@ -22,7 +22,7 @@ ALONE = math.inf
 # KubeRay starts several Ray nodes at the same moment, beside a control plane and the operator.
 KUBERAY = ALONE
 
-# The programs of `crates/e2e/tests` that each part runs.
+# The programs of `testing/e2e/tests` that each part runs.
 SYSTEM_TESTS = {
     "ray": ["e2e", "ray_client", "ssh", "polars_workers"],
     "kubernetes": ["kubernetes", "worlds", "machines", "karpenter_aws", "kube_client", "kwok", "kube_lab"],

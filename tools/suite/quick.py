@@ -84,7 +84,7 @@ async def quick(suite: Suite) -> None:
     files = edited_files()
     edited = owners(files, cargo.packages())
     if any(package.name == "ostler-e2e" for package in edited):
-        print("The tests in crates/e2e need other systems: run their part, such as `make test-ray`.", flush=True)
+        print("The tests in testing/e2e need other systems: run their part, such as `make test-ray`.", flush=True)
         edited = [package for package in edited if package.name != "ostler-e2e"]
 
     (built,) = await suite.need(build_of(edited))

@@ -160,17 +160,36 @@ fn every_crate_has_a_ring_and_depends_inwards() {
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
+#[test]
+fn the_folder_crates_holds_exactly_what_the_command_is_built_from() {
+    let packages = packages();
+    let product = needed_by("ostler-cli", &packages);
+
+    for Package { name, root, .. } in &packages {
+        let is_in_crates = root.starts_with(workspace().join("crates"));
+        assert_eq!(is_in_crates, product.contains(name.as_str()), "{name} is in the wrong folder");
+    }
+}
+
 /// Tests of many crates use `testkit`. If it needed a crate that decides, each edit there would rebuild them all.
 #[test]
 fn the_testkit_needs_nothing_that_decides() {
-    let packages = packages();
-    let mut needed = vec!["ostler-testkit"];
+    assert!(!needed_by("ostler-testkit", &packages()).contains("ostler-packing"));
+}
 
-    while let Some(name) = needed.pop() {
-        assert_ne!(name, "ostler-packing", "testkit depends on packing, directly or through another crate");
-        let package = packages.iter().find(|package| package.name == name);
-        needed.extend(package.iter().flat_map(|package| &package.uses).map(String::as_str));
+/// A crate and all that it depends on, directly or through other crates of the workspace.
+fn needed_by<'a>(name: &'a str, packages: &'a [Package]) -> BTreeSet<&'a str> {
+    let mut needed = BTreeSet::new();
+    let mut unvisited = vec![name];
+
+    while let Some(name) = unvisited.pop() {
+        if needed.insert(name)
+            && let Some(package) = packages.iter().find(|package| package.name == name)
+        {
+            unvisited.extend(package.uses.iter().map(String::as_str));
+        }
     }
+    needed
 }
 
 #[test]

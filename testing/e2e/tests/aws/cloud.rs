@@ -33,7 +33,7 @@ pub(crate) struct Running {
 impl Running {
     pub(crate) fn start() -> Self {
         let mut process = python()
-            .arg(project("crates/e2e/tests/aws/cloud.py"))
+            .arg(project("testing/e2e/tests/aws/cloud.py"))
             .arg(project("docs/providers/aws.md"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

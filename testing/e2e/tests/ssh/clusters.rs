@@ -119,7 +119,7 @@ fn the_switch_takes_over_earlier_and_late_machines_and_names_the_rest() {
     let _alone = alone();
     let (cluster, mut hosts) = (Cluster::start(Options::of(NEWEST)), Hosts::start(3, ""));
     let (file, names) = (cluster.dir().join("nodes.json"), hosts.names());
-    let module = project("crates/e2e/tests/ssh/nodes.py");
+    let module = project("testing/e2e/tests/ssh/nodes.py");
     fs::copy(module, cluster.dir().join("nodes.py")).expect("the module is copied");
     let yaml = format!(
         "cluster_name: e2e\nmax_workers: 3\nprovider: {{type: external, module: nodes.Nodes, hosts: {names:?}, file: {}}}\n\
@@ -180,7 +180,7 @@ fn a_node_provider_and_the_installer_serve_a_cluster() {
     step("a head, three hosts and a node provider in Python");
     let cluster = Cluster::start(Options::of(NEWEST));
     let hosts = Hosts::start(3, "");
-    let module = project("crates/e2e/tests/ssh/nodes.py");
+    let module = project("testing/e2e/tests/ssh/nodes.py");
     fs::copy(module, cluster.dir().join("nodes.py")).expect("the module is copied");
     let yaml = format!(
         "cluster_name: e2e\nmax_workers: 3\nidle_timeout_minutes: 0.05\nupscaling_speed: 10\n\
@@ -224,7 +224,7 @@ fn a_node_provider_and_the_installer_serve_a_cluster() {
 fn in_namespaces(script: &str) -> (String, String) {
     let dir = tempfile::Builder::new().prefix("o").tempdir_in("/tmp").expect("a directory with a short path");
     let ray = environment(NEWEST).join("bin");
-    let tests = project("crates/e2e/tests/ssh");
+    let tests = project("testing/e2e/tests/ssh");
     fs::copy(format!("{tests}/nodes.py"), dir.path().join("nodes.py")).expect("the module is copied");
     std::os::unix::fs::symlink(ostler_binary(), dir.path().join("ostler")).expect("`ostler` is on the path");
     let path = std::env::var("PATH").expect("there is a path");

@@ -42,7 +42,7 @@ impl Place {
         let hosts: Vec<_> = (1..=9).map(|n| format!("10.0.0.{n}")).collect();
         provider["file"] = json!(self.dir.path().join("nodes.json"));
         provider["hosts"] = json!(hosts);
-        let module = project("crates/e2e/tests/ssh");
+        let module = project("testing/e2e/tests/ssh");
         RayNodesConfig {
             site: site.into(),
             provider,
@@ -251,7 +251,7 @@ async fn machines_come_from_aws() {
     let python = cache.join("bin/python");
     assert!(python.exists(), "there is no stand-in for AWS: run `make moto-env`");
     let mut aws = Command::new(python)
-        .arg(project("crates/e2e/tests/ssh/aws.py"))
+        .arg(project("testing/e2e/tests/ssh/aws.py"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())

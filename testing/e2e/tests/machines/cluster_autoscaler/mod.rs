@@ -69,7 +69,7 @@ async fn all_setups_convert(shell: &Shell<'_>) {
         shell.write("setup.yaml", &json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string());
         shell.run("ostler init --from-cluster-autoscaler -f setup.yaml > ostler.yaml", 0, &[]).await;
 
-        let file = project(&format!("crates/e2e/tests/machines/cluster_autoscaler/converted/{name}.yaml"));
+        let file = project(&format!("testing/e2e/tests/machines/cluster_autoscaler/converted/{name}.yaml"));
         expect_test::expect_file![file].assert_eq(&shell.read("ostler.yaml"));
         assert!(!shell.run("ostler check ostler.yaml", 0, &[]).await.contains("warning"));
     }

@@ -105,7 +105,7 @@ impl Account {
     }
 
     fn config(&self, site: &str) -> RayNodesConfig {
-        let sdks = project("crates/e2e/tests/ssh/sdks");
+        let sdks = project("testing/e2e/tests/ssh/sdks");
         let variables = [
             ("PYTHONPATH", sdks.as_str()),
             ("PYTHONDONTWRITEBYTECODE", "1"),
