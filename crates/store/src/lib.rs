@@ -1,6 +1,6 @@
 //! What must survive a crash: the instance records, the planner's memory, the journal, and who may write them.
 //!
-//! - [`Store`] is the contract, [`conformance`] is the contract as code.
+//! - [`Store`] is the contract, `conformance` is the contract as code.
 //! - [`SqliteStore`] keeps it in one file; [`MemoryStore`] keeps it in memory, for simulations. `store-kubernetes` keeps it in a
 //!   Kubernetes cluster.
 //!
@@ -10,6 +10,7 @@
 
 #![warn(missing_docs)]
 
+#[cfg(feature = "conformance")]
 pub mod conformance;
 mod contents;
 mod contract;

@@ -1,14 +1,10 @@
 //! Real clusters, mocks and clients for tests.
 
-#[cfg(feature = "gcs")]
 pub mod gcs;
 pub mod goals;
-#[cfg(feature = "kube")]
 pub mod kube;
-#[cfg(feature = "polars")]
 pub mod polars;
 pub mod ports;
-#[cfg(feature = "ray")]
 pub mod ray;
 
 use std::path::PathBuf;
