@@ -12,7 +12,6 @@ mod change_signal;
 pub mod conformance;
 mod drain;
 mod error;
-pub mod fake;
 mod publish;
 mod read_only;
 mod scale_requests;
