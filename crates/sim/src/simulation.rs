@@ -394,8 +394,12 @@ impl Simulation {
         }
     }
 
+    pub fn turn_off_check(&mut self, name: &str) {
+        self.checks.retain(|check| check.name() != name);
+    }
+
     /// Ostler reads the configuration again.
-    pub(crate) fn reconfigured(&mut self) {
+    pub fn reconfigured(&mut self) {
         if self.shell.is_some() {
             self.tell(Input::Configured(self.world.setups()));
         }

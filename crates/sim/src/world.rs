@@ -117,7 +117,7 @@ impl Site {
     }
 
     /// The cluster gets to know the present configuration.
-    pub(crate) fn configured(&mut self) {
+    pub fn configured(&mut self) {
         self.places = self
             .setup
             .offerings

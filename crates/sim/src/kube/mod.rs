@@ -3,7 +3,6 @@
 
 mod app;
 pub(crate) mod apply;
-mod bench;
 mod deletion_costs;
 mod look;
 mod nodes;
@@ -16,7 +15,6 @@ mod surge;
 mod terminating;
 
 pub use app::{App, PodState};
-pub use bench::KubeWorld;
 pub use spending::Spending;
 
 use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};

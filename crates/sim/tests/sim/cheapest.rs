@@ -1,9 +1,10 @@
 //! A single pod gets the cheapest offering that a search through the whole catalogue finds, whatever it selects.
 
+use crate::kube_world::KubeWorld;
 use ostler_kube_sim::random::Random;
 use ostler_model::kube::{PodSpec, node_labels};
 use ostler_model::{Labels, Millis, Offering};
-use ostler_sim::kube::{App, KubeWorld};
+use ostler_sim::kube::App;
 use ostler_sim::load_scenario;
 use std::path::Path;
 

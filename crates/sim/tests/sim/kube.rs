@@ -1,13 +1,14 @@
 //! A virtual Kubernetes cluster: growth, shrinking, drains, refusals, crashes. Names in brackets are those of users'
 //! reports that the test answers.
 
+use crate::kube_world::KubeWorld;
 use expect_test::expect;
 use ostler_config::scenario::Habits;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{Taint, TaintEffect};
 use ostler_model::{FailureClass, Millis, Quantity};
 use ostler_planner::{Note, Vocabulary};
-use ostler_sim::kube::{App, KubeWorld};
+use ostler_sim::kube::App;
 
 /// Every pod that is wanted is there and placed.
 fn settled(world: &KubeWorld) -> bool {

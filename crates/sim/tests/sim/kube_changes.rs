@@ -1,9 +1,10 @@
 //! Pools that change while they have machines: other resources, a lower maximum, and pools that are taken out.
 
+use crate::kube_world::KubeWorld;
 use ostler_config::scenario::Habits;
 use ostler_model::kube::PODS;
 use ostler_model::{FailureClass, Millis, Quantity};
-use ostler_sim::kube::{App, KubeWorld};
+use ostler_sim::kube::App;
 
 fn minutes(n: u64) -> Millis {
     Millis::secs(60 * n)

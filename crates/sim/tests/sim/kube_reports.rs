@@ -1,10 +1,11 @@
 //! What users of other autoscalers reported, played out in a virtual Kubernetes cluster.
 
+use crate::kube_world::KubeWorld;
 use ostler_config::scenario::Habits;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{Expander, LabelSelector, Spread};
 use ostler_model::{FailureClass, Millis, NodeId, Quantity, Resources};
-use ostler_sim::kube::{App, KubeWorld};
+use ostler_sim::kube::App;
 use std::collections::BTreeSet;
 
 fn settled(world: &KubeWorld) -> bool {

@@ -10,6 +10,7 @@ mod kube;
 mod kube_changes;
 mod kube_labels;
 mod kube_reports;
+mod kube_world;
 mod manifests;
 mod mistakes;
 mod moves;

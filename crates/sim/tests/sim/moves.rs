@@ -1,10 +1,11 @@
 //! Lone replicas whose successor starts first, busy Ray workers, and Deployments that shrink on closed nodes.
 
+use crate::kube_world::KubeWorld;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::PoolRules;
 use ostler_model::kube::moves::Worker;
 use ostler_model::{Millis, NodeId};
-use ostler_sim::kube::{App, KubeWorld};
+use ostler_sim::kube::App;
 
 const HOUR: Millis = Millis::secs(3600);
 

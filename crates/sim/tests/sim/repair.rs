@@ -1,9 +1,10 @@
 //! Nodes that are Ready but broken.
 
+use crate::kube_world::KubeWorld;
 use ostler_config::scenario::Habits;
 use ostler_model::kube::{DrainBudget, DrainReason, Share};
 use ostler_model::{Labels, Millis, NodeId, Quantity};
-use ostler_sim::kube::{App, KubeWorld};
+use ostler_sim::kube::App;
 
 const GPU: &str = "nvidia.com/gpu";
 const HOUR: Millis = Millis::secs(3600);

@@ -1,9 +1,10 @@
 //! Whatever has failed is tried again, after a wait that grows.
 
+use crate::kube_world::KubeWorld;
 use ostler_config::scenario::Habits;
 use ostler_model::kube::PoolRules;
 use ostler_model::{Millis, Quantity};
-use ostler_sim::kube::{App, KubeWorld};
+use ostler_sim::kube::App;
 
 const MINUTE: Millis = Millis::secs(60);
 const HOUR: Millis = Millis::secs(3600);

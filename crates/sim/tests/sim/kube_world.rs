@@ -1,9 +1,5 @@
 //! A Kubernetes cluster alone in the world, for tests that look closely: what it is like can be changed at any time.
 
-use super::{App, VirtualKube};
-use crate::cluster::AnyCluster;
-use crate::simulation::Simulation;
-use crate::world::Site;
 use ostler_config::scenario::{Found, Habits, load_scenario};
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{KubePolicy, PODS};
@@ -12,17 +8,20 @@ use ostler_model::{
     Timestamp, WorkloadId, WorkloadPolicy,
 };
 use ostler_planner::{Plan, Vocabulary};
+use ostler_sim::cluster::AnyCluster;
+use ostler_sim::kube::{App, VirtualKube};
+use ostler_sim::{Simulation, Site};
 use std::path::Path;
 use std::sync::Arc;
 
 /// The cluster and its Ostler.
 #[derive(Debug)]
-pub struct KubeWorld {
+pub(crate) struct KubeWorld {
     /// How it is scaled.
-    pub policy: Policy,
-    pub offerings: Vec<Offering>,
+    pub(crate) policy: Policy,
+    pub(crate) offerings: Vec<Offering>,
     /// The world around it.
-    pub simulation: Simulation,
+    pub(crate) simulation: Simulation,
 }
 
 /// Calls take no time, and each look is followed by a pass.
@@ -35,7 +34,7 @@ const STEP: Millis = Millis::secs(5);
 
 impl KubeWorld {
     /// An empty cluster with patient defaults made quick: what takes ten minutes takes one.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let kube = KubePolicy {
             unneeded: Millis::secs(60),
             empty: None,
@@ -62,17 +61,17 @@ impl KubeWorld {
         let mut simulation = Simulation::new(scenario);
         simulation.notes = Some(Vec::new());
         // Many tests are about pods that have to wait.
-        simulation.checks.retain(|check| check.name() != "neglected");
+        simulation.turn_off_check("neglected");
         Self { policy, offerings: Vec::new(), simulation }
     }
 
     /// How a machine behaves unless something else is said.
-    pub fn usual() -> Habits {
+    pub(crate) fn usual() -> Habits {
         Habits { boot: Millis::secs(60), ..Habits::default() }
     }
 
     /// The knobs about Kubernetes.
-    pub fn kube(&mut self) -> &mut KubePolicy {
+    pub(crate) fn kube(&mut self) -> &mut KubePolicy {
         let WorkloadPolicy::Kubernetes(kube) = &mut self.policy.workload else {
             panic!("it is a Kubernetes cluster")
         };
@@ -80,7 +79,7 @@ impl KubeWorld {
     }
 
     /// Adds a pool of nodes with `cpu` cores and `memory` GiB that cost `price` thousandths.
-    pub fn pool(&mut self, id: &str, cpu: i64, memory: i64, price: u64, max: u32) -> &mut Offering {
+    pub(crate) fn pool(&mut self, id: &str, cpu: i64, memory: i64, price: u64, max: u32) -> &mut Offering {
         let resources: Resources = [
             ("cpu", Quantity::units(cpu)),
             ("memory", Quantity::units(memory << 30)),
@@ -100,17 +99,17 @@ impl KubeWorld {
     }
 
     /// Machines of a pool behave so from now on.
-    pub fn habits(&mut self, pool: &str, habits: Habits) {
+    pub(crate) fn habits(&mut self, pool: &str, habits: Habits) {
         self.site_mut().habits.insert(pool.into(), habits);
     }
 
     /// Adds an app, or changes it.
-    pub fn app(&mut self, name: &str, app: App) {
+    pub(crate) fn app(&mut self, name: &str, app: App) {
         self.cluster_mut().apps.insert(name.into(), app);
     }
 
     /// Changes how many pods of an app there are to be.
-    pub fn scale(&mut self, name: &str, replicas: usize) {
+    pub(crate) fn scale(&mut self, name: &str, replicas: usize) {
         self.cluster_mut().apps.get_mut(name).expect("the app is there").replicas = replicas;
     }
 
@@ -118,7 +117,7 @@ impl KubeWorld {
     ///
     /// # Panics
     /// If a promise does not hold.
-    pub fn run(&mut self, span: Millis) {
+    pub(crate) fn run(&mut self, span: Millis) {
         self.configure();
         let end = self.simulation.world.now + span;
         if let Err(broken) = self.simulation.run_until(end) {
@@ -130,7 +129,7 @@ impl KubeWorld {
     ///
     /// # Panics
     /// As [`run`](Self::run), and if it does not hold within `patience`.
-    pub fn until(&mut self, what: &str, patience: Millis, holds: impl Fn(&Self) -> bool) {
+    pub(crate) fn until(&mut self, what: &str, patience: Millis, holds: impl Fn(&Self) -> bool) {
         let end = self.now() + patience;
         while !holds(self) {
             assert!(self.now() < end, "{what}: not within {patience}\n{}", self.picture());
@@ -151,22 +150,22 @@ impl KubeWorld {
     }
 
     /// Ostler is killed and started again.
-    pub fn crash(&mut self) {
+    pub(crate) fn crash(&mut self) {
         self.simulation.kill(Found::All);
     }
 
     /// The same, and its store is lost.
-    pub fn lose_store(&mut self) {
+    pub(crate) fn lose_store(&mut self) {
         self.simulation.kill(Found::Nothing);
     }
 
     /// The moment.
-    pub fn now(&self) -> Timestamp {
+    pub(crate) fn now(&self) -> Timestamp {
         self.simulation.world.now
     }
 
     /// The workload, its machines and its records.
-    pub fn site(&self) -> &Site {
+    pub(crate) fn site(&self) -> &Site {
         &self.simulation.world.sites[&workload()]
     }
 
@@ -175,7 +174,7 @@ impl KubeWorld {
     }
 
     /// Pods, controllers, scheduler.
-    pub fn cluster(&self) -> &VirtualKube {
+    pub(crate) fn cluster(&self) -> &VirtualKube {
         match &self.site().cluster {
             AnyCluster::Kube(cluster) => cluster,
             other => panic!("{other:?}"),
@@ -183,7 +182,7 @@ impl KubeWorld {
     }
 
     /// The same, to change it.
-    pub fn cluster_mut(&mut self) -> &mut VirtualKube {
+    pub(crate) fn cluster_mut(&mut self) -> &mut VirtualKube {
         match &mut self.site_mut().cluster {
             AnyCluster::Kube(cluster) => {
                 cluster.touch();
@@ -194,44 +193,44 @@ impl KubeWorld {
     }
 
     /// Machines that were ever made.
-    pub fn made(&self) -> u64 {
+    pub(crate) fn made(&self) -> u64 {
         self.simulation.world.tally.machines
     }
 
     /// Machines that exist.
-    pub fn machines(&self) -> usize {
+    pub(crate) fn machines(&self) -> usize {
         self.site().machines.len()
     }
 
     /// Machines of a pool.
-    pub fn count(&self, pool: &str) -> usize {
+    pub(crate) fn count(&self, pool: &str) -> usize {
         self.site().machines.iter().filter(|machine| machine.pool.as_str() == pool).count()
     }
 
     /// Launches that were asked for, refused ones too, of pools whose names begin so.
-    pub fn asked(&self, pool: &str) -> u32 {
+    pub(crate) fn asked(&self, pool: &str) -> u32 {
         let asked = self.site().asked.iter().filter(|(id, _)| id.as_str().starts_with(pool));
         asked.map(|(_, count)| count).sum()
     }
 
     /// The last plan.
-    pub fn last(&self) -> &Arc<Plan> {
+    pub(crate) fn last(&self) -> &Arc<Plan> {
         self.simulation.plans.get(&workload()).expect("there is a plan")
     }
 
     /// What plans have said.
-    pub fn said(&self) -> Vec<String> {
+    pub(crate) fn said(&self) -> Vec<String> {
         let notes = self.simulation.notes.iter().flatten();
         notes.map(|note| note.reason.text(Vocabulary::Kubernetes, self.now())).collect()
     }
 
     /// Records in a state.
-    pub fn in_state(&self, state: StateName) -> usize {
+    pub(crate) fn in_state(&self, state: StateName) -> usize {
         self.site().records.values().filter(|record| record.state().name() == state).count()
     }
 
     /// Everything, for the message of a failed test.
-    pub fn picture(&self) -> String {
+    pub(crate) fn picture(&self) -> String {
         let mut text = format!("pods waiting: {}\n", self.cluster().waiting());
         let plan = self.simulation.plans.get(&workload());
         for record in self.site().records.values().filter(|record| !record.state().name().is_final()) {
@@ -252,12 +251,6 @@ impl KubeWorld {
             text += &format!("{} × {}: {:?}\n", left.count, left.demand, left.why);
         }
         text
-    }
-}
-
-impl Default for KubeWorld {
-    fn default() -> Self {
-        Self::new()
     }
 }
 
