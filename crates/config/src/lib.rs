@@ -46,6 +46,7 @@ mod slips;
 mod slurm;
 mod ssh;
 mod value;
+mod write;
 mod yaml;
 
 pub use configuration::*;
@@ -57,6 +58,7 @@ pub use manifests::{Manifest, load_manifests};
 pub use requirements::Selected;
 pub use shadow::shadow_store;
 pub use value::{Command, Environment, OrNever};
+pub use write::write_settings;
 
 use cursor::Cursor;
 use file::File;

@@ -19,7 +19,6 @@ mod read_only;
 pub mod tags;
 mod text;
 pub mod variables;
-pub mod yaml;
 
 pub use clock::now;
 pub use contract::{

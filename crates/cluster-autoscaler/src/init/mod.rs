@@ -7,11 +7,11 @@ mod settings;
 pub use crate::installation::objects;
 
 use crate::installation::Installation;
+use ostler_config::write_settings;
 use ostler_kube_client::convert::Converted;
 use ostler_kube_client::label_value;
 use ostler_kube_client::survey::Survey;
 use ostler_model::Access;
-use ostler_provider::yaml;
 use priorities::Priorities;
 use serde_json::{Map, Value, json};
 
@@ -87,9 +87,9 @@ pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted
     );
 
     let mut settings = String::from("workloads:\n  cluster:\n");
-    yaml::write(&mut settings, &workload, 4);
+    write_settings(&mut settings, &workload, 4);
     settings.push_str("providers:\n");
-    yaml::write(&mut settings, &json!({"aws": {"type": "aws", "region": region}}), 2);
+    write_settings(&mut settings, &json!({"aws": {"type": "aws", "region": region}}), 2);
     Ok(Converted::new(HEADER, &notes, &settings))
 }
 

@@ -4,12 +4,12 @@ mod apply;
 mod change;
 mod choices;
 mod events;
-mod flow;
 mod habits;
 mod quotes;
 mod timeline;
 mod write;
 
+pub use crate::write::flow;
 pub use apply::{Apply, Objects, app_name};
 pub use change::Change;
 pub use choices::{CallFault, Found, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault};
@@ -19,7 +19,6 @@ pub use events::{
     Reclaim, Refuse, RejectDrains, RemovePool, ReplaceHead, RequestResources, Restart, Silence, Speed,
     StoreTrouble, Tasks, When,
 };
-pub use flow::flow;
 pub use habits::Habits;
 pub use quotes::Quotes;
 pub use write::{write_resources, write_span, write_workload};

@@ -8,8 +8,9 @@ use crate::place::{MACHINE_DEPLOYMENT, MACHINE_SET, OPENSHIFT, Place};
 use crate::provider::ClusterApiConfig;
 use kube::api::{Api, DynamicObject};
 use kube::discovery;
+use ostler_config::write_settings;
 use ostler_kube_client::convert::{Converted, Invalid, duration, name, text};
-use ostler_provider::{ProviderError, yaml};
+use ostler_provider::ProviderError;
 use pool::Group;
 use serde_json::{Map, Value, json};
 
@@ -102,7 +103,7 @@ pub fn configuration(config: &ClusterApiConfig, objects: &[Value]) -> Result<Opt
         notes.push(kubeconfig_note(cluster(first).or(config.cluster.as_deref())));
     }
     let mut text = String::from("workloads:\n  cluster:\n");
-    yaml::write(&mut text, &workload, 4);
+    write_settings(&mut text, &workload, 4);
     let mut provider = json!({ "type": "cluster-api" });
     let settings = [
         ("namespace", config.namespace.clone()),
@@ -111,7 +112,7 @@ pub fn configuration(config: &ClusterApiConfig, objects: &[Value]) -> Result<Opt
     ];
     set(&mut provider, connection.into_iter().chain(settings));
     text.push_str("providers:\n");
-    yaml::write(&mut text, &json!({ "machines": provider }), 2);
+    write_settings(&mut text, &json!({ "machines": provider }), 2);
     Ok(Some(Converted::new(HEADER, &notes, &text)))
 }
 

@@ -15,10 +15,10 @@ pub use types::InstanceTypes;
 
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, DynamicObject, ListParams};
+use ostler_config::write_settings;
 use ostler_kube_client::convert::{self, Converted, Invalid, name, text};
 use ostler_kube_client::survey::Survey;
 use ostler_kube_client::{Connection, KubeError};
-use ostler_provider::yaml;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -133,7 +133,7 @@ pub fn configuration(
     pods.add_schedulers(&mut workload, &mut notes);
     notes.push("Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`".to_owned());
     let mut settings = String::from("workloads:\n  cluster:\n");
-    yaml::write(&mut settings, &workload, 4);
+    write_settings(&mut settings, &workload, 4);
     settings.push_str(&types::provider(types, are_built_in, &mut notes));
     Ok(Some(Converted::new(HEADER, &notes, &settings)))
 }

@@ -1,7 +1,7 @@
 //! What `--instance-types` says, and how the converted file gets at it.
 
 use ostler_catalogue::Prices;
-use ostler_provider::yaml;
+use ostler_config::write_settings;
 use serde_json::json;
 use std::sync::Arc;
 
@@ -76,7 +76,7 @@ pub(super) fn provider(types: Option<&InstanceTypes>, are_built_in: bool, notes:
         _ => {}
     }
     let mut text = String::from("providers:\n  karpenter:\n");
-    yaml::write(&mut text, &settings, 4);
+    write_settings(&mut text, &settings, 4);
     if let Some(table) = types.and_then(|types| types.copy.as_ref()) {
         text.push_str("    prices: |\n");
         let is_break =
