@@ -6,6 +6,10 @@
 pub struct Random(u64);
 
 impl Random {
+    pub fn new(seed: u64) -> Self {
+        Self(seed)
+    }
+
     /// The stream of a purpose under a seed.
     pub fn stream(seed: u64, purpose: &str) -> Self {
         // FNV-1a: spreads the names well enough to start the streams apart.
@@ -32,6 +36,10 @@ impl Random {
         low + self.next() % (high.saturating_sub(low) + 1)
     }
 
+    pub fn below(&mut self, bound: u64) -> u64 {
+        self.next() % bound
+    }
+
     /// True in `percent` of all cases.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.between(1, 100) <= percent
@@ -40,6 +48,11 @@ impl Random {
     /// One of several; the slice must not be empty.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
         &from[self.between(0, from.len() as u64 - 1) as usize]
+    }
+
+    /// Like [`pick`](Self::pick), but by value.
+    pub fn one_of<T: Copy>(&mut self, from: &[T]) -> T {
+        *self.pick(from)
     }
 }
 

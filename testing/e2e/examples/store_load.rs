@@ -2,7 +2,7 @@
 
 #![allow(clippy::print_stdout, reason = "its output is its result")]
 
-use ostler_e2e::Random;
+use ostler_e2e::{Random, seeded};
 use ostler_kube_client::Connection;
 use ostler_model::{InstanceId, Millis, Timestamp};
 use ostler_store::{Commit, JournalEntry, Store, Subject};
@@ -23,7 +23,7 @@ async fn main() {
     let lab = Lab::start().await;
     let connection = Connection::read_write(lab.kubeconfig());
     let open = || KubernetesStore::open(&connection, "default", "load", JOURNAL_ENTRIES).expect("it opens");
-    let (mut store, mut random, mut version) = (open(), Random::seeded(), 0);
+    let (mut store, mut random, mut version) = (open(), seeded(), 0);
     let term = store.acquire("load", Timestamp(0), Millis(0)).expect("it is free");
     let mut commit = |serials: std::ops::Range<u64>| {
         let (upserts, journal) = serials.map(|n| machine(n % machines, &mut random)).unzip();

@@ -1,6 +1,6 @@
 //! The `ostler` binary in front of real Rays, as its users run it: a cluster, a configuration, a program of Ray.
 //!
-//! Nothing of Ostler is linked in. What it does is seen from outside: its API, its commands, its log, the
+//! What Ostler does is seen from outside: its API, its commands, its log, the
 //! processes of the host, and what Ray's own programs say.
 
 mod binary;
@@ -19,5 +19,5 @@ pub use hosts::{Host, Hosts};
 pub use ostler::{Entry, Finished, Ostler};
 pub use picture::Picture;
 pub use queries::{Scheduler, WORKER, WORKERS_MAX};
-pub use random::Random;
+pub use random::{Random, seeded};
 pub use world::{Gate, Machine, World, alone, pools, step};

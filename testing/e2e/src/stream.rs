@@ -3,7 +3,7 @@
 //! Each worker connects to the scheduler, says its name, and stays connected for as long as it lives (`tools/polars/worker.py`). A query whose
 //! worker goes away has failed, and so has one that waits for five minutes.
 
-use crate::random::Random;
+use crate::random::seeded;
 use ostler_polars_scheduler::{Answer, Call, Scheduler, Settings};
 use ostler_testkit::polars::Client;
 use std::net::SocketAddr;
@@ -107,7 +107,7 @@ impl Stream {
     /// When each arrives, how many workers it needs, and for how long, in milliseconds.
     fn queries(self) -> Vec<(u64, u32, u64)> {
         let end = self.lasts.as_millis() as u64 * self.speed;
-        let mut random = Random::seeded();
+        let mut random = seeded();
         let mut queries = Vec::new();
 
         for begins in (0..end).step_by(PERIOD as usize) {

@@ -1,11 +1,14 @@
 //! Real clusters, mocks and clients for tests.
 
+mod dice;
 pub mod gcs;
 pub mod goals;
 pub mod kube;
 pub mod polars;
 pub mod ports;
 pub mod ray;
+
+pub use dice::Dice;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -10,21 +10,9 @@ use ostler_model::{
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::decide;
 use ostler_packing::ray::problem::{Decision, Machine, OfferingOption, Problem, Up};
+use ostler_testkit::Dice;
 
 const PROBLEMS: u64 = 3_000;
-
-/// A small generator of its own, so that a seed means the same problem for ever (Knuth's MMIX constants).
-pub(crate) struct Dice(pub(crate) u64);
-
-impl Dice {
-    pub(crate) fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % n
-    }
-    pub(crate) fn one_of<T: Copy>(&mut self, of: &[T]) -> T {
-        of[self.below(of.len() as u64) as usize]
-    }
-}
 
 pub(crate) fn resources(cpu: i64, gpu: i64) -> Resources {
     [("CPU", cpu), ("GPU", gpu)]

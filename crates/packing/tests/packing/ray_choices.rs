@@ -1,9 +1,10 @@
 //! Generated problems with priorities, GPUs and placement groups, decided by `ray` and by `ray-exact`.
 
-use crate::ray_brute::{Dice, resources};
+use crate::ray_brute::resources;
 use ostler_model::{Bundle, Gang, Offering, Pool, Price, Quantity, Shape, Strategy};
 use ostler_packing::ray::problem::{Decision, OfferingOption, Problem};
 use ostler_packing::{ray, ray_exact};
+use ostler_testkit::Dice;
 
 const PROBLEMS: u64 = 5_000;
 

@@ -1,7 +1,7 @@
 //! Problems that are known to fit, because they are made from a fleet: its machines are filled with tasks, bundles and a
 //! standing request, and the limits are what that fleet takes.
 
-use crate::ray_brute::{Dice, pool, resources};
+use crate::ray_brute::{pool, resources};
 use ostler_model::{
     Bundle, Floor, Gang, Millis, NodeKind, Offering, Price, Quantity, Resources, Shape, Strategy, Total,
 };
@@ -9,6 +9,7 @@ use ostler_packing::fleet::Stage;
 use ostler_packing::ray::decide;
 use ostler_packing::ray::problem::{Decision, Keep, Machine, Problem, Up};
 use ostler_packing::supply::Allowance;
+use ostler_testkit::Dice;
 
 const PROBLEMS: u64 = 2_000;
 

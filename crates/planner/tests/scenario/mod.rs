@@ -11,6 +11,7 @@ mod world;
 use expect_test::Expect;
 use ostler_model::{Millis, ScaleRequest};
 use ostler_planner::{Action, Plan, ScaleRefusal, Snapshot, TargetStatus, Vocabulary, plan};
+use ostler_testkit::Dice;
 use std::sync::Arc;
 
 /// Plans one snapshot.
@@ -171,28 +172,26 @@ fn bytes(plan: &Plan) -> String {
 /// The same snapshot with every list in another order, but those whose order is said to matter: the pools', and
 /// for Ray's own decisions the demand's.
 fn shuffled(snapshot: &Snapshot, seed: u64) -> Snapshot {
-    let mut draw = seed;
+    let mut dice = Dice(seed);
     let mut snapshot = snapshot.clone();
-    shuffle(&mut snapshot.instances, &mut draw);
-    shuffle(&mut snapshot.reports, &mut draw);
+    shuffle(&mut snapshot.instances, &mut dice);
+    shuffle(&mut snapshot.reports, &mut dice);
     for look in snapshot.listings.values_mut() {
-        look.result.iter_mut().for_each(|machines| shuffle(machines, &mut draw));
+        look.result.iter_mut().for_each(|machines| shuffle(machines, &mut dice));
     }
     if let Some(Ok(state)) = snapshot.state.as_mut().map(|look| &mut look.result) {
-        shuffle(Arc::make_mut(&mut state.nodes).as_mut_slice(), &mut draw);
+        shuffle(Arc::make_mut(&mut state.nodes).as_mut_slice(), &mut dice);
         if !snapshot.policy.is_ray_exact() {
-            shuffle(&mut state.demand.tasks, &mut draw);
-            shuffle(&mut state.demand.gangs, &mut draw);
+            shuffle(&mut state.demand.tasks, &mut dice);
+            shuffle(&mut state.demand.gangs, &mut dice);
         }
-        shuffle(&mut state.skipped, &mut draw);
+        shuffle(&mut state.skipped, &mut dice);
     }
     snapshot
 }
 
-/// Fisher and Yates, on the multiplier of Knuth's MMIX.
-fn shuffle<T>(list: &mut [T], draw: &mut u64) {
+fn shuffle<T>(list: &mut [T], dice: &mut Dice) {
     for n in (1..list.len()).rev() {
-        *draw = draw.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        list.swap(n, (*draw >> 33) as usize % (n + 1));
+        list.swap(n, dice.below(n as u64 + 1) as usize);
     }
 }

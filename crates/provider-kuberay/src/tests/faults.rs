@@ -5,25 +5,16 @@ use super::contract::{open, spec};
 use super::rules::Callers;
 use ostler_model::{FailureClass, LaunchToken, Millis};
 use ostler_provider::Provider;
+use ostler_testkit::Dice;
 use serde_json::json;
 use std::collections::BTreeSet;
-
-/// Small, and the same on every machine.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % n
-    }
-}
 
 /// Ostler is killed between any two requests and repeats what its records say; the operator comes and goes; workers fail. In the end,
 /// there is exactly one pod for each machine that is wanted.
 #[test]
 fn nothing_is_leaked_or_duplicated() {
     for seed in 0..500 {
-        let mut random = Random(seed);
+        let mut random = Dice(seed);
         let hosts = if seed % 5 == 0 { 2 } else { 1 };
         let world = World::new(&[("a", json!({"numOfHosts": hosts})), ("b", json!({"minReplicas": 1}))]);
         world.objects().cluster["spec"]["enableInTreeAutoscaling"] = json!(seed % 2 == 0);

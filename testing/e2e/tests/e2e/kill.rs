@@ -1,6 +1,6 @@
 //! Ostler is killed again and again at random moments, while the cluster grows and shrinks.
 
-use ostler_e2e::{Gate, Random, World, alone, pools, step};
+use ostler_e2e::{Gate, World, alone, pools, seeded, step};
 use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,8 +22,8 @@ fn eight_kills_leave_an_oldest_ray_right() {
 }
 
 fn killed(version: &str, kills: u32) {
-    let mut random = Random::seeded();
-    step(&format!("a head of Ray {version}; {kills} kills with {random}"));
+    let mut random = seeded();
+    step(&format!("a head of Ray {version}; {kills} kills"));
     let cluster = Cluster::start(Options::of(version));
     let yaml = pools(
         &cluster,

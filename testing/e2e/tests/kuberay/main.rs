@@ -9,7 +9,7 @@ mod page;
 mod rig;
 mod service;
 
-use ostler_e2e::Random;
+use ostler_e2e::seeded;
 use ostler_testkit::kube::wait_until;
 use rig::{IMAGE, PATIENCE, Rig};
 use serde_json::json;
@@ -86,10 +86,8 @@ async fn workers_come_and_go_with_the_work() {
 }
 
 /// `kill -9` of Ostler, now and at a random moment after that.
-#[allow(clippy::print_stdout, reason = "a test that fails shows its seed")]
 async fn crash(rig: &Rig) {
-    let mut random = Random::seeded();
-    println!("kills with {random}");
+    let mut random = seeded();
     for life in [0, random.below(4000)] {
         tokio::time::sleep(Duration::from_millis(life)).await;
         wait_until("Ostler to run", PATIENCE, async || {

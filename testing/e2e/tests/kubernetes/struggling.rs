@@ -6,7 +6,7 @@ use crate::watch::Seen;
 use crate::world::World;
 use axum::extract::Request;
 use kube::ResourceExt;
-use ostler_e2e::Random;
+use ostler_e2e::{Random, seeded};
 use serde_json::json;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -15,16 +15,12 @@ const FAULTS: usize = 4;
 const NODES_MAX: u32 = 4;
 const RESUMES_WITHIN: Duration = Duration::from_secs(120);
 
-fn pick<T: Copy>(random: &mut Random, choices: &[T]) -> T {
-    choices[random.below(choices.len() as u64) as usize]
-}
-
 fn random_fault(random: &mut Random) -> Fault {
     use Symptom::{Forbidden, Hang, LostAnswer, SlowThrottling};
     Fault {
-        symptom: pick(random, &[SlowThrottling, Hang, LostAnswer, Forbidden]),
-        path: pick(random, &["/", "/pods", "/nodes", "/poddisruptionbudgets", "/eviction"]),
-        expires_watches: pick(random, &[false, true]),
+        symptom: random.one_of(&[SlowThrottling, Hang, LostAnswer, Forbidden]),
+        path: random.one_of(&["/", "/pods", "/nodes", "/poddisruptionbudgets", "/eviction"]),
+        expires_watches: random.one_of(&[false, true]),
     }
 }
 
@@ -65,7 +61,7 @@ async fn nor_does_a_third_series_of_faults() {
 }
 
 async fn struggle(series: usize) {
-    let mut random = Random::seeded();
+    let mut random = seeded();
     // Each series takes another stretch of the seed's numbers.
     for _ in 0..100 * series {
         random.below(2);
@@ -91,14 +87,14 @@ async fn struggle(series: usize) {
 
         let fault = random_fault(&mut random);
         switch.send_replace(Some(fault));
-        let lasts = Duration::from_secs(pick(&mut random, &[3, 8, 20]));
-        world.throughout(lasts, &format!("{random}: unharmed by {fault:?}"), is_unharmed).await;
+        let lasts = Duration::from_secs(random.one_of(&[3, 8, 20]));
+        world.throughout(lasts, &format!("unharmed by {fault:?}"), is_unharmed).await;
         switch.send_replace(None);
     }
 
     let healed = Instant::now();
     while world.see(|seen| seen.pool("general").len()) < NODES_MAX as usize {
-        assert!(healed.elapsed() < RESUMES_WITHIN, "{random}: no scale-up\n{}", world.report());
+        assert!(healed.elapsed() < RESUMES_WITHIN, "no scale-up\n{}", world.report());
         world.throughout(Duration::from_secs(2), "unharmed", is_unharmed).await;
     }
 
@@ -106,7 +102,7 @@ async fn struggle(series: usize) {
     let emptied = Instant::now();
     world.scale("ballast", 0).await;
     while world.see(|seen| seen.nodes.len()) > 1 {
-        assert!(emptied.elapsed() < RESUMES_WITHIN, "{random}: nodes are left\n{}", world.report());
+        assert!(emptied.elapsed() < RESUMES_WITHIN, "nodes are left\n{}", world.report());
         world.throughout(Duration::from_secs(2), "unharmed", is_unharmed).await;
     }
     world.finish(&[]).await;

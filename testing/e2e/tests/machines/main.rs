@@ -19,14 +19,12 @@ mod rule;
 mod shell;
 
 use ostler::Ostler;
-use ostler_e2e::Random;
+use ostler_e2e::seeded;
 use std::time::Duration;
 
 /// `kill -9` now and at three random moments after that, with a restart each time.
-#[allow(clippy::print_stdout, reason = "a test that fails shows its seed")]
 async fn crash(ostler: &mut Ostler) {
-    let mut random = Random::seeded();
-    println!("kills with {random}");
+    let mut random = seeded();
     for life in [0, random.below(400), random.below(1000), random.below(2500)] {
         tokio::time::sleep(Duration::from_millis(life)).await;
         ostler.kill();

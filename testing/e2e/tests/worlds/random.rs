@@ -1,6 +1,7 @@
 //! Random worlds: pools, nodes that are there, and pods that ask for all that a filter looks at. Values are few, so
 //! that they meet often.
 
+use ostler_e2e::Random;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -55,51 +56,30 @@ impl Pool {
     }
 }
 
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
+/// A part of them, one at least.
+fn some<'t>(random: &mut Random, of: &[&'t str]) -> Vec<&'t str> {
+    let mut chosen: Vec<&str> = of.iter().copied().filter(|_| random.chance(40)).collect();
+    if chosen.is_empty() {
+        chosen.push(random.one_of(of));
     }
-    fn below(&mut self, n: usize) -> usize {
-        (self.next() % n as u64) as usize
-    }
-    fn chance(&mut self, percent: usize) -> bool {
-        self.below(100) < percent
-    }
-    fn pick<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.below(of.len())].clone()
-    }
-    /// A part of them, one at least.
-    fn some<'t>(&mut self, of: &[&'t str]) -> Vec<&'t str> {
-        let mut chosen: Vec<&str> = of.iter().copied().filter(|_| self.chance(40)).collect();
-        if chosen.is_empty() {
-            chosen.push(self.pick(of));
-        }
-        chosen
-    }
+    chosen
 }
 
 impl World {
     /// The world of this seed.
     pub(crate) fn of(seed: u64) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut world = Self { seed, ..Self::default() };
-        for n in 0..random.pick(&[2, 3, 3, 4]) {
+        for n in 0..random.one_of(&[2, 3, 3, 4]) {
             let pool = world.pool(&mut random, n);
             world.pools.push(pool);
         }
         world.nodes.push((control_plane(seed), None));
-        for n in 0..random.below(5) {
+        for n in 0..random.below(5) as usize {
             let (node, pool) = world.there(&mut random, n);
             world.nodes.push((node, pool));
         }
-        for n in 0..random.pick(&[3, 4, 5, 6, 8]) {
+        for n in 0..random.one_of(&[3, 4, 5, 6, 8]) {
             world.group(&mut random, n);
         }
         world
@@ -107,17 +87,17 @@ impl World {
 
     fn pool(&self, random: &mut Random, n: usize) -> Pool {
         let name = format!("w{}-p{n}", self.seed);
-        let cpu = random.pick(&[2_u64, 4, 4, 8]);
-        let memory = cpu * random.pick(&[2, 4, 4]);
+        let cpu = random.one_of(&[2_u64, 4, 4, 8]);
+        let memory = cpu * random.one_of(&[2, 4, 4]);
         let mut amounts = json!({
             "cpu": cpu.to_string(), "memory": format!("{memory}Gi"), "ephemeral-storage": "50Gi",
-            "pods": random.pick(&["4", "8", "110", "110"]),
+            "pods": random.one_of(&["4", "8", "110", "110"]),
         });
         if random.chance(20) {
             amounts["example.com/gpu"] = "2".into();
         }
         let mut labels = json!({"world": self.seed.to_string(), POOL: name});
-        let choices: [(&str, usize, &[&str]); 4] = [
+        let choices: [(&str, u64, &[&str]); 4] = [
             (ZONE, 90, &["a", "b", "c"]),
             ("tier", 70, &["gold", "silver"]),
             ("gen", 60, &["1", "2", "5"]),
@@ -125,14 +105,14 @@ impl World {
         ];
         for (key, percent, values) in choices {
             if random.chance(percent) {
-                labels[key] = random.pick(values).into();
+                labels[key] = random.one_of(values).into();
             }
         }
         let taints = if random.chance(25) { vec![taint(random)] } else { vec![] };
         Pool {
-            max: random.pick(&[3, 8, 16, 16, 16]),
+            max: random.one_of(&[3, 8, 16, 16, 16]),
             group_max: random.chance(10).then_some(8),
-            price: cpu * random.pick(&[80, 100, 100, 130]) + memory * 5,
+            price: cpu * random.one_of(&[80, 100, 100, 130]) + memory * 5,
             node: node(labels, &taints, amounts),
             name,
         }
@@ -141,7 +121,7 @@ impl World {
     /// A node that is there: one of a pool, or somebody else's; now and then with a mark of its own.
     fn there(&self, random: &mut Random, n: usize) -> (Value, Option<usize>) {
         let name = format!("w{}-old{n}", self.seed);
-        let place = random.below(self.pools.len());
+        let place = random.below(self.pools.len() as u64) as usize;
         let mut node = self.pools[place].node(&name);
         let used = self.nodes.iter().filter(|(_, pool)| *pool == Some(place)).count();
         let ours = random.chance(70) && used < self.pools[place].max as usize;
@@ -165,19 +145,20 @@ impl World {
     /// Equal pods.
     fn group(&mut self, random: &mut Random, n: usize) {
         let room = PODS_MAX.saturating_sub(self.pods.len());
-        let count = random.pick(&[1, 2, 3, 4, 6, 8, 10, 12]).min(room);
-        let (space, _) = random.pick(&SPACES);
-        let mut labels = json!({"app": random.pick(&["web", "db", "job"]), "rev": random.pick(&["1", "2"])});
+        let count = random.one_of(&[1, 2, 3, 4, 6, 8, 10, 12]).min(room);
+        let (space, _) = random.one_of(&SPACES);
+        let mut labels =
+            json!({"app": random.one_of(&["web", "db", "job"]), "rev": random.one_of(&["1", "2"])});
         if random.chance(30) {
-            labels["tier"] = random.pick(&["gold", "silver"]).into();
+            labels["tier"] = random.one_of(&["gold", "silver"]).into();
         }
         let mut spec = containers(random);
         spec["nodeSelector"] = json!({"world": self.seed.to_string()});
         spec["terminationGracePeriodSeconds"] = 0.into();
         if random.chance(12) {
-            spec["priorityClassName"] = random.pick(&CLASSES).0.into();
+            spec["priorityClassName"] = random.one_of(&CLASSES).0.into();
         }
-        let asks: [(usize, Ask); 7] = [
+        let asks: [(u64, Ask); 7] = [
             (14, selector),
             (18, node_affinity),
             (55, tolerations),
@@ -230,8 +211,8 @@ fn node(labels: Value, taints: &[Value], amounts: Value) -> Value {
 
 fn taint(random: &mut Random) -> Value {
     json!({
-        "key": random.pick(&["dedicated", "level"]), "value": random.pick(&["a", "b"]),
-        "effect": random.pick(&["NoSchedule", "NoSchedule", "NoExecute", "PreferNoSchedule"]),
+        "key": random.one_of(&["dedicated", "level"]), "value": random.one_of(&["a", "b"]),
+        "effect": random.one_of(&["NoSchedule", "NoSchedule", "NoExecute", "PreferNoSchedule"]),
     })
 }
 
@@ -241,13 +222,13 @@ fn containers(random: &mut Random) -> Value {
         if random.chance(80) {
             let cpu: &[&str] =
                 if big { &["100m", "500m", "1", "1500m", "2", "3"] } else { &["100m", "250m"] };
-            list.insert("cpu".into(), random.pick(cpu).into());
+            list.insert("cpu".into(), random.one_of(cpu).into());
         }
         if random.chance(70) {
-            list.insert("memory".into(), random.pick(&["64Mi", "512Mi", "1Gi", "3000M"]).into());
+            list.insert("memory".into(), random.one_of(&["64Mi", "512Mi", "1Gi", "3000M"]).into());
         }
         if random.chance(8) {
-            list.insert("ephemeral-storage".into(), random.pick(&["1Gi", "20Gi"]).into());
+            list.insert("ephemeral-storage".into(), random.one_of(&["1Gi", "20Gi"]).into());
         }
         json!(list)
     };
@@ -276,8 +257,8 @@ fn containers(random: &mut Random) -> Value {
 
 fn selector(random: &mut Random, spec: &mut Value, _: &Value) {
     let (key, values): (&str, &[&str]) =
-        random.pick(&[(ZONE, &["a", "b", "c"][..]), ("tier", &["gold", "silver"][..])]);
-    spec["nodeSelector"][key] = random.pick(values).into();
+        random.one_of(&[(ZONE, &["a", "b", "c"][..]), ("tier", &["gold", "silver"][..])]);
+    spec["nodeSelector"][key] = random.one_of(values).into();
 }
 
 fn requirement(random: &mut Random) -> Value {
@@ -287,24 +268,24 @@ fn requirement(random: &mut Random) -> Value {
         ("gen", &["1", "2", "5"]),
         ("rack", &["1", "2"]),
     ];
-    let (key, values) = random.pick(&keys);
+    let (key, values) = random.one_of(&keys);
     if key == "gen" && random.chance(60) {
-        let operator = random.pick(&["Gt", "Lt"]);
-        return json!({"key": key, "operator": operator, "values": [random.pick(&["0", "1", "2", "5"])]});
+        let operator = random.one_of(&["Gt", "Lt"]);
+        return json!({"key": key, "operator": operator, "values": [random.one_of(&["0", "1", "2", "5"])]});
     }
     match random.below(8) {
         0 => json!({"key": key, "operator": "Exists"}),
         1 => json!({"key": key, "operator": "DoesNotExist"}),
-        2 | 3 => json!({"key": key, "operator": "NotIn", "values": random.some(values)}),
-        _ => json!({"key": key, "operator": "In", "values": random.some(values)}),
+        2 | 3 => json!({"key": key, "operator": "NotIn", "values": some(random, values)}),
+        _ => json!({"key": key, "operator": "In", "values": some(random, values)}),
     }
 }
 
 fn node_affinity(random: &mut Random, spec: &mut Value, _: &Value) {
-    let terms = random.pick(&[1, 1, 2]);
+    let terms = random.one_of(&[1, 1, 2]);
     let terms: Vec<Value> = (0..terms)
         .map(|_| {
-            let count = random.pick(&[1, 1, 2]);
+            let count = random.one_of(&[1, 1, 2]);
             json!({"matchExpressions": (0..count).map(|_| requirement(random)).collect::<Vec<_>>()})
         })
         .collect();
@@ -313,19 +294,19 @@ fn node_affinity(random: &mut Random, spec: &mut Value, _: &Value) {
 }
 
 fn tolerations(random: &mut Random, spec: &mut Value, _: &Value) {
-    let all: Vec<Value> = (0..random.pick(&[1, 2]))
+    let all: Vec<Value> = (0..random.one_of(&[1, 2]))
         .map(|_| {
             let mut one = match random.below(5) {
                 0 => json!({"operator": "Exists"}),
                 1 => json!({"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}),
-                2 => json!({"key": random.pick(&["dedicated", "level"]), "operator": "Exists"}),
+                2 => json!({"key": random.one_of(&["dedicated", "level"]), "operator": "Exists"}),
                 _ => json!({
-                    "key": random.pick(&["dedicated", "level"]), "operator": "Equal",
-                    "value": random.pick(&["a", "b"]),
+                    "key": random.one_of(&["dedicated", "level"]), "operator": "Equal",
+                    "value": random.one_of(&["a", "b"]),
                 }),
             };
             if random.chance(25) {
-                one["effect"] = random.pick(&["NoSchedule", "NoExecute"]).into();
+                one["effect"] = random.one_of(&["NoSchedule", "NoExecute"]).into();
             }
             one
         })
@@ -334,14 +315,14 @@ fn tolerations(random: &mut Random, spec: &mut Value, _: &Value) {
 }
 
 fn ports(random: &mut Random, spec: &mut Value, _: &Value) {
-    let ports: Vec<Value> = (0..random.pick(&[1, 1, 2]))
+    let ports: Vec<Value> = (0..random.one_of(&[1, 1, 2]))
         .map(|n| {
             let mut port = json!({
-                "containerPort": 80 + n, "hostPort": random.pick(&[8080, 8080, 8081]) + 10 * n,
-                "protocol": random.pick(&["TCP", "TCP", "UDP"]),
+                "containerPort": 80 + n, "hostPort": random.one_of(&[8080, 8080, 8081]) + 10 * n,
+                "protocol": random.one_of(&["TCP", "TCP", "UDP"]),
             });
             if random.chance(30) {
-                port["hostIP"] = random.pick(&["0.0.0.0", "10.0.0.1", "10.0.0.2"]).into();
+                port["hostIP"] = random.one_of(&["0.0.0.0", "10.0.0.1", "10.0.0.2"]).into();
             }
             port
         })
@@ -352,10 +333,10 @@ fn ports(random: &mut Random, spec: &mut Value, _: &Value) {
 /// Often means the pod itself.
 fn label_selector(random: &mut Random, labels: &Value) -> Value {
     let app =
-        if random.chance(70) { labels["app"].clone() } else { random.pick(&["web", "db", "job"]).into() };
+        if random.chance(70) { labels["app"].clone() } else { random.one_of(&["web", "db", "job"]).into() };
     let mut selector = json!({"matchLabels": {"app": app}});
     if random.chance(20) {
-        let operator = random.pick(&["In", "NotIn", "Exists", "DoesNotExist"]);
+        let operator = random.one_of(&["In", "NotIn", "Exists", "DoesNotExist"]);
         let mut term = json!({"key": "tier", "operator": operator});
         if operator.ends_with("In") {
             term["values"] = json!(["gold"]);
@@ -366,7 +347,7 @@ fn label_selector(random: &mut Random, labels: &Value) -> Value {
 }
 
 fn topology(random: &mut Random) -> &'static str {
-    random.pick(&[ZONE, HOST, HOST, "rack"])
+    random.one_of(&[ZONE, HOST, HOST, "rack"])
 }
 
 fn spread(random: &mut Random, spec: &mut Value, labels: &Value) {
@@ -381,15 +362,15 @@ fn spread(random: &mut Random, spec: &mut Value, labels: &Value) {
 
 fn constraint(random: &mut Random, labels: &Value, key: &str) -> Value {
     let mut one = json!({
-        "topologyKey": key, "maxSkew": random.pick(&[1, 1, 2]), "labelSelector": label_selector(random, labels),
+        "topologyKey": key, "maxSkew": random.one_of(&[1, 1, 2]), "labelSelector": label_selector(random, labels),
         "whenUnsatisfiable": if random.chance(10) { "ScheduleAnyway" } else { "DoNotSchedule" },
     });
     if one["whenUnsatisfiable"] == "DoNotSchedule" && random.chance(25) {
-        one["minDomains"] = random.pick(&[1, 2, 3]).into();
+        one["minDomains"] = random.one_of(&[1, 2, 3]).into();
     }
     for (name, percent) in [("nodeAffinityPolicy", 30), ("nodeTaintsPolicy", 40)] {
         if random.chance(percent) {
-            one[name] = random.pick(&["Honor", "Honor", "Ignore"]).into();
+            one[name] = random.one_of(&["Honor", "Honor", "Ignore"]).into();
         }
     }
     if random.chance(25) {
@@ -401,17 +382,17 @@ fn constraint(random: &mut Random, labels: &Value, key: &str) -> Value {
 fn pod_term(random: &mut Random, labels: &Value) -> Value {
     let mut term = json!({"topologyKey": topology(random), "labelSelector": label_selector(random, labels)});
     if random.chance(20) {
-        term["namespaces"] = json!([random.pick(&SPACES).0]);
+        term["namespaces"] = json!([random.one_of(&SPACES).0]);
     }
     if random.chance(25) {
         term["namespaceSelector"] = match random.below(3) {
             0 => json!({}),
-            1 => json!({"matchLabels": {"team": random.pick(&["x", "y"])}}),
+            1 => json!({"matchLabels": {"team": random.one_of(&["x", "y"])}}),
             _ => json!({"matchExpressions": [{"key": "team", "operator": "Exists"}]}),
         };
     }
     if random.chance(20) {
-        let field = random.pick(&["matchLabelKeys", "mismatchLabelKeys"]);
+        let field = random.one_of(&["matchLabelKeys", "mismatchLabelKeys"]);
         term[field] = json!(["rev"]);
     }
     term

@@ -2,6 +2,7 @@
 
 use super::world::World;
 use ostler_packing::pods::decide;
+use ostler_testkit::Dice;
 use std::fmt::Write;
 
 /// Worlds that are tried; each is another, and they are the same on every run.
@@ -17,31 +18,15 @@ struct Tiny {
     pods: Vec<(u64, u64)>,
 }
 
-/// A row of numbers that looks random.
-pub(crate) struct Dice(u64);
-
-impl Dice {
-    /// Another row for each seed.
-    pub(crate) fn of(seed: u64) -> Self {
-        Self(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15))
-    }
-
-    /// The next number.
-    pub(crate) fn roll(&mut self, below: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % below
-    }
-}
-
 impl Tiny {
     fn of(seed: u64) -> Self {
         let mut dice = Dice::of(seed);
         let kind = |dice: &mut Dice| {
-            let (cpu, mem) = (1 + dice.roll(8), 1 + dice.roll(16));
-            (cpu, mem, 1 + cpu * 3 + mem + dice.roll(6), 1 + dice.roll(4))
+            let (cpu, mem) = (1 + dice.below(8), 1 + dice.below(16));
+            (cpu, mem, 1 + cpu * 3 + mem + dice.below(6), 1 + dice.below(4))
         };
-        let kinds = (0..1 + dice.roll(3)).map(|_| kind(&mut dice)).collect();
-        let pods = (0..1 + dice.roll(6)).map(|_| (1 + dice.roll(4), 1 + dice.roll(8))).collect();
+        let kinds = (0..1 + dice.below(3)).map(|_| kind(&mut dice)).collect();
+        let pods = (0..1 + dice.below(6)).map(|_| (1 + dice.below(4), 1 + dice.below(8))).collect();
         Self { kinds, pods }
     }
 

@@ -6,15 +6,13 @@ use expect_test::expect;
 use ostler_model::{Millis, Price};
 use ostler_packing::pods::decide;
 use ostler_packing::quote::{Caveat, Quote};
+use ostler_testkit::Dice;
 use std::fmt::Write;
 
 /// Six pools, some of them scarce, and `apps` apps of up to `pods` pods.
 fn market(seed: u64, apps: u64, pods: u64) -> World {
-    let mut state = seed;
-    let mut roll = |sides: u64| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (state >> 33) % sides
-    };
+    let mut dice = Dice(seed);
+    let mut roll = |sides| dice.below(sides);
     let mut text = String::from("pool plenty cpu=16 mem=64 price=0.95\n");
     for n in 0..5 {
         let (cpu, gib) = (4 << roll(3), 2 << roll(3));

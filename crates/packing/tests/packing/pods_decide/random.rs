@@ -1,12 +1,12 @@
 //! Random worlds with everything that a pod and a node may have: every decision keeps the laws. What breaks one is made
 //! as small as it can be before it is shown.
 
-use super::brute::Dice;
 use super::laws;
 use super::world::World;
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::decide;
 use ostler_packing::pods::ledger::Ledger;
+use ostler_testkit::Dice;
 use std::fmt::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -119,23 +119,19 @@ pub(crate) fn world(seed: u64) -> Vec<String> {
     lines
 }
 
-fn one<'t>(dice: &mut Dice, of: &[&'t str]) -> &'t str {
-    of[dice.roll(of.len() as u64) as usize]
-}
-
 /// Says the words once in `of`.
 fn at_times(dice: &mut Dice, line: &mut String, of: u64, words: impl FnOnce(&mut Dice) -> String) {
-    if dice.roll(of) == 0 {
+    if dice.below(of) == 0 {
         let words = words(dice);
         write!(line, " {words}").unwrap();
     }
 }
 
 fn policy(dice: &mut Dice, lines: &mut Vec<String>) {
-    let expander = one(dice, &["cost", "cost", "cost", "least-waste", "priority", "most-pods"]);
+    let expander = dice.one_of(&["cost", "cost", "cost", "least-waste", "priority", "most-pods"]);
     let mut line = format!("policy expander={expander}");
-    at_times(dice, &mut line, 8, |dice| format!("max={}", 1 + dice.roll(8)));
-    at_times(dice, &mut line, 8, |dice| format!("drains={}", 1 + dice.roll(2)));
+    at_times(dice, &mut line, 8, |dice| format!("max={}", 1 + dice.below(8)));
+    at_times(dice, &mut line, 8, |dice| format!("drains={}", 1 + dice.below(2)));
     at_times(dice, &mut line, 8, |_| "strict".into());
     at_times(dice, &mut line, 8, |_| "no-consolidation".into());
     at_times(dice, &mut line, 8, |_| "newpods=30".into());
@@ -145,18 +141,18 @@ fn policy(dice: &mut Dice, lines: &mut Vec<String>) {
 }
 
 fn pools(dice: &mut Dice, lines: &mut Vec<String>) -> u64 {
-    let count = 1 + dice.roll(4);
+    let count = 1 + dice.below(4);
     for n in 0..count {
-        let cpu = one(dice, &["1", "2", "4", "4", "8"]);
-        let mut line = format!("pool p{n} cpu={cpu} mem={}", one(dice, &["4", "8", "16", "15.9"]));
-        write!(line, " price=0.{} zone={}", 1 + dice.roll(9), one(dice, &["a", "b", "c"])).unwrap();
-        write!(line, " max={}", one(dice, &["1", "2", "5", "50", "50"])).unwrap();
+        let cpu = dice.one_of(&["1", "2", "4", "4", "8"]);
+        let mut line = format!("pool p{n} cpu={cpu} mem={}", dice.one_of(&["4", "8", "16", "15.9"]));
+        write!(line, " price=0.{} zone={}", 1 + dice.below(9), dice.one_of(&["a", "b", "c"])).unwrap();
+        write!(line, " max={}", dice.one_of(&["1", "2", "5", "50", "50"])).unwrap();
         at_times(dice, &mut line, 8, |_| "min=1".into());
-        at_times(dice, &mut line, 5, |dice| format!("taint={}", one(dice, &["x", "y"])));
+        at_times(dice, &mut line, 5, |dice| format!("taint={}", dice.one_of(&["x", "y"])));
         at_times(dice, &mut line, 6, |_| "pods=3".into());
         at_times(dice, &mut line, 6, |_| "volumes.ebs=2".into());
         at_times(dice, &mut line, 6, |_| "gpu=1".into());
-        at_times(dice, &mut line, 6, |dice| format!("priority={}", dice.roll(3)));
+        at_times(dice, &mut line, 6, |dice| format!("priority={}", dice.below(3)));
         at_times(dice, &mut line, 12, |_| "closed".into());
         at_times(dice, &mut line, 12, |_| "doubtful".into());
         at_times(dice, &mut line, 6, |_| "group=g groupmax=3".into());
@@ -167,92 +163,89 @@ fn pools(dice: &mut Dice, lines: &mut Vec<String>) -> u64 {
 }
 
 fn nodes(dice: &mut Dice, pools: u64, lines: &mut Vec<String>) {
-    for n in 0..dice.roll(8) {
-        let mut line = format!("node n{n} p{}", dice.roll(pools));
-        let more = one(
-            dice,
-            &[
-                " leaving=underused",
-                " leaving=max_per_pool",
-                " outdated",
-                " failed",
-                " notready=5000",
-                "",
-                "",
-                "",
-                "",
-                "",
-                "",
-                "",
-                " coming",
-                " booting",
-                " cordoned",
-                " held",
-                " notready=30",
-                " ending",
-            ],
-        );
+    for n in 0..dice.below(8) {
+        let mut line = format!("node n{n} p{}", dice.below(pools));
+        let more = dice.one_of(&[
+            " leaving=underused",
+            " leaving=max_per_pool",
+            " outdated",
+            " failed",
+            " notready=5000",
+            "",
+            "",
+            "",
+            "",
+            "",
+            "",
+            "",
+            " coming",
+            " booting",
+            " cordoned",
+            " held",
+            " notready=30",
+            " ending",
+        ]);
         line += more;
-        at_times(dice, &mut line, 4, |dice| format!("unneeded={}", dice.roll(100)));
+        at_times(dice, &mut line, 4, |dice| format!("unneeded={}", dice.below(100)));
         lines.push(line);
     }
-    if dice.roll(4) == 0 {
-        lines.push(format!("foreign f0 cpu=4 mem=8 zone={}", one(dice, &["a", "b"])));
+    if dice.below(4) == 0 {
+        lines.push(format!("foreign f0 cpu=4 mem=8 zone={}", dice.one_of(&["a", "b"])));
     }
 }
 
 fn extras(dice: &mut Dice, pools: u64, lines: &mut Vec<String>) {
-    if dice.roll(3) == 0 {
-        let mut line = format!("daemon d0 cpu=0.{} mem=0.1", dice.roll(6));
+    if dice.below(3) == 0 {
+        let mut line = format!("daemon d0 cpu=0.{} mem=0.1", dice.below(6));
         at_times(dice, &mut line, 2, |_| "tolerate-all".into());
         at_times(dice, &mut line, 4, |_| "select.pool=p0".into());
         lines.push(line);
     }
-    if dice.roll(6) == 0 {
-        lines.push(format!("headroom {} cpu=1 mem=1", 1 + dice.roll(3)));
+    if dice.below(6) == 0 {
+        lines.push(format!("headroom {} cpu=1 mem=1", 1 + dice.below(3)));
     }
-    if dice.roll(6) == 0 {
-        lines.push(format!("headroom 1 pool=p{} cpu=1 mem=1", dice.roll(pools)));
+    if dice.below(6) == 0 {
+        lines.push(format!("headroom 1 pool=p{} cpu=1 mem=1", dice.below(pools)));
     }
 }
 
 /// Lines without the word at the front: `app words`, one for each pod.
 fn pods(dice: &mut Dice) -> Vec<String> {
     let mut pods = Vec::new();
-    for app in 0..1 + dice.roll(6) {
-        let cpu = one(dice, &["0", "0.1", "0.5", "0.5", "1", "1", "2", "3", "9"]);
-        let mut line = format!("a{app} cpu={cpu} mem={}", one(dice, &["0", "0.5", "1", "2", "4"]));
-        at_times(dice, &mut line, 6, |dice| format!("spread=zone:{}", 1 + dice.roll(2)));
+    for app in 0..1 + dice.below(6) {
+        let cpu = dice.one_of(&["0", "0.1", "0.5", "0.5", "1", "1", "2", "3", "9"]);
+        let mut line = format!("a{app} cpu={cpu} mem={}", dice.one_of(&["0", "0.5", "1", "2", "4"]));
+        at_times(dice, &mut line, 6, |dice| format!("spread=zone:{}", 1 + dice.below(2)));
         // Evenly over hosts and all on one is too much to ask.
-        match dice.roll(12) {
-            0 | 1 => write!(line, " spread=host:{}", 1 + dice.roll(2)).unwrap(),
+        match dice.below(12) {
+            0 | 1 => write!(line, " spread=host:{}", 1 + dice.below(2)).unwrap(),
             2 => line += " together=host",
             _ => {}
         }
         at_times(dice, &mut line, 20, |_| "spread=zone:1:3".into());
         at_times(dice, &mut line, 8, |_| "apart=host".into());
-        at_times(dice, &mut line, 12, |dice| format!("apart=zone:a{}", dice.roll(6)));
+        at_times(dice, &mut line, 12, |dice| format!("apart=zone:a{}", dice.below(6)));
         at_times(dice, &mut line, 12, |_| "together=zone".into());
-        at_times(dice, &mut line, 12, |dice| format!("together=zone:a{}", dice.roll(6)));
-        at_times(dice, &mut line, 6, |dice| format!("tolerate={}", one(dice, &["x", "y"])));
+        at_times(dice, &mut line, 12, |dice| format!("together=zone:a{}", dice.below(6)));
+        at_times(dice, &mut line, 6, |dice| format!("tolerate={}", dice.one_of(&["x", "y"])));
         at_times(dice, &mut line, 16, |_| "tolerate-all".into());
-        at_times(dice, &mut line, 8, |dice| format!("select.pool=p{}", dice.roll(4)));
-        at_times(dice, &mut line, 10, |dice| format!("select.zone={}", one(dice, &["a", "b"])));
+        at_times(dice, &mut line, 8, |dice| format!("select.pool=p{}", dice.below(4)));
+        at_times(dice, &mut line, 10, |dice| format!("select.zone={}", dice.one_of(&["a", "b"])));
         at_times(dice, &mut line, 12, |_| "port=80".into());
         at_times(dice, &mut line, 12, |_| "gpu=1".into());
-        at_times(dice, &mut line, 6, |dice| format!("priority={}", one(dice, &["-100", "-1", "10"])));
+        at_times(dice, &mut line, 6, |dice| format!("priority={}", dice.one_of(&["-100", "-1", "10"])));
         at_times(dice, &mut line, 20, |_| "scheduler=other".into());
         at_times(dice, &mut line, 20, |_| "ignored=gated".into());
         at_times(dice, &mut line, 30, |_| "unjudged".into());
         at_times(dice, &mut line, 12, |_| "job".into());
         at_times(dice, &mut line, 20, |_| "bare".into());
         at_times(dice, &mut line, 20, |_| "local".into());
-        at_times(dice, &mut line, 8, |dice| format!("age={}", dice.roll(60)));
-        let volumes = dice.roll(8);
-        for n in 0..1 + dice.roll(6) {
+        at_times(dice, &mut line, 8, |dice| format!("age={}", dice.below(60)));
+        let volumes = dice.below(8);
+        for n in 0..1 + dice.below(6) {
             let volume = match volumes {
                 0 => format!(" volume=ebs/{app}-{n}"),
-                1 => format!(" volume=ebs/{app}-{n}@{}", one(dice, &["a", "b"])),
+                1 => format!(" volume=ebs/{app}-{n}@{}", dice.one_of(&["a", "b"])),
                 _ => String::new(),
             };
             pods.push(format!("{line}{volume}"));
@@ -263,7 +256,7 @@ fn pods(dice: &mut Dice) -> Vec<String> {
 
 /// Some of the pods run already, where the scheduler could have put them one after the other.
 fn place(dice: &mut Dice, lines: &mut Vec<String>, pods: Vec<String>) {
-    let share = dice.roll(4);
+    let share = dice.below(4);
     let all: Vec<String> = pods.iter().map(|pod| format!("pods 1 {pod}")).collect();
     let world = World::of(&lines.iter().chain(&all).cloned().collect::<Vec<_>>().join("\n"));
     let mut ledger = Ledger::new(&world.cluster, &world.policy);
@@ -280,8 +273,8 @@ fn place(dice: &mut Dice, lines: &mut Vec<String>, pods: Vec<String>) {
     for (n, line) in all.into_iter().enumerate() {
         let spec = world.cluster.pods[n].spec;
         let mut on = None;
-        if dice.roll(4) < share && !nodes.is_empty() && !line.contains("ignored") {
-            let from = dice.roll(nodes.len() as u64) as usize;
+        if dice.below(4) < share && !nodes.is_empty() && !line.contains("ignored") {
+            let from = dice.below(nodes.len() as u64) as usize;
             let fits = |k: &usize| {
                 let at = (from + k) % nodes.len();
                 let there = world.cluster.nodes[at].ready
@@ -296,16 +289,16 @@ fn place(dice: &mut Dice, lines: &mut Vec<String>, pods: Vec<String>) {
         match on {
             Some(at) => {
                 ledger.place(spec, nodes[at]);
-                let terminating = if dice.roll(12) == 0 { " terminating" } else { "" };
+                let terminating = if dice.below(12) == 0 { " terminating" } else { "" };
                 lines.push(format!("{line} on={}{terminating}", world.cluster.nodes[at].id));
             }
-            None if dice.roll(30) == 0 && !nodes.is_empty() => {
-                lines.push(format!("{line} nominated=n{}", dice.roll(nodes.len() as u64)));
+            None if dice.below(30) == 0 && !nodes.is_empty() => {
+                lines.push(format!("{line} nominated=n{}", dice.below(nodes.len() as u64)));
             }
             None => lines.push(line),
         }
     }
-    if dice.roll(3) == 0 {
-        lines.push(format!("budget a{} allowed={}", dice.roll(3), dice.roll(2)));
+    if dice.below(3) == 0 {
+        lines.push(format!("budget a{} allowed={}", dice.below(3), dice.below(2)));
     }
 }

@@ -3,22 +3,10 @@
 use super::{Facts, NOW};
 use crate::map::{Joiner, Key, PodFacts, Shared, workload_state};
 use ostler_model::{Millis, NodeId, NodeStatus, Timestamp, WorkloadState};
+use ostler_testkit::Dice;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Numbers that look random and are the same each time.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, most: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % most
-    }
-    fn one<'a>(&mut self, of: &[&'a str]) -> &'a str {
-        of[self.below(of.len() as u64) as usize]
-    }
-}
 
 /// Objects that change, read as the watches do.
 #[derive(Default)]
@@ -29,7 +17,7 @@ struct World {
 
 impl World {
     /// One object comes, is another now, or goes.
-    fn change(&mut self, random: &mut Random) {
+    fn change(&mut self, random: &mut Dice) {
         let object = match random.below(24) {
             0 | 1 => node(random),
             2 => csi_node(random),
@@ -62,75 +50,75 @@ impl World {
     }
 }
 
-fn node(random: &mut Random) -> Value {
+fn node(random: &mut Dice) -> Value {
     let draining = random.below(3) == 0;
     // Of a taint whose effect nobody knows, the node cannot be read.
-    let effect = random.one(&["NoSchedule", "NoSchedule", "NoSchedule", "NoIdea"]);
+    let effect = random.one_of(&["NoSchedule", "NoSchedule", "NoSchedule", "NoIdea"]);
     let taints = if draining { json!([{"key": "ostler.dev/drain", "effect": effect}]) } else { json!([]) };
     let marks = if draining { json!({"ostler.dev/evict-until": "2026-01-01T00:20:00Z"}) } else { json!({}) };
     json!({"kind": "Node", "metadata": {"name": format!("n{}", random.below(12)), "annotations": marks},
         "spec": {"taints": taints},
         "status": {"allocatable": {"cpu": "4", "memory": "8Gi", "pods": "20"},
-            "conditions": [{"type": "Ready", "status": random.one(&["True", "True", "False", "Unknown"])}]}})
+            "conditions": [{"type": "Ready", "status": random.one_of(&["True", "True", "False", "Unknown"])}]}})
 }
 
-fn csi_node(random: &mut Random) -> Value {
+fn csi_node(random: &mut Dice) -> Value {
     json!({"kind": "CSINode", "metadata": {"name": format!("n{}", random.below(12))},
         "spec": {"drivers": [{"name": "ebs", "nodeID": "i", "allocatable": {"count": random.below(3)}}]}})
 }
 
-fn budget(random: &mut Random) -> Value {
-    json!({"kind": "PodDisruptionBudget", "metadata": {"namespace": "a", "name": random.one(&["one", "other"])},
-        "spec": {"selector": {"matchLabels": {(random.one(&["app", "tier", "own"])): "x"}}}})
+fn budget(random: &mut Dice) -> Value {
+    json!({"kind": "PodDisruptionBudget", "metadata": {"namespace": "a", "name": random.one_of(&["one", "other"])},
+        "spec": {"selector": {"matchLabels": {(random.one_of(&["app", "tier", "own"])): "x"}}}})
 }
 
-fn claim(random: &mut Random) -> Value {
-    json!({"kind": "PersistentVolumeClaim", "metadata": {"namespace": "a", "name": random.one(&["data", "p-1-v"])},
-        "spec": {"storageClassName": random.one(&["fast", "slow"]), "volumeName": random.one(&["", "disk"])}})
+fn claim(random: &mut Dice) -> Value {
+    json!({"kind": "PersistentVolumeClaim", "metadata": {"namespace": "a", "name": random.one_of(&["data", "p-1-v"])},
+        "spec": {"storageClassName": random.one_of(&["fast", "slow"]), "volumeName": random.one_of(&["", "disk"])}})
 }
 
-fn volume(random: &mut Random) -> Value {
+fn volume(random: &mut Dice) -> Value {
     json!({"kind": "PersistentVolume", "metadata": {"name": "disk"}, "status": {"phase": "Bound"},
-        "spec": {"capacity": {"storage": "1Gi"}, "csi": {"driver": random.one(&["ebs", "nfs"]), "volumeHandle": "v"}}})
+        "spec": {"capacity": {"storage": "1Gi"}, "csi": {"driver": random.one_of(&["ebs", "nfs"]), "volumeHandle": "v"}}})
 }
 
-fn class(random: &mut Random) -> Value {
-    json!({"kind": "StorageClass", "metadata": {"name": random.one(&["fast", "slow"])}, "provisioner": "ebs",
-        "volumeBindingMode": random.one(&["Immediate", "WaitForFirstConsumer"])})
+fn class(random: &mut Dice) -> Value {
+    json!({"kind": "StorageClass", "metadata": {"name": random.one_of(&["fast", "slow"])}, "provisioner": "ebs",
+        "volumeBindingMode": random.one_of(&["Immediate", "WaitForFirstConsumer"])})
 }
 
-fn daemon(random: &mut Random) -> Value {
-    let labels = json!({(random.one(&["app", "tier"])): "x"});
-    json!({"kind": "DaemonSet", "metadata": {"namespace": "a", "name": random.one(&["p", "q"]), "uid": "set"},
+fn daemon(random: &mut Dice) -> Value {
+    let labels = json!({(random.one_of(&["app", "tier"])): "x"});
+    json!({"kind": "DaemonSet", "metadata": {"namespace": "a", "name": random.one_of(&["p", "q"]), "uid": "set"},
         "spec": {"selector": {}, "template": {"metadata": {"labels": labels},
             "spec": {"containers": [{"name": "c"}], "volumes": volumes(random)}}}})
 }
 
-fn buffer(random: &mut Random) -> Value {
+fn buffer(random: &mut Dice) -> Value {
     json!({"kind": "CapacityBuffer", "metadata": {"namespace": "a", "name": "room"},
-        "spec": {"podTemplateRef": {"name": random.one(&["there", "nowhere"])}, "replicas": random.below(3)}})
+        "spec": {"podTemplateRef": {"name": random.one_of(&["there", "nowhere"])}, "replicas": random.below(3)}})
 }
 
-fn template(random: &mut Random) -> Value {
+fn template(random: &mut Dice) -> Value {
     json!({"kind": "PodTemplate", "metadata": {"namespace": "a", "name": "there"},
-        "template": {"metadata": {"labels": {"app": random.one(&["x", "y"])}},
+        "template": {"metadata": {"labels": {"app": random.one_of(&["x", "y"])}},
             "spec": {"containers": [{"name": "c"}], "topologySpreadConstraints": spread(random)}}})
 }
 
-fn namespace(random: &mut Random) -> Value {
-    json!({"kind": "Namespace", "metadata": {"name": "a", "labels": {"team": random.one(&["red", "blue"])}}})
+fn namespace(random: &mut Dice) -> Value {
+    json!({"kind": "Namespace", "metadata": {"name": "a", "labels": {"team": random.one_of(&["red", "blue"])}}})
 }
 
-fn pod(random: &mut Random) -> Value {
+fn pod(random: &mut Dice) -> Value {
     let name = format!("p-{}", random.below(12));
     let size = match random.below(4) {
         0 => format!("{}m", random.below(4_000)), // most are of a kind that was never seen before
-        _ => random.one(&["1", "500m", "lots"]).to_owned(), // "lots" cannot be read
+        _ => random.one_of(&["1", "500m", "lots"]).to_owned(), // "lots" cannot be read
     };
     let mut pod = json!({"kind": "Pod",
-        "metadata": {"namespace": random.one(&["a", "b"]), "name": name, "uid": random.one(&["u", "v"]),
+        "metadata": {"namespace": random.one_of(&["a", "b"]), "name": name, "uid": random.one_of(&["u", "v"]),
             "creationTimestamp": "2026-01-01T00:09:30Z", "annotations": {},
-            "labels": {"app": random.one(&["x", "y"]), "own": name}},
+            "labels": {"app": random.one_of(&["x", "y"]), "own": name}},
         "spec": {"priority": random.below(2), "volumes": volumes(random),
             "topologySpreadConstraints": spread(random),
             "containers": [{"name": "c", "resources": {"requests": {"cpu": size}}}]}});
@@ -143,7 +131,7 @@ fn pod(random: &mut Random) -> Value {
             pod["metadata"]["deletionTimestamp"] = until.into();
         }
         1 => {
-            let delay = random.one(&["45s", "10m", "2m"]);
+            let delay = random.one_of(&["45s", "10m", "2m"]);
             pod["metadata"]["annotations"]["ostler.dev/pod-scale-up-delay"] = delay.into();
         }
         2 => {
@@ -156,7 +144,7 @@ fn pod(random: &mut Random) -> Value {
     pod
 }
 
-fn volumes(random: &mut Random) -> Value {
+fn volumes(random: &mut Dice) -> Value {
     match random.below(8) {
         0 => json!([{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]),
         1 => {
@@ -166,12 +154,12 @@ fn volumes(random: &mut Random) -> Value {
     }
 }
 
-fn spread(random: &mut Random) -> Value {
+fn spread(random: &mut Dice) -> Value {
     if random.below(8) > 0 {
         return json!([]);
     }
     json!([{"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
-        "labelSelector": {"matchLabels": {(random.one(&["app", "own", "tier"])): "x"}}}])
+        "labelSelector": {"matchLabels": {(random.one_of(&["app", "own", "tier"])): "x"}}}])
 }
 
 #[test]
@@ -180,7 +168,7 @@ fn what_is_kept_changes_nothing() {
 }
 
 fn look_at_a_world(seed: u64, steps: usize) {
-    let (mut random, mut world, mut joiner) = (Random(seed), World::default(), Joiner::default());
+    let (mut random, mut world, mut joiner) = (Dice(seed), World::default(), Joiner::default());
     let (mut idle_since, mut held, mut now) = (BTreeMap::new(), Vec::new(), NOW);
     for step in 0..steps {
         (0..random.below(4)).for_each(|_| world.change(&mut random));
