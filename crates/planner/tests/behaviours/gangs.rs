@@ -1,6 +1,6 @@
 //! Lines 19 to 23: gangs, packing, and the score.
 
-use super::check;
+use super::{check, check_both};
 use expect_test::expect;
 
 #[test]
@@ -224,19 +224,7 @@ fn b21_bin_pack() {
 // The documented example: B would leave a TPU unused, so its least utilization is 0. What the example of the tests says of one node shows in which of two is taken.
 #[test]
 fn b22_node_schedule_score() {
-    check(
-        "
-        policy ray-exact concurrent=100 speed=10000
-        pool a GPU=6
-        pool b GPU=2 TPU=1
-        task 1 GPU=2
-        ",
-        expect![[r#"
-              new1: new queued in a [launch_demand]
-              new1: queued -> requested [launch_turn]
-        "#]],
-    );
-    check(
+    check_both(
         "
         policy concurrent=100 speed=10000
         pool a GPU=6

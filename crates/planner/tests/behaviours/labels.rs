@@ -1,22 +1,11 @@
 //! Lines 27 to 32: labels, fallbacks, and pools that failed.
 
-use super::check;
+use super::{check, check_both};
 use expect_test::expect;
 
 #[test]
 fn b27_schedule_node_with_matching_labels() {
-    check(
-        "
-        policy ray-exact concurrent=100 speed=10000
-        pool a CPU=1 label:zone=x
-        inst i1 a running idle=1
-        task 1 CPU=1 in:zone=x
-        ",
-        expect![[r#"
-            i1: running stays, needed for pending tasks or actors
-        "#]],
-    );
-    check(
+    check_both(
         "
         policy concurrent=100 speed=10000
         pool a CPU=1 label:zone=x
@@ -31,19 +20,7 @@ fn b27_schedule_node_with_matching_labels() {
 
 #[test]
 fn b28_scale_up_node_to_satisfy_labels() {
-    check(
-        "
-        policy ray-exact concurrent=100 speed=10000
-        pool a CPU=1 label:zone=x
-        pool b CPU=1 label:zone=y
-        task 1 CPU=1 in:zone=y
-        ",
-        expect![[r#"
-              new1: new queued in b [launch_demand]
-              new1: queued -> requested [launch_turn]
-        "#]],
-    );
-    check(
+    check_both(
         "
         policy concurrent=100 speed=10000
         pool a CPU=1 label:zone=x

@@ -36,4 +36,4 @@ mod surprises;
 mod targets;
 mod waste;
 
-use scenario::{acts, asks, check, impossible, launched, rounds, then, warnings};
+use scenario::{acts, asks, check, check_both, impossible, launched, rounds, then, warnings};

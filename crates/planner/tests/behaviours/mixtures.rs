@@ -1,6 +1,6 @@
 //! Lines 24 to 26: many things at once.
 
-use super::check;
+use super::{check, check_both};
 use expect_test::expect;
 
 #[test]
@@ -299,34 +299,7 @@ fn b25_min_workers_and_others() {
 // Ray's test asserts nothing but that it does not fail; ours places the same.
 #[test]
 fn b26_gang_scheduling_complex() {
-    check(
-        "
-        policy ray-exact concurrent=100 speed=10000
-        pool a CPU=4
-        pool g CPU=4 GPU=2
-        gang g1 STRICT_PACK 2 CPU=2
-        gang g2 STRICT_SPREAD 3 CPU=1
-        gang g3 STRICT_PACK 2 GPU=1
-        gang g4 STRICT_SPREAD 2 GPU=1 + 1 CPU=1
-        gang g5 PACK 4 CPU=1
-        gang g6 SPREAD 4 CPU=1
-        ",
-        expect![[r#"
-              new1: new queued in a [launch_gang]
-              new2: new queued in a [launch_gang]
-              new3: new queued in a [launch_gang]
-              new4: new queued in g [launch_gang]
-              new5: new queued in g [launch_gang]
-              new6: new queued in g [launch_gang]
-              new1: queued -> requested [launch_turn]
-              new2: queued -> requested [launch_turn]
-              new3: queued -> requested [launch_turn]
-              new4: queued -> requested [launch_turn]
-              new5: queued -> requested [launch_turn]
-              new6: queued -> requested [launch_turn]
-        "#]],
-    );
-    check(
+    check_both(
         "
         policy concurrent=100 speed=10000
         pool a CPU=4

@@ -1,7 +1,7 @@
 //! Lines 1 to 7: what a node is, and how many of them there may be. `policy ray-exact` decides as Ray 2.60.0, the
 //! default as documented.
 
-use super::check;
+use super::{check, check_both};
 use expect_test::expect;
 
 // Ray lets a node that it asked to go take demand; ours does not, since the node may be gone before the demand comes.
@@ -150,23 +150,7 @@ fn b2_new_node_of_a_type_that_is_gone() {
 
 #[test]
 fn b3_min_worker_nodes() {
-    check(
-        "
-        policy ray-exact concurrent=100 speed=10000
-        pool a CPU=1 min=1
-        pool b CPU=1 min=0
-        pool c CPU=1 min=2
-        ",
-        expect![[r#"
-              new1: new queued in a [launch_min]
-              new2: new queued in c [launch_min]
-              new3: new queued in c [launch_min]
-              new1: queued -> requested [launch_turn]
-              new2: queued -> requested [launch_turn]
-              new3: queued -> requested [launch_turn]
-        "#]],
-    );
-    check(
+    check_both(
         "
         policy concurrent=100 speed=10000
         pool a CPU=1 min=1
@@ -205,21 +189,7 @@ fn b3_min_worker_nodes() {
 // The maximum of the configuration is one of workers; Ray adds the head to it.
 #[test]
 fn b4_max_workers_head_node_type() {
-    check(
-        "
-        policy ray-exact concurrent=100 speed=10000
-        policy head_pool=a
-        head pool=a CPU=1
-        pool a CPU=1 max=1
-        inst i1 a running idle=1
-        inst i2 a running idle=2
-        ",
-        expect![[r#"
-            i2: running -> drain_requested for max_per_pool [removed_max_per_pool]
-            i1: running stays, idle for less than the idle timeout
-        "#]],
-    );
-    check(
+    check_both(
         "
         policy concurrent=100 speed=10000
         policy head_pool=a

@@ -1,6 +1,6 @@
 //! Lines 33 to 37: many of one kind, and nodes on their way.
 
-use super::check;
+use super::{check, check_both};
 use expect_test::expect;
 
 #[test]
@@ -35,26 +35,7 @@ fn b33_infeasible_shape_caching() {
 
 #[test]
 fn b35_identical_node_state_caching() {
-    check(
-        "
-        policy ray-exact concurrent=100 speed=10000
-        pool a CPU=1 max=100
-        inst i0 a allocated
-        inst i1 a allocated
-        inst i2 a allocated
-        inst i3 a allocated
-        inst i4 a allocated
-        task 1 CPU=1
-        ",
-        expect![[r#"
-            i0: allocated stays, needed for pending tasks or actors
-            i1: allocated stays, starting
-            i2: allocated stays, starting
-            i3: allocated stays, starting
-            i4: allocated stays, starting
-        "#]],
-    );
-    check(
+    check_both(
         "
         policy concurrent=100 speed=10000
         pool a CPU=1 max=100

@@ -1,6 +1,6 @@
 //! Lines 8 to 13: single requests.
 
-use super::{check, impossible};
+use super::{check, check_both, impossible};
 use expect_test::expect;
 
 #[test]
@@ -139,22 +139,7 @@ fn b10_max_worker_num_enforce_with_resource_requests() {
 
 #[test]
 fn b11_multi_requests_fittable() {
-    check(
-        "
-        policy ray-exact concurrent=100 speed=10000
-        pool a CPU=1 GPU=1 max=1
-        pool b CPU=3 max=1
-        task 3 CPU=1
-        task 1 CPU=1 GPU=1
-        ",
-        expect![[r#"
-              new1: new queued in a [launch_demand]
-              new2: new queued in b [launch_demand]
-              new1: queued -> requested [launch_turn]
-              new2: queued -> requested [launch_turn]
-        "#]],
-    );
-    check(
+    check_both(
         "
         policy concurrent=100 speed=10000
         pool a CPU=1 GPU=1 max=1

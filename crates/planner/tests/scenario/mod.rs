@@ -21,6 +21,22 @@ pub(crate) fn check(text: &str, expect: Expect) {
     expect.assert_eq(&print::plan(&snapshot, &plan));
 }
 
+/// Plans one snapshot under the policies `ray` and `ray-exact`, which must agree.
+pub(crate) fn check_both(text: &str, expect: Expect) {
+    let printed = |text: &str| {
+        let snapshot = read::snapshot(text);
+        print::plan(&snapshot, &planned(&snapshot))
+    };
+    let exact = match text.split_once("policy ") {
+        Some((before, settings)) => format!("{before}policy ray-exact {settings}"),
+        None => format!("policy ray-exact\n{text}"),
+    };
+
+    let plan = printed(text);
+    expect.assert_eq(&plan);
+    assert_eq!(printed(&exact), plan, "ray-exact plans differently");
+}
+
 /// Plans a snapshot that has been changed in ways for which the text has no words. Only the audit judges the plan, because
 /// a Kubernetes pool is remembered one plan after its first launch.
 pub(crate) fn changed(text: &str, change: impl FnOnce(&mut Snapshot)) -> Plan {
