@@ -46,10 +46,9 @@ impl Running {
         Self { cloud: serde_json::from_str(&line).expect("it is JSON"), process }
     }
 
-    /// Runs a test of this binary once more, where its credentials come from the metadata of an instance.
-    pub(crate) fn try_with(&self, test: &str) {
-        let mut again = Command::new(std::env::current_exe().expect("a path"));
-        again.args(["--exact", test, "--nocapture"]);
+    /// Runs the calling test once more, where its credentials come from the metadata of an instance.
+    pub(crate) fn rerun_test(&self) {
+        let mut again = crate::this_test_again();
         for name in self.cloud.variables.keys() {
             again.env_remove(name);
         }
@@ -132,7 +131,7 @@ impl Cloud {
         answer.body_mut().read_to_string().expect("a text")
     }
 
-    /// If the test was started by [`Running::try_with`].
+    /// If the test was started by [`Running::rerun_test`].
     pub(crate) fn given() -> Option<Self> {
         let text = std::env::var(GIVEN).ok()?;
         Some(serde_json::from_str(&text).expect("it is JSON"))

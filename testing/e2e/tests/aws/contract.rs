@@ -1,4 +1,4 @@
-use crate::cloud::{Cloud, Running};
+use super::cloud::{Cloud, Running};
 use async_trait::async_trait;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Price};
 use ostler_provider::conformance::Disturbance;
@@ -77,7 +77,7 @@ impl conformance::Subject for Cloud {
 #[tokio::test(flavor = "multi_thread")]
 async fn ec2_keeps_the_contract() {
     let Some(cloud) = Cloud::given() else {
-        return Running::start().try_with("contract::ec2_keeps_the_contract");
+        return Running::start().rerun_test();
     };
     conformance::documented("aws", &cloud.provider("ours").capabilities());
     conformance::suite(&cloud).await;
@@ -139,7 +139,7 @@ impl conformance::Subject for Grouped {
 #[tokio::test(flavor = "multi_thread")]
 async fn auto_scaling_groups_keep_the_contract() {
     let Some(cloud) = Cloud::given() else {
-        return Running::start().try_with("contract::auto_scaling_groups_keep_the_contract");
+        return Running::start().rerun_test();
     };
     for name in ["workers", "starved", "unprotected"] {
         cloud.make_group(name, "#!/bin/sh\nexec sleep 600\n");
@@ -180,7 +180,7 @@ async fn launch_all(
 #[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn many_machines_come_within_the_limits_of_the_api() {
     let Some(cloud) = Cloud::given() else {
-        return Running::start().try_with("contract::many_machines_come_within_the_limits_of_the_api");
+        return Running::start().rerun_test();
     };
     let count = std::env::var("MACHINES").map_or(40, |count| count.parse().expect("a number"));
     cloud.limits();

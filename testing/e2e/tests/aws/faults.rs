@@ -1,7 +1,7 @@
 //! Where AWS is stricter or less reliable than a first try suggests.
 
-use crate::cloud::{Cloud, Running};
-use crate::contract::{launch, spec};
+use super::cloud::{Cloud, Running};
+use super::contract::{launch, spec};
 use ostler_e2e::ostler_binary;
 use ostler_model::FailureClass;
 use ostler_provider::Provider;
@@ -11,10 +11,10 @@ use std::process::Command;
 #[tokio::test(flavor = "multi_thread")]
 async fn ec2_is_used_as_it_really_behaves() {
     let Some(cloud) = Cloud::given() else {
-        return Running::start().try_with("faults::ec2_is_used_as_it_really_behaves");
+        return Running::start().rerun_test();
     };
     a_check_tries_every_call(&cloud);
-    crate::neighbours::clusters_with_the_same_tags_end_only_their_own(&cloud).await;
+    super::neighbours::clusters_with_the_same_tags_end_only_their_own(&cloud).await;
     a_subnet_goes_into_the_network_interface(&cloud).await;
     an_instance_that_dies_at_once_says_why(&cloud).await;
     listings_and_sizes_do_not_depend_on_other_calls(&cloud).await;

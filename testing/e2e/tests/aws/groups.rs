@@ -1,6 +1,6 @@
 //! Auto Scaling groups in states that moto cannot show.
 
-use crate::stand_in_group::Group;
+use super::stand_in_group::Group;
 use axum::extract::State;
 use axum::http::StatusCode;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken};
@@ -84,13 +84,12 @@ impl Place {
     }
 }
 
-/// Runs a test once more with credentials in its environment, so that no other source of them is asked.
-fn has_credentials(test: &str) -> bool {
+/// Runs the calling test once more with credentials in its environment, so that no other source of them is asked.
+fn has_credentials() -> bool {
     if std::env::var("AWS_ACCESS_KEY_ID").is_ok_and(|key| key == "stand-in") {
         return true;
     }
-    let mut again = std::process::Command::new(std::env::current_exe().expect("a path"));
-    again.args(["--exact", &format!("groups::{test}"), "--nocapture"]);
+    let mut again = crate::this_test_again();
     again.envs(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| (name, "stand-in")));
     assert!(again.status().expect("it starts").success());
     false
@@ -98,7 +97,7 @@ fn has_credentials(test: &str) -> bool {
 
 #[tokio::test]
 async fn only_instances_in_service_count() {
-    if !has_credentials("only_instances_in_service_count") {
+    if !has_credentials() {
         return;
     }
     let place = Place::new(Group::with(&["InService", "InService", "Warmed:Stopped", "Standby"])).await;
@@ -113,7 +112,7 @@ async fn only_instances_in_service_count() {
 
 #[tokio::test]
 async fn a_minimum_is_reported_and_kept() {
-    if !has_credentials("a_minimum_is_reported_and_kept") {
+    if !has_credentials() {
         return;
     }
     let place = Place::new(Group { min: 1, ..Group::with(&["InService"]) }).await;
@@ -125,7 +124,7 @@ async fn a_minimum_is_reported_and_kept() {
 
 #[tokio::test]
 async fn weights_are_refused() {
-    if !has_credentials("weights_are_refused") {
+    if !has_credentials() {
         return;
     }
     for more in [
@@ -145,7 +144,7 @@ async fn weights_are_refused() {
 
 #[tokio::test]
 async fn a_launch_that_comes_to_nothing_gives_its_replica_back() {
-    if !has_credentials("a_launch_that_comes_to_nothing_gives_its_replica_back") {
+    if !has_credentials() {
         return;
     }
     for status in ["Failed", "Cancelled"] {
@@ -157,7 +156,7 @@ async fn a_launch_that_comes_to_nothing_gives_its_replica_back() {
 
 #[tokio::test]
 async fn existing_instances_are_protected_before_the_group_shrinks() {
-    if !has_credentials("existing_instances_are_protected_before_the_group_shrinks") {
+    if !has_credentials() {
         return;
     }
     let place =
@@ -192,7 +191,7 @@ async fn existing_instances_are_protected_before_the_group_shrinks() {
 
 #[tokio::test]
 async fn no_machine_can_end_while_termination_is_suspended() {
-    if !has_credentials("no_machine_can_end_while_termination_is_suspended") {
+    if !has_credentials() {
         return;
     }
     let more =
@@ -207,7 +206,7 @@ async fn no_machine_can_end_while_termination_is_suspended() {
 
 #[tokio::test]
 async fn membership_proves_ownership_only_for_the_pool_that_names_the_group() {
-    if !has_credentials("membership_proves_ownership_only_for_the_pool_that_names_the_group") {
+    if !has_credentials() {
         return;
     }
     let place = Place::new(Group::default()).await;
@@ -224,7 +223,7 @@ async fn membership_proves_ownership_only_for_the_pool_that_names_the_group() {
 
 #[tokio::test]
 async fn a_check_tries_the_calls_that_change_nothing_and_names_the_others() {
-    if !has_credentials("a_check_tries_the_calls_that_change_nothing_and_names_the_others") {
+    if !has_credentials() {
         return;
     }
     for denied in ["CreateTags", "DescribeScalingActivities"] {
@@ -244,7 +243,7 @@ async fn a_check_tries_the_calls_that_change_nothing_and_names_the_others() {
 
 #[tokio::test]
 async fn an_instance_that_cannot_be_tagged_is_listed_and_can_be_terminated() {
-    if !has_credentials("an_instance_that_cannot_be_tagged_is_listed_and_can_be_terminated") {
+    if !has_credentials() {
         return;
     }
     let place = Place::new(Group { denied: "CreateTags", ..Group::default() }).await;
@@ -256,7 +255,7 @@ async fn an_instance_that_cannot_be_tagged_is_listed_and_can_be_terminated() {
 
 #[tokio::test]
 async fn an_instance_that_ec2_does_not_know_yet_is_tagged_later() {
-    if !has_credentials("an_instance_that_ec2_does_not_know_yet_is_tagged_later") {
+    if !has_credentials() {
         return;
     }
     let place = Place::new(Group { unknown_for: 1, ..Group::default() }).await;

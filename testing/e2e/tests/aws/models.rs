@@ -1,8 +1,8 @@
 //! Requests and answers are written by hand, so they are compared with botocore's models of AWS. The mock
 //! checks every request of every test.
 
-use crate::cloud::{Cloud, Running, python};
-use crate::contract::launch;
+use super::cloud::{Cloud, Running, python};
+use super::contract::launch;
 use ostler_provider::Provider;
 use ostler_testkit::project;
 use serde_json::json;
@@ -18,7 +18,7 @@ fn every_field_that_is_read_is_in_an_answer() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_request_for_scale_in_protection_fits_its_model() {
     let Some(cloud) = Cloud::given() else {
-        return Running::start().try_with("models::the_request_for_scale_in_protection_fits_its_model");
+        return Running::start().rerun_test();
     };
     cloud.make_group("workers", "#!/bin/sh\n");
     let provider = cloud.provider("ours");

@@ -1,7 +1,7 @@
 //! Polars clusters that are made from one file, and differ only in where their machines come from.
 
-use crate::cloud::Cloud;
-use crate::ostler::Ostler;
+use super::cloud::Cloud;
+use crate::kubernetes::ostler::Ostler;
 use ostler_testkit::kube::wait_until;
 use ostler_testkit::ports::free_address;
 use serde_json::{Value, json};

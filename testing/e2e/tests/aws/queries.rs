@@ -1,4 +1,4 @@
-use crate::cloud::Running;
+use super::cloud::Running;
 use ostler_e2e::{Scheduler, WORKER, alone};
 use ostler_testkit::project;
 use ostler_testkit::ray::wait_for;

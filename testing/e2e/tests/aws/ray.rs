@@ -1,6 +1,6 @@
 //! Real Ray workers on instances, some of them of an Auto Scaling group: up, a spot interruption, work, down, and a killed Ostler in the middle.
 
-use crate::cloud::{Cloud, Running};
+use super::cloud::{Cloud, Running};
 use ostler_e2e::{Gate, alone, ostler_binary};
 use ostler_testkit::ray::{Cluster, NEWEST, Options, wait_for};
 use std::fs::File;
@@ -57,8 +57,8 @@ fn configuration(cloud: &Cloud, cluster: &Cluster) -> String {
 fn user_data(cluster: &Cluster) -> String {
     let (mark, value) = cluster.mark();
     let metadata: Vec<_> =
-        crate::queries::user_data("For Polars, the user data is").lines().take(4).collect();
-    let ray = crate::queries::user_data("For Ray, with the same first four lines");
+        super::queries::user_data("For Polars, the user data is").lines().take(4).collect();
+    let ray = super::queries::user_data("For Ray, with the same first four lines");
     let token = cluster.dir().join(".ray/auth_token").display().to_string();
     let ray = ray.replace("/etc/ray/auth_token", &token);
     let command = cluster.worker_command("--num-cpus=1 --resources='{\"own\": 1}'");

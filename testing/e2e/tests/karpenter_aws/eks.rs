@@ -1,7 +1,7 @@
 //! The commands of `docs/getting-started/eks.md`, as they are written.
 
-use crate::account::{Account, JOINING, PATIENCE};
-use crate::switch::deploy;
+use super::account::{Account, JOINING, PATIENCE};
+use super::switch::deploy;
 use kube::ResourceExt;
 use ostler_model::kube::OWN_POOL;
 use ostler_testkit::kube::wait_until;

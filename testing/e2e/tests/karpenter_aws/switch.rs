@@ -1,6 +1,6 @@
 //! The way of `docs/providers/karpenter.md`: convert, switch, grow, be refused, shrink, and go back.
 
-use crate::account::{Account, JOINING, PATIENCE};
+use super::account::{Account, JOINING, PATIENCE};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_model::kube::{CAPACITY_TYPE, EFA, INSTANCE_TYPE, OWN_POOL};

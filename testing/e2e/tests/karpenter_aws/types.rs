@@ -1,6 +1,6 @@
 //! What Ostler assumes of a type of each family, beside what Karpenter writes into the claim of such a machine.
 
-use crate::account::{Account, PATIENCE};
+use super::account::{Account, PATIENCE};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use ostler_kube_client::convert::quantity;

@@ -1,6 +1,6 @@
 //! What a drain by choice leaves alone.
 
-use crate::world::{World, drain, drain_until};
+use super::world::{World, drain, drain_until};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};

@@ -1,6 +1,6 @@
 //! What is told, and who leads.
 
-use crate::world::{PATIENCE, World};
+use super::world::{PATIENCE, World};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::Api;
 use ostler_model::{NodeId, Timestamp};

@@ -1,7 +1,7 @@
 //! Ray workers on nodes that another autoscaler adds and removes: Ostler, or the real Karpenter.
 
-use crate::ostler::Ostler;
-use crate::rig::{AUTOSCALED, IMAGE, PATIENCE, Rig};
+use super::rig::{AUTOSCALED, IMAGE, PATIENCE, Rig};
+use crate::kubernetes::ostler::Ostler;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::Api;

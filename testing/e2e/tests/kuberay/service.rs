@@ -1,6 +1,6 @@
 //! A RayService keeps answering while it is updated, and recovers from a worker that restarts in its pod.
 
-use crate::rig::{self, IMAGE, PATIENCE, Rig};
+use super::rig::{self, IMAGE, PATIENCE, Rig};
 use ostler_testkit::kube::wait_until;
 use ostler_testkit::ray::WITH_LIBRARIES;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! An operator drains a node through the API.
 
-use crate::make::{Deployment, Pool};
-use crate::world::World;
+use super::make::{Deployment, Pool};
+use super::world::World;
 use serde_json::{Value, json};
 
 const TOKEN: &str = "the-token-of-the-admin";

@@ -1,8 +1,8 @@
 //! Which of several pools, or shapes behind one pool, is taken.
 
-use crate::make::{Deployment, Pool};
-use crate::ostler::Ostler;
-use crate::world::World;
+use super::make::{Deployment, Pool};
+use super::ostler::Ostler;
+use super::world::World;
 use serde_json::json;
 use std::time::Duration;
 

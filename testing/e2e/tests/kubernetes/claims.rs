@@ -1,7 +1,7 @@
 //! Claims of devices and of local storage, judged by the real scheduler. The test plays the drivers.
 
-use crate::make::{Deployment, Pool};
-use crate::world::{PATIENCE, World};
+use super::make::{Deployment, Pool};
+use super::world::{PATIENCE, World};
 use ostler_testkit::kube::wait_until;
 use serde_json::{Value, json};
 

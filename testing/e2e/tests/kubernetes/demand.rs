@@ -1,8 +1,8 @@
 //! What pods ask for decides whether and where nodes come.
 
-use crate::make::{Deployment, Pool};
-use crate::watch::node_of;
-use crate::world::World;
+use super::make::{Deployment, Pool};
+use super::watch::node_of;
+use super::world::World;
 use kube::ResourceExt;
 use serde_json::json;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Machines of a server of the external gRPC protocol, and nodes that join by themselves.
 
-use crate::make::{Deployment, Pool};
-use crate::watch::{Seen, node_is_ready, node_of, taints};
-use crate::world::World;
+use super::make::{Deployment, Pool};
+use super::watch::{Seen, node_is_ready, node_of, taints};
+use super::world::World;
 use kube::Client;
 use ostler_model::CloudId;
 use ostler_provider::Provider;

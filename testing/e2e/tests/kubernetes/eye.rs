@@ -1,8 +1,8 @@
 //! The eye itself: what must never be is seen when it is.
 
-use crate::make::{Deployment, Pool, budget};
-use crate::watch::{Seen, node_of};
-use crate::world::{PATIENCE, World};
+use super::make::{Deployment, Pool, budget};
+use super::watch::{Seen, node_of};
+use super::world::{PATIENCE, World};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams};

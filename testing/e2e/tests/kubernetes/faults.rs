@@ -1,8 +1,8 @@
 //! What breaks: Ostler, the API server, machines. Nothing is lost, and nothing is doubled.
 
-use crate::make::{Deployment, Pool};
-use crate::watch::{Seen, is_marked, node_is_ready, node_of, taints};
-use crate::world::World;
+use super::make::{Deployment, Pool};
+use super::watch::{Seen, is_marked, node_is_ready, node_of, taints};
+use super::world::World;
 use kube::ResourceExt;
 use ostler_testkit::kube::Component;
 use serde_json::json;

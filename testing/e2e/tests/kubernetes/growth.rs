@@ -1,8 +1,8 @@
 //! Pods without a place bring nodes, and nodes that nothing needs go.
 
-use crate::make::{Deployment, Pool};
-use crate::watch::node_is_ready;
-use crate::world::World;
+use super::make::{Deployment, Pool};
+use super::watch::node_is_ready;
+use super::world::World;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]

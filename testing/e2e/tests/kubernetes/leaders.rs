@@ -1,10 +1,10 @@
 //! Two Ostlers for one cluster: one leads, and who led before does nothing more.
 
-use crate::faults::about_to_drain;
-use crate::make::{Deployment, Pool};
-use crate::ostler::Ostler;
-use crate::watch::{Seen, is_marked, node_of};
-use crate::world::{PATIENCE, World};
+use super::faults::about_to_drain;
+use super::make::{Deployment, Pool};
+use super::ostler::Ostler;
+use super::watch::{Seen, is_marked, node_of};
+use super::world::{PATIENCE, World};
 use ostler_kube_client::Connection;
 use ostler_model::{NodeId, Timestamp};
 use ostler_store::Store;

@@ -1,8 +1,8 @@
 //! The scenarios in `scenarios/manifests`, with the real scheduler. `OSTLER_SCENARIOS=DIR` plays those of another directory, such
 //! as the cases that `xtask oracle karpenter --save` writes.
 
-use crate::watch::Seen;
-use crate::world::{PATIENCE, World};
+use super::watch::Seen;
+use super::world::{PATIENCE, World};
 use kube::ResourceExt;
 use ostler_testkit::project;
 use serde_json::{Value, json};

@@ -1,10 +1,10 @@
 //! Lone replicas move without a gap, Ray workers are asked to leave, broken nodes are replaced, and Deployments shrink on closed nodes.
 
-use crate::deploy::manifest;
-use crate::make::{Deployment, Pool, budget};
-use crate::rights::as_the_account;
-use crate::watch::{Seen, node_of, taints};
-use crate::world::World;
+use super::deploy::manifest;
+use super::make::{Deployment, Pool, budget};
+use super::rights::as_the_account;
+use super::watch::{Seen, node_of, taints};
+use super::world::World;
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
@@ -76,7 +76,7 @@ async fn a_lone_replica_is_ready_throughout_its_move() {
         let is_so = async || if moved_from(&world).await == has_begun { Ok(()) } else { Err(world.report()) };
         ostler_testkit::kube::wait_until(
             "the surge to begin, and then to be undone",
-            crate::world::PATIENCE,
+            super::world::PATIENCE,
             is_so,
         )
         .await;

@@ -1,8 +1,8 @@
 //! A ProvisioningRequest, from its creation to the end of its booking.
 
-use crate::make::{Deployment, Pool, request, template};
-use crate::watch::node_is_ready;
-use crate::world::{PATIENCE, World};
+use super::make::{Deployment, Pool, request, template};
+use super::watch::node_is_ready;
+use super::world::{PATIENCE, World};
 use kube::api::{Patch, PatchParams};
 use ostler_testkit::kube::wait_until;
 use serde_json::json;

@@ -1,8 +1,8 @@
 //! A node goes only if all that is on it has a place elsewhere, and gently.
 
-use crate::make::{Deployment, Pool, budget};
-use crate::watch::is_marked;
-use crate::world::World;
+use super::make::{Deployment, Pool, budget};
+use super::watch::is_marked;
+use super::world::World;
 use kube::ResourceExt;
 use serde_json::json;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Ostler with the rights of `deploy/rbac.yaml`: they are enough, and none is too much.
 
-use crate::deploy::manifest;
-use crate::make::{Deployment, Pool, buffer, request, template};
-use crate::world::{PATIENCE, World};
+use super::deploy::manifest;
+use super::make::{Deployment, Pool, buffer, request, template};
+use super::world::{PATIENCE, World};
 use ostler_testkit::kube::{Lab, Request, wait_until};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

@@ -1,9 +1,9 @@
 //! An odd node does not stop its pool, and a refused write is repeated ever more rarely.
 
-use crate::deploy::manifest;
-use crate::make::{Deployment, Pool};
-use crate::watch::is_marked;
-use crate::world::World;
+use super::deploy::manifest;
+use super::make::{Deployment, Pool};
+use super::watch::is_marked;
+use super::world::World;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 

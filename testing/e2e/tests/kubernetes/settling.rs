@@ -1,8 +1,8 @@
 //! The real scheduler places pods as Ostler has planned, and the cluster comes to rest.
 
-use crate::make::{Deployment, Pool};
-use crate::watch::{Seen, node_of, taints};
-use crate::world::{PATIENCE, World};
+use super::make::{Deployment, Pool};
+use super::watch::{Seen, node_of, taints};
+use super::world::{PATIENCE, World};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

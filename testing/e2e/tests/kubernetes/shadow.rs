@@ -1,11 +1,11 @@
 //! `ostler run --shadow`: it says what it would do, and does nothing.
 
-use crate::faults::about_to_drain;
-use crate::make::{Deployment, Pool};
-use crate::ostler::Ostler;
-use crate::rights::as_the_account;
-use crate::watch::{Seen, is_marked};
-use crate::world::World;
+use super::faults::about_to_drain;
+use super::make::{Deployment, Pool};
+use super::ostler::Ostler;
+use super::rights::as_the_account;
+use super::watch::{Seen, is_marked};
+use super::world::World;
 use ostler_provider_kwok::KwokProvider;
 use std::collections::BTreeSet;
 use std::time::Duration;

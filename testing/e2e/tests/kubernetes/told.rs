@@ -1,7 +1,7 @@
 //! What Ostler tells the cluster's users: events on pods and nodes, and the status.
 
-use crate::make::{Deployment, Pool};
-use crate::world::World;
+use super::make::{Deployment, Pool};
+use super::world::World;
 use expect_test::expect;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;

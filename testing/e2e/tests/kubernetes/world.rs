@@ -1,8 +1,8 @@
 //! One scenario: a namespace in the shared control plane, an Ostler, an eye on both, and the end of it all.
 
-use crate::make::{Deployment, Pool, autoscaling_kind};
-use crate::ostler::Ostler;
-use crate::watch::{Seen, Watch, is_marked};
+use super::make::{Deployment, Pool, autoscaling_kind};
+use super::ostler::Ostler;
+use super::watch::{Seen, Watch, is_marked};
 use k8s_openapi::api::core::v1::{Event, Namespace, Node, Pod, ServiceAccount};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};

@@ -1,7 +1,7 @@
 //! Replaces the nodes of a real Karpenter with Ostler's and back, with the commands of docs/providers/karpenter.md as they are printed.
 
-use crate::nodeclaims::{Cluster, KUBELETS};
-use crate::shell::{PATIENCE, Shell, printed};
+use super::nodeclaims::{Cluster, KUBELETS};
+use super::shell::{PATIENCE, Shell, printed};
 use ostler_provider_kwok::SITE;
 use ostler_testkit::kube::wait_until;
 use serde_json::{Value, json};

@@ -1,9 +1,9 @@
 //! From a real Karpenter to Ostler and back without an eviction, with the commands of docs/providers/karpenter.md.
 //! `make bench-handover` runs this with more `NODES`.
 
-use crate::handover::{PAGE, node_pool};
-use crate::nodeclaims::Cluster;
-use crate::shell::{Shell, printed};
+use super::handover::{PAGE, node_pool};
+use super::nodeclaims::Cluster;
+use super::shell::{Shell, printed};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tokio::process::Child;

@@ -1,8 +1,8 @@
 //! Nodes from a real Karpenter with its simulated cloud, with no more permissions than `deploy` grants.
 
-use crate::ostler::Ostler;
-use crate::prices::{self, Metrics};
-use crate::rule::Rule;
+use super::prices::{self, Metrics};
+use super::rule::Rule;
+use crate::kubernetes::ostler::Ostler;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DynamicObject, ListParams};
@@ -270,7 +270,7 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
         if cluster.claims().await.is_empty() { Err(ostler.last_words()) } else { Ok(()) }
     })
     .await;
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     until("a node for each pod", 3, &|claims| claims.len() == 3).await;
     assert!(ostler.decisions().contains("scarce"), "the cheaper pool was refused:\n{}", ostler.decisions());
 
@@ -289,14 +289,14 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
     let before = cluster.claims().await;
     let lost = before.first().expect("three").clone();
     assert!(cluster.lab.kubectl(&["delete", "nodeclaim", &lost, "--wait=false"]).status.success());
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     until("a node in place of the interrupted one", 3, &|claims| {
         claims.len() == 3 && !claims.contains(&lost)
     })
     .await;
 
     app(0);
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     until("no node", 0, &BTreeSet::is_empty).await;
 
     // The same cluster from zero, with a pool that names no type and no price.
@@ -314,7 +314,7 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
             "type": "nodeclaims", "kubeconfig": cluster.account, "prices_url": metrics.url, "prices_every": "1s",
         }},
     }));
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     let types = || {
         let column = r"jsonpath={.items[*].metadata.labels.node\.kubernetes\.io/instance-type}";
         let listed = String::from_utf8(cluster.lab.kubectl(&["get", "nodes", "-o", column]).stdout);
@@ -327,7 +327,7 @@ async fn karpenter_launches_refuses_and_takes_back_what_ostler_wants() {
 
     // Its type is no longer sold, so only the machine reminds the next Ostler of its offering.
     metrics.set(Some([0.0, 0.11]));
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     app(2);
     until("a node of the other type", 2, &|claims| claims.len() == 2).await;
     assert_eq!(types(), prices::TYPES.map(str::to_owned).into());

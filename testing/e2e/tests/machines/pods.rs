@@ -1,7 +1,7 @@
 //! Workers that are pods, with no more permissions than `deploy/polars.yaml` grants.
 
-use crate::ostler::Ostler;
-use crate::rule::Rule;
+use super::rule::Rule;
+use crate::kubernetes::ostler::Ostler;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, ServiceAccount};
 use kube::api::{Api, DynamicObject, ListParams, PostParams};
@@ -286,7 +286,7 @@ async fn polars_workers_come_and_go_as_pods() {
 
     ask(8, &BTreeSet::new()).await;
     until_some(&cluster).await;
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     until(8).await;
     let all = workers(&cluster).await;
     assert!(all.iter().all(|name| name.starts_with("i-")), "the chart's own name is replaced: {all:?}");
@@ -294,7 +294,7 @@ async fn polars_workers_come_and_go_as_pods() {
     let busy: BTreeSet<_> = all.iter().rev().step_by(3).cloned().collect();
     assert_eq!(busy.len(), 3);
     ask(3, &busy).await;
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     until(3).await;
     assert_eq!(workers(&cluster).await, busy, "exactly those that the scheduler keeps");
 

@@ -2,7 +2,7 @@
 //! The judges are the API server's audit log, the calls that a scripted GCS and a provider's command have got, and a
 //! process that stands for Ray's autoscaler.
 
-use crate::kuberay::ray_cluster;
+use super::kuberay::ray_cluster;
 use ostler_e2e::ostler_binary;
 use ostler_provider_kwok::{KwokProvider, NodeSpec};
 use ostler_testkit::gcs::{Gcs, Script, head, worker};

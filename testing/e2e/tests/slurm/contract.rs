@@ -1,4 +1,4 @@
-use crate::lab::Lab;
+use super::lab::Lab;
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::conformance::Disturbance;
@@ -54,7 +54,7 @@ impl conformance::Subject for Lab {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slurm_keeps_the_contract_and_its_queue_is_respected() {
-    if crate::wrappers::rerun("contract::slurm_keeps_the_contract_and_its_queue_is_respected") {
+    if super::wrappers::rerun() {
         return;
     }
     let lab = Lab::start();

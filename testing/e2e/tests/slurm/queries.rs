@@ -1,4 +1,4 @@
-use crate::lab::Lab;
+use super::lab::Lab;
 use ostler_e2e::{Scheduler, WORKER, alone};
 use ostler_testkit::project;
 use std::process::Command;

@@ -1,6 +1,6 @@
 //! Real Ray workers in jobs: up, work, down, and a killed Ostler in the middle.
 
-use crate::lab::Lab;
+use super::lab::Lab;
 use ostler_e2e::{Gate, alone, ostler_binary};
 use ostler_testkit::ray::{Cluster, NEWEST, Options};
 use std::fs::File;

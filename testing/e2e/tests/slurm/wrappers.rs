@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 const WRAPPED: &str = "OSTLER_TEST_WRAPPED";
 
@@ -25,8 +24,8 @@ print(json.dumps({"jobs": [job for job in json.load(sys.stdin)["jobs"] if job["p
 esac
 "#;
 
-/// Runs a test of this program again, with the scripts first on its path. False if this is that second run.
-pub(crate) fn rerun(test: &str) -> bool {
+/// Runs the calling test again, with the scripts first on its path. False if this is that second run.
+pub(crate) fn rerun() -> bool {
     if std::env::var_os(WRAPPED).is_some() {
         return false;
     }
@@ -37,8 +36,8 @@ pub(crate) fn rerun(test: &str) -> bool {
             .expect("it is executable");
     }
     let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").expect("there is a path"));
-    let mut again = Command::new(std::env::current_exe().expect("a path"));
-    again.args(["--exact", test, "--nocapture"]).env("PATH", path).env(WRAPPED, "1");
+    let mut again = crate::this_test_again();
+    again.env("PATH", path).env(WRAPPED, "1");
     assert!(again.status().expect("it starts").success());
     true
 }

@@ -1,7 +1,7 @@
 //! Ray's own node providers, over the stand-ins in `sdks/` for the libraries of their clouds.
 
-use crate::hosts::until;
-use crate::{launch, spec};
+use super::hosts::until;
+use super::{launch, spec};
 use async_trait::async_trait;
 use ostler_e2e::Hosts;
 use ostler_install::{HostKeys, Login};

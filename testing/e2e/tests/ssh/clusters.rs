@@ -1,7 +1,7 @@
 //! Ostler in front of a real Ray whose workers are on other hosts.
 
-use crate::occupied::Raylet;
-use crate::spec;
+use super::occupied::Raylet;
+use super::spec;
 use ostler_e2e::{Hosts, Ostler, World, alone, ostler_binary, step};
 use ostler_provider::{LaunchSpec, tags};
 use ostler_testkit::last_lines;

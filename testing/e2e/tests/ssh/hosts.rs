@@ -1,6 +1,6 @@
 //! Hosts of one's own.
 
-use crate::{launch, spec};
+use super::{launch, spec};
 use async_trait::async_trait;
 use ostler_e2e::Hosts;
 use ostler_install::{HostKeys, Login};
@@ -171,7 +171,7 @@ async fn a_host_is_set_up_used_and_given_back() {
     let log = fs::read_to_string(log.rsplit(' ').next().expect("a path")).expect("it can be read");
     assert!(log.contains("==> setup command 1 of 1") && !log.contains("secret"), "{log}");
 
-    let refused = launch(&place.open("theirs"), &crate::spec("j")).await.expect_err("the host is in use");
+    let refused = launch(&place.open("theirs"), &super::spec("j")).await.expect_err("the host is in use");
     assert_eq!(
         (refused.class, refused.message.as_str()),
         (FailureClass::OutOfCapacity, "the only host is in use")

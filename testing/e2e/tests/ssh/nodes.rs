@@ -1,7 +1,7 @@
 //! The node providers of Ray.
 
-use crate::occupied::{Raylet, node};
-use crate::{launch, spec};
+use super::occupied::{Raylet, node};
+use super::{launch, spec};
 use async_trait::async_trait;
 use ostler_e2e::Hosts;
 use ostler_install::{HostKeys, Login};

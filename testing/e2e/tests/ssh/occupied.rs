@@ -1,7 +1,7 @@
 //! Hosts on which a worker runs that has no claim, or that is not the claim's.
 
-use crate::hosts::{Place, pool, until};
-use crate::{launch, spec};
+use super::hosts::{Place, pool, until};
+use super::{launch, spec};
 use ostler_model::{Millis, Node, NodeStatus};
 use ostler_provider::{LaunchSpec, Provider};
 use ostler_provider_ssh::{RayCluster, SshConfig, SshProvider};

@@ -1,6 +1,6 @@
 //! The real cluster: objects in, objects out, and whether the scheduler has looked at all of them.
 
-use crate::random::{CLASSES, SPACES, World};
+use super::random::{CLASSES, SPACES, World};
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod, ServiceAccount};
 use k8s_openapi::api::scheduling::v1::PriorityClass;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};

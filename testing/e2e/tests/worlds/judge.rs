@@ -1,7 +1,7 @@
 //! What Ostler makes of the same objects: the look is mapped as a watch maps it, a problem is made, and decided.
 
-use crate::cluster::{Look, Name, name_of, node_of};
-use crate::random::{NODES_MAX, POOL, World};
+use super::cluster::{Look, Name, name_of, node_of};
+use super::random::{NODES_MAX, POOL, World};
 use kube::ResourceExt;
 use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy};
 use ostler_model::{Pool, PoolKind, Price, Timestamp};
@@ -76,7 +76,7 @@ where
 }
 
 /// The template is what a node of the pool is to the map, but for its name.
-fn option(pool: &crate::random::Pool) -> OfferingOption {
+fn option(pool: &super::random::Pool) -> OfferingOption {
     let mut node: KubeNode = map::node(pool.node(&pool.name)).expect("a node").node;
     node.labels.remove(HOSTNAME);
     OfferingOption {

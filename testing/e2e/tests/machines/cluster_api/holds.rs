@@ -2,7 +2,7 @@
 
 use super::rig::{Cluster, OF, PATIENCE};
 use super::{is_drained, until_explained};
-use crate::ostler::Ostler;
+use crate::kubernetes::ostler::Ostler;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::Api;
 use ostler_e2e::ostler_binary;

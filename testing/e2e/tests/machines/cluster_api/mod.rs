@@ -5,8 +5,8 @@ mod obstacles;
 mod openshift;
 mod rig;
 
-use crate::ostler::Ostler;
-use crate::rule::Rule;
+use super::rule::Rule;
+use crate::kubernetes::ostler::Ostler;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
@@ -216,7 +216,7 @@ async fn nodes_come_and_go_with_their_machines() {
         if machines().await.0.is_empty() { Err(ostler.last_words()) } else { Ok(()) }
     })
     .await;
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     until("a node for each pod", &ostler, 6, &|cheap, spare| (cheap.len(), spare.len()) == (5, 1)).await;
 
     let (before, _) = machines().await;
@@ -245,7 +245,7 @@ async fn nodes_come_and_go_with_their_machines() {
         if found.as_ref().is_none_or(is_drained) { Ok(()) } else { Err(ostler.last_words()) }
     })
     .await;
-    crate::crash(&mut ostler).await;
+    super::crash(&mut ostler).await;
     let left: BTreeSet<_> = before.iter().filter(|name| **name != node).cloned().collect();
     until("exactly the empty node to go", &ostler, 5, &|cheap, spare| *cheap == left && spare.len() == 1)
         .await;

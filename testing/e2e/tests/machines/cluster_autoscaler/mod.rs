@@ -3,8 +3,8 @@
 
 mod setups;
 
-use crate::cloud::{Cloud, Running};
-use crate::shell::{Shell, printed};
+use super::shell::{Shell, printed};
+use crate::aws::cloud::{Cloud, Running};
 use ostler_provider_kwok::{KwokProvider, SITE};
 use ostler_testkit::kube::Lab;
 use ostler_testkit::project;

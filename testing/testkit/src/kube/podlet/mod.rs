@@ -1,16 +1,6 @@
 //! Nodes whose pods really run, without a kubelet or a container runtime: each container is a process of this host.
 //! It needs `tools/suite/sandbox.sh --as namespace-root`.
-//!
-//! ```no_run
-//! # async fn example() {
-//! # use ostler_testkit::kube::{Lab, Machine, Podlet};
-//! let lab = Lab::start().await;
-//! let podlet = Podlet::start(&lab, vec![Machine::new("host-a")]).await;
-//! // Create pods through the API server as usual. Then:
-//! println!("{}", podlet.log("my-pod", "main"));
-//! podlet.command("my-pod", "main", &["sh", "-c", "kill -9 $(pidof sleep)"]).status().expect("it runs");
-//! # }
-//! ```
+//! `testing/e2e/tests/kuberay/rig.rs` shows how to use it.
 //!
 //! A pod has its own network with its own address, its own process ids and its own `/tmp`, which its containers share. It finds the API
 //! server, its service account and the Services whose pods run here. `env`, `initContainers`, `restartPolicy`, exit codes and grace periods

@@ -1,24 +1,18 @@
 //! Providers whose machines are objects of a Kubernetes cluster, in front of a real control plane.
 
-#[allow(dead_code, reason = "the tests of AWS use all of it")]
-#[path = "../aws/cloud.rs"]
-mod cloud;
 mod cluster_api;
 mod cluster_autoscaler;
 mod handover;
 mod in_place;
 mod kuberay;
 mod nodeclaims;
-#[allow(dead_code, reason = "the tests of Kubernetes nodes use all of it")]
-#[path = "../kubernetes/ostler.rs"]
-mod ostler;
 mod pods;
 mod prices;
 mod read_only;
 mod rule;
 mod shell;
 
-use ostler::Ostler;
+use crate::kubernetes::ostler::Ostler;
 use ostler_e2e::seeded;
 use std::time::Duration;
 

@@ -1,6 +1,5 @@
 //! The `ostler` binary as the scaling service of a Polars cluster, with workers that are processes of this host.
 
-#[path = "polars_workers/bad_days.rs"]
 mod bad_days;
 
 use ostler_e2e::ostler_binary;

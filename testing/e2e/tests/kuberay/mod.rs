@@ -2,9 +2,6 @@
 
 mod groups;
 mod layers;
-#[allow(dead_code, reason = "the Kubernetes tests use the rest")]
-#[path = "../kubernetes/ostler.rs"]
-mod ostler;
 mod page;
 mod rig;
 mod service;

@@ -21,7 +21,7 @@ mod leaders;
 mod make;
 mod manifests;
 mod moves;
-mod ostler;
+pub(crate) mod ostler;
 mod provisioning;
 mod removal;
 mod replica_set;

@@ -283,6 +283,18 @@ fn every_crate_has_the_lints_of_the_workspace() {
     }
 }
 
+/// A crate without unit tests has no program for them, so its first one would silently not run.
+#[test]
+fn no_unit_test_is_turned_off() {
+    let read = |file: PathBuf| std::fs::read_to_string(file).expect("a file can be read");
+    for Package { name, root, .. } in packages() {
+        let source: String = sources(&root.join("src")).into_iter().map(read).collect();
+        let has_tests = source.contains("#[test]") || source.contains("#[tokio::test");
+        let are_off = read(root.join("Cargo.toml")).contains("\ntest = false");
+        assert!(!(has_tests && are_off), "remove `test = false` from the manifest of {name}");
+    }
+}
+
 #[test]
 fn no_source_is_too_long_and_nothing_is_left_to_do() {
     let mut found = Vec::new();

@@ -1,6 +1,6 @@
 //! Pools that refuse, or whose machines never join.
 
-use crate::faults::HOLD;
+use super::faults::HOLD;
 use ostler_e2e::{Gate, World, alone, pools, step};
 use ostler_testkit::ray::{Cluster, NEWEST, Options, wait_for};
 

@@ -1,0 +1,4 @@
+//! Stored data opens, whichever release wrote it.
+
+mod changes;
+mod format_1;

@@ -1,0 +1,4 @@
+//! Checks of this repository: its structure, its manifests and its chart.
+
+mod deploy;
+mod walls;
