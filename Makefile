@@ -14,6 +14,7 @@ RELEASE := $(CARGO_TARGET_DIR)/release
 RAY := $(CACHE)/ray-2.61.0
 PYTHON ?= python3.11
 SUITE = $(if $(shell command -v $(PYTHON)),$(PYTHON),$(error $(PYTHON) not found: install Python 3.11, or set PYTHON)) tools/suite/run.py
+CONDA := tools/conda/make-env.sh
 SANDBOX := tools/suite/sandbox.sh
 step = @printf '\n==> %s\n' "$(1)"
 
@@ -45,11 +46,11 @@ demo-polars: ## Watch a Polars cluster go from 0 to 8, 3 and 0 workers, in half 
 	$(call step,the demo)
 	python3 tools/polars/demo.py $(DEBUG)/ostler
 
-demo-kubernetes: kube-lab ## Watch a real Kubernetes cluster grow and shrink, in about a minute (KEEP=1 to go on with it)
+demo-kubernetes: kubernetes-env ## Watch a real Kubernetes cluster grow and shrink, in about a minute (KEEP=1 to go on with it)
 	$(call step,building ostler (a few minutes the first time))
 	cargo build --bin ostler --example kubernetes_demo
 	$(call step,the demo)
-	$(DEBUG)/examples/kubernetes_demo $(DEBUG)/ostler
+	KUBE_LAB=$${KUBE_LAB:-$(CACHE)/kubernetes-env/run} $(DEBUG)/examples/kubernetes_demo $(DEBUG)/ostler
 
 TRIPLE_amd64 := x86_64-unknown-linux-gnu
 TRIPLE_arm64 := aarch64-unknown-linux-gnu
@@ -100,9 +101,14 @@ controllers: kube-lab ## KubeRay, Karpenter and Cluster API for the tests, outsi
 	$(call step,the controllers for the tests)
 	tools/controllers/build.sh
 
-helm: kube-lab ## Helm for the test of the chart, outside of the clone (a minute the first time)
-	$(call step,Helm)
-	tools/helm/build.sh
+helm:
+	$(CONDA) $(CACHE)/helm-env kubernetes-helm==3.19.0
+
+kubernetes-env:
+	$(CONDA) $(CACHE)/$@ kubernetes-{server,client}==1.34.3 etcd==3.4.16
+
+oldest-kubernetes-env:
+	$(CONDA) $(CACHE)/$@ kubernetes-{server,client}==1.31.4 etcd==3.4.16
 
 browser-env: ## Chromium and what drives it, outside of the clone (half a minute the first time)
 	@tools/browser-env/make.sh
@@ -128,7 +134,7 @@ trial-nodes: helm ## Run the image and the chart on virtual machines with real k
 	GZIP_LEVEL=0 tools/dist/image.py $(TRIAL)/ostler $(TRIAL)/ostler.tar
 	$(call step,the trial)
 	unshare --net --pid --kill-child --mount-proc $(PYTHON) -B tools/trial-nodes/trial.py \
-		$(CACHE)/trial-nodes "$$(tools/helm/build.sh --where)" $(TRIAL)/ostler.tar $(TRIAL)
+		$(CACHE)/trial-nodes $(CACHE)/helm-env/bin/helm $(TRIAL)/ostler.tar $(TRIAL)
 
 fuzz-ray: ray-env ## Compare ray-exact with the real Ray on random inputs (SEEDS=FROM..TO or MINUTES=N)
 	$(call step,building the oracle)

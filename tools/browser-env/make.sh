@@ -22,7 +22,7 @@ if [ "$(cat "$dir/.ostler-stamp" 2>/dev/null)" = "$packages $libraries" ] && "$d
 fi
 say "making $dir (a minute) …"
 rm -rf "$dir"
-"${PYTHON:-python3.11}" -m venv "$dir"
+"${PYTHON:-python3}" -m venv "$dir"
 # shellcheck disable=SC2086 # several libraries
 "$dir/bin/pip" install --quiet --disable-pip-version-check $libraries
 mkdir "$dir/debian"

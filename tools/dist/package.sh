@@ -9,7 +9,7 @@ shift
 env=${XDG_CACHE_HOME:-$HOME/.cache}/ostler/dist-env
 packages='maturin==1.16.0'
 case " $* " in *' --zig '*) packages="$packages ziglang==0.17.1" ;; esac
-[ -x "$env/bin/python" ] || "${PYTHON:-python3}" -m venv "$env"
+[ -x "$env/bin/pip" ] || "${PYTHON:-python3}" -m venv "$env"
 # shellcheck disable=SC2086 # several packages
 "$env/bin/pip" install --quiet --disable-pip-version-check $packages
 

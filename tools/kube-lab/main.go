@@ -4,14 +4,10 @@
 //
 // where COMPONENT is etcd, kube-apiserver, kube-scheduler, kube-controller-manager or kubectl, each as its own
 // project builds it.
-//
-// With KUBE_LAB_LEASH=stdin in its environment a server ends when its standard input does: whoever started it
-// holds the other end of a pipe, and no server outlives a starter that was killed.
 package main
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"sort"
 	"strings"
@@ -30,19 +26,18 @@ import (
 
 // A component runs with os.Args as if it were a program of its own, and returns its exit code.
 type component struct {
-	run    func() int
-	server bool
+	run func() int
 }
 
 func components() map[string]component {
 	return map[string]component{
-		"etcd": {server: true, run: func() int {
+		"etcd": {run: func() int {
 			etcdmain.Main(os.Args)
 			return 0
 		}},
-		"kube-apiserver":          {server: true, run: func() int { return cli.Run(apiserver.NewAPIServerCommand()) }},
-		"kube-scheduler":          {server: true, run: func() int { return cli.Run(scheduler.NewSchedulerCommand()) }},
-		"kube-controller-manager": {server: true, run: func() int { return cli.Run(controllers.NewControllerManagerCommand()) }},
+		"kube-apiserver":          {run: func() int { return cli.Run(apiserver.NewAPIServerCommand()) }},
+		"kube-scheduler":          {run: func() int { return cli.Run(scheduler.NewSchedulerCommand()) }},
+		"kube-controller-manager": {run: func() int { return cli.Run(controllers.NewControllerManagerCommand()) }},
 		"kubectl":                 {run: func() int { return cli.Run(kubectl.NewDefaultKubectlCommand()) }},
 	}
 }
@@ -55,12 +50,6 @@ func main() {
 	chosen, known := all[os.Args[1]]
 	if !known {
 		usage(all)
-	}
-	if chosen.server && os.Getenv("KUBE_LAB_LEASH") == "stdin" {
-		go func() {
-			_, _ = io.Copy(io.Discard, os.Stdin) // an end and a failure are the same to us
-			os.Exit(0)
-		}()
 	}
 	os.Args = os.Args[1:]
 	os.Exit(chosen.run())

@@ -14,7 +14,7 @@ flock 9
 if [ "$(cat "$dir/.ostler-stamp" 2>/dev/null)" != "$want" ]; then
     printf 'moto: making %s …\n' "$dir" >&2
     rm -rf "$dir"
-    "${PYTHON:-python3.11}" -m venv "$dir"
+    "${PYTHON:-python3}" -m venv "$dir"
     "$dir/bin/pip" install --quiet --disable-pip-version-check "$want"
     printf %s "$want" >"$dir/.ostler-stamp"
 fi

@@ -10,7 +10,7 @@ set -eu
 
 versions=${*:-"2.61.0 2.61.0-libraries 2.60.0 2.48.0"}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ostler
-python=${PYTHON:-python3.11}
+python=${PYTHON:-python3}
 
 say() { printf 'ray-env: %s\n' "$*" >&2; }
 
@@ -25,11 +25,6 @@ make_one() {
     dir=$cache/ray-$version
     if [ "$(cat "$dir/.ostler-stamp" 2>/dev/null)" = "$(want "$version")" ]; then
         say "Ray $version is there: $dir"
-        return
-    fi
-    if "$dir/bin/ray" --version 2>/dev/null | grep -q "version $version\$" && "$dir/bin/python" -c 'import aiohttp' 2>/dev/null; then
-        say "Ray $version is there (checked): $dir"
-        want "$version" >"$dir/.ostler-stamp"
         return
     fi
     say "Ray $version: making $dir (a download of about 100 MB; some minutes) …"

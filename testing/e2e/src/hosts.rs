@@ -101,7 +101,7 @@ impl Host {
         let connections = connections(sshd.id());
         let _ = sshd.kill(); // it may have ended
         let _ = sshd.wait();
-        let _ = Command::new("kill").arg("-KILL").args(connections).stderr(Stdio::null()).status(); // so may they
+        let _ = ostler_testkit::kill().arg("-KILL").args(connections).stderr(Stdio::null()).status(); // so may they
     }
 
     /// Gives it a program, as a shell script.

@@ -11,6 +11,7 @@ pub mod ray;
 pub use dice::Dice;
 
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 /// Where `make` keeps what it downloads and builds for the tests.
@@ -20,19 +21,25 @@ pub fn cache() -> PathBuf {
     cache.expect("HOME is set").join("ostler")
 }
 
-/// The absolute path of a file of this project. It is not compiled in, so that clones can share their builds.
+/// The absolute path of a file of this project.
 pub fn project(name: &str) -> String {
     let here = std::env::current_dir().expect("a working directory");
     let root = here.ancestors().find(|folder| folder.join("Cargo.lock").exists());
     format!("{}/{name}", root.expect("tests run inside the clone").display())
 }
 
-/// The program that `make helm` builds.
+/// The program that `make helm` installs.
 pub fn helm() -> PathBuf {
-    let script = project("tools/helm/build.sh");
-    let built = std::process::Command::new(&script).output().expect("a shell");
-    assert!(built.status.success(), "{script}: {}", String::from_utf8_lossy(&built.stderr));
-    String::from_utf8(built.stdout).expect("a path").trim().into()
+    let program = cache().join("helm-env/bin/helm");
+    assert!(program.is_file(), "there is no {}: run `make helm`", program.display());
+    program
+}
+
+/// The shell's `kill`, because small systems have no program of that name.
+pub fn kill() -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"kill "$@""#, "kill"]);
+    shell
 }
 
 /// The pause between two polls. One that starts a program would otherwise take a core from what it waits for.

@@ -1,5 +1,4 @@
 //! The manifests and the chart say the same.
-#![allow(clippy::print_stdout, reason = "what is left out is said")]
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -37,8 +36,6 @@ fn the_chart_gives_the_rights_of_the_manifest_and_no_more() {
     assert_eq!(plain, chart);
 }
 
-// ---- with Helm, where `make helm` has built it ----
-
 /// Objects by kind and name.
 type Objects = BTreeMap<String, Value>;
 
@@ -52,28 +49,19 @@ fn objects(yaml: &str) -> Objects {
 }
 
 struct Helm {
-    program: PathBuf,
     chart: PathBuf,
 }
 
 impl Helm {
-    /// `None`, and a word about it, where it has not been built.
-    fn built() -> Option<Self> {
-        let asked =
-            Command::new(project().join("tools/helm/build.sh")).arg("--where").output().expect("a shell");
-        let program = PathBuf::from(String::from_utf8(asked.stdout).expect("a path").trim());
-        if !program.exists() {
-            println!("left out: Helm is not there; `make helm` builds it");
-            return None;
-        }
-        Some(Self { program, chart: project().join("deploy/helm/ostler") })
+    fn new() -> Self {
+        Self { chart: project().join("deploy/helm/ostler") }
     }
 
     fn run(&self, arguments: &[&str], values: Option<&str>) -> Result<String, String> {
         let folder = tempfile::TempDir::new().expect("a folder");
         let file = folder.path().join("values.yaml");
         std::fs::write(&file, values.unwrap_or("{}")).expect("a file");
-        let mut command = Command::new(&self.program);
+        let mut command = Command::new(ostler_testkit::helm());
         command.args(arguments).arg(&self.chart).arg("--values").arg(&file);
         // Nothing of whoever runs this: neither settings nor a cluster.
         command.env_clear().env("HOME", folder.path());
@@ -107,7 +95,7 @@ fn a_quota_covers_the_priority_class() {
 
 #[test]
 fn the_chart_makes_the_objects_of_the_manifests() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     let mut plain = objects(&text("deploy/rbac.yaml"));
     plain.extend(objects(&text("deploy/ostler.yaml")));
     let mut chart = helm.renders("ostler", None);
@@ -153,7 +141,7 @@ fn the_chart_makes_the_objects_of_the_manifests() {
 
 #[test]
 fn permissions_to_change_workloads_follow_their_values() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     let chart = helm.renders("ostler", Some("permissions: {surge: true, annotatePods: false}"));
     for (at, object) in objects(&text("deploy/surge.yaml")) {
         assert_eq!(chart.get(&at), Some(&object), "{at}");
@@ -164,7 +152,7 @@ fn permissions_to_change_workloads_follow_their_values() {
 
 #[test]
 fn a_lone_replica_is_never_evicted() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     let chart = helm.renders("ostler", Some("replicas: 1"));
     let annotations = &chart["Deployment ostler/ostler"]["spec"]["template"]["metadata"]["annotations"];
     assert_eq!(annotations["ostler.dev/do-not-disrupt"], "true");
@@ -174,9 +162,9 @@ fn a_lone_replica_is_never_evicted() {
 /// which is given the old values as a file, and so has today's defaults for the rest.
 #[test]
 fn reused_values_get_the_defaults_that_they_lack() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     let copy = tempfile::TempDir::new().expect("a folder");
-    let reusing = Helm { program: helm.program.clone(), chart: copy.path().join("ostler") };
+    let reusing = Helm { chart: copy.path().join("ostler") };
     let copied = Command::new("cp").arg("-r").args([&helm.chart, &reusing.chart]).status();
     assert!(copied.expect("cp runs").success());
     // These turn on the templates that read the other values of their section.
@@ -227,7 +215,7 @@ config: |
 
 #[test]
 fn values_are_honoured() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     let chart = helm.renders("mine", Some(VALUES));
     let config = configuration(&chart, "ConfigMap mine/ostler");
     let workloads = &config["workloads"];
@@ -292,7 +280,7 @@ fn manifests_run_the_loaded_image_of_this_version() {
 
 #[test]
 fn variables_and_a_cloud_identity_apply_in_every_mode() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     let annotations = json!({"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/ostler"});
     let proxy =
         json!({"name": "HTTPS_PROXY", "valueFrom": {"secretKeyRef": {"name": "proxy", "key": "url"}}});
@@ -311,13 +299,13 @@ fn variables_and_a_cloud_identity_apply_in_every_mode() {
 /// Argo CD renders the chart without a cluster, and applies every difference.
 #[test]
 fn with_its_own_token_the_chart_always_renders_the_same() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     assert_eq!(helm.renders("mine", Some(VALUES)), helm.renders("mine", Some(VALUES)));
 }
 
 #[test]
 fn a_shadow_runs_alone() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     let chart = helm.renders("mine", Some("shadow: true"));
     let deployment = &chart["Deployment mine/ostler"]["spec"];
     assert_eq!((&deployment["replicas"], &deployment["strategy"]["type"]), (&json!(1), &json!("Recreate")));
@@ -328,7 +316,7 @@ fn a_shadow_runs_alone() {
 
 #[test]
 fn a_recorder_may_only_read_and_keeps_its_recording_on_a_volume() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     let chart =
         helm.renders("mine", Some("{record: true, permissions: {surge: true}, alerts: {enabled: true}}"));
     let kinds: Vec<&Value> = chart.values().map(|object| &object["kind"]).collect();
@@ -371,7 +359,7 @@ fn a_recorder_may_only_read_and_keeps_its_recording_on_a_volume() {
 
 #[test]
 fn a_configuration_that_makes_no_sense_is_refused() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     for (values, why) in [
         ("config: 'a: ['", "config is no YAML"),
         ("config: 'a: 1'", "config names no workloads"),
@@ -387,7 +375,7 @@ fn a_configuration_that_makes_no_sense_is_refused() {
 
 #[test]
 fn helm_finds_nothing_to_say_against_the_chart() {
-    let Some(helm) = Helm::built() else { return };
+    let helm = Helm::new();
     for values in [None, Some(VALUES)] {
         helm.run(&["lint", "--strict"], values).unwrap_or_else(|said| panic!("{said}"));
     }

@@ -93,10 +93,8 @@ pub fn token(spec: &LaunchSpec) -> LaunchToken {
 }
 
 pub fn kill(signal: &str, pid: i32) {
-    let done = std::process::Command::new("kill")
-        .args([signal, &pid.to_string()])
-        .stderr(std::process::Stdio::null())
-        .status();
+    let done =
+        ostler_testkit::kill().args([signal, &pid.to_string()]).stderr(std::process::Stdio::null()).status();
     assert!(done.is_ok(), "the program `kill` runs");
 }
 

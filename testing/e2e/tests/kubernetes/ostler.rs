@@ -90,7 +90,7 @@ impl Ostler {
     /// Sends it a signal, such as `STOP`.
     pub(crate) fn signal(&self, name: &str) {
         let pid = self.child.as_ref().expect("it runs").id().to_string();
-        let sent = Command::new("kill").args(["-s", name, &pid]).status().expect("kill can be started");
+        let sent = ostler_testkit::kill().args(["-s", name, &pid]).status().expect("kill can be started");
         assert!(sent.success(), "kill -s {name} {pid}: {sent}");
     }
 

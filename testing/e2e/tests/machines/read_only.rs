@@ -174,7 +174,7 @@ impl World {
         .await;
 
         if !words.starts_with("start ") {
-            let stopped = Command::new("kill").arg(shadow.0.id().to_string()).status();
+            let stopped = ostler_testkit::kill().arg(shadow.0.id().to_string()).status();
             assert!(stopped.expect("kill runs").success());
         }
         assert!(shadow.0.wait().expect("it ends").success(), "ostler {words}");

@@ -97,7 +97,7 @@ api: {{listen: '127.0.0.1:0'}}
     /// Ctrl+C.
     fn stop(&mut self) {
         let mut child = self.child.take().expect("it runs");
-        let told = Command::new("kill").args(["-INT", &child.id().to_string()]).status();
+        let told = ostler_testkit::kill().args(["-INT", &child.id().to_string()]).status();
         assert!(told.expect("kill starts").success());
         assert!(child.wait().expect("it ends").success(), "{}", self.log());
     }

@@ -261,7 +261,9 @@ async fn machines_come_from_aws() {
     BufReader::new(aws.stdout.take().expect("a pipe")).read_line(&mut line).expect("it says where it is");
     let there: Value = serde_json::from_str(&line).expect("it is JSON");
     let place = Place::new(Value::Null);
-    let libraries = cache.join("lib/python3.11/site-packages").display().to_string();
+    let python =
+        cache.join("lib").read_dir().expect("a folder").flatten().next().expect("one for its Python");
+    let libraries = python.path().join("site-packages").display().to_string();
     let url = there["url"].as_str().expect("a text").to_owned();
     let open = |region: &str| {
         let mut config = place.config("ours", json!({"type": "aws", "region": region}), Millis::secs(60));

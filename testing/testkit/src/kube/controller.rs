@@ -1,11 +1,11 @@
 //! Controllers in front of a control plane: KubeRay, Karpenter and Cluster API.
 
 use super::Lab;
+use super::server::Server;
 use crate::ports::free_port;
 use k8s_openapi::ByteString;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 
 /// A running controller. It ends when it is dropped, and when this process ends, however it does.
 #[derive(Debug)]
@@ -14,8 +14,7 @@ pub struct Controller {
     arguments: Vec<String>,
     variables: Vec<(&'static str, String)>,
     log: PathBuf,
-    /// Kills the program when its standard input closes.
-    shell: Option<Child>,
+    server: Option<Server>,
 }
 
 impl Controller {
@@ -99,33 +98,22 @@ impl Controller {
         lab.add_kinds(&place().join(format!("{name}-crds"))).await;
         variables.push(("KUBECONFIG", lab.kubeconfig().display().to_string()));
         let (program, log) = (place().join(name), lab.directory().join(format!("{name}.log")));
-        let mut controller = Self { program, arguments, variables, log, shell: None };
+        let mut controller = Self { program, arguments, variables, log, server: None };
         controller.revive();
         controller
     }
 
     /// `kill -9`
     pub fn kill(&mut self) {
-        if let Some(mut shell) = self.shell.take() {
-            drop(shell.stdin.take());
-            let _ = shell.wait(); // it ends with its input
-        }
+        self.server = None;
     }
 
     /// Starts it again.
     pub fn revive(&mut self) {
         self.kill();
-        let log = OpenOptions::new().create(true).append(true).open(&self.log).expect("a log file");
-        let shell = Command::new("/bin/sh")
-            .args(["-c", "trap '' INT TERM; \"$0\" \"$@\" </dev/null & read -r _; kill -9 $!; wait"])
-            .arg(&self.program)
-            .args(&self.arguments)
-            .envs(self.variables.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone().expect("a second handle"))
-            .stderr(log)
-            .spawn();
-        self.shell = Some(shell.expect("a shell"));
+        self.server = Some(Server::start(&self.program, &self.log, |command| {
+            command.args(&self.arguments).envs(self.variables.clone())
+        }));
     }
 
     /// What it has said, in all of its lives.
@@ -134,18 +122,9 @@ impl Controller {
     }
 }
 
-impl Drop for Controller {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
 /// What `make controllers` has built.
 fn place() -> PathBuf {
-    let script = crate::project("tools/controllers/build.sh");
-    let asked = Command::new(&script).arg("--where").output();
-    let output = asked.unwrap_or_else(|error| panic!("{script}: {error}"));
-    let place = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
+    let place = super::built_by("tools/controllers/build.sh");
     assert!(place.is_dir(), "there are no controllers in {}: run `make controllers`", place.display());
     place
 }

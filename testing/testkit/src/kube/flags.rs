@@ -1,7 +1,7 @@
 //! The flags of each server.
 
 use super::pki::Pki;
-use super::{Component, audit};
+use super::{Component, audit, minor_version};
 use std::path::Path;
 
 /// Services get addresses from here, pods from elsewhere.
@@ -53,7 +53,7 @@ fn etcd(ports: Ports, dir: &Path) -> Vec<String> {
 }
 
 fn api_server(ports: Ports, pki: &Pki, dir: &Path) -> Vec<String> {
-    vec![
+    let mut flags = vec![
         format!("--audit-policy-file={}", dir.join(audit::POLICY_FILE).display()),
         format!("--audit-log-path={}", dir.join(audit::LOG_FILE).display()),
         format!("--etcd-servers=http://127.0.0.1:{}", ports.etcd),
@@ -71,11 +71,14 @@ fn api_server(ports: Ports, pki: &Pki, dir: &Path) -> Vec<String> {
         format!("--service-account-signing-key-file={}", pki.file("accounts.key")),
         format!("--service-cluster-ip-range={SERVICES}"),
         "--allow-privileged=true".into(),
-        // PodGroups are served. The scheduler lacks the gate, and so places their pods one by one.
-        "--feature-gates=GenericWorkload=true".into(),
-        "--runtime-config=scheduling.k8s.io/v1beta1=true".into(),
         "--profiling=false".into(),
-    ]
+    ];
+    if minor_version() >= 37 {
+        // PodGroups are served. The scheduler lacks the gate, and so places their pods one by one.
+        flags.push("--feature-gates=GenericWorkload=true".into());
+        flags.push("--runtime-config=scheduling.k8s.io/v1beta1=true".into());
+    }
+    flags
 }
 
 /// What the two clients of the API server have in common.

@@ -2,6 +2,7 @@
 
 use super::flags::{self, Ports};
 use super::pki::Pki;
+use super::server::Server;
 use super::{Component, Request, audit, program};
 use crate::last_lines;
 use crate::ports::free_port;
@@ -12,9 +13,9 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::OnceCell;
@@ -36,12 +37,11 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Lab {
     options: Options,
-    program: PathBuf,
     dir: PathBuf,
     ports: Ports,
     pki: Pki,
     admin: PathBuf,
-    servers: Mutex<BTreeMap<Component, Child>>,
+    servers: Mutex<BTreeMap<Component, Server>>,
 }
 
 impl Lab {
@@ -59,7 +59,7 @@ impl Lab {
         let ports = Ports { etcd, peer, api, scheduler, controllers };
         let admin = pki.kubeconfig_of("admin", api);
         let servers = Mutex::default();
-        let lab = Self { options, program: program(), dir, ports, pki, admin, servers };
+        let lab = Self { options, dir, ports, pki, admin, servers };
         for component in Component::ALL {
             lab.spawn(component);
             if component == Component::ApiServer {
@@ -112,7 +112,7 @@ impl Lab {
 
     /// Runs kubectl as an administrator to its end.
     pub fn kubectl(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(&self.program);
+        let mut command = Command::new(program());
         command.arg("kubectl").arg(format!("--kubeconfig={}", self.admin.display())).args(arguments);
         command.stdin(Stdio::null()).output().expect("kubectl can be started")
     }
@@ -170,7 +170,7 @@ impl Lab {
 
     /// The process of a server, while it runs.
     pub fn pid(&self, component: Component) -> Option<u32> {
-        self.servers.lock().get(&component).map(Child::id)
+        self.servers.lock().get(&component).map(|server| server.0.id())
     }
 
     /// What a service account has asked of the API server so far, in order of the answers.
@@ -180,10 +180,7 @@ impl Lab {
 
     /// `kill -9` of a server.
     pub fn kill(&self, component: Component) {
-        if let Some(mut child) = self.servers.lock().remove(&component) {
-            let _ = child.kill(); // it may have ended by itself
-            let _ = child.wait();
-        }
+        self.servers.lock().remove(&component);
     }
 
     /// Starts a server that was killed; for the API server waits until it answers.
@@ -196,22 +193,12 @@ impl Lab {
     }
 
     fn spawn(&self, component: Component) {
-        let log = OpenOptions::new().create(true).append(true).open(self.log_path(component));
-        let log = log.expect("a log file");
+        let flags = flags::of(component, self.ports, &self.pki, &self.dir);
         let more = self.options.flags.get(&component).into_iter().flatten();
-        let child = Command::new(&self.program)
-            .arg(component.name())
-            .args(flags::of(component, self.ports, &self.pki, &self.dir))
-            .args(more)
-            // It ends with this pipe, see `tools/kube-lab/main.go`.
-            .env("KUBE_LAB_LEASH", "stdin")
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone().expect("a second handle"))
-            .stderr(log)
-            .current_dir(&self.dir)
-            .spawn()
-            .unwrap_or_else(|error| panic!("{}: {error}", self.program.display()));
-        self.servers.lock().insert(component, child);
+        let server = Server::start(program(), &self.log_path(component), |command| {
+            command.arg(component.name()).args(flags).args(more).current_dir(&self.dir)
+        });
+        self.servers.lock().insert(component, server);
     }
 
     async fn wait_until_ready(&self) {
@@ -227,7 +214,7 @@ impl Lab {
     async fn wait(&self, what: &str, look: impl AsyncFn() -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !look().await {
-            for (component, child) in self.servers.lock().iter_mut() {
+            for (component, Server(child)) in self.servers.lock().iter_mut() {
                 let ended = child.try_wait().expect("it can be asked");
                 assert!(
                     ended.is_none(),

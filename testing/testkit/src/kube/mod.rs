@@ -2,8 +2,8 @@
 //! processes of this host, on loopback, and their certain end. There is no kubelet: nodes are either simulated by
 //! `ostler-provider-kwok`, or [`Podlet`] runs their pods as processes.
 //!
-//! `make kube-lab` builds the program once (`tools/kube-lab`); a control plane is ready about five seconds after
-//! its start and takes 700 MB, so tests of one process share one ([`Lab::shared`]).
+//! A control plane is ready about five seconds after its start and takes 700 MB, so the tests of one process share
+//! one ([`Lab::shared`]).
 
 mod audit;
 mod controller;
@@ -12,6 +12,7 @@ mod lab;
 mod large;
 mod pki;
 mod podlet;
+mod server;
 
 pub use audit::Request;
 pub use controller::Controller;
@@ -20,8 +21,9 @@ pub use large::{Large, POOL as LARGE_POOL};
 pub use podlet::{Machine, Podlet};
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 /// The servers, in the order of their start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,15 +59,31 @@ impl fmt::Display for Component {
     }
 }
 
-/// The program with all servers and kubectl: `KUBE_LAB` of the environment, or what `make kube-lab` built.
-pub fn program() -> PathBuf {
-    if let Some(set) = std::env::var_os("KUBE_LAB").filter(|value| !value.is_empty()) {
-        return set.into();
-    }
-    let script = crate::project("tools/kube-lab/build.sh");
-    let asked = Command::new(&script).arg("--where").output();
+/// The program that runs a server or kubectl, as its first argument says. It is `KUBE_LAB` of the environment, or else
+/// the newest Kubernetes that is installed: that of `make kube-lab`, or of `make kubernetes-env`.
+pub fn program() -> &'static Path {
+    static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
+        if let Some(set) = std::env::var_os("KUBE_LAB").filter(|value| !value.is_empty()) {
+            return set.into();
+        }
+        let places = [built_by("tools/kube-lab/build.sh"), crate::cache().join("kubernetes-env/run")];
+        places.into_iter().find(|place| place.is_file()).expect("no Kubernetes: run `make kubernetes-env`")
+    });
+    &PROGRAM
+}
+
+/// For example, 34 if [`program`] is Kubernetes 1.34.3.
+fn minor_version() -> u32 {
+    let asked = Command::new(program()).args([Component::ApiServer.name(), "--version"]).output();
+    let output = asked.unwrap_or_else(|error| panic!("{}: {error}", program().display()));
+    let version = String::from_utf8_lossy(&output.stdout);
+    let minor = version.split('.').nth(1).and_then(|minor| minor.parse().ok());
+    minor.unwrap_or_else(|| panic!("no version of Kubernetes: {output:?}"))
+}
+
+/// Where a script puts what it builds.
+fn built_by(script: &str) -> PathBuf {
+    let asked = Command::new(crate::project(script)).arg("--where").output();
     let output = asked.unwrap_or_else(|error| panic!("{script}: {error}"));
-    let path = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
-    assert!(path.is_file(), "there is no Kubernetes in {}: run `make kube-lab`", path.display());
-    path
+    String::from_utf8_lossy(&output.stdout).trim().into()
 }
