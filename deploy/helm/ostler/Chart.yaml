@@ -4,4 +4,4 @@ description: Scales the nodes of a Kubernetes cluster.
 type: application
 version: 0.5.0
 appVersion: "0.5.0"
-kubeVersion: ">=1.34.0-0"
+kubeVersion: ">=1.31.0-0"

@@ -151,6 +151,13 @@ fn permissions_to_change_workloads_follow_their_values() {
 }
 
 #[test]
+fn the_chart_needs_kubernetes_1_31() {
+    let render = |version| Helm::new().run(&["template", "ostler", "--kube-version", version], None);
+    render("v1.31.0-eks-a737599").expect("it is accepted");
+    assert!(render("v1.30.14").expect_err("it is refused").contains("requires kubeVersion"));
+}
+
+#[test]
 fn a_lone_replica_is_never_evicted() {
     let helm = Helm::new();
     let chart = helm.renders("ostler", Some("replicas: 1"));
