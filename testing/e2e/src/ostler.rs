@@ -174,8 +174,14 @@ impl<'a> Ostler<'a> {
 }
 
 impl Drop for Ostler<'_> {
+    #[allow(clippy::print_stderr, reason = "a failed test shows what Ostler has decided")]
     fn drop(&mut self) {
         self.kill();
+        // Without the program, a second panic would hide the first.
+        if std::thread::panicking() && ostler_binary().exists() {
+            let Finished { out, talk, .. } = self.call(&["journal", "--limit", "10000"]);
+            eprintln!("---- the journal ----\n{out}{talk}---- end of the journal ----");
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Ostler is killed again and again at random moments, while the cluster grows and shrinks.
 
-use ostler_e2e::{Gate, World, alone, pools, seeded, step};
+use ostler_e2e::{Gate, World, alone, seeded, step};
 use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,15 +25,10 @@ fn killed(version: &str, kills: u32) {
     let mut random = seeded();
     step(&format!("a head of Ray {version}; {kills} kills"));
     let cluster = Cluster::start(Options::of(version));
-    let yaml = pools(
-        &cluster,
-        &format!("max_workers: {MACHINES_MAX}\nidle_timeout_minutes: 0.05\nupscaling_speed: 10"),
-        &[
-            "small: {resources: {CPU: 1}, min_workers: 1, max_workers: 4}",
-            "large: {resources: {CPU: 2}, max_workers: 1}",
-        ],
-    );
-    let mut world = World::start(&cluster, &yaml);
+    let mut world = World::prepare(&cluster, "");
+    world.ostler.use_own_file(&configuration(&cluster));
+    world.ostler.start();
+    world.ostler.wait_until_ready();
     let gate = Gate::new(&cluster, "end");
     let waves = WAVES.replace("SEED", &random.below(1_000_000).to_string());
     let mut driver = cluster.start_driver(&gate.script(&waves));
@@ -55,6 +50,38 @@ fn killed(version: &str, kills: u32) {
     let output = world.finish(driver);
     step(output.lines().last().unwrap_or_default());
     world.settle("small 1 running");
+}
+
+/// On a busy host, some raylets give up before their agent has started. The default back-off would then soon outlast the
+/// test's patience, and Ray's cluster files cannot shorten it.
+fn configuration(cluster: &Cluster) -> String {
+    let (mark, mark_value) = cluster.mark();
+    let command = cluster.worker_command(r#"--num-cpus="$OSTLER_NUM_CPUS""#);
+    format!(
+        "
+workloads:
+  e2e:
+    kind: ray
+    policy:
+      head_pool: head
+      max_workers: {MACHINES_MAX}
+      idle_timeout: 3s
+      upscaling_speed: 10
+      launch_backoff: 2s
+      launch_backoff_max: 10s
+    pools:
+      head: {{provider: here, resources: {{CPU: 0}}, max: 0}}
+      small: {{provider: here, resources: {{CPU: 1}}, min: 1, max: 4}}
+      large: {{provider: here, resources: {{CPU: 2}}, max: 1}}
+providers:
+  here:
+    type: process
+    stop_grace: 5s
+    environment: {{{mark}: {mark_value}}}
+    command: |-
+      {command}
+"
+    )
 }
 
 /// Waves of work with pauses long enough for idle machines to go. No task may be tried twice.
