@@ -14,7 +14,6 @@ concurrency:
 
 env:
   CARGO_INCREMENTAL: "0"
-  CARGO_PROFILE_DEV_DEBUG: "false"
 
 jobs:
   test:
@@ -24,7 +23,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [kuberay, kubernetes, ray, benchmarks, providers, browser, polars, rust, lint, tools, dist]
+        part: [short, lint, kuberay, days, kubernetes, polars, ray, oldest-kubernetes, benchmarks, browser, providers, dist, go-vet, tools]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -44,7 +43,7 @@ jobs:
           path: |
             ~/.cache/ostler
             ~/.cargo/registry
-          key: ${{ matrix.part }}-${{ hashFiles('Cargo.lock', 'tools/**/*.sh', 'tools/**/go.mod') }}
+          key: ${{ matrix.part }}-${{ hashFiles('Cargo.lock', 'Makefile', 'tools/**/*.sh', 'tools/**/go.mod') }}
           restore-keys: ${{ matrix.part }}-
 
       - name: Allow the namespaces that isolate the tests

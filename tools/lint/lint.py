@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Lints the Python, shell, Go and JavaScript files of a clone, and checks the types of those that are no tests.
 
-The files in `exempt.txt` are left out. `make lint-env` installs the tools.
+The files in `exempt.txt` are left out. `make lint-env` installs the tools. Checking a Go program that imports
+Kubernetes compiles much of that, so those programs are checked in a run of their own, with `--kubernetes`.
 """
 
 import os
@@ -9,7 +10,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -29,7 +30,6 @@ class Check:
 
     command: Sequence[str | Path]
     directory: Path = Path()
-    environment: dict[str, str] = field(default_factory=dict)
 
     def findings(self) -> str:
         path = os.pathsep.join([str(TOOLS / "bin"), str(TOOLS / "node_modules/.bin"), os.environ["PATH"]])
@@ -38,7 +38,7 @@ class Check:
             done = subprocess.run(
                 self.command,
                 cwd=self.directory,
-                env=environment | self.environment,
+                env=environment,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 text=True,
@@ -93,18 +93,23 @@ def shell(files: Sequence[Path]) -> Iterator[Check]:
 
 def go(files: Sequence[Path]) -> Iterator[Check]:
     for folder, programs in by_folder(files).items():
-        if any((above / "go.mod").exists() for above in [folder, *folder.parents]):
-            yield Check(["go", "vet", "-trimpath", "."], folder, go_toolchain(folder))
+        if imports_kubernetes(programs[0]):
+            # With the settings of the build scripts, it reuses the packages that they have compiled.
+            yield Check(["sh", "-c", '. "$0" && go vet -trimpath .', HERE.parent / "go-toolchain.sh"], folder)
+        elif go_module(programs[0]):
+            yield Check(["go", "vet", "-trimpath", "."], folder)
         else:
             # Outside of a module, each file is a program of its own.
             yield from (Check(["go", "vet", program.name], folder) for program in programs)
 
 
-def go_toolchain(folder: Path) -> dict[str, str]:
-    """The controllers need the release of Go that builds them."""
-    if not folder.is_relative_to("tools/controllers"):
-        return {}
-    return dict(re.findall(r"(GOTOOLCHAIN)=(\S+)", (HERE.parent / "go-toolchain.sh").read_text()))
+def go_module(file: Path) -> Path | None:
+    return next((above / "go.mod" for above in file.parents if (above / "go.mod").exists()), None)
+
+
+def imports_kubernetes(file: Path) -> bool:
+    module = go_module(file) if file.suffix == ".go" else None
+    return module is not None and "k8s.io/" in module.read_text()
 
 
 def javascript(files: Sequence[Path]) -> Iterator[Check]:
@@ -121,6 +126,7 @@ def main() -> int:
     listing = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"])
     files = [Path(os.fsdecode(name)) for name in listing.split(b"\0")]
     files = [file for file in files if file.is_file() and file not in EXEMPT]
+    files = [file for file in files if imports_kubernetes(file) == ("--kubernetes" in sys.argv)]
     failed = False
     for name, checks in CHECKS.items():
         own = [file for file in files if language(file) == name]

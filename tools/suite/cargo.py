@@ -31,9 +31,12 @@ class Program:
     def title(self) -> str:
         return f"{self.crate.name} ({self.name})"
 
-    def tests(self) -> list[str]:
-        listing = subprocess.check_output([self.path, "--list", "--format=terse"], text=True)
+    def tests(self, *selection: str) -> list[str]:
+        listing = subprocess.check_output([self.path, "--list", "--format=terse", *selection], text=True)
         return [line.removesuffix(": test") for line in listing.splitlines()]
+
+    def module(self, name: str) -> list[str]:
+        return [test for test in self.tests() if test.startswith(f"{name}::")]
 
 
 @dataclass(frozen=True)

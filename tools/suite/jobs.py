@@ -20,6 +20,8 @@ SANDBOX = ROOT / "tools/suite/sandbox.sh"
 GO_SETTINGS = {"GOGC": "400"}
 
 CARGO_RESULT = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed", re.MULTILINE)
+CARGO_FAILURE = re.compile(r"^test (\S+) \.\.\. FAILED$", re.MULTILINE)
+JOURNAL = re.compile(r"^---- the journal ----$.*?(?=^---- end of the journal)", re.MULTILINE | re.DOTALL)
 PANIC = re.compile(r"^thread .* panicked at .*(\n.*){0,15}", re.MULTILINE)
 UNITTEST_RESULT = re.compile(r"^Ran (\d+) tests? in .*\n\nOK", re.MULTILINE)
 
@@ -34,8 +36,9 @@ class Job:
     # The share of a core that it needs in order to keep its deadlines. A job that has no deadlines asks
     # for none, and gets the time that the others leave.
     cores: float = 0
-    # Whether it runs in namespaces of its own, with no network but loopback.
-    isolated: bool = True
+    # Whether it runs in namespaces of its own, with no network but loopback. Where the system forbids those, a job
+    # that only prefers them runs without.
+    sandbox: Literal["required", "preferred", "none"] = "required"
     # Who runs it there; `sandbox.sh` describes the choices.
     user: Literal["ordinary", "namespace-root", "root"] = "ordinary"
     # A download or a build counts only when it fails.
@@ -45,6 +48,10 @@ class Job:
     directory: Path = ROOT
     environment: Mapping[str, str] = field(default_factory=dict)
     timeout_s: float | None = None
+
+    @property
+    def title(self) -> str:
+        return f"{self.part}: {self.name}"
 
     @property
     def limit_s(self) -> float:
@@ -69,6 +76,10 @@ class Result:
         found = PANIC.search(self.output())
         return "".join(f"{line[:300]}\n" for line in found[0].splitlines()) if found else ""
 
+    def journal(self) -> list[str]:
+        found = JOURNAL.search(self.output())
+        return found[0].splitlines()[1:] if found else []
+
     def counts(self) -> tuple[int, int]:
         """Tests that passed and that failed. A program that reports no numbers is one test."""
         output = self.output()
@@ -83,10 +94,13 @@ class Result:
 class Runner:
     """Starts each job when the cores that it needs are free."""
 
-    def __init__(self, logs: Path, cores: float) -> None:
+    def __init__(self, logs: Path, cores: float, has_sandbox: bool = True) -> None:
+        self.has_sandbox = has_sandbox
         self.results: list[Result] = []
-        # The reason for each job that was not run.
+        # The reason for each job that cannot run on this machine.
         self.skipped: dict[Job, str] = {}
+        # Jobs that were waiting or running when the run was stopped.
+        self.cancelled: list[Job] = []
         self._logs = logs
         self._cores = cores
         self._running: list[Job] = []
@@ -99,14 +113,32 @@ class Runner:
 
     async def run(self, job: Job) -> Result:
         log = self._logs / (re.sub(r"[^\w.]+", "-", f"{job.part} {job.name}") + ".log")
-        async with self._turn(job):
-            began = time.monotonic()
-            problem = await _execute(job, log)
-        result = Result(job, log, problem, began, time.monotonic())
+        began = None
+        try:
+            async with self._turn(job):
+                began = time.monotonic()
+                problem = await _execute(job, self._command(job), log)
+        except asyncio.CancelledError:
+            self.cancelled.append(job)
+            # A test that has failed counts even though the rest of its program was stopped.
+            if began and (failed := CARGO_FAILURE.findall(log.read_text(errors="replace"))):
+                self._record(Result(job, log, f"failed in {', '.join(failed)}", began, time.monotonic()))
+            raise
+        return self._record(Result(job, log, problem, began, time.monotonic()))
+
+    def _command(self, job: Job) -> list[str | Path]:
+        command: list[str | Path] = ["setpriv", "--pdeathsig", "KILL"]
+        if not job.cores:
+            command += ["nice", "-n", "19"]
+        if job.sandbox == "required" or (job.sandbox == "preferred" and self.has_sandbox):
+            command += [SANDBOX, "--as", job.user]
+        return [*command, *job.command]
+
+    def _record(self, result: Result) -> Result:
         self.results.append(result)
-        verdict = "FAILED" if problem else "ok"
-        times = f"{result.ended - began:5.0f} s {self._take_cpu_s():5.0f} s of CPU"
-        print(f"{verdict:6} {times}  {job.part}: {job.name}", flush=True)
+        verdict = "FAILED" if result.problem else "ok"
+        times = f"{result.ended - result.began:5.0f} s {self._take_cpu_s():5.0f} s of CPU"
+        print(f"{verdict:6} {times}  {result.job.title}", flush=True)
         return result
 
     def _take_cpu_s(self) -> float:
@@ -142,7 +174,7 @@ class Runner:
         return job is first and (not used or used + job.cores <= self._cores)
 
 
-async def _execute(job: Job, log: Path) -> str:
+async def _execute(job: Job, command: Sequence[str | Path], log: Path) -> str:
     """Returns what went wrong, or nothing."""
     # Paths of sockets may have 107 bytes, so the directory has a short name.
     with (
@@ -153,9 +185,9 @@ async def _execute(job: Job, log: Path) -> str:
         os.chmod(scratch, 0o1777)
         try:
             process = await asyncio.create_subprocess_exec(
-                *_wrapped(job),
+                *command,
                 cwd=job.directory,
-                env={**os.environ, **GO_SETTINGS, "TMPDIR": scratch, **job.environment},
+                env={**os.environ, **GO_SETTINGS, "TMPDIR": scratch, "KUBECACHEDIR": scratch, **job.environment},
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
@@ -174,12 +206,3 @@ async def _execute(job: Job, log: Path) -> str:
     if code < 0:
         return f"was ended by {signal.Signals(-code).name}"
     return f"exited with {code}" if code else ""
-
-
-def _wrapped(job: Job) -> list[str | Path]:
-    command: list[str | Path] = ["setpriv", "--pdeathsig", "KILL"]
-    if not job.cores:
-        command += ["nice", "-n", "19"]
-    if job.isolated:
-        command += [SANDBOX, "--as", job.user]
-    return [*command, *job.command]

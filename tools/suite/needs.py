@@ -1,5 +1,6 @@
 """What the tests need from the machine. All else is downloaded or built into the cache."""
 
+import importlib.util
 import os
 import shutil
 import subprocess
@@ -17,22 +18,21 @@ class Need:
     parts: tuple[str, ...] = ()
 
 
+COMPILE_KUBERNETES = ("kubernetes", "kuberay", "benchmarks", "go-vet")
 NEEDS = [
     Need(("cargo",), "install Rust with rustup"),
     Need(("cc",), "install gcc"),
-    Need(("git",), "install git"),
+    Need(("git",), "install git", ("quick", "lint", "go-vet", "tools")),
     Need(("unshare", "setpriv", "flock", "nsenter", "prlimit"), "install util-linux"),
-    Need(("mount",), "install mount"),
-    Need(("ip",), "install iproute2"),
-    Need(("kill",), "install procps"),
+    Need(("ip",), "install iproute2", ("ray", "kuberay", "benchmarks", "dist", "tools")),
     Need(("hostname",), "install hostname", ("kuberay", "benchmarks")),
-    Need(("go",), "install Go 1.26 or newer", ("kubernetes", "kuberay", "benchmarks", "providers", "lint", "tools")),
+    Need(("go",), "install Go 1.26 or newer", (*COMPILE_KUBERNETES, "providers", "tools")),
     Need(("npm",), "install Node.js 20.19 or newer", ("lint", "tools")),
     Need(("openssl",), "install openssl", ("dist",)),
     Need(("ssh", "ssh-keygen"), "install openssh-client", ("ray",)),
     Need(
         ("apt-get", "dpkg"),
-        "use Debian or Ubuntu, whose packages the tests unpack, or run only `make check`",
+        "use Debian or Ubuntu, whose packages the tests unpack, or run only `make test`",
         ("ray", "kuberay", "benchmarks", "providers", "browser", "dist"),
     ),
 ]
@@ -54,12 +54,15 @@ def missing(parts: Sequence[str]) -> list[str]:
         if absent := [program for program in need.programs if not shutil.which(program, path=path)]:
             problems.append(f"{', '.join(absent)} not found: {need.remedy}")
 
-    # The sandbox itself needs some of those programs.
-    return problems or _sandbox_problems()
+    if not importlib.util.find_spec("ensurepip"):
+        problems.append("Python cannot create virtual environments: install python3-venv")
+    return problems
 
 
-def _sandbox_problems() -> list[str]:
+def sandbox_problem() -> str:
     tried = subprocess.run([SANDBOX, "true"], capture_output=True, text=True)
-    if tried.returncode == 0:
-        return []
-    return [NO_NAMESPACES.format(error=tried.stderr.strip())]
+    return NO_NAMESPACES.format(error=tried.stderr.strip()) if tried.returncode else ""
+
+
+def is_ci() -> bool:
+    return os.environ.get("CI", "").lower() not in ("", "0", "false")

@@ -8,7 +8,7 @@ from pathlib import Path
 import cargo
 from cargo import TARGET, Package, Program
 from jobs import ROOT, Job
-from parts import LIGHT, Suite, build, tests_of
+from suite import LIGHT, Suite, build, harmless, make, setup, tests_of
 
 XTASK = TARGET / "debug/xtask"
 
@@ -27,7 +27,7 @@ SCENARIOS = [
     "scaling/ray-group-is-launched-at-once.yaml",
     "scaling/ray-idle-machines-make-room-under-a-limit.yaml",
 ]
-# These play hundreds of days or scenarios. `make check` runs them.
+# These simulate hundreds of days or scenarios. `make test` runs them.
 SLOW: dict[str, list[str]] = {
     "sim": ["bad_days::", "cheapest::", "cost::", "crash::", "headroom::", "pairs::", "reports::"],
 }
@@ -51,18 +51,18 @@ def owners(files: Sequence[Path], packages: Sequence[Package]) -> list[Package]:
 
 def build_of(edited: Sequence[Package]) -> Job:
     names = {*cargo.ALL_FEATURES, *(package.name for package in edited)}
-    # The program `walls` is always there, because Cargo builds the command `xtask` along with it.
-    tests = {"walls", *(test for package in edited for test in package.tests)}
+    # The program `repository` is always there, because Cargo builds the command `xtask` along with it.
+    tests = {"repository", *(test for package in edited for test in package.tests)}
     targets = ["--lib", *(f"--test={test}" for test in sorted(tests))]
     if any(package.name in cargo.ALL_FEATURES for package in edited):
         targets.append("--bins")
-    return build("edited tests", "test", "--no-run", *(f"--package={name}" for name in sorted(names)), *targets)
+    return build("the edited tests", "test", "--no-run", *(f"--package={name}" for name in sorted(names)), *targets)
 
 
 def tests(program: Program) -> Job:
     crate = program.crate.name
     skips = [f"--skip={name}" for name in SLOW.get(crate, [])]
-    return tests_of("quick", program, LIGHT, *skips, name=program.title)
+    return tests_of("quick", program, LIGHT, *skips)
 
 
 def simulations(files: Sequence[Path], edited: Sequence[Package]) -> list[Job]:
@@ -79,7 +79,7 @@ def simulations(files: Sequence[Path], edited: Sequence[Package]) -> list[Job]:
 
 async def quick(suite: Suite) -> None:
     # It would make the build start again if it changed a file afterwards.
-    await suite.need(Job("setup", "rustfmt", ["cargo", "fmt", "--all"], isolated=False, is_test=False))
+    await suite.need(setup("rustfmt", "cargo", "fmt", "--all"))
 
     files = edited_files()
     edited = owners(files, cargo.packages())
@@ -87,7 +87,7 @@ async def quick(suite: Suite) -> None:
         print("The tests in testing/e2e need other systems: run their part, such as `make test-ray`.", flush=True)
         edited = [package for package in edited if package.name != "ostler-e2e"]
 
-    (built,) = await suite.need(build_of(edited))
+    built, _ = await suite.need(build_of(edited), make("helm"))
     folders = {package.folder for package in edited}
-    programs = [one for one in cargo.programs(built.output()) if one.crate in folders or one.name == "walls"]
-    await suite.run_all([*map(tests, programs), *simulations(files, edited)])
+    programs = [one for one in cargo.programs(built.output()) if one.crate in folders or one.name == "repository"]
+    await suite.run(*map(harmless, [*map(tests, programs), *simulations(files, edited)]))

@@ -17,9 +17,7 @@ STAND_IN=60606
 inside() {
     local mode=$1
     shift
-    ip link set lo up
-    # Slurm resolves no names on a host whose only address is 127.0.0.1.
-    ip address add 127.0.0.2/8 dev lo
+    "${PYTHON:-python3}" -I -S "${0%/*}/loopback.py"
 
     # Tests name files after process ids, which repeat from one sandbox to the next. Paths of sockets must stay short.
     if [ -z "${TMPDIR-}" ]; then

@@ -18,8 +18,10 @@ URL = re.compile(r"\w+://\S+")
 
 
 def files():
-    listing = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=ROOT)
-    return [file for name in listing.split(b"\0") if (file := ROOT / os.fsdecode(name)).is_file()]
+    """It does not ask git, because `make test` also runs in an unpacked archive."""
+    folders = ["crates", "deploy", "docs", "examples", "scenarios", "testing", "tools", "xtask", ".github", ".ci"]
+    paths = [*ROOT.iterdir(), *(path for folder in folders for path in (ROOT / folder).rglob("*"))]
+    return [path for path in paths if path.is_file() and path.suffix != ".pyc" and path.name != "LICENSE-THIRD-PARTY"]
 
 
 def pages():

@@ -13,14 +13,14 @@ MODULE = "module example\n\ngo 1.26\n"
 UNTYPED_JS = "export function twice(n) { return 2 * n; }\n"
 
 
-def failing(files):
+def failing(files, *flags):
     """The tools that fail in a clone with these files."""
     with tempfile.TemporaryDirectory() as clone:
         subprocess.run(["git", "init", "--quiet", clone], check=True)
         for name, text in files.items():
             Path(clone, name).parent.mkdir(parents=True, exist_ok=True)
             Path(clone, name).write_text(text)
-        done = subprocess.run([sys.executable, lint.__file__], cwd=clone, capture_output=True, text=True)
+        done = subprocess.run([sys.executable, lint.__file__, *flags], cwd=clone, capture_output=True, text=True)
     tools = [line.split(":")[0] for line in done.stdout.splitlines() if line.endswith(": FAILED")]
     assert done.returncode == bool(tools) and not done.stderr, done
     return tools
@@ -39,6 +39,11 @@ class LintTest(unittest.TestCase):
     def test_go_inside_and_outside_of_a_module(self):
         self.assertEqual(failing({"new/bad.go": BAD_PRINTF, "new/go.mod": MODULE}), ["go"])
         self.assertEqual(failing({"bad.go": BAD_PRINTF}), ["go"])
+
+    def test_go_that_imports_kubernetes_is_checked_in_a_run_of_its_own(self):
+        files = {"new/bad.go": BAD_PRINTF, "new/go.mod": "module k8s.io/example\n", "new.py": "import os\n"}
+        self.assertEqual(failing(files), ["ruff"])
+        self.assertEqual(failing(files, "--kubernetes"), ["sh"])
 
     def test_javascript(self):
         self.assertEqual(failing({"new.js": "const unused = 1;\n"}), ["eslint"])

@@ -23,13 +23,15 @@ class NeedsTest(unittest.TestCase):
 
     def test_only_the_programs_of_the_selected_parts_are_asked_for(self):
         self.assertIn("go not found: install Go", self.refusal("kubernetes", path=str(self.dir)))
-        said = self.refusal("quick", path=str(self.dir))
+        said = self.refusal("short", path=str(self.dir))
         self.assertIn("cargo not found: install Rust", said)
-        self.assertNotIn("install Go", said)
+        for remedy in ("Go", "Node.js", "Debian", "git", "iproute2"):
+            self.assertNotIn(remedy, said)
 
     def test_without_user_namespaces_the_remedy_is_named(self):
         # The limit holds only within this new namespace.
         forbid = 'echo 0 >/proc/sys/user/max_user_namespaces && exec "$@"'
-        said = self.refusal("quick", "unshare", "--map-root-user", "sh", "-c", forbid, "sh")
-        self.assertIn("user namespaces, which this system refuses", said)
-        self.assertIn("sysctl user.max_user_namespaces", said)
+        for part, ci in [("short", "CI=true"), ("days", "CI=")]:
+            said = self.refusal(part, "env", ci, "unshare", "--map-root-user", "sh", "-c", forbid, "sh")
+            self.assertIn("user namespaces, which this system refuses", said)
+            self.assertIn("sysctl user.max_user_namespaces", said)

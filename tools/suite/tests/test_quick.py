@@ -10,9 +10,9 @@ import quick
 from jobs import ROOT
 
 
-def features(*selection):
+def features(*selection, edges="normal,dev"):
     """Each crate that the selection needs, with its features."""
-    command = ["cargo", "tree", "--offline", "--edges=normal,dev", "--prefix=none", "--format={p} {f}", *selection]
+    command = ["cargo", "tree", "--offline", f"--edges={edges}", "--prefix=none", "--format={p} {f}", *selection]
     lines = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
     return {line.removesuffix(" (*)") for line in lines if line}
 
@@ -53,3 +53,7 @@ class QuickTest(unittest.TestCase):
     def test_the_selection_compiles_no_dependency_again(self):
         selected = features(*(f"--package={name}" for name in cargo.ALL_FEATURES))
         self.assertEqual(selected - features("--workspace"), set())
+
+    def test_the_tests_share_the_dependencies_of_the_demos_and_of_xtask(self):
+        without_tests = features("--workspace", edges="normal,no-proc-macro")
+        self.assertEqual(without_tests - features("--workspace"), set())

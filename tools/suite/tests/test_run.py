@@ -10,30 +10,38 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from jobs import ROOT, Job, Runner
-from parts import PARTS, Suite, setup
-from run import play, report
+from jobs import Job, Runner
+from parts import PARTS
+from report import report
+from run import run_parts
+from suite import Suite, harmless, setup
 
 
 def shell(script, name="job", **more):
     return Job("part", name, ["sh", "-c", script], **more)
 
 
+def endless(name, first=":", **more):
+    return Job(name, name, ["sh", "-c", f"{first}; sleep 600"], cores=0.1, sandbox="none", **more)
+
+
 class RunTest(unittest.TestCase):
     def setUp(self):
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
-    def play(self, *jobs, needs=()):
-        """Returns the number of failures, and all that was printed."""
+    def play(self, *jobs, needs=(), others=(), seconds=None, has_sandbox=True):
+        """Returns the number of failures, and all that was printed. Each of `others` is a part of its own."""
 
         async def part(suite):
             await suite.need(*needs)
-            await suite.run_all(jobs)
+            await suite.run(*jobs)
 
-        self.runner = Runner(self.dir, cores=1)
-        with mock.patch.dict(PARTS, part=part), contextlib.redirect_stdout(io.StringIO()) as printed:
-            unfinished = asyncio.run(play(Suite(self.runner, ["part"])))
-            failed = report(self.runner, unfinished, time.monotonic())
+        parts = {"part": part} | {job.name: lambda suite, job=job: suite.run(job) for job in others}
+        self.runner = Runner(self.dir, cores=1, has_sandbox=has_sandbox)
+        suite = Suite(self.runner, parts)
+        with mock.patch.dict(PARTS, parts), contextlib.redirect_stdout(io.StringIO()) as printed:
+            problem = asyncio.run(run_parts(suite, seconds))
+            failed = report(suite, problem, time.monotonic())
         return failed, printed.getvalue()
 
     def test_the_last_line_adds_up_all_tests(self):
@@ -42,12 +50,40 @@ class RunTest(unittest.TestCase):
         failed, printed = self.play(good, bad, shell("true", "plain"), needs=[setup("download", "true")])
         self.assertEqual((failed, printed.splitlines()[-1]), (2, "5 passed, 2 failed"))
 
-    def test_the_workflow_runs_every_part(self):
-        self.assertIn(f"part: [{', '.join(PARTS)}]", (ROOT / ".github/workflows/test.yml").read_text())
-
     def test_a_panic_is_repeated_at_the_end_however_long_the_log_is(self):
         _, printed = self.play(shell("echo 'thread a panicked at b.rs:1:'; echo the cause; seq 500; exit 101"))
         self.assertIn("    the cause", printed.splitlines()[-20:])
+
+    def test_a_journal_is_printed_however_long_the_log_is(self):
+        journal = "echo ---- the journal ----; echo backed off; echo ---- end of the journal ----"
+        self.assertIn("backed off", self.play(shell(f"{journal}; seq 500; exit 101"))[1].splitlines())
+
+    def test_what_has_not_finished_at_the_deadline_is_listed_and_does_not_fail(self):
+        failed, printed = self.play(others=[endless("a"), endless("b"), endless("c")], seconds=1)
+        listed = ["not run a: a", "not run b: b", "not run c: the whole part"]
+        self.assertEqual((failed, printed.splitlines()[-4:-1]), (0, listed))
+
+    def test_one_part_must_finish_before_the_deadline(self):
+        for seconds in (1, -5):
+            failed, printed = self.play(endless("part"), seconds=seconds)
+            self.assertEqual((failed, printed.splitlines()[-2]), (1, "FAILED no part finished in time"))
+
+    def test_the_deadline_hides_neither_a_failed_test_nor_a_timeout(self):
+        others = [endless("a", "echo test one::two ... FAILED"), endless("b", timeout_s=1)]
+        failed, printed = self.play(others=others, seconds=10)
+        self.assertEqual(failed, 2)
+        self.assertIn("FAILED a: a failed in one::two", printed)
+        self.assertIn("FAILED b: b did not end within 1 s", printed)
+
+    def test_only_a_harmless_job_ever_runs_outside_of_the_sandbox(self):
+        def is_outside(job, has_sandbox):
+            self.play(job, has_sandbox=has_sandbox)
+            return self.runner.results[0].output().strip() == str(Path("/proc/self/ns/net").readlink())
+
+        job = shell("readlink /proc/self/ns/net")
+        self.assertTrue(is_outside(harmless(job), has_sandbox=False))
+        self.assertFalse(is_outside(harmless(job), has_sandbox=True))
+        self.assertFalse(is_outside(job, has_sandbox=False))
 
     def test_a_missing_tool_is_named_with_its_part_and_log(self):
         failed, printed = self.play(Job("part", "job", ["no-such-tool"]))
@@ -55,12 +91,13 @@ class RunTest(unittest.TestCase):
         self.assertIn("no-such-tool", printed)
         self.assertIn(f"FAILED part: job exited with 127; its log is {self.dir}/part-job.log", printed)
 
-    def test_a_failed_download_stops_the_part_that_needs_it(self):
+    def test_a_failed_download_stops_the_whole_run(self):
         download = setup("download", "sh", "-c", "echo no route; exit 1")
-        failed, printed = self.play(shell(f"touch {self.dir}/ran"), needs=[download])
+        failed, printed = self.play(shell(f"touch {self.dir}/ran"), needs=[download], others=[endless("other")])
         self.assertEqual(failed, 2)
         self.assertIn("no route", printed)
-        self.assertIn("FAILED part did not run: it needs download", printed)
+        self.assertIn("retry `sh -c 'echo no route; exit 1'`", printed)
+        self.assertIn("not run other", printed)
         self.assertFalse((self.dir / "ran").exists())
 
     def test_a_job_that_dies_after_passing_some_tests_fails(self):
@@ -93,7 +130,7 @@ class RunTest(unittest.TestCase):
         runner = Runner(self.dir, cores=1)
         runner.skip(shell("true"), "it needs root")
         with contextlib.redirect_stdout(io.StringIO()) as printed:
-            self.assertEqual(report(runner, [], time.monotonic()), 0)
+            self.assertEqual(report(Suite(runner, []), "", time.monotonic()), 0)
         lines = printed.getvalue().splitlines()
         self.assertEqual(lines[-2:], ["skipped part: job: it needs root", "0 passed, 0 failed, 1 skipped"])
 

@@ -30,9 +30,19 @@ fn check(days: &[(String, String)]) {
 }
 
 /// `cargo xtask bad-days --from SEED --seeds 1` shows the shortest history of one that fails.
+fn check_seeds(count: u64) {
+    check(&(0..count).map(|seed| (format!("seed {seed}"), scenario(seed))).collect::<Vec<_>>());
+}
+
 #[test]
+fn fifty_seeds() {
+    check_seeds(50);
+}
+
+#[test]
+#[ignore = "long tier: make test-days"]
 fn a_thousand_seeds() {
-    check(&(0..1000).map(|seed| (format!("seed {seed}"), scenario(seed))).collect::<Vec<_>>());
+    check_seeds(1000);
 }
 
 /// Whole days that have failed. They are stored, because a seed gives another day once the generator changes.
@@ -83,9 +93,19 @@ fn files(folder: &str) -> Vec<(String, String)> {
 }
 
 /// `cargo xtask bad-days --steady --seeds N` plays more of them.
-#[test]
-fn clusters_with_steady_pods_settle() {
+fn check_steady_seeds(count: u64) {
     let broken =
         |seed| Some(format!("seed {seed} {}", steady::play(&steady::scenario(seed), false).0.err()?));
-    assert_eq!((0..200).filter_map(broken).collect::<Vec<_>>(), [""; 0]);
+    assert_eq!((0..count).filter_map(broken).collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
+fn ten_clusters_with_steady_pods_settle() {
+    check_steady_seeds(10);
+}
+
+#[test]
+#[ignore = "long tier: make test-days"]
+fn clusters_with_steady_pods_settle() {
+    check_steady_seeds(200);
 }

@@ -15,7 +15,7 @@ fn the_guide_starts_a_cluster_runs_a_task_and_cleans_up() {
 
     // The commands use fixed ports and directories, and leave the head running.
     let script = format!(
-        "ip link set lo up\nmkdir -p /tmp/ray\nmount -t tmpfs tmpfs /tmp/ray\n\
+        "python tools/suite/loopback.py\nmkdir -p /tmp/ray\nmount -t tmpfs tmpfs /tmp/ray\n\
          {first} &\nuntil ostler status >/dev/null 2>&1; do kill -0 $!; sleep 0.2; done\n{second}\nwait $!"
     );
     let home = tempfile::Builder::new().prefix("o").tempdir_in("/tmp").expect("a directory");

@@ -1,0 +1,136 @@
+"""The parts of the long tier."""
+
+from dataclasses import replace
+
+from cargo import OSTLER, TARGET, Program
+from jobs import CACHE, Job
+from short import kubernetes_paths
+from suite import (
+    BUSY,
+    CONTROL_PLANE,
+    KUBERAY,
+    LIGHT,
+    RAY,
+    Suite,
+    build,
+    make,
+    named_tests,
+    on_control_planes,
+    setup,
+    tests_of,
+    unittests,
+)
+
+
+def module(part: str, system: Program, name: str, cores: float) -> Job:
+    """The tests of one module of `testing/e2e/tests`."""
+    return named_tests(part, system, cores, system.module(name), name)
+
+
+async def days(suite: Suite) -> None:
+    sim = await suite.program("sim")
+    tests = sim.tests("--ignored", "--skip=crash::one_crash")
+    await suite.run(*(tests_of("days", sim, 0, "--ignored", "--exact", test, name=test) for test in tests))
+
+
+async def ray(suite: Suite) -> None:
+    system = await suite.program("system", "ray-env", "ssh-env", "moto-env")
+    # Each of these starts a Ray cluster, so they would take turns in one process.
+    tests = system.module("ray") + system.module("ray_client")
+    jobs = [named_tests("ray", system, RAY, [test], test) for test in tests]
+    jobs += [module("ray", system, name, RAY) for name in ("ssh", "polars_workers")]
+    # The longest tests start first.
+    await suite.run(*sorted(jobs, key=lambda job: not job.name.startswith(("ssh", "ray::kill::"))))
+
+
+async def kubernetes(suite: Suite) -> None:
+    system = await suite.program("system", "controllers", "helm", "moto-env", "ray-env")
+    cores = dict.fromkeys(["worlds", "machines", "karpenter_aws", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
+    # Moto and Karpenter are busy with hundreds of launches.
+    cores["karpenter_aws"] *= 2
+    await suite.run(
+        *on_control_planes("kubernetes", system, system.module("kubernetes"), 3),
+        *(module("kubernetes", system, name, share) for name, share in cores.items()),
+        Job("kubernetes", "oracle-karpenter", ["make", "oracle-karpenter", "SMALLEST=1"]),
+    )
+
+
+async def oldest_kubernetes(suite: Suite) -> None:
+    system = await suite.program("system", "oldest-kubernetes-env", "helm")
+    await suite.run(*kubernetes_paths("oldest-kubernetes", system, "oldest-kubernetes-env"))
+
+
+async def kuberay(suite: Suite) -> None:
+    system = await suite.program("system", "controllers", "ray-env", "image-packages")
+    await suite.run(replace(module("kuberay", system, "kuberay", KUBERAY), user="namespace-root"))
+
+
+async def providers(suite: Suite) -> None:
+    system = await suite.program("system", "ray-env", "moto-env", "slurm")
+    custom = await suite.program("custom")
+    await suite.run(
+        *(module("providers", system, name, RAY) for name in ("slurm", "aws")),
+        tests_of("providers", custom, RAY, "--ignored", name="your own provider in Go"),
+    )
+
+
+async def browser(suite: Suite) -> None:
+    await suite.prepare("browser-env")
+    command = (CACHE / "browser-env/bin/python", "tools/browser/test.py", OSTLER)
+    await suite.run(Job("browser", "the page in Chromium", command, BUSY))
+    command = (CACHE / "browser-env/bin/python", "tools/browser/report.py", OSTLER)
+    await suite.run(Job("browser", "the report of savings in Chromium", command, BUSY))
+
+
+async def polars(suite: Suite) -> None:
+    await suite.prepare("polars-env")
+    command = (CACHE / "polars-env/bin/python", "tools/polars/test.py", OSTLER)
+    await suite.run(Job("polars", "clients in another language", command, RAY))
+
+
+def benchmark(name: str, cores: float) -> Job:
+    return Job("benchmarks", name, ["make", f"bench-{name}", "SMALLEST=1"], cores)
+
+
+async def benchmarks(suite: Suite) -> None:
+    """`bench-aws`, `bench-handover` and `bench-queries` are tests at a larger size, so other parts cover them."""
+    await suite.prepare("ray-env", "browser-env", "controllers", "image-packages")
+    await suite.need(build("the benchmarks", "build", "--profile=test", "--examples"))
+    cores = {
+        "kubernetes-load": LIGHT,
+        "latency": RAY,
+        "libraries": 2 * RAY,
+        "prediction": 2 * RAY,
+        "kubernetes-idle": LIGHT,
+        "idle": LIGHT,
+        "polars": LIGHT,
+        "store": LIGHT,
+        "offerings": LIGHT,
+        "page": RAY,
+        "ray": 0,
+        "kubernetes": 0,
+        "day": 0,
+        "week": 0,
+        "plan": 0,
+        "karpenter": 0,
+        "kuberay": KUBERAY,
+    }
+    await suite.run(*(benchmark(name, share) for name, share in cores.items()))
+
+
+async def tools(suite: Suite) -> None:
+    # The build also downloads the crates that some of these tests ask Cargo about.
+    await suite.prepare("lint-env", "ray-env", tests=["system"])
+    folders = ["suite", "lint", "days", "ray-env", "conda"]
+    await suite.run(*(unittests("tools", f"tools/{folder}") for folder in folders))
+
+
+async def dist(suite: Suite) -> None:
+    # The packaged command has none of the features that tests ask for. In the same directory it would
+    # replace the one that the other parts are running.
+    target = TARGET / "dist-build"
+    options = ["--profile=dev", "--strip=false", "--compatibility=linux"]
+    package = setup("packages", "tools/dist/package.sh", str(target / "dist"), *options, lock="cargo")
+    await suite.need(make("image-packages"))
+    await suite.need(replace(package, environment={"CARGO_TARGET_DIR": str(target), "GZIP_LEVEL": "1"}))
+    await suite.run(Job("dist", "the wheel, the tarball and the image", ["tools/dist/test.sh", target / "dist"]))

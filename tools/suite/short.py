@@ -1,0 +1,81 @@
+"""The parts of `make test`. They need no Go, Node.js or Debian, and must stay within its documented time."""
+
+import os
+from dataclasses import replace
+
+from cargo import Program
+from jobs import CACHE, Job
+from suite import LIGHT, RAY, Suite, harmless, named_tests, on_control_planes, tests_of, unittests
+
+# The tests of these crates only compute, in virtual time.
+WITHOUT_DEADLINES = {"packing", "planner", "sim", "xtask"}
+
+RAY_TESTS = [
+    "ray::growth::a_newest_ray_grows_and_shrinks",
+    "ray::drain::a_drain_is_rejected_since_work_came_back",
+    "ray::faults::a_machine_killed_from_outside_is_replaced",
+    "ray::quick_start::the_guide_starts_a_cluster_runs_a_task_and_cleans_up",
+]
+KUBERNETES_TESTS = [
+    "kubernetes::adoption::nodes_are_adopted_when_the_store_is_lost",
+    "kubernetes::chart::a_release_scales_the_cluster_and_a_second_one_is_not_installed",
+    "kubernetes::demand::spread_over_zones",
+    "kubernetes::deploy::the_manifests_and_the_chart_are_taken",
+    "kubernetes::faults::a_pool_that_is_refused_rests_and_its_pods_go_elsewhere",
+    "kubernetes::faults::killed_during_a_drain",
+    "kubernetes::growth::from_zero_up_and_back_to_zero",
+    "kubernetes::leaders::the_second_takes_over_from_one_that_was_killed",
+    "kubernetes::removal::a_budget_is_kept_while_a_node_is_emptied",
+    "kubernetes::removal::a_job_is_left_to_finish",
+    "kubernetes::removal::down_drains_every_node",
+    "kubernetes::removal::several_nodes_become_one_cheaper",
+    "kubernetes::rights::a_live_check_names_the_rights_that_are_missing",
+    "kubernetes::savings::the_estimate_comes_true",
+    "kubernetes::shadow::a_shadow_says_what_it_would_do_and_does_nothing",
+]
+POLARS_TESTS = [
+    "polars_workers::a_target_survives_a_kill_between_accept_and_launch",
+    "polars_workers::bounds_follow_the_configuration_and_a_listed_worker_is_replaced",
+    "polars_workers::down_ends_the_workers_that_a_stopped_ostler_left",
+]
+
+
+def kubernetes_paths(part: str, system: Program, environment: str) -> list[Job]:
+    kubernetes = {"KUBE_LAB": str(CACHE / environment / "run")}
+    jobs = on_control_planes(part, system, KUBERNETES_TESTS, 1)
+    return [harmless(replace(job, environment={**job.environment, **kubernetes})) for job in jobs]
+
+
+async def main_paths(suite: Suite) -> None:
+    part = "main-paths"
+    environments = ["kubernetes-env", "helm"]
+    if suite.runner.has_sandbox:
+        environments.append("newest-ray-env")
+    system = await suite.program("system", *environments)
+
+    jobs = kubernetes_paths(part, system, "kubernetes-env")
+    ray = named_tests(part, system, RAY, RAY_TESTS, "Ray")
+    if suite.runner.has_sandbox:
+        jobs.append(ray)
+    else:
+        suite.runner.skip(ray, "without user namespaces, others could reach Ray's ports and run code through them")
+    await suite.run(*jobs, harmless(named_tests(part, system, LIGHT, POLARS_TESTS, "Polars")))
+
+
+async def rust(suite: Suite) -> None:
+    programs = [program for program in await suite.prepare("helm") if program.name != "system"]
+    jobs = [tests_of("rust", one, 0 if one.crate.name in WITHOUT_DEADLINES else RAY) for one in programs]
+
+    local = next(program for program in programs if program.title == "provider-process (local)")
+    as_another = tests_of("rust", local, LIGHT, "--ignored", name="machines_run_as_another_user")
+    if os.geteuid() == 0:
+        jobs.append(replace(as_another, user="root"))
+    else:
+        suite.runner.skip(as_another, "only root may start processes as another user")
+
+    await suite.run(*map(harmless, jobs))
+
+
+async def docs(suite: Suite) -> None:
+    await suite.prepare()
+    await suite.run(harmless(unittests("docs", "tools/docs")))
