@@ -29,7 +29,7 @@ SCENARIOS = [
 ]
 # These simulate hundreds of days or scenarios. `make test` runs them.
 SLOW: dict[str, list[str]] = {
-    "sim": ["bad_days::", "cheapest::", "cost::", "crash::", "headroom::", "pairs::", "reports::"],
+    "sim": ["bad_days::", "cost::", "crash::", "headroom::", "pairs::", "reports::"],
 }
 
 

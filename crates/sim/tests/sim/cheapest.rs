@@ -35,6 +35,7 @@ fn holds((offering, labels): &(Offering, Labels), spec: &PodSpec) -> bool {
 }
 
 #[test]
+#[ignore = "long tier: make test-days"]
 fn a_thousand_pods_each_get_the_cheapest_offering() {
     let scenario = load_scenario(EVERY_TYPE, Path::new("all.yaml")).expect("a scenario");
     let pools = scenario.workloads[0].offerings.iter().map(|one| &one.offering);

@@ -1,4 +1,4 @@
-//! The first few of the paired days. `cargo xtask pairs` plays more.
+//! Paired days: those that once failed, and in the long tier the first few seeds. `cargo xtask pairs` simulates more.
 
 use ostler_generators::pairs::{Days, Law, Pair};
 use ostler_generators::ray_pairs::{self, Workload};
@@ -10,6 +10,7 @@ fn pairs(days: &mut [Days], law: Law) -> Vec<Pair> {
 }
 
 #[test]
+#[ignore = "long tier: make test-days"]
 fn consolidation_more_types_and_a_cron_job_do_not_raise_the_mean_bill() {
     let mut days: Vec<Days> = (0..SEEDS).map(Days::new).collect();
     for law in [Law::Consolidation, Law::Types, Law::CronJob] {
@@ -37,6 +38,7 @@ fn a_steady_pod_is_not_moved_by_drains_that_only_work_in_turn() {
 }
 
 #[test]
+#[ignore = "long tier: make test-days"]
 fn a_demand_that_was_served_still_is_with_more_choice() {
     pairs(&mut (0..SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Served);
 }
@@ -47,6 +49,7 @@ fn unrelated_pools_begin_their_replacements_in_the_same_plan() {
 }
 
 #[test]
+#[ignore = "long tier: make test-days"]
 fn headroom_that_raises_the_bill_shortens_the_waits_of_the_first_days() {
     pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Headroom);
 }
@@ -64,11 +67,13 @@ fn machines_that_go_unused_in_different_bursts_are_no_loop() {
 }
 
 #[test]
+#[ignore = "long tier: make test-days"]
 fn unrelated_pools_do_not_delay_each_other() {
     pairs(&mut (0..4 * SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Unrelated);
 }
 
 #[test]
+#[ignore = "long tier: make test-days"]
 fn ray_and_polars_serve_what_fits_and_lose_nothing_by_more_choice() {
     for workload in [Workload::Ray, Workload::Polars] {
         for &law in ray_pairs::Law::of(workload) {
@@ -89,6 +94,7 @@ fn ray_and_polars_serve_what_fits_and_lose_nothing_by_more_choice() {
 }
 
 #[test]
+#[ignore = "long tier: make test-days"]
 fn a_fault_of_a_whole_pool_is_not_learned_for_each_offering() {
     pairs(&mut (0..20).map(Days::new).collect::<Vec<_>>(), Law::Offerings);
 }
