@@ -39,5 +39,12 @@ download() {
     apt download $(printf '%s\n' "$@" $lacking | sort -u) >&2
 }
 
+# Callers take a file for a whole package, so an interrupted download must not be left among them.
+rm -rf .partial
+mkdir .partial
+cd .partial
+
 # The lists are missing at first, and later they may name versions that are gone.
 download "$@" 2>/dev/null || { apt update >&2 && download "$@"; }
+mv ./*.deb ..
+rmdir ../.partial
