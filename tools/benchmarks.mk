@@ -17,13 +17,13 @@ fuzz-ray: ray-env ## Compare ray-exact with the real Ray on random inputs (SEEDS
 # The modules of other versions than the newest are beside it.
 KUBE := $(or $(VERSION),1.37)
 KUBE_FLAGS := $(if $(filter 1.37,$(KUBE)),,-modfile=go-$(KUBE).mod -tags kube$(subst .,,$(KUBE)))
-oracle-kube: ## Compare "does this pod fit on that node?" with kube-scheduler's filters (SEED=N, CASES=N, VERSION=1.34|1.36; SCORES=1 for its choice of a node)
+oracle-kube: ## Compare "does this pod fit on that node?" with kube-scheduler's filters (SEED=N, CASES=N, VERSION=1.34|1.36, WEIGH=1; SCORES=1 for its choice of a node)
 	$(call step,kube-scheduler's filters (the first build takes some minutes))
 	mkdir -p $(CACHE)
 	cd tools/kube-oracle && nice go run -trimpath $(KUBE_FLAGS) . --seed $(or $(SEED),$$RANDOM) --cases $(or $(CASES),20000) $(if $(SCORES),--scores) \
 		>$(CACHE)/kube-oracle-$(KUBE).jsonl
 	$(call step,the comparison)
-	cargo xtask oracle kube $(CACHE)/kube-oracle-$(KUBE).jsonl
+	cargo xtask oracle kube $(CACHE)/kube-oracle-$(KUBE).jsonl $(if $(WEIGH),--weigh)
 
 # Karpenter breaks ties at random, so the tests compare with answers that it has given.
 KARPENTER = "$$(tools/controllers/build.sh --where)/karpenter-oracle"

@@ -7,11 +7,13 @@ mod bench;
 mod karpenter;
 mod kube_case;
 mod kube_scores;
+mod kube_weigh;
 mod oracle;
 mod pairs;
 mod plan_hashes;
 mod policy;
 mod race;
+mod ray_prices;
 mod seeds;
 
 use std::process::ExitCode;
@@ -48,6 +50,8 @@ enum Chore {
     BenchRay(bench::Bench),
     /// Time one plan for many constrained pods, beside Karpenter's scheduling package.
     BenchKarpenter(karpenter::Bench),
+    /// Plan machines for generated Ray demand, and print what they cost beside Ray's choice and a lower bound.
+    RayPrices(ray_prices::Prices),
     /// Plan the nodes of a Kubernetes cluster for a scenario file.
     Race(race::Race),
     /// Recompute fit, price, lower bound and pods left of a plan that `race --plan` wrote, from the two files alone.
@@ -64,6 +68,7 @@ fn main() -> ExitCode {
         Chore::Oracle(oracle) => oracle::run(oracle),
         Chore::BenchRay(bench) => bench::run(&bench),
         Chore::BenchKarpenter(bench) => karpenter::bench(&bench),
+        Chore::RayPrices(prices) => ray_prices::run(&prices),
         Chore::Race(race) => race::run(&race),
         Chore::RaceVerify(verify) => race::verify(&verify),
     };

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::karpenter;
 use crate::kube_case::{self, Outcome};
+use crate::kube_weigh::Weights;
 use crate::policy::Policy;
 
 /// A scheduler whose decisions were recorded.
@@ -28,6 +29,9 @@ pub(crate) enum Oracle {
     Kube {
         /// Cases, one world a line.
         file: PathBuf,
+        /// Also weigh the parts of the cases: how many answers each of them decides.
+        #[arg(long)]
+        weigh: bool,
     },
     /// Karpenter's scheduling package, on generated clusters: which pods get a node, and at what price.
     Karpenter(karpenter::Oracle),
@@ -37,7 +41,7 @@ pub(crate) enum Oracle {
 pub(crate) fn run(oracle: Oracle) -> Result<bool, String> {
     match oracle {
         Oracle::Ray { file, policy } => ray(&file, policy),
-        Oracle::Kube { file } => kube(&file),
+        Oracle::Kube { file, weigh } => kube(&file, weigh),
         Oracle::Karpenter(oracle) => karpenter::oracle(&oracle),
     }
 }
@@ -74,9 +78,9 @@ fn ray(file: &Path, policy: Policy) -> Result<bool, String> {
 }
 
 /// A world with a difference is printed whole, so that it can be kept as a case.
-fn kube(file: &Path) -> Result<bool, String> {
+fn kube(file: &Path, weigh: bool) -> Result<bool, String> {
     let at = file.display();
-    let mut sum = Outcome::default();
+    let (mut sum, mut weights) = (Outcome::default(), Weights::new());
     let mut agreement = Agreement::default();
     for line in lines(file)? {
         let (number, line) = line?;
@@ -91,6 +95,12 @@ fn kube(file: &Path) -> Result<bool, String> {
         }
         sum.add(outcome);
         agreement.add(&case).map_err(odd)?;
+        if weigh {
+            weights.add(&case, number).map_err(odd)?;
+        }
+    }
+    if weigh {
+        println!("{weights}");
     }
     println!("{} fit; noes: {:?}; not judged: {}", sum.fits, sum.noes, sum.unjudged);
     if agreement.choices > 0 {

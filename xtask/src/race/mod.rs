@@ -61,6 +61,16 @@ pub(crate) struct Plan {
     pub(crate) ceilings: Vec<u64>,
 }
 
+/// Plans a scenario and checks the plan. Returns the price of the new nodes and its lower bound.
+pub(crate) fn checked(scenario: &str) -> Result<(f64, f64), String> {
+    let outcome = run::run(&load::Scenario::of(scenario)?, None);
+    let verdict = verify::check(scenario, &json!(outcome.plan).to_string())?;
+    if verdict.left > 0 || !verdict.faults.is_empty() {
+        return Err(format!("{}: {}", verdict.line(), verdict.faults.join("; ")));
+    }
+    Ok((units(outcome.price), units(outcome.plan.bound)))
+}
+
 /// Plans a file and prints what came out.
 pub(crate) fn run(race: &Race) -> Result<bool, String> {
     let scenario = load::Scenario::of(&read(&race.file)?).map_err(|e| mistake(&race.file, &e))?;

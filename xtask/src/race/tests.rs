@@ -27,16 +27,6 @@ fn check(name: &str, expected: &Expect) {
     expected.assert_eq(&line);
 }
 
-/// Plans a scenario and checks the plan. Returns the price of the new nodes and its lower bound.
-fn checked(scenario: &str) -> Result<(f64, f64), String> {
-    let outcome = run::run(&Scenario::of(scenario)?, None);
-    let verdict = verify::check(scenario, &serde_json::json!(outcome.plan).to_string())?;
-    if verdict.left > 0 || !verdict.faults.is_empty() {
-        return Err(format!("{}: {}", verdict.line(), verdict.faults.join("; ")));
-    }
-    Ok((units(outcome.price), units(outcome.plan.bound)))
-}
-
 #[test]
 fn growth() {
     check("up-XS-5", &expect!["6 new for 6.7740, 0 removed, 14.3205 after, 0 left"]);
@@ -58,10 +48,10 @@ fn the_bound_counts_with_maximums() {
         .unwrap()
         .iter_mut()
         .for_each(|app| app["node_selector"] = serde_json::json!({}));
-    let (_, unlimited) = checked(&file.to_string()).unwrap();
+    let (_, unlimited) = super::checked(&file.to_string()).unwrap();
     // The type with the best value for money.
     file["types"][1]["max"] = 40.into();
-    let (price, bound) = checked(&file.to_string()).unwrap();
+    let (price, bound) = super::checked(&file.to_string()).unwrap();
     assert!(unlimited < bound && price < bound * 1.01, "{unlimited} {bound} {price}");
 }
 
