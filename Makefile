@@ -16,10 +16,15 @@ RAY := $(CACHE)/ray-$(NEWEST_RAY)
 # Every tested release of Ray has packages for Python 3.11, so that version is preferred.
 export PYTHON := $(or $(PYTHON),$(shell python3.11 -c '' 2>/dev/null && echo python3.11),python3)
 HAS_PYTHON = $(shell $(PYTHON) -c 'import sys; assert sys.version_info >= (3, 11)' 2>/dev/null && echo yes)
-SUITE = $(if $(HAS_PYTHON),$(PYTHON),$(error install Python 3.11 or newer, or set PYTHON to it)) tools/suite/run.py
+CHECKED_PYTHON = $(if $(HAS_PYTHON),$(PYTHON),$(error install Python 3.11 or newer, or set PYTHON to it))
+SUITE = $(CHECKED_PYTHON) tools/suite/run.py
 SANDBOX := tools/suite/sandbox.sh
 step = @printf '\n==> %s\n' "$(1)"
 list = @sed -nE 's/^([a-z%-]+):.*\#\# /\1\t/p' $(1) | sed 's/^test-%/test-PART/' | expand -t $(2)
+
+# Some systems have variables with these names, so only the command line may set them.
+NAME :=
+COMMIT :=
 
 include tools/environments.mk tools/benchmarks.mk
 
@@ -29,19 +34,22 @@ help: ## Show this list
 # Somebody waits for this first build, and does not edit its code.
 demo demo-polars demo-kubernetes: export CARGO_INCREMENTAL = 0
 
-demo: ## Scale a real Ray cluster (KEEP=1 leaves it running)
+build-tools:
+	@$(CHECKED_PYTHON) tools/suite/needs.py
+
+demo: build-tools ## Scale a real Ray cluster (KEEP=1 leaves it running)
 	$(call step,installing Ray and building ostler (about five minutes the first time))
-	tools/ray-env/make.sh $(NEWEST_RAY) & ray=$$!; cargo build --bin ostler; wait $$ray
+	@trap 'kill %1 2>/dev/null || true' EXIT; cargo build --bin ostler & tools/ray-env/make.sh $(NEWEST_RAY); wait $$!
 	$(call step,the demo)
 	$(RAY)/bin/python tools/demo/ray.py $(DEBUG)/ostler
 
-demo-polars: ## Scale the workers of a Polars cluster
+demo-polars: build-tools ## Scale the workers of a Polars cluster
 	$(call step,building ostler (about five minutes the first time))
 	cargo build --bin ostler
 	$(call step,the demo)
-	python3 tools/polars/demo.py $(DEBUG)/ostler
+	$(PYTHON) tools/polars/demo.py $(DEBUG)/ostler
 
-demo-kubernetes: kubernetes-env ## Scale a real Kubernetes cluster (KEEP=1 leaves it running)
+demo-kubernetes: build-tools kubernetes-env ## Scale a real Kubernetes cluster (KEEP=1 leaves it running)
 	$(call step,building ostler (about five minutes the first time))
 	cargo build --bin ostler --example kubernetes_demo
 	$(call step,the demo)
@@ -98,4 +106,4 @@ bench: $(NAME:%=bench-%) ## List the benchmarks, or run one (NAME=day)
 docs: ## Update the generated pages in docs/reference
 	UPDATE_DOCS=1 UPDATE_EXPECT=1 cargo test --workspace --exclude ostler-e2e -- reference stale fresh docs generated::
 
-.PHONY: help demo demo-polars demo-kubernetes dist picture quick test test-all check lint trial-nodes bench docs
+.PHONY: help build-tools demo demo-polars demo-kubernetes dist picture quick test test-all check lint trial-nodes bench docs

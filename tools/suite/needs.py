@@ -4,6 +4,7 @@ import importlib.util
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -66,3 +67,8 @@ def sandbox_problem() -> str:
 
 def is_ci() -> bool:
     return os.environ.get("CI", "").lower() not in ("", "0", "false")
+
+
+# The demos need what every part needs.
+if __name__ == "__main__":
+    sys.exit("\n".join(missing([])) or 0)
