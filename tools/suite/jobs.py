@@ -40,7 +40,7 @@ class Job:
     # that only prefers them runs without.
     sandbox: Literal["required", "preferred", "none"] = "required"
     # Who runs it there; `sandbox.sh` describes the choices.
-    user: Literal["ordinary", "namespace-root", "root"] = "ordinary"
+    user: Literal["ordinary", "namespace-root"] = "ordinary"
     # A download or a build counts only when it fails.
     is_test: bool = True
     # Jobs that name the same lock, such as that of Cargo, run one at a time.

@@ -75,7 +75,7 @@ def main() -> int:
     if no_sandbox := needs.sandbox_problem():
         if needs.is_ci() or LONG.keys() & parts:
             return refuse(no_sandbox)
-        print(f"Only the tests that are safe without a sandbox will run: {no_sandbox}\n")
+        print(f"Note: {no_sandbox}\nOnly the tests that are safe without them will run.\n")
 
     began = time.monotonic()
     shutil.rmtree(LOGS, ignore_errors=True)

@@ -7,7 +7,6 @@
 # USER is one of:
 #   ordinary         The default: the caller, without capabilities. For root it is an account that exists only in here.
 #   namespace-root   Root of a user namespace, who may make networks and mounts. Podlet needs that.
-#   root             The real one, who must be the caller.
 set -euo pipefail
 
 # Root appears under this id, so that sshd, Slurm and the tests behave as they do for everybody else.
@@ -97,8 +96,7 @@ case $mode in
 ordinary) user=(--map-current-user --keep-caps) ;;
 stand-in) user=("--map-user=$STAND_IN" "--map-group=$STAND_IN" --keep-caps) ;;
 namespace-root) user=(--map-root-user) ;;
-root) user=() ;;
-*) echo "sandbox: --as takes ordinary, namespace-root or root, not $mode" >&2 && exit 2 ;;
+*) echo "sandbox: --as takes ordinary or namespace-root, not $mode" >&2 && exit 2 ;;
 esac
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ostler

@@ -1,6 +1,6 @@
 """The parts of `make test`. They need no Go, Node.js or Debian, and must stay within its documented time."""
 
-import os
+import subprocess
 from dataclasses import replace
 
 from cargo import Program
@@ -64,16 +64,26 @@ async def main_paths(suite: Suite) -> None:
 
 async def rust(suite: Suite) -> None:
     programs = [program for program in await suite.prepare("helm") if program.name != "system"]
-    jobs = [tests_of("rust", one, 0 if one.crate.name in WITHOUT_DEADLINES else RAY) for one in programs]
+    jobs = [harmless(tests_of("rust", one, 0 if one.crate.name in WITHOUT_DEADLINES else RAY)) for one in programs]
 
     local = next(program for program in programs if program.title == "provider-process (local)")
     as_another = tests_of("rust", local, LIGHT, "--ignored", name="machines_run_as_another_user")
-    if os.geteuid() == 0:
-        jobs.append(replace(as_another, user="root"))
+    if may_change_user():
+        # The sandbox has only one user.
+        jobs.append(replace(as_another, sandbox="none"))
     else:
         suite.runner.skip(as_another, "only root may start processes as another user")
 
-    await suite.run(*map(harmless, jobs))
+    await suite.run(*jobs)
+
+
+def may_change_user() -> bool:
+    """In some containers, not even root may."""
+    try:
+        subprocess.run(["true"], user="nobody", extra_groups=[], check=True)
+    except (OSError, KeyError):
+        return False
+    return True
 
 
 async def docs(suite: Suite) -> None:
