@@ -121,6 +121,8 @@ async def benchmarks(suite: Suite) -> None:
 async def tools(suite: Suite) -> None:
     # The build also downloads the crates that some of these tests ask Cargo about.
     await suite.prepare("lint-env", "ray-env", tests=["system"])
+    # A test of the lints uses this release of Go, and cannot download it in the sandbox.
+    await suite.need(setup("go-toolchain", "sh", "-c", ". tools/go-toolchain.sh && go version"))
     folders = ["suite", "lint", "days", "ray-env", "conda"]
     await suite.run(*(unittests("tools", f"tools/{folder}") for folder in folders))
 
