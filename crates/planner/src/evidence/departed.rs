@@ -11,23 +11,24 @@ use ostler_model::{CloudId, NodeId, NodeStatus};
 
 const NAMED_MAX: usize = 10;
 
-/// The lost nodes that were Ostler's, and whose machines are neither listed nor on record. They are no sign of an outage.
+/// The unready nodes that were Ostler's, and whose machines are neither listed nor on record. They are no sign of an outage.
 pub(super) fn nodes<'a>(draft: &Draft<'a>) -> Vec<&'a KubeNode> {
     let (Some((state, _)), Some((_, cluster))) = (draft.snapshot.seen(), draft.snapshot.kubernetes()) else {
         return Vec::new();
     };
-    let lost: BTreeMap<&NodeId, &KubeNode> =
-        cluster.nodes.iter().filter(|node| node.is_lost()).map(|node| (&node.id, node)).collect();
-    if lost.is_empty() {
+    let unready: BTreeMap<&NodeId, &KubeNode> =
+        cluster.nodes.iter().filter(|node| !node.ready).map(|node| (&node.id, node)).collect();
+    if unready.is_empty() {
         return Vec::new();
     }
 
     let machines = existing_machines(draft);
     let mut departed = Vec::new();
     for node in state.nodes.iter() {
-        let (Some(&object), Some(machine)) = (lost.get(&node.id), &node.cloud) else { continue };
+        let (Some(&object), Some(machine)) = (unready.get(&node.id), &node.cloud) else { continue };
         let was_released = draft.memory.kube.nodes.get(&node.id).released_at.is_some();
-        let was_ours = object.draining || was_released || node.pool.is_some();
+        // A node that is still booting has its pool's label too, and its machine may not be listed yet.
+        let was_ours = object.draining || was_released || node.pool.is_some() && object.is_lost();
         if was_ours && !machines.contains(machine) {
             departed.push(object);
         }

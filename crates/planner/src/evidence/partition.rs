@@ -28,12 +28,14 @@ pub(crate) fn watch(draft: &mut Draft<'_>) {
     let partition = count(draft, policy, cluster, before.is_some());
 
     let now = draft.snapshot.now;
+    // The waits of nodes count only until the last observation, which may be much older than this plan.
+    let seen_at = draft.snapshot.seen().map_or(now, |(_, at)| at);
     let kube = &mut draft.memory.kube;
     kube.partition = partition;
     kube.healed_at = match kube.partition {
         Some(_) => None,
         None if before.is_some() => Some(now),
-        None => kube.healed_at.filter(|&at| now.since(at) < policy.unready),
+        None => kube.healed_at.filter(|&at| seen_at.since(at) < policy.unready),
     };
 }
 
@@ -45,7 +47,7 @@ pub(super) fn is_suspected(draft: &Draft<'_>) -> bool {
 
 fn count(draft: &Draft<'_>, policy: &KubePolicy, cluster: &Cluster, at_once: bool) -> Option<Partition> {
     let missing = draft.instances.values().filter(|record| is_cut_off(draft, record, at_once)).count();
-    let departed = departed::nodes(draft).len();
+    let departed = departed::nodes(draft).into_iter().filter(|node| node.is_lost()).count();
     let lost = cluster.lost_nodes().saturating_sub(departed) + missing;
 
     let at_first = draft.memory.kube.partition.map_or(usize::MAX, |partition| partition.nodes as usize);

@@ -35,6 +35,21 @@ fn nodes_whose_machines_may_exist_still_count() {
 
 #[test]
 fn a_node_whose_machine_has_vanished_is_remembered_and_named() {
+    expect_left_over(lose_nodes);
+}
+
+/// Such a node looks like one that is still booting.
+#[test]
+fn a_node_that_was_powered_off_in_its_first_minute_is_named_too() {
+    expect_left_over(|snapshot| {
+        lose_nodes(snapshot);
+        for node in &mut cluster(snapshot).nodes {
+            node.created_at = node.ready_since - Millis::secs(55);
+        }
+    });
+}
+
+fn expect_left_over(lose_nodes: fn(&mut ostler_planner::Snapshot)) {
     let pool = "policy kubernetes\npool a cpu=4 pods=10";
     let mut left_over = None;
     let first = changed(&format!("{pool}\ninst i1 a running"), |snapshot| {
