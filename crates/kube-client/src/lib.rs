@@ -3,6 +3,7 @@
 //! [`Connection`] finds the server and the credentials, [`KubeError`] says in one sentence what went wrong and what to do, and
 //! [`require`] finds missing permissions before they are needed. [`Machines`] is for providers whose machines are objects.
 
+mod annotate;
 mod connection;
 pub mod convert;
 mod error;
@@ -19,6 +20,7 @@ mod session;
 pub mod survey;
 mod transport;
 
+pub use annotate::{annotate_pod, would_change_spec};
 pub use connection::Connection;
 pub use error::{Cause, KubeError, is_silence, reason, status};
 pub use evict::evict;

@@ -10,7 +10,7 @@ use json_patch::Patch;
 use kube::Client;
 use kube::api::{GetParams, ListParams, PatchParams};
 use kube::core::{Request, Status};
-use ostler_kube_client::{Connection, status};
+use ostler_kube_client::{Connection, annotate_pod, status};
 use ostler_provider::ProviderError;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -102,8 +102,7 @@ impl ApiServer {
             json!({"metadata": {"resourceVersion": version, "annotations": changes}}),
         );
         let pods = self.in_namespace("pods");
-        match self.client.request(pods.patch(pod, &params, &patch).map_err(kube::Error::BuildRequest)?).await
-        {
+        match annotate_pod(&self.client, &self.namespace, pod, &params, &patch).await {
             Err(why) if status(&why) == Some(409) => {
                 self.client
                     .request(pods.get(pod, &GetParams::default()).map_err(kube::Error::BuildRequest)?)
