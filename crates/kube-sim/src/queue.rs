@@ -32,8 +32,8 @@ fn round(cluster: &Cluster, policy: &KubePolicy, closed: &ClosedNodes) -> Vec<(u
     }
     // Pods of one priority are served by age, and these were created in the order in which Ostler evicts.
     queue.sort_by_cached_key(|&pod| {
-        let (priority, order) = cluster.specs[cluster.pods[pod].spec as usize].eviction_order();
-        (Reverse(priority), order)
+        let spec = &cluster.specs[cluster.pods[pod].spec as usize];
+        (Reverse(spec.priority), spec.eviction_order())
     });
     let mut scheduler = Scheduler::new(cluster, policy, Profile::default(), closed);
     let (mut moves, mut unschedulable) = (Vec::new(), BTreeSet::new());

@@ -107,6 +107,11 @@ impl EndCause {
         )
     }
 
+    /// Whether an operator can stop a drain with this cause. A drain that Ostler has found without a record counts too.
+    pub const fn is_voluntary(self) -> bool {
+        crate::Motive::of(self).is_choice() || matches!(self, Self::Broken | Self::NodeDraining)
+    }
+
     /// The stable code.
     pub const fn code(self) -> &'static str {
         match self {

@@ -72,6 +72,10 @@ impl DrainBudget {
             && self.within.is_some_and(|span| now.since(drain.at) < span)
     }
 
+    pub fn applies_at(&self, now: Timestamp) -> bool {
+        self.windows.is_empty() || self.windows.iter().any(|window| window.contains(now))
+    }
+
     /// Does it apply to a node with these labels?
     pub fn selects(&self, labels: &Labels) -> bool {
         self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
@@ -80,6 +84,20 @@ impl DrainBudget {
     /// Does it limit drains for this reason?
     pub fn covers(&self, reason: DrainReason) -> bool {
         self.reasons.is_empty() || self.reasons.contains(&reason)
+    }
+}
+
+impl Share {
+    /// A percentage is rounded up, so that any above zero allows one node.
+    pub const fn of(self, nodes: u64) -> u64 {
+        match self {
+            Self::Count(count) => count as u64,
+            Self::Percent(percent) => nodes.saturating_mul(percent as u64).div_ceil(100),
+        }
+    }
+
+    pub const fn is_zero(self) -> bool {
+        matches!(self, Self::Count(0) | Self::Percent(0))
     }
 }
 

@@ -33,7 +33,7 @@ pub use labels::{ARCH, CONVERTED_FROM, NODE_POOL, OS, OWN_POOL, architecture, la
 pub use node::{KubeNode, NodeTemplate, Taint, TaintEffect};
 pub use pod::{
     AffinityTerm, Compare, Eviction, HostPort, Owner, Pod, PodSpec, Preference, Protocol, Spread, Toleration,
-    VolumeNeed,
+    VolumeNeed, Wave,
 };
 pub use policy::{DrainRules, EvictionBlocker, Expander, Filter, KubePolicy, PoolRules, WhilePending};
 pub use provisioning::{Provisioning, ProvisioningRequest, RequestStage};
@@ -72,6 +72,9 @@ pub const NEURON_CORE: &str = "aws.amazon.com/neuroncore";
 pub const EFA: &str = "vpc.amazonaws.com/efa";
 /// The label of a node's zone.
 pub const ZONE: &str = "topology.kubernetes.io/zone";
+
+/// The taint of a node that Ostler drains, with the effect `NoSchedule`. Its value is the cause.
+pub const DRAIN_TAINT: &str = "ostler.dev/drain";
 
 /// The taints of closed nodes, with the effect `PreferNoSchedule`. The scheduler prefers the node that has fewer of them.
 pub const CLOSED_TAINTS: [&str; 3] = ["ostler.dev/closed", "ostler.dev/closed-2", "ostler.dev/closed-3"];

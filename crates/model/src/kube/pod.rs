@@ -264,17 +264,37 @@ pub struct Eviction {
     pub surge: Option<Surge>,
 }
 
+/// The pods of a node are evicted in waves, the smallest first. Each wave waits until the one before it has stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Wave {
+    /// The successor of such a pod may start on the same node, where it would run only until the machine ends.
+    may_come_back: bool,
+    priority: i32,
+}
+
 impl PodSpec {
-    /// Pods are evicted by rising priority. Of equal ones, those with the fewest places to go to are first: those that
+    /// Whether the scheduler may place such a pod on a node that is being drained.
+    pub fn tolerates_a_drain(&self) -> bool {
+        self.tolerations.iter().any(|toleration| {
+            toleration.key.as_deref().is_none_or(|key| key == super::DRAIN_TAINT)
+                && toleration.effect.is_none_or(|effect| effect == super::TaintEffect::NoSchedule)
+        })
+    }
+
+    pub fn wave(&self) -> Wave {
+        Wave { may_come_back: self.tolerates_a_drain(), priority: self.priority }
+    }
+
+    /// Within a wave, the pods with the fewest places to go to are first: those that
     /// depend on other pods or on ports, then the largest.
-    pub fn eviction_order(&self) -> (i32, Reverse<(bool, [Quantity; 3])>) {
+    pub fn eviction_order(&self) -> (Wave, Reverse<(bool, [Quantity; 3])>) {
         let is_choosy = !(self.anti_affinity.is_empty()
             && self.affinity.is_empty()
             && self.spread.is_empty()
             && self.ports.is_empty());
         let devices = self.requests.iter().filter(|(name, _)| name.contains('/')).map(|(_, amount)| amount);
         let size = [devices.max().unwrap_or_default(), self.requests.get("cpu"), self.requests.get("memory")];
-        (self.priority, Reverse((is_choosy, size)))
+        (self.wave(), Reverse((is_choosy, size)))
     }
 }
 
@@ -292,6 +312,17 @@ impl Pod {
     /// Would it have to move if its node were removed?
     pub fn is_movable(&self) -> bool {
         !self.is_of_node() && !self.terminating
+    }
+
+    /// The StatefulSet of the pod. It creates a successor only after the pod has stopped.
+    pub fn stateful_set(&self) -> Option<&Owner> {
+        self.owner.as_deref().filter(|owner| &*owner.kind == "StatefulSet")
+    }
+
+    /// Whether a drain may be unable to evict this pod until another pod of its node has stopped.
+    pub fn waits_for_the_end_of(&self, spec: &PodSpec, other: &Self, other_spec: &PodSpec) -> bool {
+        let is_of_same_set = self.stateful_set().is_some() && self.stateful_set() == other.stateful_set();
+        other.terminating && !other.is_of_node() && (is_of_same_set || other_spec.wave() < spec.wave())
     }
 
     /// Has another pod been asked for in its place?

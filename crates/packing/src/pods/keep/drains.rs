@@ -7,8 +7,8 @@ use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{DrainBudget, DrainReason, EvictionBlocker, Share};
-use ostler_model::{EndCause, Timestamp};
+use ostler_model::EndCause;
+use ostler_model::kube::{DrainBudget, DrainReason, EvictionBlocker};
 
 /// What the budgets that hold now still allow.
 #[derive(Clone)]
@@ -17,6 +17,8 @@ pub(in crate::pods) struct Drains<'a> {
     pub(in crate::pods) covering: Budgets,
     /// What each PodDisruptionBudget allows beside the pods on machines that are draining.
     disruptions: Vec<u32>,
+    /// A node that has the [default budget](Self::has_default_budget) is being drained or terminated.
+    is_default_used: bool,
 }
 
 #[derive(Clone)]
@@ -29,12 +31,63 @@ struct Left<'a> {
 impl<'a> Drains<'a> {
     pub(in crate::pods) fn of(sim: &Simulation<'a>, covering: Budgets) -> Self {
         let problem = sim.problem;
-        let active = problem.policy.budgets.iter().filter(|budget| holds(budget, problem.now));
+        let active = problem.policy.budgets.iter().filter(|budget| budget.applies_at(problem.now));
         let budgets = active.map(|rule| Left::of(sim, rule)).collect();
         let disruptions = problem.cluster.budgets.iter().map(|budget| budget.allowed).collect();
-        let mut drains = Self { budgets, covering, disruptions };
-        let leaving = problem.each_machine().filter(|&machine| sim.machine(machine).stage.is_leaving());
-        leaving.for_each(|machine| drains.disrupt(sim, machine));
+        let mut drains = Self { budgets, covering, disruptions, is_default_used: false };
+        for machine in problem.each_machine().filter(|&machine| sim.machine(machine).stage.is_leaving()) {
+            drains.disrupt(sim, machine);
+        }
+
+        let is_drained = |machine: MachineIx| {
+            sim.machine(machine).stage.is_leaving() || problem.node(machine).is_some_and(|node| node.draining)
+        };
+        drains.is_default_used = problem
+            .each_machine()
+            .any(|machine| is_drained(machine) && drains.has_default_budget(sim, machine));
+        drains
+    }
+
+    /// The budget of a removed or renamed pool may have gone with its name. Its nodes are then drained one at a time.
+    fn has_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
+        let offering =
+            sim.machine(machine).offering.and_then(|offering| sim.problem.offerings.get(offering.0));
+        offering.is_some_and(|offering| offering.gone) && !self.has_budget(sim, machine, EndCause::PoolGone)
+    }
+
+    fn needs_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
+        self.has_default_budget(sim, machine) && sim.foreign(machine).next().is_some()
+    }
+
+    /// Whether the user has said how many such drains there may be at once.
+    pub(in crate::pods) fn has_budget(
+        &self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+    ) -> bool {
+        self.budgets
+            .iter()
+            .any(|budget| budget.rule.within.is_none() && limits(sim, budget.rule, machine, cause))
+    }
+
+    /// What the budgets leave for further renewals. Old nodes count from the launch of their replacements, and new ones
+    /// do not raise a percentage.
+    pub(in crate::pods) fn for_renewals(&self, sim: &Simulation<'a>) -> Self {
+        let mut drains = self.clone();
+        for Left { rule, left } in &mut drains.budgets {
+            let mut domains: BTreeMap<_, [u64; 2]> = BTreeMap::new();
+            for n in sim.problem.each_machine().filter(|&n| is_counted(sim, rule, n)) {
+                let machine = sim.machine(n);
+                let [nodes, in_progress] = domains.entry(value(sim, rule, n)).or_default();
+                *nodes += u64::from(!machine.stage.is_leaving() && !machine.replaces_others());
+                *in_progress += u64::from(machine.stage.is_leaving() || machine.is_being_replaced());
+            }
+            for (domain, [nodes, in_progress]) in domains {
+                let free = rule.nodes.of(nodes).saturating_sub(in_progress).cast_signed();
+                left.entry(domain).and_modify(|left| *left = free.min(*left));
+            }
+        }
         drains
     }
 
@@ -64,6 +117,10 @@ impl<'a> Drains<'a> {
 
     /// Does every budget that has to do with the cause allow a drain of this machine?
     pub(in crate::pods) fn allow(&self, sim: &Simulation<'a>, machine: MachineIx, cause: EndCause) -> bool {
+        if self.is_default_used && self.needs_default_budget(sim, machine) {
+            return false;
+        }
+
         let mut budgets = self.budgets.iter().filter(|budget| limits(sim, budget.rule, machine, cause));
         budgets.all(|budget| budget.left.get(&value(sim, budget.rule, machine)).is_none_or(|&left| left > 0))
     }
@@ -78,6 +135,7 @@ impl<'a> Drains<'a> {
         if !self.allow(sim, machine, cause) {
             return false;
         }
+        self.is_default_used |= self.needs_default_budget(sim, machine);
         for budget in self.budgets.iter_mut().filter(|budget| limits(sim, budget.rule, machine, cause)) {
             if let Some(left) = budget.left.get_mut(&value(sim, budget.rule, machine)) {
                 *left -= 1;
@@ -89,12 +147,9 @@ impl<'a> Drains<'a> {
 
 impl<'a> Left<'a> {
     fn of(sim: &Simulation<'a>, rule: &'a DrainBudget) -> Self {
-        let mut all: BTreeMap<Option<&Arc<str>>, (i64, i64)> = BTreeMap::new();
-        for n in sim.problem.each_machine().filter(|&n| selects(sim, rule, n)) {
+        let mut all: BTreeMap<Option<&Arc<str>>, (u64, i64)> = BTreeMap::new();
+        for n in sim.problem.each_machine().filter(|&n| is_counted(sim, rule, n)) {
             let machine = sim.machine(n);
-            if machine.offering.is_none() || !(machine.stage == Stage::Up || machine.stage.is_leaving()) {
-                continue;
-            }
             let (nodes, leaving) = all.entry(value(sim, rule, n)).or_default();
             *nodes += 1;
             let counts = rule.covers(DrainReason::Empty) || sim.movable(n).next().is_some();
@@ -105,16 +160,18 @@ impl<'a> Left<'a> {
                 all.entry(rule.per.as_ref().and_then(|key| drain.labels.get(key))).or_default();
             *drained += 1;
         }
-        let left = all.into_iter().map(|(value, (nodes, leaving))| {
-            let most = match rule.nodes {
-                Share::Count(count) => i64::from(count),
-                // Rounded up, so that a share above nothing always lets one go.
-                Share::Percent(percent) => (nodes.saturating_mul(i64::from(percent)) + 99) / 100,
-            };
-            (value, most - leaving)
-        });
+        let left = all
+            .into_iter()
+            .map(|(value, (nodes, leaving))| (value, rule.nodes.of(nodes).cast_signed() - leaving));
         Self { rule, left: left.collect() }
     }
+}
+
+fn is_counted(sim: &Simulation<'_>, rule: &DrainBudget, n: MachineIx) -> bool {
+    let machine = sim.machine(n);
+    machine.offering.is_some()
+        && (machine.stage == Stage::Up || machine.stage.is_leaving())
+        && selects(sim, rule, n)
 }
 
 fn limits(sim: &Simulation<'_>, rule: &DrainBudget, machine: MachineIx, cause: EndCause) -> bool {
@@ -128,8 +185,4 @@ fn selects(sim: &Simulation<'_>, rule: &DrainBudget, machine: MachineIx) -> bool
 fn value<'a>(sim: &Simulation<'a>, rule: &DrainBudget, machine: MachineIx) -> Option<&'a Arc<str>> {
     let key = rule.per.as_ref()?;
     sim.problem.node(machine)?.labels.get(key)
-}
-
-fn holds(budget: &DrainBudget, now: Timestamp) -> bool {
-    budget.windows.is_empty() || budget.windows.iter().any(|window| window.contains(now))
 }

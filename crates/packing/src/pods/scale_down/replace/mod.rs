@@ -1,8 +1,10 @@
-//! Changes that launch machines in the place of others: of those that are due, of small ones in a full offering, of those
+//! Changes that launch machines in the place of others: of those that are [due](renewal), of small ones in a full offering, of those
 //! without room for [followers], and of [dear ones](savings).
 
 mod followers;
+mod renewal;
 mod savings;
+mod unsettled;
 
 use super::change::Mover;
 use super::market::{Market, Offer, Terms};
@@ -15,13 +17,16 @@ use crate::pods::problem::{Decision, Keep};
 use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::kube::Expander;
 use ostler_model::{EndCause, Millis, OfferingIx};
+use unsettled::Unsettled;
 
 /// How many machines are tried on their own.
 const SINGLE_NODES_MAX: usize = 200;
+/// The most machines that are replaced at once. Until they are drained, old and new ones both cost money.
+const LARGEST_SET: usize = 128;
 
 /// Begins at most one replacement for pods that must run beside others. It comes before all removals, since these would
 /// count on the same nodes.
@@ -39,7 +44,7 @@ pub(super) fn for_followers<'a>(
 
     let mover = &mut Mover::of(sim, grown, review);
     let mut search =
-        Search { unsettled: unsettled(sim, review), market: Market { mover, probes }, sim, review };
+        Search { unsettled: Unsettled::of(sim, review), market: Market { mover, probes }, sim, review };
     match stranded.into_iter().take(SINGLE_NODES_MAX).find_map(|left| search.for_followers(left)) {
         Some(offer) if offer.change.add.is_empty() => search.move_leader(&offer),
         Some(offer) => search.begin(offer, decision),
@@ -62,7 +67,7 @@ pub(super) fn machines<'a>(
     }
     stuck.sort_by_cached_key(|&machine| review.rank(sim, machine));
     let mut search =
-        Search { unsettled: unsettled(sim, review), market: Market { mover, probes }, sim, review };
+        Search { unsettled: Unsettled::of(sim, review), market: Market { mover, probes }, sim, review };
 
     while let Some(&worst) = stuck.first() {
         let part = |machine: MachineIx| search.review.parts.number(search.sim, machine);
@@ -73,23 +78,11 @@ pub(super) fn machines<'a>(
     }
 }
 
-/// The offerings in which a change is under way, or has a node that a pending pod could use.
-fn unsettled(sim: &Simulation<'_>, review: &Review<'_>) -> BTreeSet<OfferingIx> {
-    let is_unsettled = |&machine: &MachineIx| {
-        let (record, standing) = (sim.machine(machine), &review.machines[machine]);
-        let is_moving = record.replaces_others() || record.stage.is_coming() || record.stage.is_leaving();
-        is_moving || standing.verdict == Verdict::Drain || standing.wanted.is_some()
-    };
-    let machines =
-        sim.problem.each_machine().filter(is_unsettled).filter_map(|machine| sim.machine(machine).offering);
-    machines.chain(sim.opened.iter().map(|one| one.offering)).collect()
-}
-
 struct Search<'s, 'a> {
     sim: &'s mut Simulation<'a>,
     review: &'s mut Review<'a>,
     market: Market<'s>,
-    unsettled: BTreeSet<OfferingIx>,
+    unsettled: Unsettled,
 }
 
 impl Search<'_, '_> {
@@ -124,7 +117,7 @@ impl Search<'_, '_> {
         // The limits of the whole cluster also count for the other parts.
         for &(offering, count) in &offer.change.add {
             self.sim.supply.take(offering, count);
-            self.unsettled.insert(offering);
+            self.unsettled.changing.insert(offering);
         }
         decision.replacements.push(offer.change);
     }
@@ -150,44 +143,13 @@ impl Search<'_, '_> {
 
         // Nodes that start or leave change which replacement is best.
         let part = self.review.parts.around(self.sim, machine);
-        if part.awaits_a_launch || part.is_about_to_change(cause) || self.uses_unsettled_offering(machine) {
+        if part.awaits_a_launch
+            || part.is_about_to_change(cause)
+            || self.uses_unsettled_offering(machine, cause)
+        {
             return Some(Keep::AwaitsTurn { cause });
         }
         None
-    }
-
-    fn uses_unsettled_offering(&mut self, machine: MachineIx) -> bool {
-        let own = self.sim.machine(machine).offering;
-        let specs: Vec<u32> = self.sim.specs_on(machine).collect();
-        self.unsettled.iter().any(|&offering| {
-            own == Some(offering)
-                || specs.iter().any(|&spec| self.market.probes.suits(self.sim, spec).has(offering))
-        })
-    }
-
-    /// For a machine that is to go whatever it costs.
-    fn for_due(&mut self, stuck: &[MachineIx]) -> Option<Offer> {
-        let mut ready = Vec::new();
-        for &machine in stuck {
-            let Some(cause) = self.review.machines[machine].due else { continue };
-            match self.waits_for(machine, cause) {
-                Some(keep) => self.review.machines[machine].verdict = Verdict::Stuck(keep),
-                None => ready.push((machine, cause)),
-            }
-        }
-        ready.into_iter().take(SINGLE_NODES_MAX).find_map(|(machine, cause)| {
-            let is_renewal = matches!(cause, EndCause::Outdated | EndCause::Expired | EndCause::Broken);
-            let terms = if is_renewal { preferred(self.sim, &[machine]) } else { Terms::default() };
-            let terms = Terms { search: Some(Millis(0)), ..terms };
-            let old_first = is_renewal && self.may_drain_first(machine);
-            let ways = [
-                terms,
-                Terms { uniform: true, ..terms },
-                Terms { vanish: true, ..terms },
-                Terms { old_first, ..terms },
-            ];
-            ways.into_iter().find_map(|terms| self.possible(machine, terms))
-        })
     }
 
     /// An offering at its maximum swaps a machine for one that also holds a pending pod.
@@ -206,12 +168,12 @@ impl Search<'_, '_> {
                 search: Some(Millis(0)),
                 ..Terms::default()
             };
-            self.possible(machine, terms).filter(|offer| is_sound(self.sim, offer))
+            self.possible(&[machine], terms).filter(|offer| is_sound(self.sim, offer))
         })
     }
 
-    fn possible(&mut self, machine: MachineIx, terms: Terms) -> Option<Offer> {
-        let offer = self.market.offer(self.sim, &[machine], terms, |_| true, None)?;
+    fn possible(&mut self, old: &[MachineIx], terms: Terms) -> Option<Offer> {
+        let offer = self.market.offer(self.sim, old, terms, |_| true, None)?;
         self.market
             .stuck(self.sim, self.review, &offer, [score::scheduler as Score])
             .is_none()
@@ -230,6 +192,7 @@ impl Search<'_, '_> {
             && self.review.machines[machine].blocker.is_none()
             && sim.machine(machine).offering.is_some_and(is_full)
             && sim.problem.machines.iter().all(|machine| machine.stage != Stage::Ending)
+            && !self.shares_its_part_with_a_drain(machine)
             && spread::leaves_at_once(sim, machine)
     }
 
@@ -248,6 +211,12 @@ impl Search<'_, '_> {
             apps.into_iter().any(|(app, here)| here > 1 && here == replicas(app.clone()))
         };
         self.may_drain_first(machine) && !holds_an_app()
+    }
+
+    fn shares_its_part_with_a_drain(&self, machine: MachineIx) -> bool {
+        let part = |machine: MachineIx| self.review.parts.number(self.sim, machine);
+        let mut others = self.sim.problem.each_machine();
+        others.any(|other| self.sim.machine(other).stage.is_leaving() && part(other) == part(machine))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Replacements that save money. The machines that yield the least are tried together: one, two, four and so on. The set
 //! that saves the most wins, if it saves enough and the scheduler would find a place for every pod.
 
-use super::{SINGLE_NODES_MAX, Search, preferred};
+use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, preferred};
 use crate::fleet::MachineIx;
 use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::Keep;
@@ -15,8 +15,6 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{EndCause, Millis, Price};
 
-/// The most machines that are replaced at once. Until they are drained, old and new ones both cost money.
-const LARGEST_SET: usize = 128;
 /// How many offers are checked pod by pod.
 const FINALISTS: usize = 20;
 

@@ -34,12 +34,15 @@ struct Machines<'d> {
     records: BTreeMap<&'d InstanceId, (Stage, Timestamp)>,
     /// The nodes that the cluster lists, unless their machines are ending.
     nodes: BTreeMap<&'d NodeId, Stage>,
+    /// The draining nodes whose pods all have successors, although some have yet to stop.
+    vacated: BTreeSet<&'d NodeId>,
 }
 
 impl<'d> Machines<'d> {
     fn of(draft: &'d Draft<'_>, cluster: &Cluster) -> Self {
         let listed: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
-        let mut machines = Self { records: BTreeMap::new(), nodes: BTreeMap::new() };
+        let mut machines =
+            Self { records: BTreeMap::new(), nodes: BTreeMap::new(), vacated: BTreeSet::new() };
         for record in draft.instances.values().filter(|record| !record.state().name().is_final()) {
             let stage = draft.notices.stage(record);
             machines.records.insert(record.id(), (stage, record.since()));
@@ -50,6 +53,14 @@ impl<'d> Machines<'d> {
                 machines.nodes.insert(node, stage);
             }
         }
+
+        machines
+            .vacated
+            .extend(machines.nodes.iter().filter(|(_, stage)| **stage == Stage::Draining).map(|(id, _)| id));
+        let lacks_a_successor = |pod: &&Pod| pod.is_movable() || pod.stateful_set().is_some();
+        for node in cluster.pods.iter().filter(lacks_a_successor).filter_map(|pod| pod.node.as_ref()) {
+            machines.vacated.remove(node);
+        }
         machines
     }
 }
@@ -59,7 +70,9 @@ impl ActiveChange {
         let before = self.old.len();
         self.old.retain(|node| machines.nodes.contains_key(node));
         self.new.retain(|id| machines.records.contains_key(id));
-        if !self.is_replacement() {
+        if self.is_replacement() {
+            self.old.retain(|node| !machines.vacated.contains(node));
+        } else {
             self.old.retain(|node| machines.nodes[node].is_leaving());
         }
         if self.old.len() < before {
