@@ -32,7 +32,17 @@ struct Shared {
     format: FormatArgs,
 }
 
-/// Arguments of `ostler pause` and `resume`.
+/// Arguments of `ostler pause`.
+#[derive(Debug, Args)]
+pub(crate) struct PauseArgs {
+    /// Go on launching nodes and handling spot interruptions
+    #[arg(long)]
+    only_disruption: bool,
+    #[command(flatten)]
+    workloads: WorkloadArgs,
+}
+
+/// Arguments of `ostler resume`.
 #[derive(Debug, Args)]
 pub(crate) struct WorkloadArgs {
     /// The workloads [default: the only one]
@@ -87,6 +97,11 @@ pub(crate) struct CapArgs {
     pool: PoolArgs,
     /// The most nodes that it may have, at least its minimum. Above its maximum, a cap has no effect
     max: u32,
+}
+
+pub(crate) fn pause(args: &PauseArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    let action = if args.only_disruption { Action::PauseDisruption } else { Action::Pause };
+    on_workloads(&args.workloads, &action, out)
 }
 
 /// Pauses or resumes.
@@ -162,6 +177,7 @@ impl Shared {
         let (node, pool) = (words.node(), words.pool());
         let done = match action {
             Action::Pause => format!("workload {name} paused"),
+            Action::PauseDisruption => format!("disruption of workload {name} paused"),
             Action::Resume => format!("workload {name} resumed"),
             Action::Drain(_) => format!("{node} {name} will be drained and terminated"),
             Action::Protect(_) => format!("{node} {name} protected"),

@@ -1,6 +1,6 @@
 //! What can be called, and the arguments that several commands share.
 
-use crate::act::{CapArgs, DrainArgs, NodeArgs, PoolArgs, WorkloadArgs};
+use crate::act::{CapArgs, DrainArgs, NodeArgs, PauseArgs, PoolArgs, WorkloadArgs};
 use crate::adopt::AdoptArgs;
 use crate::check::CheckArgs;
 use crate::configuration::ConfigurationArgs;
@@ -69,7 +69,7 @@ pub(crate) enum Command {
     /// Show past decisions and their reasons
     Journal(JournalArgs),
     /// Stop launching and removing nodes
-    Pause(WorkloadArgs),
+    Pause(PauseArgs),
     /// Launch and remove nodes again
     Resume(WorkloadArgs),
     /// Move the work off nodes, and terminate them

@@ -96,6 +96,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     (
         "pause",
         "ostler pause -f ostler.yaml
+         ostler pause --only-disruption -f ostler.yaml
          ostler pause train --api http://10.0.0.5:8270 --token-file admin-token",
     ),
     ("resume", "ostler resume --all -f ostler.yaml"),

@@ -73,7 +73,7 @@ fn call(command: Command, out: &mut Out) -> Result<Exit, Trouble> {
         Command::Status(args) => status::status(&args, out),
         Command::Explain(args) => explain::explain(&args, out),
         Command::Journal(args) => journal::journal(&args, out),
-        Command::Pause(args) => act::on_workloads(&args, &Action::Pause, out),
+        Command::Pause(args) => act::pause(&args, out),
         Command::Resume(args) => act::on_workloads(&args, &Action::Resume, out),
         Command::Drain(args) => act::drain(&args, out),
         Command::Protect(args) => act::on_nodes(&args, Action::Protect, out),

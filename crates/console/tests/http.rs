@@ -324,6 +324,8 @@ async fn metrics_for_a_scraper() {
         # HELP ostler_workload_held 1 while nothing is launched or removed for the workload. The label has the reason code.
         # TYPE ostler_workload_held gauge
         ostler_workload_held{workload="batch",reason="held_unobserved"} 1.0
+        # HELP ostler_paused_timestamp_seconds When an operator paused the workload, while that lasts. The scope is `all` or `disruption`.
+        # TYPE ostler_paused_timestamp_seconds gauge
         # HELP ostler_warning Number of problems that need attention. The label has the reason code.
         # TYPE ostler_warning gauge
         # HELP ostler_notice Number of notices in `ostler status` with this error code.

@@ -4,7 +4,7 @@
 use crate::clock::duration;
 use crate::sources::within;
 use ostler_config::{CallLimits, Deadlines};
-use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, InstanceId, LaunchToken, Millis};
+use ostler_model::{CloudId, Failure, FailureClass, InstanceId, LaunchToken, Millis};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ProviderError, Suspended,
 };
@@ -40,7 +40,6 @@ struct Said {
     warnings: Vec<String>,
     minimums: Minimums,
     suspended: Suspended,
-    strays: Vec<CloudInstance>,
     open_launches: BTreeSet<OpenLaunch>,
     /// A later listing has failed.
     is_outdated: bool,
@@ -101,7 +100,6 @@ impl Calls {
             warnings: listing.warnings.clone(),
             minimums: listing.minimums.clone(),
             suspended: listing.suspended.clone(),
-            strays: listing.strays.clone(),
             open_launches: listing.open_launches.iter().cloned().collect(),
             is_outdated: false,
         };
@@ -122,11 +120,6 @@ impl Calls {
     /// See [`Listing::suspended`].
     pub(crate) fn suspended(&self) -> Suspended {
         self.said.lock().suspended.clone()
-    }
-
-    /// See [`Listing::strays`].
-    pub(crate) fn strays(&self) -> Vec<CloudInstance> {
-        self.said.lock().strays.clone()
     }
 
     pub(crate) async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, Failure> {

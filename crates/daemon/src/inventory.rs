@@ -4,7 +4,6 @@ use crate::clock::now;
 use crate::connections::Connections;
 use crate::error::DaemonError;
 use crate::store_writer::{decode, encode};
-use crate::strays;
 use ostler_engine::Setup;
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, CloudInstance, Observed, OfferingId, WorkloadId, WorkloadState};
@@ -41,7 +40,7 @@ impl Inventory {
         let (at, mut listings) = (now(), Listings::new());
         for (id, mut listing) in connections.list_all().await? {
             let records = workloads.iter().flat_map(|stored| &stored.records);
-            strays::add_own(&mut listing.instances, listing.strays, records);
+            ostler_engine::add_own_strays(&mut listing.instances, listing.strays, records);
             listings.insert(id, Observed { at, result: Ok(listing.instances) });
         }
         Ok(Self { workloads, listings })

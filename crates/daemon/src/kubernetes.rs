@@ -12,6 +12,7 @@ use ostler_config::{
     ClusterStore, Configuration, ExternalGrpcConfig, KubeConnection, KubernetesConfig, LeaseConfig,
     ProviderConfig, WorkloadConfig, WorkloadKind,
 };
+use ostler_drain::{Farewell, Settings};
 use ostler_kube_client::Connection;
 use ostler_model::{Access, ProviderId};
 use ostler_provider_externalgrpc::{self as external, ExternalGrpcProvider, Tls};
@@ -19,7 +20,7 @@ use ostler_provider_kwok::KwokProvider;
 use ostler_store::LeaderError;
 use ostler_store_kubernetes::Document;
 use ostler_workload_kubernetes::lease::{Claim, Held, Lease, Loss};
-use ostler_workload_kubernetes::{Config, Farewell, KubernetesWorkload};
+use ostler_workload_kubernetes::{Config, KubernetesWorkload};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
@@ -50,16 +51,14 @@ fn client_with(config: &WorkloadConfig, kind: &KubernetesConfig, access: Access)
 /// The settings of a read-only client.
 pub(crate) fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config {
     let kube = config.policy.kubernetes().cloned().unwrap_or_default();
+    let farewell = Farewell { load_balancers: kind.drain.load_balancers, detach: kind.drain.detach };
     Config {
         connection: connection(&kind.connection),
         namespace: kind.namespace.clone(),
-        settle: duration(kind.drain.settle),
-        farewell: Farewell { load_balancers: kind.drain.load_balancers, detach: kind.drain.detach },
-        drain_timeout: duration(config.policy.drain_grace),
+        drain: Settings::of(&config.policy, kind.drain.settle, farewell),
+        needs_permits: true,
         batch_idle: duration(kind.batch.idle),
         batch_max: duration(kind.batch.max),
-        rules: kube.drain,
-        expendable_below: kube.expendable_below,
         conditions: kube.repair.conditions,
         deletion_costs: kube.deletion_costs.then_some(kube.unneeded),
         shadow: kube.shadow,

@@ -48,10 +48,8 @@ mod sources;
 mod standby;
 mod status_store;
 mod store_writer;
-mod strays;
 mod takeover;
 mod teardown;
-mod vanishing;
 mod words;
 mod wrong_cluster;
 

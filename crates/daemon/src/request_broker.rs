@@ -3,7 +3,7 @@
 use crate::admin::ActionRequest;
 use crate::connections::Connections;
 use ostler_engine::{Ask, Declined, Engine, Input, Request};
-use ostler_model::{CloudInstance, Millis, Timestamp, WorkloadId};
+use ostler_model::{CloudInstance, Millis, Observed, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::ScaleRefusal;
 use ostler_workload::{Asked, Outcome, ScaleRequests, Workload};
 use std::collections::BTreeMap;
@@ -73,8 +73,12 @@ impl RequestBroker {
     }
 
     /// Tells those who must see for themselves what a provider lists.
-    pub(crate) fn tell(&self, connections: &Connections, input: &Input) {
-        let Input::Listed { provider, look } = input else { return };
+    pub(crate) fn tell(
+        &self,
+        connections: &Connections,
+        provider: &ProviderId,
+        look: &Observed<Vec<CloudInstance>>,
+    ) {
         for (id, connected) in connections.workloads() {
             if connected.workload.scale_requests().is_none() {
                 continue;

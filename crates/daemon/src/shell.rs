@@ -17,12 +17,11 @@ use crate::request_broker::RequestBroker;
 use crate::sources::Sources;
 use crate::status_store::StatusStore;
 use crate::store_writer::StoreWriter;
-use crate::vanishing::Vanishing;
-use crate::{sites, strays, words};
+use crate::words;
 use ostler_config::Configuration;
 use ostler_engine::{Alarm, Engine, Input, Output};
 use ostler_lifecycle::{Effect, Instance, StateName};
-use ostler_model::{CloudInstance, Millis, Observed, OfferingId, ProviderId, Timestamp, WorkloadId};
+use ostler_model::{Millis, Observed, OfferingId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot};
 use ostler_provider::{Minimums, Suspended};
 use ostler_store::{Store, Term};
@@ -101,8 +100,6 @@ pub async fn run(
         connections: options.connections,
         snapshots: BTreeMap::new(),
         bounds: Default::default(),
-        vanishing: BTreeMap::new(),
-        early_listings: Some(BTreeMap::new()),
         idle_hooks: IdleHooks::default(),
         handovers: Handovers::default(),
         request_broker,
@@ -174,9 +171,6 @@ struct Shell {
     snapshots: BTreeMap<WorkloadId, Arc<Snapshot>>,
     /// What providers demand of their pools, as far as the engine knows it.
     bounds: (Minimums, Suspended),
-    vanishing: BTreeMap<ProviderId, Vanishing>,
-    /// Listings that wait until the records, against which they are vetted, have been read. `None` from then on.
-    early_listings: Option<BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>>,
     /// Requests from outside.
     request_broker: RequestBroker,
     wake_at: Option<Timestamp>,
@@ -229,60 +223,28 @@ impl Shell {
     }
 
     fn handle(&mut self, input: Input) {
-        match (input, &mut self.early_listings) {
-            (Input::Listed { provider, look }, Some(early)) => drop(early.insert(provider, look)),
-            (Input::Listed { provider, look }, None) => self.listed(provider, look),
-            (input, _) => self.give(input),
-        }
-        for (provider, listing) in
-            self.early_listings.take_if(|_| self.engine.is_loaded()).unwrap_or_default()
-        {
-            self.listed(provider, listing);
-        }
-    }
-
-    fn listed(&mut self, provider: ProviderId, mut look: Observed<Vec<CloudInstance>>) {
-        if self.bounds != self.connections.bounds() {
+        if matches!(input, Input::Listed { .. }) && self.bounds != self.connections.bounds() {
             self.bounds = self.connections.bounds();
             self.give(Input::Configured(self.connections.setups()));
         }
-        if let (Ok(machines), Some(calls), Some(config)) =
-            (&mut look.result, self.connections.provider(&provider), self.connections.config())
-        {
-            let records = config.workloads.iter().flat_map(|workload| self.engine.records(&workload.id));
-            strays::add_own(machines, calls.strays(), records);
-        }
-        if let Some(config) = self.connections.config()
-            && config.providers.get(&provider).is_some_and(sites::may_omit_machines)
-        {
-            let records = config.workloads.iter().flat_map(|workload| {
-                let offerings = workload
-                    .offerings
-                    .iter()
-                    .map(|config| &config.offering)
-                    .filter(|offering| offering.pool.provider == provider);
-                self.engine
-                    .records(&workload.id)
-                    .filter(move |record| offerings.clone().any(|offering| offering.id == *record.offering()))
-            });
-            self.vanishing.entry(provider.clone()).or_default().vet(
-                &mut look,
-                records,
-                std::time::Instant::now(),
-            );
-        }
-        self.give(Input::Listed { provider, look });
+        self.give(input);
     }
 
     fn give(&mut self, input: Input) {
         self.keep_offerings(&input);
         self.follow_selectors(&input);
         self.status.seen(&input);
-        self.request_broker.tell(&self.connections, &input);
         let begun = std::time::Instant::now();
         let outputs = self.engine.handle(now(), input);
         if outputs.iter().any(|output| matches!(output, Output::Plan { .. })) {
             tracing::debug!(micros = crate::clock::micros(begun), "took a snapshot");
+        }
+        for (provider, listing) in self.engine.take_vetted() {
+            self.status.listed(provider, listing);
+            self.request_broker.tell(&self.connections, provider, listing);
+        }
+        for (id, connected) in self.connections.workloads() {
+            connected.workload.permit_drains(self.engine.permitted_drains(&id));
         }
         // Before the answers: whoever has been told that a target is accepted must not be shown the one before.
         self.request_broker.show(now(), &self.engine);
@@ -315,7 +277,10 @@ impl Shell {
                 loaded.filter(|(id, _)| *id == workload).into_iter().flat_map(|(_, records)| records);
             let records =
                 self.engine.records(workload).chain(loaded).filter(|one| !one.state().name().is_final());
-            let machines = listed.iter().filter(|machine| machine.workload == *workload);
+            let machines = listed
+                .iter()
+                .chain(self.engine.listed_machines())
+                .filter(|machine| machine.workload == *workload);
             let pools: BTreeSet<&OfferingId> =
                 records.map(Instance::offering).chain(machines.map(|one| &one.pool)).collect();
             has_changed |= self.connections.in_use(workload, pools.into_iter().cloned().collect());

@@ -2,7 +2,7 @@
 
 use crate::clock::{duration, micros, now};
 use crate::connections::Connections;
-use ostler_engine::{Input, Source};
+use ostler_engine::{Caveats, Input, Source};
 use ostler_model::{Backoff, Failure, FailureClass, Millis, Observed, ProviderId, WorkloadId, WorkloadState};
 use ostler_workload::Workload;
 use std::collections::BTreeMap;
@@ -201,14 +201,18 @@ async fn look_at_workload(id: &WorkloadId, connections: &Connections) -> Option<
 async fn look_at_provider(id: &ProviderId, connections: &Connections) -> Option<(Input, Option<Failure>)> {
     let provider = connections.provider(id)?;
     let at = now();
+    let may_omit_machines =
+        connections.config()?.providers.get(id).is_some_and(crate::sites::may_omit_machines);
+    let mut caveats = Caveats { may_omit_machines, strays: Vec::new() };
     let result = provider.list().await.map(|listing| {
         for skipped in &listing.skipped {
             tracing::debug!(provider = %id, skipped, "a machine's record could not be understood");
         }
+        caveats.strays = listing.strays;
         listing.instances
     });
     let failure = result.as_ref().err().cloned();
-    Some((Input::Listed { provider: id.clone(), look: Observed { at, result } }, failure))
+    Some((Input::Listed { provider: id.clone(), look: Observed { at, result }, caveats }, failure))
 }
 
 /// For commands that cannot try again later. The first look at a cluster lists all of it, so `deadlines.observe` is too

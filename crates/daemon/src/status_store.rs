@@ -11,7 +11,9 @@ use ostler_console::{Counters, JournalLine, ReadModel, Wording, left_alone};
 use ostler_engine::Input;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::Cluster;
-use ostler_model::{CloudInstance, EndCause, InstanceId, Node, ProviderId, Timestamp, WorkloadId, counted};
+use ostler_model::{
+    CloudInstance, EndCause, InstanceId, Node, Observed, ProviderId, Timestamp, WorkloadId, counted,
+};
 use ostler_planner::{InstanceReport, Plan, Reason, Report, Step};
 use ostler_savings::{Question, Savings};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
@@ -101,30 +103,33 @@ impl StatusStore {
                     known.cluster.clone_from(&seen.cluster);
                 }
             }
-            Input::Listed { provider, look } => {
-                if look.result.is_err() {
-                    state.counters.looks_failed += 1;
-                }
-                if let Ok(machines) = &look.result {
-                    state.unclaimed(provider, machines, |id| self.connections.workload(id).is_some());
-                }
-                let before = state.providers.get(provider);
-                let known = before.map_or(0, |before| before.machines);
-                let succeeded_at = before.and_then(|before| before.succeeded_at);
-                let status = ProviderStatus {
-                    provider: provider.clone(),
-                    listed_at: Some(look.at),
-                    succeeded_at: if look.result.is_ok() { Some(look.at) } else { succeeded_at },
-                    failure: look.result.as_ref().err().cloned(),
-                    machines: look.result.as_ref().map_or(known, Vec::len),
-                };
-                state.providers.insert(provider.clone(), status);
-            }
             Input::PlanFailed { .. } => state.counters.passes_failed += 1,
             Input::Committed { .. } => state.counters.commits += 1,
             Input::CommitRefused { .. } => state.counters.commits_refused += 1,
             _ => {}
         }
+    }
+
+    /// Takes over a listing as the engine has vetted it.
+    pub(crate) fn listed(&self, provider: &ProviderId, look: &Observed<Vec<CloudInstance>>) {
+        let mut state = self.learn();
+        if look.result.is_err() {
+            state.counters.looks_failed += 1;
+        }
+        if let Ok(machines) = &look.result {
+            state.unclaimed(provider, machines, |id| self.connections.workload(id).is_some());
+        }
+        let before = state.providers.get(provider);
+        let known = before.map_or(0, |before| before.machines);
+        let succeeded_at = before.and_then(|before| before.succeeded_at);
+        let status = ProviderStatus {
+            provider: provider.clone(),
+            listed_at: Some(look.at),
+            succeeded_at: if look.result.is_ok() { Some(look.at) } else { succeeded_at },
+            failure: look.result.as_ref().err().cloned(),
+            machines: look.result.as_ref().map_or(known, Vec::len),
+        };
+        state.providers.insert(provider.clone(), status);
     }
 
     /// A plan was made.

@@ -16,7 +16,7 @@ use ostler_model::{Access, Millis, WorkloadId};
 use ostler_planner::{Memory, Plan};
 use ostler_store::{Commit, CommitError, LeaderError, SqliteStore, Store, StoreError, Term};
 use ostler_store_kubernetes::KubernetesStore;
-use ostler_wire::{memory_from_text, memory_to_text, record_from_text, record_to_text};
+use ostler_wire::{memory_to_text, record_to_text, restore};
 use ostler_workload_kubernetes::lease::Held;
 use std::fmt::Display;
 use std::sync::mpsc as sync;
@@ -291,24 +291,16 @@ impl Work {
 
 /// One record that cannot be read costs that record: its machine is found again by its tags.
 pub(crate) fn decode(workload: &WorkloadId, records: &ostler_store::Records) -> (Vec<Instance>, Memory) {
-    let mut instances = Vec::with_capacity(records.instances.len());
-    for (id, text) in &records.instances {
-        match record_from_text(text) {
-            Ok(instance) => instances.push(instance),
-            Err(error) => {
+    let restored = restore(&records.instances, records.memory.as_deref(), seed());
+    for (record, error) in restored.unreadable {
+        match record {
+            Some(id) => {
                 tracing::error!(%workload, %id, %error, "skipped a record that cannot be read; its machine will be found again")
             }
+            None => tracing::error!(%workload, %error, "skipped the planner's memory, which cannot be read"),
         }
     }
-    let memory = records.memory.as_deref().map(memory_from_text);
-    let memory = memory.transpose().unwrap_or_else(|error| {
-        tracing::error!(%workload, %error, "skipped the planner's memory, which cannot be read");
-        None
-    });
-    let highest = instances.iter().map(Instance::serial).max().unwrap_or(0);
-    let mut memory = memory.unwrap_or_else(|| Memory { seed: seed(), ..Memory::default() });
-    memory.serial = memory.serial.max(highest);
-    (instances, memory)
+    (restored.instances, restored.memory)
 }
 
 /// Unlike that of any other store: the standard library's hasher is keyed at random.

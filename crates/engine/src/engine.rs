@@ -1,6 +1,7 @@
 //! The loop.
 
 use crate::input::{Input, Setup};
+use crate::listings::Vetting;
 use crate::output::{Alarm, Declined, Output, Source};
 use crate::workload_session::{Stage, WorkloadSession};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -9,8 +10,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Act, StateName};
 use ostler_model::{
-    CloudInstance, CloudPhase, EffectOutcome, EffectReport, Millis, Observed, ProviderId, Scale, Timestamp,
-    WorkloadId,
+    CloudInstance, CloudPhase, EffectOutcome, EffectReport, EndCause, Millis, NodeId, Observed, ProviderId,
+    Scale, Timestamp, WorkloadId,
 };
 use ostler_planner::Plan;
 
@@ -19,6 +20,7 @@ use ostler_planner::Plan;
 pub struct Engine {
     sessions: BTreeMap<WorkloadId, WorkloadSession>,
     listings: BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>,
+    vetting: Vetting,
     /// The latest time that it was given.
     latest: Timestamp,
     /// Observations that began earlier are ignored: the clock was set since, or the host was suspended.
@@ -43,9 +45,22 @@ impl Engine {
         self.sessions.get(workload).into_iter().flat_map(|session| session.records.values())
     }
 
-    /// Have the records of every workload been read?
-    pub fn is_loaded(&self) -> bool {
-        self.sessions.values().all(|session| session.loaded)
+    /// The machines of the newest listings, vetted or not.
+    pub fn listed_machines(&self) -> impl Iterator<Item = &CloudInstance> {
+        let waiting = self.vetting.waiting.values().map(|(look, _)| look);
+        waiting.chain(self.listings.values()).flat_map(|look| look.result.iter().flatten())
+    }
+
+    /// The listings that have been vetted since the last call.
+    pub fn take_vetted(&mut self) -> impl Iterator<Item = (&ProviderId, &Observed<Vec<CloudInstance>>)> {
+        let providers = core::mem::take(&mut self.vetting.unreported);
+        self.listings.iter().filter(move |(provider, _)| providers.contains(*provider))
+    }
+
+    /// The Kubernetes nodes from which pods may be evicted now, and why. A veto takes effect here with the input that
+    /// brings it, without waiting for a plan or for a write to the node.
+    pub fn permitted_drains(&self, workload: &WorkloadId) -> BTreeMap<NodeId, EndCause> {
+        self.sessions.get(workload).map(|session| session.permitted_drains(self.latest)).unwrap_or_default()
     }
 
     /// The newest look at a workload.
@@ -112,17 +127,8 @@ impl Engine {
                     session.seen(now, look);
                 }
             }
-            Input::Listed { provider, mut look } => {
-                by_our_clock(now, self.listings.get(&provider), &mut look);
-                let as_before = self.listings.get(&provider).is_some_and(|known| known.result == look.result);
-                for session in self
-                    .sessions
-                    .values_mut()
-                    .filter(|session| session.providers().any(|one| *one == provider))
-                {
-                    session.listed(as_before);
-                }
-                self.listings.insert(provider, look);
+            Input::Listed { provider, look, caveats } => {
+                _ = self.vetting.waiting.insert(provider, (look, caveats))
             }
             Input::Planned { workload, plan } => self.planned(now, &workload, plan, &mut outputs),
             Input::PlanFailed { workload, message } => self.plan_failed(workload, message, &mut outputs),
@@ -148,6 +154,7 @@ impl Engine {
                 }
             }
         }
+        self.vetting.vet(now, &mut self.sessions, &mut self.listings);
         for session in self.sessions.values_mut().filter(|session| matches!(session.stage, Stage::Idle)) {
             session.answer(now, &self.listings, &mut outputs);
         }
@@ -171,6 +178,7 @@ impl Engine {
             return self.latest;
         }
         self.listings.clear();
+        self.vetting = Vetting::default();
         self.sessions.values_mut().for_each(|session| session.start_again(now, slept));
         (self.latest, self.believes_since) = (now, now);
         now
@@ -308,20 +316,6 @@ impl Engine {
                 outputs.push(Output::Plan { snapshot });
             }
         }
-    }
-}
-
-/// The clock of a provider may be ahead of ours. A machine was made when it was first listed at the latest, or nothing on
-/// it would ever be overdue.
-fn by_our_clock(
-    now: Timestamp,
-    known: Option<&Observed<Vec<CloudInstance>>>,
-    look: &mut Observed<Vec<CloudInstance>>,
-) {
-    for machine in look.result.iter_mut().flatten().filter(|machine| machine.created_at > Some(now)) {
-        let mut known = known.iter().filter_map(|look| look.result.as_ref().ok()).flatten();
-        let before = known.find(|before| before.id == machine.id && before.pool == machine.pool);
-        machine.created_at = before.and_then(|before| before.created_at).or(Some(now));
     }
 }
 

@@ -37,6 +37,7 @@ pub enum Input {
         provider: ProviderId,
         /// What was seen; `at` is when the look began.
         look: Observed<Vec<CloudInstance>>,
+        caveats: Caveats,
     },
     /// A plan is ready.
     Planned {
@@ -79,6 +80,15 @@ pub enum Input {
     },
     /// Time passed.
     Tick,
+}
+
+/// Why a listing cannot be taken as it is.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Caveats {
+    /// Machines with the right tags that are not where the configuration puts them.
+    pub strays: Vec<CloudInstance>,
+    /// The provider can leave machines out without an error.
+    pub may_omit_machines: bool,
 }
 
 /// What a request asks for.

@@ -13,10 +13,12 @@ mod effects;
 mod engine;
 mod input;
 mod joined;
+mod listings;
 mod output;
 mod requests;
 mod workload_session;
 
 pub use engine::Engine;
-pub use input::{Ask, Input, Request, Setup};
+pub use input::{Ask, Caveats, Input, Request, Setup};
+pub use listings::add_own_strays;
 pub use output::{Alarm, Declined, Output, Source};

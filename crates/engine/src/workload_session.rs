@@ -8,12 +8,13 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cell::LazyCell;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
-    CloudInstance, EffectOutcome, EffectReport, InstanceId, Millis, Observed, Offering, ProviderId,
-    Timestamp, WorkloadState,
+    CloudInstance, EffectOutcome, EffectReport, EndCause, InstanceId, Millis, NodeId, Observed, Offering,
+    ProviderId, Timestamp, WorkloadState,
 };
-use ostler_planner::{Listings, Memory, Plan, Shortlist, Snapshot, TargetStatus};
+use ostler_planner::{ActiveDrain, Listings, Memory, Plan, Shortlist, Snapshot, TargetStatus};
 
 /// One workload: its records, the freshest look at it, and what is under way.
 #[derive(Debug)]
@@ -21,7 +22,7 @@ pub(crate) struct WorkloadSession {
     /// With the caps of operators.
     pub(crate) setup: Setup,
     /// The pools without those caps.
-    configured: Vec<Offering>,
+    pub(crate) configured: Vec<Offering>,
     /// What the pools of `setup` have been narrowed for.
     shortlist: Shortlist,
     pub(crate) version: u64,
@@ -236,6 +237,24 @@ impl WorkloadSession {
             // A setup would take a busy machine from its cluster, and a drain would hit a node of the same name.
             _ => self.memory.session.is_empty() || self.seen_session.as_ref() == Some(&self.memory.session),
         }
+    }
+
+    /// See [`Engine::permitted_drains`](crate::Engine::permitted_drains).
+    pub(crate) fn permitted_drains(&self, now: Timestamp) -> BTreeMap<NodeId, EndCause> {
+        let policy = self.setup.policy.kubernetes().filter(|policy| !policy.shadow);
+        let Some(policy) = policy else { return BTreeMap::new() };
+        let cluster = self.state.as_ref().and_then(|look| look.result.as_ref().ok()?.cluster.as_deref());
+        let nodes: LazyCell<BTreeMap<_, _>, _> = LazyCell::new(|| {
+            cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| (&node.id, node)).collect()
+        });
+
+        let is_permitted = |drain: &ActiveDrain<'_>| match nodes.get(drain.node) {
+            _ if !self.may_act_on(drain.record) => false,
+            Some(node) => drain.veto(policy, &self.memory.overrides, node, now).is_none(),
+            None => !drain.cause.is_voluntary(),
+        };
+        let drains = self.records.values().filter_map(ActiveDrain::of).filter(is_permitted);
+        drains.map(|drain| (drain.node.clone(), drain.cause)).collect()
     }
 
     /// What has just happened would otherwise be in the future until our clock has caught up, and nothing would be old

@@ -9,7 +9,9 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudId, CloudInstance, InstanceId, NodeKind, Offering, OfferingId, PoolRef};
+use ostler_model::{
+    CloudId, CloudInstance, EndCause, InstanceId, NodeKind, Offering, OfferingId, PoolRef, Timestamp,
+};
 use serde::{Deserialize, Serialize};
 
 /// What an operator asks of one workload.
@@ -18,6 +20,8 @@ use serde::{Deserialize, Serialize};
 pub enum Action {
     /// Launch and remove nothing.
     Pause,
+    /// Remove nothing, but go on launching.
+    PauseDisruption,
     /// Scale again.
     Resume,
     /// Drain this node, and then terminate its machine.
@@ -43,6 +47,10 @@ pub enum Action {
 pub struct Overrides {
     /// Nothing is launched or removed.
     pub paused: bool,
+    /// No node is removed by Ostler's own choice.
+    pub disruption_paused: bool,
+    /// Since when one of the two pauses has been in force.
+    pub paused_at: Option<Timestamp>,
     /// Nodes whose drain has yet to begin.
     pub to_drain: BTreeSet<InstanceId>,
     /// Nodes that are not scaled down.
@@ -56,6 +64,17 @@ pub struct Overrides {
 impl Overrides {
     pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Whether either form of `ostler pause` is in force.
+    pub const fn has_a_pause(&self) -> bool {
+        self.paused || self.disruption_paused
+    }
+
+    /// Whether the policies must plan without removing this machine. A queued launch can always be withdrawn.
+    pub(crate) fn keeps(&self, record: &Instance) -> bool {
+        self.protected.contains(record.id())
+            || self.disruption_paused && record.state().name() != StateName::Queued
     }
 
     /// An offering with its cap as the maximum. A minimum that was raised since then wins.
@@ -77,7 +96,7 @@ impl Action {
     /// Its entry in the journal.
     pub fn note(&self) -> Note {
         let subject = match self {
-            Self::Pause | Self::Resume | Self::Adopt(_) => Subject::Workload,
+            Self::Pause | Self::PauseDisruption | Self::Resume | Self::Adopt(_) => Subject::Workload,
             Self::Drain(id) | Self::Protect(id) | Self::Unprotect(id) => Subject::Instance(id.clone()),
             Self::Cap { pool, .. } | Self::Uncap(pool) => Subject::Pool(pool.clone()),
         };
@@ -87,6 +106,7 @@ impl Action {
     pub(crate) fn text(&self) -> String {
         match self {
             Self::Pause => "an operator paused scaling",
+            Self::PauseDisruption => "an operator paused disruption",
             Self::Resume => "an operator resumed scaling",
             Self::Drain(_) => "an operator asked to drain it",
             Self::Protect(_) => "an operator protected it",
@@ -107,11 +127,15 @@ impl TargetStatus<'_> {
     pub fn act(&self, action: &Action) -> Result<Plan, &'static str> {
         let mut overrides = self.memory.overrides.clone();
         match action {
-            Action::Pause => overrides.paused = true,
-            Action::Resume => overrides.paused = false,
+            Action::Pause | Action::PauseDisruption | Action::Resume => {
+                overrides.paused = *action == Action::Pause;
+                overrides.disruption_paused = *action == Action::PauseDisruption;
+                overrides.paused_at =
+                    overrides.has_a_pause().then(|| overrides.paused_at.unwrap_or(self.now));
+            }
             Action::Drain(id) => overrides.to_drain.extend(self.drainable(id)?),
             Action::Protect(id) => {
-                overrides.protected.extend(self.running(id)?);
+                overrides.protected.extend(self.protectable(id)?);
                 overrides.to_drain.retain(|id| !overrides.protected.contains(id));
             }
             Action::Unprotect(id) => {
@@ -167,6 +191,16 @@ impl TargetStatus<'_> {
             return Err("the node is protected");
         }
         Ok(slice)
+    }
+
+    fn protectable(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
+        let state = self.record(id)?.state();
+        let can_stay = state.node().is_some() && state.end_cause().is_none_or(EndCause::is_voluntary);
+        match state.name() {
+            _ if can_stay && self.policy.kubernetes().is_some() => Ok(self.slice(self.record(id)?)),
+            StateName::DrainRequested | StateName::Draining => Err("the drain of the node cannot be stopped"),
+            _ => self.running(id),
+        }
     }
 
     fn running(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {

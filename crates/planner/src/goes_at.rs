@@ -27,7 +27,7 @@ impl<'a> GoesAt<'a> {
     pub(crate) fn of(&self, instance: &Instance, why: &Explained) -> Option<Timestamp> {
         let node = instance.state().node()?;
         match (why.kept, why.reason.as_deref()) {
-            _ if self.memory.overrides.paused => None,
+            _ if self.memory.overrides.has_a_pause() => None,
             (_, Some(Reason::Protected)) => None,
             (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => Some(why.waste?.until),
             (Some(Keep::NotIdleLongEnough), _) => {

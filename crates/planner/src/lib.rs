@@ -34,6 +34,7 @@ mod snapshot;
 mod steps;
 mod supply;
 mod target_status;
+mod veto;
 mod worker_stays;
 
 pub use action::{Action, Overrides};
@@ -57,3 +58,4 @@ pub use sizes::Measured;
 pub use snapshot::Snapshot;
 pub use supply::health::{Losses, Refusal, Shortage};
 pub use target_status::{Listings, TargetStatus};
+pub use veto::ActiveDrain;

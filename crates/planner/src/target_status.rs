@@ -81,8 +81,7 @@ impl TargetStatus<'_> {
             }
             let name = names.of(instance);
             let stays = self.memory.why_worker_stays(name, None, self.now);
-            let keep =
-                stays == Some(WorkerStays::Kept) || self.memory.overrides.protected.contains(instance.id());
+            let keep = stays == Some(WorkerStays::Kept) || self.memory.overrides.keeps(instance);
             workers.push(Worker {
                 offering: OfferingIx::find(self.offerings, |offering| offering.id == *instance.offering()),
                 stage,

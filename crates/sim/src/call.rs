@@ -3,7 +3,7 @@
 use crate::cluster::AnyCluster;
 use crate::world::{World, named_all, named_id, split};
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
-use ostler_engine::Source;
+use ostler_engine::{Caveats, Source};
 use ostler_lifecycle::{Act, Effect, Instance};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EffectOutcome, EndCause, Failure, FailureClass, LaunchToken, Millis,
@@ -36,7 +36,7 @@ pub(crate) enum Reply {
     Loaded(WorkloadId, Result<Records, StoreError>),
     Committed(WorkloadId, Result<u64, CommitError>),
     Workload(WorkloadId, Observed<WorkloadState>),
-    Provider(ProviderId, Observed<Vec<CloudInstance>>),
+    Provider(ProviderId, Observed<Vec<CloudInstance>>, Caveats),
     Acted(Box<Acted>),
 }
 
@@ -71,8 +71,13 @@ impl World {
             }
             Call::Look(Source::Provider(provider), at) => {
                 let answer = self.list(&provider);
-                let result = answer.result.map_err(Failure::from);
-                (answer.at, Reply::Provider(provider, Observed { at, result }))
+                let mut result = answer.result.map_err(Failure::from);
+                let mut caveats =
+                    Caveats { may_omit_machines: self.omitting.contains(&provider), strays: Vec::new() };
+                if self.straying.get(&provider).is_some_and(|until| now < *until) {
+                    caveats.strays = result.as_mut().map(std::mem::take).unwrap_or_default();
+                }
+                (answer.at, Reply::Provider(provider, Observed { at, result }, caveats))
             }
             Call::Act(workload, effect, tries) => {
                 let (at, outcome) = self.act(&workload, &effect);

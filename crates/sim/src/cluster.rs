@@ -4,10 +4,11 @@ use crate::kube::VirtualKube;
 use crate::polars::VirtualPolars;
 use crate::ray::VirtualRay;
 use ostler_config::scenario::{Event, Habits, OddNodes, Scenario};
+use ostler_config::{WorkloadConfig, WorkloadKind};
 use ostler_engine::Setup;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, Millis, NodeId, Offering, OfferingId, PoolRef,
-    Quantity, Resources, Timestamp, WorkloadPolicy, WorkloadState,
+    Quantity, Resources, Timestamp, WorkloadState,
 };
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use std::collections::BTreeMap;
@@ -154,18 +155,22 @@ pub enum AnyCluster {
 }
 
 impl AnyCluster {
-    /// An empty cluster of the kind that a policy is for.
-    pub(crate) fn new(setup: &Setup, scenario: &Scenario) -> Self {
-        match setup.policy.workload {
-            WorkloadPolicy::Ray(_) => Self::Ray(VirtualRay::new(&scenario.speed)),
-            WorkloadPolicy::Kubernetes(_) => Self::Kube(VirtualKube::new(scenario.scoring)),
-            WorkloadPolicy::Polars(_) => Self::Polars(VirtualPolars::default()),
+    /// An empty cluster of the kind that a workload has.
+    pub(crate) fn new(config: &WorkloadConfig, scenario: &Scenario) -> Self {
+        match &config.kind {
+            WorkloadKind::Ray(_) => Self::Ray(VirtualRay::new(&scenario.speed)),
+            WorkloadKind::Kubernetes(kind) => Self::Kube(VirtualKube::new(scenario.scoring, kind)),
+            WorkloadKind::Polars(..) => Self::Polars(VirtualPolars::default()),
         }
     }
 }
 
 impl AnyCluster {
     pub const fn kube(&self) -> Option<&VirtualKube> {
+        if let Self::Kube(cluster) = self { Some(cluster) } else { None }
+    }
+
+    pub const fn kube_mut(&mut self) -> Option<&mut VirtualKube> {
         if let Self::Kube(cluster) = self { Some(cluster) } else { None }
     }
 }

@@ -120,6 +120,7 @@ impl Simulation {
         if let Some(shell) = self.shell.take() {
             shell.kill();
         }
+        self.world.kube_clusters().for_each(|cluster| cluster.ostler = Default::default());
         self.paused_until = self.world.now;
         self.trace.say(self.world.now, || "Ostler is killed".to_owned());
         let up_at = self.world.now + self.scenario.speed.restart;

@@ -26,6 +26,12 @@ impl World {
                 }
                 now + *lasts
             }
+            Event::Strays(order) => {
+                for id in self.named_clouds(order.provider.as_ref()) {
+                    self.straying.insert(id, now + order.lasts);
+                }
+                now + order.lasts
+            }
             Event::Store(StoreTrouble { fault, lasts, .. }) => {
                 self.stores.order(*fault, now + *lasts);
                 now + *lasts
@@ -99,7 +105,12 @@ impl World {
     }
 
     /// What an event means by a pool and labels. A pool that has left the configuration may still have machines.
-    fn offerings(&self, workload: &WorkloadId, name: &str, labels: &Labels) -> BTreeSet<OfferingId> {
+    pub(crate) fn offerings(
+        &self,
+        workload: &WorkloadId,
+        name: &str,
+        labels: &Labels,
+    ) -> BTreeSet<OfferingId> {
         let name = OfferingId::from(name);
         let pools = self.sites.get(workload).into_iter().flat_map(|site| &site.setup.offerings);
         let has_labels = |offering: &Offering| {
@@ -139,6 +150,7 @@ impl World {
         let now = self.now;
         self.refusing.clear();
         self.unlisted.clear();
+        self.straying.clear();
         self.stores.heal();
         self.clouds.values_mut().for_each(ostler_provider::fake::FakeCloud::cancel_faults);
         self.sites.values_mut().for_each(|site| site.cluster.heal(now));
@@ -156,12 +168,15 @@ impl Site {
         if let Event::RemovePool(RemovePool { pool: offering, .. }) = event {
             self.removed_pools.extend(self.pool(&offering.as_str().into()).cloned());
         }
+        if let Event::Outdate(outdate) = event {
+            self.outdated.push(outdate.pool.as_str().into());
+        }
         for offering in &mut self.setup.offerings {
             match event {
                 Event::Bounds(Bounds { pool: id, min, max, .. }) if offering.id.as_str() == id => {
                     (offering.min, offering.max) = (*min, *max);
                 }
-                Event::Outdate(outdate) if offering.id.as_str() == outdate.pool => {
+                Event::Outdate(outdate) if PoolRef::from(outdate.pool.as_str()).selects(offering) => {
                     offering.launch_hash.push('+')
                 }
                 Event::RemovePool(RemovePool { pool: id, rename: Some(name), .. })

@@ -22,6 +22,7 @@ mod prices;
 pub mod ray;
 pub mod recorded;
 mod score;
+mod settle;
 mod shell;
 mod simulation;
 mod store;

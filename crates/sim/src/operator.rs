@@ -3,7 +3,8 @@
 use crate::simulation::Simulation;
 use ostler_config::scenario::{Operate, Operation};
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::WorkloadId;
+use ostler_model::kube::{DrainBudget, KubePolicy, Share};
+use ostler_model::{Labels, WorkloadId, WorkloadPolicy};
 use ostler_planner::{Action, Overrides};
 
 impl Simulation {
@@ -11,17 +12,68 @@ impl Simulation {
         let until = self.world.now + order.lasts;
         self.world.operated_until = self.world.operated_until.max(Some(until));
         self.world.troubled_until = self.world.troubled_until.max(until);
-        let records = self.world.sites.get(workload).into_iter().flat_map(|site| site.records.values());
-        let runs =
-            |i: &&Instance| i.offering().as_str() == order.pool && i.state().name() == StateName::Running;
-        let oldest = records.filter(runs).min_by_key(|i| i.serial()).map(|i| i.id().clone());
+
+        let record = self.target(workload, order);
+        let id = record.as_ref().map(|record| record.id().clone());
         let action = match order.action {
             Operation::Pause => Some(Action::Pause),
-            Operation::Protect => oldest.map(Action::Protect),
-            Operation::Drain => oldest.map(Action::Drain),
+            Operation::PauseDisruption => Some(Action::PauseDisruption),
+            Operation::Protect => id.map(Action::Protect),
+            Operation::Drain => id.map(Action::Drain),
             Operation::Cap => Some(Action::Cap { pool: order.pool.as_str().into(), max: order.max }),
+            Operation::Annotate => return self.annotate(workload, record.as_ref()),
+            Operation::DisableScaleDown => {
+                return self.change_policy(workload, |policy| policy.scale_down = false);
+            }
+            Operation::ZeroBudget => {
+                return self.change_policy(workload, |policy| policy.budgets.push(zero_budget()));
+            }
         };
         action.into_iter().for_each(|action| self.send(workload, action));
+    }
+
+    /// The oldest node of the pool. Whoever protects a node is most likely to mean one that is being drained.
+    fn target(&self, workload: &WorkloadId, order: &Operate) -> Option<Instance> {
+        let site = self.world.sites.get(workload)?;
+        let offerings = self.world.offerings(workload, &order.pool, &Labels::default());
+        let oldest = |state: StateName| {
+            let records = site.records.values().filter(|record| offerings.contains(record.offering()));
+            records
+                .filter(|record| record.state().name() == state)
+                .min_by_key(|record| record.serial())
+                .cloned()
+        };
+
+        let can_stop_a_drain = order.action != Operation::Drain && site.cluster.kube().is_some();
+        oldest(StateName::Draining).filter(|_| can_stop_a_drain).or_else(|| oldest(StateName::Running))
+    }
+
+    fn annotate(&mut self, workload: &WorkloadId, record: Option<&Instance>) {
+        if let Some(cluster) = self.world.sites.get_mut(workload).and_then(|site| site.cluster.kube_mut()) {
+            cluster.annotated.extend(record.and_then(|record| record.state().node()).cloned());
+        }
+    }
+
+    fn change_policy(&mut self, workload: &WorkloadId, change: fn(&mut KubePolicy)) {
+        let Some(site) = self.world.sites.get_mut(workload) else { return };
+        site.usual_policy.get_or_insert_with(|| site.setup.policy.workload.clone());
+        if let WorkloadPolicy::Kubernetes(policy) = &mut site.setup.policy.workload {
+            change(policy);
+        }
+        self.reconfigured();
+    }
+
+    fn restore_policies(&mut self) {
+        let mut has_changed = false;
+        for site in self.world.sites.values_mut() {
+            if let Some(usual) = site.usual_policy.take() {
+                site.setup.policy.workload = usual;
+                has_changed = true;
+            }
+        }
+        if has_changed {
+            self.reconfigured();
+        }
     }
 
     /// A request may be lost, and an old store may bring an action back, so this goes by what the store holds.
@@ -29,6 +81,9 @@ impl Simulation {
         if self.world.operated_until.is_none_or(|until| self.world.now < until) {
             return;
         }
+        self.world.kube_clusters().for_each(|cluster| cluster.annotated.clear());
+        self.restore_policies();
+
         let sites = self.world.sites.iter();
         let due: Vec<_> =
             sites.filter_map(|(id, site)| Some((id.clone(), undo(&site.memory.overrides)?))).collect();
@@ -47,8 +102,19 @@ impl Simulation {
     }
 }
 
+fn zero_budget() -> DrainBudget {
+    DrainBudget {
+        nodes: Share::Count(0),
+        per: None,
+        reasons: [].into(),
+        windows: Vec::new(),
+        within: None,
+        labels: Labels::default(),
+    }
+}
+
 fn undo(overrides: &Overrides) -> Option<Action> {
     let unprotect = overrides.protected.first().cloned().map(Action::Unprotect);
     let uncap = overrides.caps.keys().next().cloned().map(Action::Uncap);
-    overrides.paused.then_some(Action::Resume).or(unprotect).or(uncap)
+    overrides.has_a_pause().then_some(Action::Resume).or(unprotect).or(uncap)
 }

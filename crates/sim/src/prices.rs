@@ -98,7 +98,9 @@ impl Site {
                     .filter(|new| name(new) == name(&old))
                 {
                     self.habits.insert(new.id.clone(), habits.clone());
-                    self.setup.offerings.push(new.clone());
+                    let times = self.outdated.iter().filter(|pool| pool.selects(new)).count();
+                    let launch_hash = new.launch_hash.clone() + &"+".repeat(times);
+                    self.setup.offerings.push(Offering { launch_hash, ..new.clone() });
                 }
             }
         }

@@ -5,6 +5,7 @@ use crate::call::{Acted, Call, Reply};
 use crate::codec;
 use crate::random::Random;
 use crate::world::World;
+use ostler_drain::Permits;
 use ostler_engine::{Ask, Declined, Engine, Input, Output, Request, Source};
 use ostler_lifecycle::{Act, Effect, StateName, due_effect};
 use ostler_model::{
@@ -122,6 +123,10 @@ impl Shell {
         sources.into_iter().filter_map(|source| self.look(now, source)).collect()
     }
 
+    pub(crate) fn permitted_drains(&self, workload: &WorkloadId) -> Permits {
+        self.engine.permitted_drains(workload)
+    }
+
     /// What the scheduler of a Polars cluster is shown.
     pub(crate) fn scale(&self, now: Timestamp, workload: &WorkloadId) -> Option<Scale> {
         self.engine.scale(now, workload)
@@ -232,9 +237,9 @@ impl Shell {
                 let wishes = self.looked(now, Source::Workload(workload.clone()));
                 (Some(Input::Observed { workload, look }), wishes)
             }
-            Reply::Provider(provider, look) => {
+            Reply::Provider(provider, look, caveats) => {
                 let wishes = self.looked(now, Source::Provider(provider.clone()));
-                (Some(Input::Listed { provider, look }), wishes)
+                (Some(Input::Listed { provider, look, caveats }), wishes)
             }
             Reply::Acted(acted) => self.acted(now, *acted),
         }

@@ -2,19 +2,18 @@
 
 use crate::call::{Call, Reply};
 use crate::check::{self, Check};
-use crate::cluster::{AnyCluster, Progress};
+use crate::cluster::AnyCluster;
 use crate::crash::CrashPoint;
 use crate::polars;
 use crate::random::Random;
 use crate::shell::{Shell, Wish};
 use crate::trace::Trace;
-use crate::world::{START, Site, World, seconds};
+use crate::world::{START, World, seconds};
 use ostler_config::scenario::{Clock, Event, Found, Pause, Restart, Scenario};
 use ostler_engine::{Declined, Input, Output, Source};
-use ostler_lifecycle::{Act, StateName};
-use ostler_model::{Millis, NodeId, Timestamp, WorkloadId};
-use ostler_packing::pods::problem::Keep;
-use ostler_planner::{Note, Plan, Reason, Snapshot, Vocabulary};
+use ostler_lifecycle::Act;
+use ostler_model::{Millis, Timestamp, WorkloadId};
+use ostler_planner::{Note, Plan, Snapshot, Vocabulary};
 use ostler_polars_scheduler as scheduler;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -226,78 +225,6 @@ impl Simulation {
         self.broken.clone().map_or(Ok(true), Err)
     }
 
-    /// All faults end: runs until every request that can be served is served and no plan changes anything for `quiet`.
-    /// Then nobody asks for anything any more, and only the minimums may remain.
-    ///
-    /// # Errors
-    /// A promise that did not hold, or no quiet in time.
-    pub fn settle(&mut self, quiet: Millis, within: Millis) -> Result<(), Broken> {
-        self.crashes.clear();
-        self.queue.retain(|_, next| !matches!(next, Next::Happen(_)));
-        self.run_until(self.world.now.max(self.paused_until))?;
-        self.end_mistake();
-        self.world.heal();
-        self.trace.say(self.world.now, || "all faults end".to_owned());
-        self.quiet(quiet, within)?;
-        self.world.sites.values_mut().for_each(|site| site.cluster.forget_demand());
-        self.trace.say(self.world.now, || "nobody asks for anything any more".to_owned());
-        self.quiet(quiet, within)?;
-        check::settled(&self.world, self.clock())
-    }
-
-    fn quiet(&mut self, quiet: Millis, within: Millis) -> Result<(), Broken> {
-        let mut begin = self.world.now;
-        let (mut busy_at, mut served) = (begin, self.served_requests());
-        while self.world.now.since(self.changed_at.max(busy_at)) < quiet {
-            if self.has_work() {
-                busy_at = self.world.now;
-            }
-            if self.world.now.since(begin) > within {
-                // A long queue on a node of a removed pool may outlast the limit, with nothing for Ostler to do.
-                let is_worked_off = core::mem::replace(&mut served, self.served_requests()) < served
-                    && self.world.now.since(self.changed_at) >= Millis(within.0 / 2);
-                if is_worked_off {
-                    begin = self.world.now;
-                    continue;
-                }
-                let what = format!("no quiet {within} after all faults have ended");
-                return Err(Broken { at: self.world.now, check: "quiet", what });
-            }
-            self.run_until(self.world.now + Millis::secs(5))?;
-        }
-        Ok(())
-    }
-
-    fn served_requests(&self) -> usize {
-        let requests = self.world.sites.values().flat_map(|site| site.cluster.served(self.world.now));
-        requests.filter(|request| request.progress != Progress::Waiting).count()
-    }
-
-    /// Does anything wait that can be served, or start, or run that comes to its end?
-    fn has_work(&self) -> bool {
-        let waits = |site| check::neglected(&self.world, site).next().is_some();
-        let starts =
-            |site: &Site| site.records.values().any(|one| one.state().name() == StateName::Allocated);
-        // The wait after failed drains grows beyond every setting. A node with pods may stay for good.
-        let rests = |site: &Site| {
-            let mut nodes =
-                site.memory.kube.nodes.iter().filter_map(|(id, node)| node.failed_drains.map(|_| id));
-            let is_kept = |node: &NodeId| {
-                let mut reports =
-                    self.plans.get(&site.setup.workload).into_iter().flat_map(|plan| &plan.report.instances);
-                let rest = Some(Reason::NodeKept { why: Keep::DrainFailed });
-                reports.any(|one| one.node.as_ref() == Some(node) && one.reason == rest)
-            };
-            site.cluster
-                .kube()
-                .is_some_and(|cluster| nodes.any(|node| !cluster.has_pods(node) && is_kept(node)))
-        };
-        self.world
-            .sites
-            .values()
-            .any(|site| site.cluster.is_busy() || starts(site) || rests(site) || waits(site))
-    }
-
     pub(crate) fn at(&mut self, at: Timestamp, next: Next) {
         self.sequence += 1;
         self.queue.insert((at, self.sequence), next);
@@ -375,6 +302,9 @@ impl Simulation {
             Event::Pause(Pause { lasts, .. }) => {
                 self.paused_until = self.paused_until.max(self.world.now + *lasts);
                 self.world.troubled_until = self.world.troubled_until.max(self.paused_until);
+                self.world
+                    .kube_clusters()
+                    .for_each(|cluster| cluster.ostler.suspended_until = self.paused_until);
             }
             Event::Operate(order) => happening.workload.iter().for_each(|id| self.operate(id, order)),
             Event::Mistake(mistake) => self.make_mistake(n, happening.workload.as_ref(), mistake),
@@ -430,7 +360,14 @@ impl Simulation {
         }
 
         let Some(shell) = &mut self.shell else { return };
-        for output in shell.handle(clock, input) {
+        let outputs = shell.handle(clock, input);
+        for (id, site) in self.world.sites.iter_mut().filter(|(id, _)| !self.world.mistakes.misdirects(id)) {
+            if let Some(cluster) = site.cluster.kube_mut() {
+                cluster.ostler.permits = shell.permitted_drains(id);
+            }
+        }
+
+        for output in outputs {
             self.outputs += 1;
             let (number, decides) =
                 (self.outputs, matches!(output, Output::Commit { .. } | Output::Run { .. }));
@@ -477,7 +414,7 @@ impl Simulation {
                 Wish::Poll(after, source, turn) => self.at(now + after, Next::Poll(self.life, source, turn)),
                 Wish::Published(workload, plan) => {
                     for n in 0..self.checks.len() {
-                        let result = self.checks[n].published(&plan);
+                        let result = self.checks[n].published(&workload, &plan);
                         self.judge(n, result);
                     }
                     if let Some(site) = self.world.sites.get(&workload) {

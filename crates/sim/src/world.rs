@@ -11,7 +11,7 @@ use ostler_engine::Setup;
 use ostler_lifecycle::Instance;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, FailureClass, InstanceId, Millis, Offering, OfferingId,
-    Pool, PoolName, Price, ProviderId, RayPolicy, Timestamp, WorkloadId, WorkloadPolicy,
+    Pool, PoolName, PoolRef, Price, ProviderId, RayPolicy, Timestamp, WorkloadId, WorkloadPolicy,
 };
 use ostler_planner::Memory;
 use ostler_provider::fake::{self, FakeCloud};
@@ -43,6 +43,10 @@ pub struct World {
     pub(crate) stores: Stores,
     pub(crate) refusing: BTreeMap<(WorkloadId, OfferingId), (Timestamp, FailureClass)>,
     pub(crate) unlisted: BTreeMap<ProviderId, Timestamp>,
+    /// Until when each provider lists all of its machines as strays.
+    pub(crate) straying: BTreeMap<ProviderId, Timestamp>,
+    /// The providers whose listings Ostler knows may be incomplete.
+    pub(crate) omitting: BTreeSet<ProviderId>,
     /// Why Ostler ended machines.
     pub(crate) ended: BTreeMap<CloudId, EndCause>,
     /// Pools whose provider has left the configuration: nobody lists their machines.
@@ -64,6 +68,10 @@ pub struct Site {
     pub(crate) removed_pools: Vec<Offering>,
     /// A store was lost or replaced by an old copy, so Ostler may not know what the removed pools were like.
     pub(crate) has_lost_a_store: bool,
+    /// The policy before an operator changed it to stop drains.
+    pub(crate) usual_policy: Option<WorkloadPolicy>,
+    /// The pools and offerings that events have outdated, once for each time.
+    pub(crate) outdated: Vec<PoolRef>,
     /// How machines of its pools behave.
     pub habits: BTreeMap<OfferingId, Habits>,
     pub cluster: AnyCluster,
@@ -150,6 +158,7 @@ impl World {
             }
             (id.clone(), fake)
         });
+        let omitting = scenario.providers.iter().filter(|(_, cloud)| cloud.may_omit_machines);
         let mut world = Self {
             now: START,
             sites: scenario
@@ -168,6 +177,8 @@ impl World {
             stores: Stores::default(),
             refusing: BTreeMap::new(),
             unlisted: BTreeMap::new(),
+            straying: BTreeMap::new(),
+            omitting: omitting.map(|(id, _)| id.clone()).collect(),
             ended: BTreeMap::new(),
             hidden: BTreeSet::new(),
             measure_use: false,
@@ -191,6 +202,8 @@ impl World {
             stores: self.stores.fork(),
             refusing: self.refusing.clone(),
             unlisted: self.unlisted.clone(),
+            straying: self.straying.clone(),
+            omitting: self.omitting.clone(),
             ended: self.ended.clone(),
             hidden: self.hidden.clone(),
             seen: self.seen.clone(),
@@ -201,6 +214,10 @@ impl World {
     /// The configuration as the engine reads it.
     pub fn setups(&self) -> Vec<Setup> {
         self.sites.values().map(|site| site.setup.clone()).collect()
+    }
+
+    pub(crate) fn kube_clusters(&mut self) -> impl Iterator<Item = &mut VirtualKube> {
+        self.sites.values_mut().filter_map(|site| site.cluster.kube_mut())
     }
 
     /// Every machine that exists, listed or not.
@@ -272,10 +289,12 @@ fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
     let setup = Setup { workload: config.id.clone(), policy, offerings };
     Site {
         places: BTreeMap::new(),
-        cluster: AnyCluster::new(&setup, scenario),
+        cluster: AnyCluster::new(config, scenario),
         setup,
         removed_pools: Vec::new(),
         has_lost_a_store: false,
+        usual_policy: None,
+        outdated: Vec::new(),
         habits: habits.map(|((_, offering), habits)| (offering.clone(), habits.clone())).collect(),
         records: BTreeMap::new(),
         memory: Memory::default(),

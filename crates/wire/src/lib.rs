@@ -10,6 +10,6 @@ mod recording;
 mod status;
 
 pub use error::WireError;
-pub use record::{memory_from_text, memory_to_text, record_from_text, record_to_text};
+pub use record::{Restored, memory_from_text, memory_to_text, record_from_text, record_to_text, restore};
 pub use recording::Recording;
 pub use status::{NodeStatusLine, PodSpecLine, PodStatusLine, ProviderStatus, Status, WorkloadStatus};

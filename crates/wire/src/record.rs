@@ -2,6 +2,7 @@
 
 use crate::error::WireError;
 use ostler_lifecycle::Instance;
+use ostler_model::InstanceId;
 use ostler_planner::Memory;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -50,6 +51,42 @@ pub fn memory_to_text(memory: &Memory) -> String {
 /// [`WireError`] if it is of another format or damaged.
 pub fn memory_from_text(text: &str) -> Result<Memory, WireError> {
     from_text("the planner's memory", text)
+}
+
+/// What a store holds of one workload.
+#[derive(Debug)]
+pub struct Restored {
+    /// The records that can be read.
+    pub instances: Vec<Instance>,
+    /// The stored memory, or a new one.
+    pub memory: Memory,
+    /// What was left out, with the id of the record. The memory has none.
+    pub unreadable: Vec<(Option<InstanceId>, WireError)>,
+}
+
+/// Reads the records and the memory of a workload. A memory that is missing or cannot be read begins anew with `seed`.
+pub fn restore(records: &[(InstanceId, String)], memory: Option<&str>, seed: u64) -> Restored {
+    let mut restored = Restored {
+        instances: Vec::new(),
+        memory: Memory { seed, ..Memory::default() },
+        unreadable: Vec::new(),
+    };
+
+    match memory.map(memory_from_text) {
+        Some(Ok(memory)) => restored.memory = memory,
+        Some(Err(error)) => restored.unreadable.push((None, error)),
+        None => {}
+    }
+    for (id, text) in records {
+        match record_from_text(text) {
+            Ok(instance) => {
+                restored.memory.serial = restored.memory.serial.max(instance.serial());
+                restored.instances.push(instance);
+            }
+            Err(error) => restored.unreadable.push((Some(id.clone()), error)),
+        }
+    }
+    restored
 }
 
 fn to_text<T: Serialize>(body: &T) -> String {

@@ -1,16 +1,13 @@
 //! What is known of the cluster, kept up by the watches (`watch`), read by everybody.
 
 use crate::counts::Counts;
-use crate::drain::plain;
 use crate::freshness::Freshness;
 use crate::map::{
     Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, ScalableFacts, ScalableRef, Shared,
 };
 use crate::object::{GROUPS, NODES, PODS};
-use crate::replicas::{self, Apps};
-use ostler_model::kube::Eviction;
-use ostler_model::kube::moves::Surge;
-use ostler_model::{FailureClass, NodeId};
+use ostler_drain::{CACHE_AGE_MAX, Permits};
+use ostler_model::FailureClass;
 use ostler_workload::{ChangeSignal, WorkloadError};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +15,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// An eviction cannot be undone, so it needs newer pods and nodes than a plan does.
-pub(crate) const EVICTION_AGE_MAX: Duration = Duration::from_secs(3);
 /// What must be known beside all kinds before a look answers.
 const RELEASE: &str = "the API server's version";
 
@@ -29,6 +24,9 @@ pub(crate) struct Cache {
     state: Mutex<State>,
     shared: Mutex<Shared>,
     counts: Mutex<Counts>,
+    permits: Mutex<Permits>,
+    /// The Ray workers and single replicas that a drain wants to leave without an eviction.
+    asked_to_leave: Mutex<BTreeSet<Key>>,
     /// By whose rules objects are read.
     release: tokio::sync::watch::Sender<Release>,
     /// The API server's silence, and the age of any kind, up to which a look still answers.
@@ -95,6 +93,8 @@ impl Cache {
             state: Mutex::new(state),
             shared: Mutex::default(),
             counts: Mutex::default(),
+            permits: Mutex::default(),
+            asked_to_leave: Mutex::default(),
             release: tokio::sync::watch::Sender::new(Release::NEWEST),
             outage,
             changed: Notify::new(),
@@ -183,6 +183,7 @@ impl Cache {
         let current = release.is_none_or(|release| release == self.release());
         if current && state.waiting.remove(kind) && state.waiting.is_empty() {
             self.synced.notify_waiters();
+            self.for_evictor.notify_one();
         }
     }
 
@@ -226,7 +227,7 @@ impl Cache {
     pub(crate) fn is_current_enough_to_evict(&self) -> bool {
         let state = self.lock();
         let age = state.freshness.age(PODS.name).max(state.freshness.age(NODES.name));
-        age < EVICTION_AGE_MAX && self.trouble(&state).is_ok()
+        age < Duration::from_millis(CACHE_AGE_MAX.0) && self.trouble(&state).is_ok()
     }
 
     /// A watch has failed.
@@ -236,6 +237,7 @@ impl Cache {
             state.groups_denied = Some(error.message);
             state.freshness.set_current(kind);
             state.waiting.remove(kind);
+            self.for_evictor.notify_one();
             return self.synced.notify_waiters();
         }
         state.freshness.set_behind(kind, Some(error));
@@ -321,46 +323,28 @@ impl Cache {
         self.lock().facts.scalables.get(to).cloned()
     }
 
-    /// Nodes that are to be emptied, and what is on them, as far as it does not belong to them; pods that
-    /// cannot be read by name.
-    pub(crate) fn drains(&self) -> Vec<DrainFacts> {
-        let state = self.lock();
-        if !state.waiting.is_empty() {
-            return Vec::new();
-        }
-        let marked = state.facts.nodes.good.values().filter(|node| node.evict_until.is_some());
-        let mut drains: BTreeMap<NodeId, DrainFacts> = marked
-            .map(|node| {
-                (node.node.id.clone(), DrainFacts { node: node.clone(), pods: Vec::new(), odd: None })
-            })
-            .collect();
-        if drains.is_empty() {
-            return Vec::new();
-        }
-        for pod in state.facts.pods.good.values() {
-            if let Some(drain) = pod.node.as_ref().and_then(|node| drains.get_mut(node)) {
-                // After a restart, a drain waits until it is known whether a surge has begun.
-                drain.pods.push(match state.facts.surge_of(pod, Surge::Possible) {
-                    None => pod.clone(),
-                    surge => Arc::new(PodFacts {
-                        eviction: Eviction { surge, ..pod.eviction.clone() },
-                        ..PodFacts::clone(pod)
-                    }),
-                });
-            }
-        }
-        for (key, (_, node)) in &state.facts.pods.bad {
-            if let Some(drain) = node.as_ref().and_then(|node| drains.get_mut(node)) {
-                drain.odd.get_or_insert_with(|| format!("{}/{}", key.0, key.1));
-            }
-        }
-        drains.into_values().collect()
+    pub(crate) fn permits(&self) -> Permits {
+        self.permits.lock().clone()
     }
 
-    /// All pods of the apps that have a pod on one of these nodes.
-    pub(crate) fn apps(&self, drains: &[DrainFacts]) -> Apps {
-        let pods = drains.iter().filter(|drain| !drain.node.is_reclaimed()).flat_map(|drain| &drain.pods);
-        replicas::apps(&self.lock().facts, pods.filter(|pod| !plain(pod).is_of_node()))
+    pub(crate) fn permit(&self, nodes: Permits) {
+        let mut permits = self.permits.lock();
+        if *permits != nodes {
+            *permits = nodes;
+            self.for_evictor.notify_one();
+        }
+    }
+
+    pub(crate) fn asked_to_leave(&self) -> BTreeSet<Key> {
+        self.asked_to_leave.lock().clone()
+    }
+
+    pub(crate) fn ask_to_leave(&self, pods: BTreeSet<Key>) {
+        let mut asked = self.asked_to_leave.lock();
+        if *asked != pods {
+            *asked = pods;
+            self.for_workers.notify_one();
+        }
     }
 }
 
@@ -370,12 +354,4 @@ pub(crate) struct Known {
     pub(crate) facts: Arc<Facts>,
     pub(crate) version: i64,
     pub(crate) session: String,
-}
-
-/// A node that is to be emptied.
-#[derive(Debug)]
-pub(crate) struct DrainFacts {
-    pub(crate) node: Arc<NodeFacts>,
-    pub(crate) pods: Vec<Arc<PodFacts>>,
-    pub(crate) odd: Option<String>,
 }

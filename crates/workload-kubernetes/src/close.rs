@@ -2,7 +2,7 @@
 //! as soon as it registers, before it is ready for pods.
 
 use crate::cache::Cache;
-use crate::drain::Marks;
+use crate::nodes::Nodes;
 use crate::retries::Retries;
 use ostler_model::{CloudId, NodeId};
 use ostler_workload::Closing;
@@ -19,7 +19,7 @@ const BETWEEN_CHANGES: Duration = Duration::from_millis(50);
 /// Only nodes of Ostler's own machines are touched, and none before the first plan.
 #[derive(Debug)]
 pub(crate) struct Closer {
-    marks: Marks,
+    nodes: Nodes,
     cache: Arc<Cache>,
     wanted: tokio::sync::watch::Sender<Vec<Closing>>,
     /// Held while nodes are changed. Set once Ostler stops.
@@ -27,8 +27,8 @@ pub(crate) struct Closer {
 }
 
 impl Closer {
-    pub(crate) fn new(marks: Marks, cache: Arc<Cache>) -> Self {
-        Self { marks, cache, wanted: tokio::sync::watch::Sender::default(), has_left: Mutex::new(false) }
+    pub(crate) fn new(nodes: Nodes, cache: Arc<Cache>) -> Self {
+        Self { nodes, cache, wanted: tokio::sync::watch::Sender::default(), has_left: Mutex::new(false) }
     }
 
     pub(crate) fn want(&self, closing: &[Closing]) {
@@ -52,7 +52,7 @@ impl Closer {
     pub(crate) async fn leave(&self) {
         *self.has_left.lock().await = true;
         for (node, taints) in self.differences(true) {
-            if let Err(error) = self.marks.close(&node, taints).await {
+            if let Err(error) = self.nodes.close(&node, taints).await {
                 return tracing::warn!(%node, %error, "cannot open the node");
             }
         }
@@ -71,7 +71,7 @@ impl Closer {
             if *has_left || plan.has_changed().unwrap_or(false) {
                 break;
             }
-            let written = self.marks.close(&node, taints).await;
+            let written = self.nodes.close(&node, taints).await;
             if let Err(error) = &written {
                 tracing::warn!(%node, %error, "cannot close or open the node, trying again later");
             }
@@ -91,6 +91,7 @@ impl Closer {
             let taints = if open_all { &[] } else { one.taints };
             (facts.closed != taints).then(|| (facts.node.id.clone(), taints))
         };
-        self.cache.nodes().into_iter().filter_map(differs).collect()
+        // A drain closes its node itself.
+        self.cache.nodes().into_iter().filter(|facts| !facts.node.draining).filter_map(differs).collect()
     }
 }

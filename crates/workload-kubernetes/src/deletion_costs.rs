@@ -5,18 +5,18 @@
 
 use crate::cache::Cache;
 use crate::error::explain;
-use crate::map::{DELETION_COST, Facts, OWN_DELETION_COST, PodFacts};
+use crate::map::{DELETION_COST, Facts, Key, OWN_DELETION_COST, PodFacts};
 use crate::now;
-use crate::object::{self, Object};
 use kube::Client;
-use kube::api::{Api, Patch, PatchParams};
-use ostler_kube_client::status;
+use kube::api::{Patch, PatchParams};
+use ostler_kube_client::{annotate_pod, status, would_change_spec};
 use ostler_model::kube::deletion_costs::{NodeOrder, Replica, WriteBudget};
 use ostler_model::{Backoff, Millis};
 use parking_lot::Mutex;
+use serde::de::IgnoredAny;
 use serde_json::json;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,11 +41,20 @@ pub(crate) struct DeletionCosts {
     /// `None` before the first plan, and once Ostler stops.
     order: Mutex<Option<Arc<NodeOrder>>>,
     warning: Mutex<Option<String>>,
+    /// The pods whose spec an admission policy would change with any write.
+    left_alone: Mutex<BTreeSet<Key>>,
 }
 
 impl DeletionCosts {
     pub(crate) fn new(client: Client, cache: Arc<Cache>, unneeded: Option<Millis>) -> Self {
-        Self { client, cache, unneeded, order: Mutex::default(), warning: Mutex::default() }
+        Self {
+            client,
+            cache,
+            unneeded,
+            order: Mutex::default(),
+            warning: Mutex::default(),
+            left_alone: Mutex::default(),
+        }
     }
 
     pub(crate) fn want(&self, order: &NodeOrder) {
@@ -57,7 +66,13 @@ impl DeletionCosts {
     }
 
     pub(crate) fn warning(&self) -> Option<String> {
-        self.warning.lock().clone()
+        self.warning.lock().clone().or_else(|| {
+            let (namespace, name) = self.left_alone.lock().first()?.clone();
+            Some(format!(
+                "pods such as {namespace}/{name} get no deletion cost, because an admission policy would change their \
+                 spec with any write. Limit that policy to the creation of pods"
+            ))
+        })
     }
 
     pub(crate) fn are_forbidden(&self) -> bool {
@@ -76,9 +91,13 @@ impl DeletionCosts {
             let Some(order) = self.order.lock().clone() else { continue };
             let Ok(known) = self.cache.known().await else { continue };
 
+            self.left_alone.lock().retain(|pod| known.facts.pods.good.contains_key(pod));
+            let left_alone = self.left_alone.lock().clone();
             let writes = match self.unneeded {
-                Some(unneeded) => budget.take_writes(&replica_sets(&known.facts), &order, unneeded, now()),
-                None => removals(&known.facts),
+                Some(unneeded) => {
+                    budget.take_writes(&replica_sets(&known.facts, &left_alone), &order, unneeded, now())
+                }
+                None => removals(&known.facts, &left_alone),
             };
             let pause = PAUSE_PER_POD * known.facts.pods.good.len() as u32 + BETWEEN_BATCHES;
             drop(known);
@@ -104,7 +123,9 @@ impl DeletionCosts {
             return;
         }
 
-        for batch in self.cache.read(removals).unwrap_or_default().chunks(WRITES_AT_ONCE) {
+        let left_alone = self.left_alone.lock().clone();
+        let writes = self.cache.read(|facts| removals(facts, &left_alone)).unwrap_or_default();
+        for batch in writes.chunks(WRITES_AT_ONCE) {
             if let Err(why) = self.write_together(batch).await {
                 return tracing::warn!("{why}");
             }
@@ -140,9 +161,12 @@ impl DeletionCosts {
         if cost != 0 {
             patch["metadata"]["annotations"] = json!({ DELETION_COST: text, OWN_DELETION_COST: text });
         }
-        let pods: Api<Object> =
-            Api::namespaced_with(self.client.clone(), namespace, &object::PODS.resource());
-        match pods.patch(name, &PatchParams::apply(MANAGER), &Patch::Apply(patch)).await {
+        let params = PatchParams::apply(MANAGER);
+        match annotate_pod::<IgnoredAny>(&self.client, namespace, name, &params, &Patch::Apply(patch)).await {
+            Err(error) if would_change_spec(&error) => {
+                self.left_alone.lock().insert((namespace.clone(), name.clone()));
+                Ok(())
+            }
             Err(error) if status(&error) == Some(403) && !error.to_string().contains("denied") => {
                 Err(FORBIDDEN.to_owned())
             }
@@ -156,19 +180,19 @@ impl DeletionCosts {
 }
 
 /// A drain removes the pods of its node anyway, so those are left out.
-fn replica_sets(facts: &Facts) -> Vec<Vec<Replica<'_, Arc<PodFacts>>>> {
+fn replica_sets<'f>(facts: &'f Facts, left_alone: &BTreeSet<Key>) -> Vec<Vec<Replica<'f, Arc<PodFacts>>>> {
     let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for pod in facts.pods.good.values().filter(|pod| pod.gone_by.is_none()) {
+    for (key, pod) in facts.pods.good.iter().filter(|(_, pod)| pod.gone_by.is_none()) {
         if let Some(owner) = pod.owner.as_ref().filter(|owner| &*owner.kind == "ReplicaSet")
             && let Some(node) = &pod.node
-            && let Some(host) = facts.nodes.get("", node.as_str()).filter(|host| host.evict_until.is_none())
+            && let Some(host) = facts.nodes.get("", node.as_str()).filter(|host| host.drain.is_none())
         {
             let replica = Replica {
                 pod: pod.clone(),
                 spec: &pod.spec,
                 node,
                 node_labels: &host.node.labels,
-                cost: pod.deletion_cost,
+                cost: pod.deletion_cost.filter(|_| !left_alone.contains(key)),
             };
             sets.entry(&owner.uid).or_default().push(replica);
         }
@@ -181,8 +205,9 @@ fn replica_sets(facts: &Facts) -> Vec<Vec<Replica<'_, Arc<PodFacts>>>> {
     sets.into_values().collect()
 }
 
-fn removals(facts: &Facts) -> Vec<Write> {
+fn removals(facts: &Facts, left_alone: &BTreeSet<Key>) -> Vec<Write> {
     let has_our_cost =
         |pod: &&Arc<PodFacts>| pod.deletion_cost.is_some_and(|cost| cost != 0) && pod.gone_by.is_none();
-    facts.pods.good.values().filter(has_our_cost).map(|pod| (pod.clone(), 0)).collect()
+    let pods = facts.pods.good.iter().filter(|(key, _)| !left_alone.contains(*key)).map(|(_, pod)| pod);
+    pods.filter(has_our_cost).map(|pod| (pod.clone(), 0)).collect()
 }

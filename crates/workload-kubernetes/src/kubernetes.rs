@@ -4,9 +4,10 @@ use crate::cache::Cache;
 use crate::close::Closer;
 use crate::config::Config;
 use crate::deletion_costs::DeletionCosts;
-use crate::drain::{Drains, Marks};
+use crate::drain::Drains;
 use crate::error::{explain, translate};
 use crate::look::Looks;
+use crate::nodes::Nodes;
 use crate::publish::Publisher;
 use crate::retries::Retries;
 use crate::surge::{self, Surges};
@@ -14,6 +15,7 @@ use crate::workers::Workers;
 use crate::{evict, requests, watch};
 use async_trait::async_trait;
 use kube::Client;
+use ostler_drain::Permits;
 use ostler_model::kube::{HandoverAnswer, PodCounts};
 use ostler_model::{NodeId, WorkloadState};
 use ostler_workload::{
@@ -66,7 +68,7 @@ impl KubernetesWorkload {
         let publisher = Publisher::new(client.clone(), &config);
         let mut tasks = watch::start(&client, &cache, &config);
         let closer =
-            (!config.shadow).then(|| Arc::new(Closer::new(Marks::new(client.clone()), cache.clone())));
+            (!config.shadow).then(|| Arc::new(Closer::new(Nodes::new(client.clone()), cache.clone())));
         let workers = Arc::new(Workers::new(client.clone(), cache.clone()));
         let deletion_costs =
             Arc::new(DeletionCosts::new(client.clone(), cache.clone(), config.deletion_costs));
@@ -79,8 +81,8 @@ impl KubernetesWorkload {
             tasks.spawn(closer.clone().run());
             tasks.spawn(evict::run(client.clone(), cache.clone(), publisher.events(), config.clone()));
         }
-        let drains = Drains::new(client.clone(), cache.clone(), &config);
-        let looks = Looks::new(config.farewell);
+        let drains = Drains::new(client.clone(), cache.clone(), config.drain);
+        let looks = Looks::new(config.drain);
         Self {
             client,
             cache,
@@ -116,6 +118,10 @@ impl Workload for KubernetesWorkload {
         self.drains.undrain(node).await
     }
 
+    fn permit_drains(&self, nodes: Permits) {
+        self.cache.permit(nodes);
+    }
+
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
         self.closer.iter().for_each(|closer| closer.want(&status.closing));
         self.deletion_costs.want(&status.emptying);
@@ -125,7 +131,7 @@ impl Workload for KubernetesWorkload {
     }
 
     async fn answer(&self, node: &NodeId, answer: &HandoverAnswer) -> Result<(), WorkloadError> {
-        let written = Marks::new(self.client.clone()).answer(node, answer).await;
+        let written = Nodes::new(self.client.clone()).answer(node, answer).await;
         written.map_err(|error| explain(&format!("annotate node {node}"), &error))
     }
 

@@ -1,12 +1,13 @@
 //! What an Ostler that was killed leaves on nodes and pods.
 
-use crate::drain::Marks;
 use crate::map::{DELETION_COST, DRAIN_TAINT, OWN_DELETION_COST, is_closing};
+use crate::nodes::Nodes;
 use k8s_openapi::api::core::v1::{Node, Pod, Taint};
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::{for_each_object, status};
+use ostler_kube_client::{annotate_pod, for_each_object, status, would_change_spec};
 use ostler_model::NodeId;
+use serde::de::IgnoredAny;
 use serde_json::json;
 
 /// Ends all drains, opens all nodes, and removes Ostler's deletion costs. No Ostler may be running.
@@ -25,10 +26,10 @@ pub async fn remove_leftovers(client: &Client) -> Result<(), kube::Error> {
     })
     .await?;
 
-    let marks = Marks::new(client.clone());
+    let nodes = Nodes::new(client.clone());
     for node in &marked {
-        marks.clear(node).await?;
-        marks.close(node, &[]).await?;
+        nodes.clear(node).await?;
+        nodes.close(node, &[]).await?;
     }
 
     match remove_costs(client).await {
@@ -49,9 +50,18 @@ async fn remove_costs(client: &Client) -> Result<(), kube::Error> {
     .await?;
 
     for (namespace, name, patch) in marked {
-        let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
-        match pods.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await {
-            Err(error) if status(&error) != Some(404) => return Err(error),
+        match annotate_pod::<IgnoredAny>(
+            client,
+            &namespace,
+            &name,
+            &PatchParams::default(),
+            &Patch::Merge(patch),
+        )
+        .await
+        {
+            Err(error) if !matches!(status(&error), Some(404 | 409)) && !would_change_spec(&error) => {
+                return Err(error);
+            }
             _ => {}
         }
     }

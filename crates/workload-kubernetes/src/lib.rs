@@ -5,7 +5,6 @@
 //! `surge`, `workers` and `deletion_costs` empty them without evictions, `publish` tells what is planned, [`lease`] makes one of
 //! several Ostlers the leader. What it may do in the cluster is in `deploy/rbac.yaml`.
 
-mod balancers;
 mod cache;
 pub mod close;
 mod config;
@@ -22,10 +21,10 @@ pub mod lease;
 mod leftovers;
 mod look;
 pub mod map;
+mod nodes;
 mod object;
 mod permissions;
 mod publish;
-mod replicas;
 mod requests;
 mod retries;
 mod surge;
@@ -36,7 +35,6 @@ mod workers;
 pub use config::Config;
 pub use kubernetes::KubernetesWorkload;
 pub use leftovers::remove_leftovers;
-pub use map::Farewell;
 pub use permissions::check_permissions;
 
 /// The clock.

@@ -1,8 +1,9 @@
 //! Looks: what is known, joined, once for each state of it.
 
 use crate::cache::{Cache, Known};
-use crate::map::{Farewell, Joiner};
+use crate::map::Joiner;
 use crate::now;
+use ostler_drain::Settings;
 use ostler_model::{FailureClass, Millis, Node, NodeId, NodeStatus, Timestamp, WorkloadState};
 use ostler_workload::WorkloadError;
 use parking_lot::Mutex;
@@ -30,9 +31,8 @@ struct Last {
 }
 
 impl Looks {
-    /// Drained nodes count as draining for as long as this says.
-    pub(crate) fn new(farewell: Farewell) -> Self {
-        let last = Last { joiner: Joiner::new(farewell), ..Last::default() };
+    pub(crate) fn new(drain: Settings) -> Self {
+        let last = Last { joiner: Joiner::new(drain), ..Last::default() };
         Self(Arc::new(Mutex::new(last)))
     }
 
@@ -58,7 +58,7 @@ impl Last {
         }
         self.turns += i64::from(turned);
         // A panic leaves nothing behind that is half made.
-        let new = Joiner::new(self.joiner.farewell());
+        let new = Joiner::new(self.joiner.settings());
         let mut joiner = std::mem::replace(&mut self.joiner, new);
         let state = joiner.join(&known.facts, &self.idle_since, now);
         self.joiner = joiner;
@@ -72,7 +72,7 @@ impl Last {
     /// What is idle counts from the first look that shows it so.
     fn note_idle(&mut self, state: &WorkloadState, now: Timestamp) {
         let is_empty = |node: &&Node| match node.status {
-            NodeStatus::Draining => node.activity.is_empty(),
+            NodeStatus::Draining | NodeStatus::Drained => node.activity.is_empty(),
             status => status == NodeStatus::Idle,
         };
         let idle = state.nodes.iter().filter(is_empty);

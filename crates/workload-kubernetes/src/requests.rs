@@ -1,8 +1,8 @@
 //! Writes the answers to ProvisioningRequests into their status.
 
 use crate::cache::Cache;
-use crate::drain::written;
 use crate::error::explain;
+use crate::nodes::written;
 use crate::now;
 use crate::object::{self, Object};
 use crate::retries::Retries;

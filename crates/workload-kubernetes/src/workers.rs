@@ -1,19 +1,18 @@
 //! Tells Ray workers, through annotations on their pods, that their node is being drained, or whether a node comes for them.
 //! Their own autoscaler acts on that.
 
-use crate::cache::{Cache, DrainFacts};
-use crate::drain::written;
+use crate::cache::Cache;
 use crate::error::explain;
-use crate::map::PodFacts;
-use crate::object::{self, Object};
+use crate::map::{Facts, Key, PodFacts};
+use crate::nodes::written;
 use crate::retries::Retries;
 use kube::Client;
-use kube::api::{Api, Patch, PatchParams};
-use ostler_kube_client::status;
-use ostler_model::Motive;
+use kube::api::{Patch, PatchParams};
+use ostler_kube_client::{annotate_pod, status};
 use ostler_model::kube::moves::{LEAVE, LEAVE_BY, NO_NODE, NODE_COMING};
 use ostler_workload::{PodNews, PodNotice};
 use parking_lot::Mutex;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -71,7 +70,11 @@ impl Workers {
 
     /// One pod that cannot be annotated does not hold up the others.
     async fn round(&self, retries: &mut Retries<Arc<str>>) {
-        let mut messages: Vec<Message> = self.cache.drains().iter().flat_map(to_leave).collect();
+        let asked = self.cache.asked_to_leave();
+        let mut messages = self
+            .cache
+            .read(|facts| asked.iter().filter_map(|pod| to_leave(facts, pod)).collect::<Vec<_>>())
+            .unwrap_or_default();
         messages.extend(self.to_pending());
         let pods: BTreeSet<&Arc<str>> = messages.iter().map(|(pod, _)| &pod.uid).collect();
         retries.retain(|uid| pods.contains(uid));
@@ -111,10 +114,17 @@ impl Workers {
     }
 
     async fn annotate(&self, pod: &PodFacts, annotations: Value) -> Result<(), String> {
-        let pods: Api<Object> =
-            Api::namespaced_with(self.client.clone(), &pod.spec.namespace, &object::PODS.resource());
+        let params = PatchParams::default();
         let patch = json!({"metadata": {"uid": &*pod.uid, "annotations": annotations}});
-        match pods.patch(&pod.name, &PatchParams::default(), &Patch::Merge(patch)).await {
+        match annotate_pod::<IgnoredAny>(
+            &self.client,
+            &pod.spec.namespace,
+            &pod.name,
+            &params,
+            &Patch::Merge(patch),
+        )
+        .await
+        {
             Ok(_) => {}
             Err(error) if matches!(status(&error), Some(404 | 409)) => {}
             Err(error) => {
@@ -127,22 +137,17 @@ impl Workers {
     }
 }
 
-/// A drain by choice asks no worker whose work would suffer: it is cancelled instead.
-fn to_leave(DrainFacts { node, pods, .. }: &DrainFacts) -> Vec<Message> {
-    let must_leave = |pod: &&Arc<PodFacts>| {
-        let Some(worker) = pod.eviction.worker.filter(|_| pod.gone_by.is_none()) else { return false };
-        match node.motive {
-            Motive::Saving => !worker.is_leaving && !worker.is_busy,
-            Motive::Renewal => !worker.is_leaving && !worker.is_stateful,
-            Motive::Order => !worker.is_leaving,
-            // An earlier request, which had no deadline, may have been put off.
-            Motive::Notice => !pod.knows_its_end,
-        }
-    };
+/// Returns what a pod that is asked to leave has yet to be told, if it is a Ray worker.
+fn to_leave(facts: &Facts, pod: &Key) -> Option<Message> {
+    let pod = facts.pods.good.get(pod)?;
+    let node = facts.nodes.get("", pod.node.as_ref()?.as_str())?;
+    let by = node.drain.as_ref()?.machine_ends_at().map(written);
+    if pod.eviction.worker?.is_leaving && (by.is_none() || pod.knows_its_end) {
+        return None;
+    }
+
     let why = node.drain_reason.as_deref().unwrap_or("Ostler removes the node.");
-    let by = node.evict_until.filter(|_| node.is_reclaimed()).map(written);
-    let annotations = json!({ LEAVE: format!("node {} is drained: {why}", node.node.id), LEAVE_BY: by });
-    pods.iter().filter(must_leave).map(|pod| (pod.clone(), annotations.clone())).collect()
+    Some((pod.clone(), json!({ LEAVE: format!("node {} is drained: {why}", node.node.id), LEAVE_BY: by })))
 }
 
 fn of_notice(notice: &PodNotice) -> Value {

@@ -1,5 +1,6 @@
 //! Letting a node go, and what the workload says to it.
 
+use ostler_drain::Marks;
 use ostler_model::{EndCause, Millis, Motive, OfferingId, Policy, Timestamp};
 
 /// Why and how a node is to go.
@@ -11,6 +12,21 @@ pub struct DrainRequest {
     pub message: String,
     /// When the machine will be taken away, drained or not; `None`: when the workload is done with it.
     pub deadline: Option<Timestamp>,
+}
+
+impl DrainRequest {
+    /// The marks of a Kubernetes node whose drain begins now.
+    pub fn marks(&self, timeout: Millis, now: Timestamp) -> Marks {
+        let needs_no_traffic = self.cause.must_be_empty() || self.cause == DrainCause::Reclaimed;
+        Marks {
+            motive: self.cause.motive(),
+            goes_first: self.cause == DrainCause::Renewal { goes_first: true },
+            began: Some(now),
+            until: self.deadline.unwrap_or(now + timeout),
+            excluded_at: needs_no_traffic.then_some(now),
+            ..Marks::default()
+        }
+    }
 }
 
 /// Why a node is to go; it decides whether the workload may say no.
@@ -51,6 +67,20 @@ impl DrainCause {
             }
             Motive::Order => Self::Preemption,
             Motive::Notice => Self::Reclaimed,
+        }
+    }
+
+    /// Whether any work on the node rules the drain out.
+    pub const fn must_be_empty(self) -> bool {
+        matches!(self, Self::Idle { .. })
+    }
+
+    /// The value of the taint on a Kubernetes node.
+    pub const fn taint_value(self) -> &'static str {
+        match self {
+            Self::Idle { .. } => "idle",
+            Self::Preemption | Self::Saving | Self::Renewal { .. } => "preemption",
+            Self::Reclaimed => "reclaimed",
         }
     }
 

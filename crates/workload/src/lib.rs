@@ -28,7 +28,7 @@ pub use scale_requests::{Asked, Inbox, Outcome, ScaleRequests};
 
 use async_trait::async_trait;
 use ostler_model::kube::{HandoverAnswer, PodCounts};
-use ostler_model::{CloudInstance, NodeId, ProviderId, WorkloadState};
+use ostler_model::{CloudInstance, EndCause, NodeId, ProviderId, WorkloadState};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -62,6 +62,12 @@ pub trait Workload: Send + Sync + Debug {
     /// Takes a drain back. Only for workloads with [`Capabilities::undrain`]; idempotent, unknown nodes are fine.
     async fn undrain(&self, node: &NodeId) -> Result<(), WorkloadError> {
         Err(WorkloadError::unsupported(format!("a drain of node {node} cannot be taken back")))
+    }
+
+    /// Says which drains may go on, and why they were begun. Only for workloads whose drains take several steps. Answers
+    /// at once.
+    fn permit_drains(&self, nodes: BTreeMap<NodeId, EndCause>) {
+        let _ = nodes;
     }
 
     /// Tells the workload what is planned, for its own users to see. Replaces what was told before, except for

@@ -9,7 +9,7 @@ use std::process::Command;
 /// `may_also` says so.
 const RINGS: &[&[&str]] = &[
     &["ostler-model", "ostler-polars-scheduler"],
-    &["ostler-packing", "ostler-lifecycle"],
+    &["ostler-packing", "ostler-lifecycle", "ostler-drain"],
     &["ostler-planner", "ostler-audit", "ostler-kube-sim", "ostler-ray-cases"],
     &["ostler-engine", "ostler-catalogue"],
     &[
@@ -80,6 +80,7 @@ const PURE: &[&str] = &[
     "ostler-model",
     "ostler-packing",
     "ostler-lifecycle",
+    "ostler-drain",
     "ostler-planner",
     "ostler-audit",
     "ostler-engine",

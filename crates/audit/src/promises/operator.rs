@@ -29,6 +29,9 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
             return Some(format!("{}: scaling is paused", step.instance));
         }
         let is_ours = removal.is_some_and(|cause| cause != EndCause::Reclaimed);
+        if overrides.disruption_paused && is_ours && !is_asked {
+            return Some(format!("{}: disruption is paused", step.instance));
+        }
         (is_ours && overrides.protected.contains(&step.instance))
             .then(|| format!("{} is protected", step.instance))
     };

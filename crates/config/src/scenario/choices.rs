@@ -15,9 +15,13 @@ pub enum Scoring {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
     Pause,
+    PauseDisruption,
     Protect,
     Drain,
     Cap,
+    Annotate,
+    DisableScaleDown,
+    ZeroBudget,
 }
 
 /// What an operator gets wrong.
@@ -100,9 +104,13 @@ choices! {
     ];
     Operation: [
         ("pause", Operation::Pause),
+        ("pause_disruption", Operation::PauseDisruption),
         ("protect", Operation::Protect),
         ("drain", Operation::Drain),
         ("cap", Operation::Cap),
+        ("annotate", Operation::Annotate),
+        ("disable_scale_down", Operation::DisableScaleDown),
+        ("zero_budget", Operation::ZeroBudget),
     ];
     MistakeKind: [
         ("wrong_cluster", MistakeKind::WrongCluster),

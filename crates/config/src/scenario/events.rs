@@ -51,6 +51,8 @@ settings! {
         knows_nodes: bool = false;
         /// Its machines join a Ray cluster only when Ostler sets them up, as over SSH.
         sets_up: bool = false;
+        /// Its listings can lack machines without an error, like those of a script. So Ostler doubts one that lacks many.
+        may_omit_machines: bool = false;
         /// Prices and instance types for pools with `requirements`, as in `ostler.yaml`.
         prices: Option<String> = ("EC2's built-in ones");
         /// Discounts for these pools, as in `ostler.yaml`.
@@ -173,6 +175,11 @@ settings! {
         node_selector: Labels = ("as before");
         /// Taints that the pods tolerate, written as for `kubectl taint`.
         tolerations: Vec<Taint> = ("as before");
+        /// The pods tolerate every taint, including those of a drain.
+        tolerates_all: bool = false;
+        /// From now on the pods have a `nodeName`: the node of the app's oldest running pod. They bypass the scheduler, and
+        /// lose the name when that node is removed.
+        node_name: bool = false;
         /// No two of the pods run on nodes with the same value of this label, such as `kubernetes.io/hostname`.
         anti_affinity: Option<String> = ("as before");
         /// The pods are spread evenly over the values of this node label, such as `topology.kubernetes.io/zone`.
@@ -189,6 +196,8 @@ settings! {
         startup: Option<Millis> [0..=DAY] = ("as before");
         /// Time that a pod takes to stop once it is deleted or evicted. It keeps its room until then, unless it is preempted.
         grace_period: Option<Millis> [0..=DAY] = ("as before");
+        /// The kubelet cannot end the pods, so they stay terminating after their grace period.
+        stuck: Option<bool> = ("as before");
         /// If the app has one replica, its successor starts before it is moved, as with the annotation `ostler.dev/surge`.
         surge: Option<bool> = ("as before");
         /// Replace the pods by a rolling update, with `maxSurge` and `maxUnavailable` of 25 %. Without it, the other
@@ -250,6 +259,16 @@ settings! {
 
     /// A provider cannot be listed.
     struct Outage("event: outage") {
+        /// When.
+        when: When = flat;
+        /// The provider.
+        provider: Option<String> = ("all of them");
+        /// For how long.
+        lasts: Millis = "1min";
+    }
+
+    /// A provider finds its machines outside the groups that the configuration names.
+    struct Strays("event: strays") {
         /// When.
         when: When = flat;
         /// The provider.
@@ -442,8 +461,10 @@ settings! {
     struct Operate("event: operator") {
         /// When.
         when: When = flat;
-        /// `pause` stops scaling of the pool's workload. `protect` and `drain` apply to the pool's oldest node. `cap` lowers
-        /// its maximum.
+        /// `pause` stops scaling of the pool's workload, and `pause_disruption` only its removals. `cap` lowers the pool's
+        /// maximum. `drain` applies to its oldest node. So do `protect` and `annotate` (`ostler.dev/do-not-disrupt`), unless
+        /// a Kubernetes node is being drained. `disable_scale_down` and `zero_budget` change the configuration. The last
+        /// three are only for Kubernetes.
         action: Operation = required;
         /// The pool.
         pool: String = required;
@@ -491,6 +512,7 @@ one_of! {
         Refuse(Refuse) = "refuse";
         Calls(Calls) = "calls";
         Outage(Outage) = "outage";
+        Strays(Strays) = "strays";
         Kill(Kill) = "kill";
         Reclaim(Reclaim) = "reclaim";
         ReplaceHead(ReplaceHead) = "replace_head";

@@ -17,7 +17,7 @@ pub use events::{
     BadRecords, Bounds, Calls, Clock, Cloud, DaemonSet, DeleteNodes, DenyWrites, Event, Expect, Hang, Kill,
     Mistake, NeverJoin, NotReady, OddNodes, Operate, Outage, Outdate, Pause, PlacementGroup, Pods, Query,
     Reclaim, Refuse, RejectDrains, RemovePool, ReplaceHead, RequestResources, Restart, Silence, Speed,
-    StoreTrouble, Tasks, When,
+    StoreTrouble, Strays, Tasks, When,
 };
 pub use habits::Habits;
 pub use quotes::Quotes;
@@ -264,6 +264,7 @@ impl Targets<'_> {
             Event::Calls(_)
             | Event::Prices(_)
             | Event::Outage(_)
+            | Event::Strays(_)
             | Event::Store(_)
             | Event::Restart(_)
             | Event::Pause(_)
@@ -286,6 +287,10 @@ impl Targets<'_> {
             | Event::Apply(_)
             | Event::DaemonSet(_)
             | Event::NotReady(_)
+            | Event::Operate(Operate {
+                action: Operation::Annotate | Operation::DisableScaleDown | Operation::ZeroBudget,
+                ..
+            })
             | Event::DeleteNodes(_) => |kind| matches!(kind, WorkloadKind::Kubernetes(_)),
             Event::Query(_) => |kind| matches!(kind, WorkloadKind::Polars(..)),
             _ => |_| true,
@@ -298,7 +303,8 @@ impl Targets<'_> {
             let is_it = |name: &String| {
                 let takes_offerings = matches!(
                     event,
-                    Event::Operate(Operate { action: Operation::Cap, .. })
+                    Event::Operate(_)
+                        | Event::Outdate(_)
                         | Event::OddNodes(_)
                         | Event::Refuse(_)
                         | Event::Kill(_)

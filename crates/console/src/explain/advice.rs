@@ -94,6 +94,9 @@ const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
             "If an annotation keeps it, it can be removed once you remove that.",
             "アノテーションが原因なら、それを外せば削除できる。",
         ],
+        NodeStays::Paused => {
+            ["It can be removed after `ostler resume`.", "`ostler resume` の後に削除できる。"]
+        }
         NodeStays::Off => ["It can be removed if you enable scale-down.", "縮小を有効にすれば削除できる。"],
         _ => return None,
     })

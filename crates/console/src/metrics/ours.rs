@@ -77,6 +77,14 @@ metrics! {
             }
         }
     };
+    "ostler_paused_timestamp_seconds" Gauge ["workload", "scope"] "When an operator paused the workload, while that lasts. The scope is `all` or `disruption`." => |f, s| {
+        for workload in &f.status.workloads {
+            if let Some(report) = &workload.report && let Some(at) = report.overrides.paused_at {
+                let scope = if report.overrides.paused { "all" } else { "disruption" };
+                s.add(&[workload.workload.as_str(), scope], seconds(at.0));
+            }
+        }
+    };
     "ostler_warning" Gauge ["workload", "reason"] "Number of problems that need attention. The label has the reason code." => |f, s| {
         for workload in &f.status.workloads {
             let mut counts: BTreeMap<&str, u32> = BTreeMap::new();

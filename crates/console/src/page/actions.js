@@ -27,8 +27,10 @@ export function offered({ head, machines }, { subject, workload }) {
   const machine = subject.startsWith("instance:") && machines.get(`${workload}/${subject}`);
   if (!machine) return [];
   if (machine.protected) return ["unprotect", "log"];
+  const kind = head.workloads.find(({ name }) => name === workload)?.kind;
+  if (machine.phase === "draining" && kind === "kubernetes") return ["protect", "log"];
   if (!["ready", "not_ready", "cordoned"].includes(machine.phase)) return ["log"];
-  return head.workloads.some(({ name, kind }) => name === workload && kind === "polars") ? ["protect", "log"] : ["protect", "drain", "log"];
+  return kind === "polars" ? ["protect", "log"] : ["protect", "drain", "log"];
 }
 
 export function buttons(verbs, { subject, workload, name, state: { head } }, showLog) {

@@ -207,7 +207,7 @@ fn workload(status: &WorkloadStatus, now: Timestamp) -> Workload {
     Workload {
         name: status.workload.to_string(),
         kind: status.kind.clone(),
-        paused: report.is_some_and(|report| report.overrides.paused),
+        paused: report.is_some_and(|report| report.overrides.has_a_pause()),
         node_term: words.node(),
         pool_term: words.pool(),
         notes: report.into_iter().flat_map(|report| notes::of(report, words, now)).take(LISTED_MAX).collect(),

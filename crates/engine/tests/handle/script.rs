@@ -114,14 +114,14 @@ impl Loop {
     pub(crate) fn listed(&mut self, provider: &str, machines: Vec<CloudInstance>) {
         let words = format!("{provider} lists {} machines", machines.len());
         let look = Observed { at: Timestamp(self.now), result: Ok(machines) };
-        self.happened(&words, Input::Listed { provider: provider.into(), look });
+        self.happened(&words, Input::Listed { provider: provider.into(), look, caveats: Default::default() });
     }
 
     pub(crate) fn not_listed(&mut self, provider: &str) {
         let look = Observed { at: Timestamp(self.now), result: Err(failure()) };
         self.happened(
             &format!("{provider} cannot be listed"),
-            Input::Listed { provider: provider.into(), look },
+            Input::Listed { provider: provider.into(), look, caveats: Default::default() },
         );
     }
 

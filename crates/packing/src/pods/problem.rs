@@ -524,6 +524,8 @@ pub enum Keep {
     CannotRemove,
     /// Removing nodes is switched off.
     Off,
+    /// An operator has paused disruption.
+    Paused,
     /// Somebody else is replacing the nodes of its pool.
     Rollout {
         /// A node that shows it.

@@ -67,9 +67,9 @@ impl Memory {
     #[rustfmt::skip]
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
-            offerings, pool_backoffs, missing_since, spending, announced, trials, ray, kube,
+            offerings, pool_backoffs, missing_since, spending, announced, trials, overrides, ray, kube,
             polars: PolarsMemory { target, refused, found: _ },
-            seed: _, serial: _, session: _, reported: _, overrides: _, last_launch: _, mark: _, sites: _,
+            seed: _, serial: _, session: _, reported: _, last_launch: _, mark: _, sites: _,
             identity: _, known_offerings: _, on_trial: _,
         } = self;
         ray.each_time(&mut visit);
@@ -81,6 +81,7 @@ impl Memory {
             .chain(refused.as_mut().map(|one| &mut one.at))
             .chain(spending.as_mut().map(|one| &mut one.since))
             .chain(pool_backoffs.iter_mut().map(|one| &mut one.at))
+            .chain(overrides.paused_at.as_mut())
             .chain(trials.values_mut().map(|one| &mut one.at))
             .for_each(|time| visit(Counts::Always, time));
     }

@@ -79,6 +79,7 @@ reasons! {
     Self::NodeDrained => "node_drained", "All work has left the node. Its machine is terminated.", "";
     Self::NodeBack => "node_back", "The drain was cancelled: something on the node could not be moved in time, or must not be moved.", "The cluster's events name the pod or the PodDisruptionBudget.";
     Self::DrainTakenBack => "drain_taken_back", "The drain was cancelled because the node is needed again, or its pods no longer fit on other nodes.", "";
+    Self::DrainStopped { .. } => "drain_stopped", "The drain was cancelled because a pause, a protection, an annotation, a setting or a budget of 0 now forbids it.", "";
     Self::DrainLeftOver => "drain_left_over", "The node was marked for a drain that is no longer wanted. The mark is removed.", "";
     Self::NodeDead => "node_dead", "The cluster reports the node as dead. Its machine is terminated.", "";
     Self::NodeLost { .. } => "node_lost", "The cluster no longer lists the node. Its machine is terminated.", "";
@@ -150,6 +151,7 @@ reasons! {
     Self::PoolGone => "pool_gone", "A pool that still has nodes is no longer configured. Its nodes are removed once their pods fit on other nodes.", "To keep them, put the pool back into the configuration.";
     Self::Acted { .. } => "action", "An operator paused or resumed scaling, drained or protected a node, capped a pool, or adopted a machine.", "";
     Self::Protected => "protected", "The node is not scaled down, even if it is idle, outdated or above a maximum.", "Remove its protection in the console.";
+    Self::DisruptionPaused => "disruption_paused", "An operator paused disruption. Nodes are still launched, and are drained only by order or before their provider takes them away.", "Run `ostler resume`.";
     Self::WorkloadHeld { why: H::Paused } => "paused", "Nothing is launched or removed because an operator paused scaling.", "Resume scaling in the console.";
     Self::Would { .. } => "would", "What Ostler would do if it were not in shadow mode.", "";
     Self::WorkloadHeld { why: H::Shadow } => "shadow", "Ostler is in shadow mode: it reports what it would do, and changes nothing.", "Remove `shadow` from the configuration, or `--shadow` from the command line.";

@@ -135,6 +135,8 @@ pub enum Reason {
     NodeBack,
     /// The node is wanted again: its drain is to be taken back.
     DrainTakenBack,
+    /// The drain is no longer allowed.
+    DrainStopped { why: NodeStays },
     /// The node carries the mark of a drain that no record wants.
     DrainLeftOver,
     /// The workload says that the node is dead.
@@ -328,6 +330,8 @@ pub enum Reason {
     Acted { action: Action },
     /// An operator protects the node.
     Protected,
+    /// An operator has stopped all voluntary removals.
+    DisruptionPaused,
     /// A pool has machines and has left the configuration.
     PoolGone,
     /// What would be done, were it not that nothing may be.

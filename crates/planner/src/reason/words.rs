@@ -88,6 +88,7 @@ impl Reason {
             Self::NodeDraining => "draining".to_string(),
             Self::NodeDrained => "drained".to_string(),
             Self::NodeBack => "drain was cancelled".to_string(),
+            Self::DrainStopped { why } => format!("stopping the drain: {}", words.node_stays(why)),
             Self::DrainTakenBack => "needed again, cancelling the drain".to_string(),
             Self::DrainLeftOver => "removing the taint of an earlier drain".to_string(),
             Self::NodeDead => format!("{node} died"),
@@ -202,6 +203,9 @@ impl Reason {
                 format!("{broken} of {nodes} nodes are broken; not replacing any of them for now")
             }
             Self::Acted { action } => action.text(),
+            Self::DisruptionPaused => {
+                "disruption is paused: nothing is scaled down or renewed until `ostler resume`".to_string()
+            }
             Self::Protected => "protected by an operator".to_string(),
             Self::PoolGone => {
                 "no longer configured; its nodes are removed once their pods fit on other nodes".to_string()
@@ -422,6 +426,7 @@ impl Vocabulary {
             NodeStays::TooManyUnready => "not ready, but too many nodes are not ready at once",
             NodeStays::Unseen => "its provider cannot be reached",
             NodeStays::CannotRemove => "its provider cannot remove it at the moment",
+            NodeStays::Paused => "an operator has paused removals",
             NodeStays::Off => "scale-down is disabled",
             NodeStays::Rollout { node, taint } => {
                 return format!("its pool is being rolled: node {node} has the taint {taint}");

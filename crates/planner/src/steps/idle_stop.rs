@@ -10,7 +10,8 @@ use ostler_model::{Millis, Node, NodeStatus, Timestamp, WorkloadState};
 pub(crate) fn idle_stop(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
     let (now, known) = (draft.snapshot.now, draft.memory.ray.idle.take());
     let Some(stop) = draft.snapshot.policy.ray().and_then(|ray| ray.idle_stop) else { return };
-    let may_stop = draft.report.hold.is_none() && draft.memory.overrides.protected.is_empty();
+    let overrides = &draft.memory.overrides;
+    let may_stop = draft.report.hold.is_none() && overrides.protected.is_empty() && !overrides.has_a_pause();
     let Some(span) = idle_for(state).filter(|_| may_stop) else { return };
     // Work may have come and gone between two observations.
     let known = known.filter(|known| seen_at - span <= known.since);

@@ -27,6 +27,8 @@ pub(crate) fn nodes(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Times
     }
     let not_up = draft
         .serials(|i| i.state().node().is_some() && draft.node_of(i).is_none_or(|node| !node.status.is_up()));
+    // A veto also keeps a node that has just become empty.
+    super::scale::pods::stop_vetoed_drains(draft);
     follow_known(draft, &not_up);
     super::scale::pods::follow_drains(draft, state, seen_at);
     join_new(draft, state);
@@ -96,6 +98,7 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
             (NodeStatus::Draining, StateName::Allocated | StateName::Installing) => {
                 joined(draft, serial, node);
                 draft.apply(serial, Event::NodeDraining, Reason::NodeDraining);
+                super::scale::pods::stop_vetoed_drains(draft);
             }
             (NodeStatus::Dead, StateName::Allocated | StateName::Installing)
                 if machines.died_here(node.cloud.as_ref()) && !is_set_up_again(draft, serial) =>

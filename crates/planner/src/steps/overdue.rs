@@ -89,6 +89,10 @@ fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeout
         StateName::DrainRequested if after > timeouts.drain_request => {
             draft.apply(serial, Event::DrainCancelled, Reason::DrainOverdue { after });
         }
+        // The request may have overtaken the drain that it was to take back.
+        StateName::UndrainRequested if after > timeouts.node_missing => {
+            draft.apply(serial, Event::UndrainRequested, Reason::DrainLeftOver);
+        }
         StateName::Terminating if after > timeouts.terminate => {
             let failure = overdue_failure("ending the machine", after);
             draft.apply(serial, Event::TerminationFailed { failure }, Reason::TerminationOverdue { after });

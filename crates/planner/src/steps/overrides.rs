@@ -41,6 +41,20 @@ pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
     overrides.to_drain.retain(|id| running.contains(id));
     overrides.protected.retain(|id| existing.contains(id));
     overrides.caps.retain(|id, _| draft.snapshot.offerings.iter().any(|offering| id.selects(offering)));
+    // Release 0.5 stored no time with a pause.
+    if overrides.has_a_pause() {
+        overrides.paused_at.get_or_insert(draft.snapshot.now);
+    }
+
+    if overrides.disruption_paused {
+        draft.warn(Subject::Workload, Reason::DisruptionPaused);
+        if draft.snapshot.policy.kubernetes().is_none() {
+            for serial in draft.serials(|i| is_running(i) && draft.notices.get(i).is_none()) {
+                draft.explain(serial, None, Some(Reason::DisruptionPaused));
+            }
+        }
+    }
+
     let protected = &draft.memory.overrides.protected;
     for serial in
         draft.serials(|i| protected.contains(i.id()) && is_running(i) && draft.notices.get(i).is_none())

@@ -1,7 +1,7 @@
 //! What operators do by hand.
 
 use super::scenario::after;
-use ostler_planner::Action::{self, Cap, Drain, Pause, Protect, Resume, Uncap, Unprotect};
+use ostler_planner::Action::{self, Cap, Drain, Pause, PauseDisruption, Protect, Resume, Uncap, Unprotect};
 
 /// In each of these, `i1` is about to go.
 const SHRINKING: [&str; 6] = [
@@ -34,6 +34,36 @@ fn stops_everything_until_undone(world: &str, action: Action, undo: Action) {
 fn a_paused_workload_neither_grows_nor_shrinks() {
     for world in SHRINKING.iter().chain(&GROWING) {
         stops_everything_until_undone(world, Pause, Resume);
+    }
+}
+
+#[test]
+fn a_workload_without_disruption_only_grows() {
+    for world in SHRINKING {
+        stops_everything_until_undone(world, PauseDisruption, Resume);
+    }
+    for world in GROWING {
+        assert_eq!(steps(world, &[Pause, PauseDisruption]), steps(world, &[]), "{world}");
+    }
+    assert_eq!(steps("pool a\ninst i1 a running", &[PauseDisruption, Drain("i1".into())]), ["removed_asked"]);
+}
+
+#[test]
+fn a_pause_has_a_time_until_it_ends() {
+    let since = |actions: &[Action]| after("pool a", actions).expect("accepted").report.overrides.paused_at;
+    assert!(since(&[Pause]).is_some() && since(&[PauseDisruption]).is_some());
+    assert_eq!(since(&[PauseDisruption, Resume]), None);
+}
+
+#[test]
+fn a_drain_can_be_stopped_in_kubernetes_and_not_in_ray() {
+    let ray = "pool a\ninst i1 a draining";
+    assert_eq!(steps(ray, &[Pause]), [""; 0]);
+    assert_eq!(after(ray, &[Protect("i1".into())]).err(), Some("the drain of the node cannot be stopped"));
+
+    let kubernetes = "policy kubernetes\npool a cpu=4 pods=110\ninst i1 a draining";
+    for veto in [Pause, PauseDisruption, Protect("i1".into())] {
+        assert_eq!(steps(kubernetes, &[veto]), ["drain_stopped"]);
     }
 }
 

@@ -2,6 +2,7 @@
 //! same. (Plans that the audit drops, and panics, are told by the engine itself.)
 
 use super::Check;
+use ostler_model::WorkloadId;
 use ostler_planner::{Plan, Reason};
 
 #[derive(Debug)]
@@ -12,7 +13,7 @@ impl Check for Legal {
         "legal"
     }
 
-    fn published(&mut self, plan: &Plan) -> Result<(), String> {
+    fn published(&mut self, _: &WorkloadId, plan: &Plan) -> Result<(), String> {
         let illegal = plan.notes.iter().find(|note| matches!(note.reason, Reason::Illegal { .. }));
         illegal.map_or(Ok(()), |note| Err(format!("{:?}: {:?}", note.subject, note.reason)))
     }

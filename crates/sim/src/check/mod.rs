@@ -4,6 +4,7 @@
 mod again;
 mod bounds;
 mod busy;
+mod drains;
 mod harmless;
 mod legal;
 mod limits;
@@ -26,7 +27,7 @@ pub(crate) use shadow::Shadow;
 use crate::world::{Site, World};
 use ostler_engine::Input;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{CloudInstance, Timestamp};
+use ostler_model::{CloudInstance, Timestamp, WorkloadId};
 use ostler_planner::Plan;
 use std::fmt::Debug;
 
@@ -45,8 +46,8 @@ pub(crate) trait Check: Debug + Send {
         Ok(())
     }
     /// Looks at what is told to all.
-    fn published(&mut self, plan: &Plan) -> Result<(), String> {
-        let _ = plan;
+    fn published(&mut self, workload: &WorkloadId, plan: &Plan) -> Result<(), String> {
+        let _ = (workload, plan);
         Ok(())
     }
 }
@@ -58,6 +59,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
         Box::new(owned::Owned::default()),
         Box::new(owner::Owner::default()),
         Box::new(busy::Busy::default()),
+        Box::new(drains::Drains::default()),
         Box::new(harmless::Harmless),
         Box::new(minimum::Minimum::default()),
         Box::new(neglected::Neglected::default()),

@@ -124,7 +124,11 @@ mod tests {
                 instances: Vec::new(),
                 memory: Memory::default(),
             },
-            Input::Listed { provider: "p".into(), look: Observed { at, result: Ok(Vec::new()) } },
+            Input::Listed {
+                provider: "p".into(),
+                look: Observed { at, result: Ok(Vec::new()) },
+                caveats: Default::default(),
+            },
             Input::Observed {
                 workload: "w".into(),
                 look: Observed { at, result: Ok(WorkloadState::default()) },

@@ -208,10 +208,10 @@ fn a_plan_leaves_something_for_the_next_one() {
 #[test]
 fn a_step_is_illegal() {
     let mut plan = (**at(60).plans.get(&workload()).expect("a plan")).clone();
-    assert_eq!(legal::Legal.published(&plan), Ok(()));
+    assert_eq!(legal::Legal.published(&"w".into(), &plan), Ok(()));
     let (severity, reason) = (Severity::Error, Reason::Illegal { message: "no".to_owned() });
     plan.notes.push(Note { subject: Subject::Workload, severity, reason });
-    assert!(legal::Legal.published(&plan).is_err());
+    assert!(legal::Legal.published(&"w".into(), &plan).is_err());
 }
 
 #[test]
@@ -249,4 +249,32 @@ timeline:
         found = pass(&mut simulation, 59);
     }
     assert_eq!(found, Err("wasted".to_owned()));
+}
+
+/// The first of two pods of a node is terminating.
+fn in_a_drain() -> Simulation {
+    let text = include_str!("../../../../scenarios/drains/slow-pod.yaml");
+    let mut simulation = Simulation::new(load_scenario(text, Path::new("scenario")).expect("it is in order"));
+    pass(&mut simulation, 50).expect("nothing is wrong yet");
+    simulation
+}
+
+#[test]
+fn a_drain_that_evicts_a_successor_is_caught() {
+    let mut simulation = in_a_drain();
+    for drain in simulation.world.kube_clusters().flat_map(|cluster| cluster.draining.values_mut()) {
+        drain.books.evicted.entry("worker".into()).or_default().insert("its-successor".into());
+    }
+    caught(&mut simulation, "drains");
+}
+
+#[test]
+fn a_drain_that_ignores_a_veto_is_caught() {
+    let mut simulation = in_a_drain();
+    for site in simulation.world.sites.values_mut() {
+        if let ostler_model::WorkloadPolicy::Kubernetes(policy) = &mut site.setup.policy.workload {
+            policy.scale_down = false;
+        }
+    }
+    caught(&mut simulation, "drains");
 }

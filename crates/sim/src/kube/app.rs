@@ -9,6 +9,7 @@ use ostler_model::kube::{
 use ostler_model::{Millis, NodeId, Quantity, Timestamp};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// So many equal pods, made again when one is evicted.
@@ -35,6 +36,10 @@ pub struct App {
     pub startup: Millis,
     /// Time from the deletion or eviction of a pod until it has stopped.
     pub grace_period: Millis,
+    /// Its pods stay terminating after that.
+    pub is_stuck: bool,
+    /// The `nodeName` in its template.
+    pub node_name: Option<NodeId>,
 }
 
 impl App {
@@ -70,6 +75,8 @@ impl App {
             min_available: None,
             startup,
             grace_period,
+            is_stuck: false,
+            node_name: None,
         }
     }
 }
@@ -103,6 +110,9 @@ fn constrain(spec: &mut PodSpec, event: &Pods) {
     }
     if !event.tolerations.is_empty() {
         spec.tolerations = event.tolerations.iter().map(toleration).collect();
+    }
+    if event.tolerates_all {
+        spec.tolerations = vec![Toleration { key: None, value: None, effect: None, compare: None }];
     }
 }
 
@@ -149,6 +159,7 @@ impl VirtualKube {
             self.begin_rollout(&event.app);
         }
 
+        let node_name = self.pods_of(&event.app).find_map(|(_, pod)| pod.node.clone());
         let new = || App::new(&event.app, 0, 0, 0);
         let app = self.apps.entry(event.app.as_str().into()).or_insert_with(new);
         app.replicas = event.replicas as usize;
@@ -164,6 +175,10 @@ impl VirtualKube {
         app.surges = event.surge.unwrap_or(app.surges) && !event.job && !event.runs_once;
         app.startup = event.startup.unwrap_or(app.startup);
         app.grace_period = event.grace_period.unwrap_or(app.grace_period);
+        app.is_stuck = event.stuck.unwrap_or(app.is_stuck);
+        if event.node_name {
+            app.node_name = node_name;
+        }
         app.ignored = event.gated.then_some("it has a scheduling gate");
         app.spec.group = event.gang.then(|| event.app.as_str().into());
         constrain(&mut app.spec, event);
@@ -263,7 +278,13 @@ impl VirtualKube {
     }
 
     pub(super) fn available(&self, app: &str, now: Timestamp) -> usize {
-        self.pods.values().filter(|pod| &*pod.app == app && pod.is_available(now)).count()
+        self.pods_of(app).filter(|(_, pod)| pod.is_available(now)).count()
+    }
+
+    /// The names of an app's pods begin with its own.
+    pub(super) fn pods_of<'s>(&'s self, app: &'s str) -> impl Iterator<Item = (&'s Arc<str>, &'s PodState)> {
+        let later = self.pods.range::<str, _>((Bound::Included(app), Bound::Unbounded));
+        later.take_while(move |(name, _)| name.starts_with(app)).filter(move |(_, pod)| *pod.app == *app)
     }
 
     /// Pods of an app that have a node.

@@ -50,8 +50,7 @@ impl VirtualKube {
 
     fn status(&self, now: Timestamp, node: &KubeNode, empty: bool) -> NodeStatus {
         match self.draining.get(&node.id) {
-            Some(drain) if drain.from <= now && empty => NodeStatus::Drained,
-            Some(drain) if drain.from <= now => NodeStatus::Draining,
+            Some(drain) if drain.marks(now).is_some() => NodeStatus::Draining,
             _ if !node.ready => NodeStatus::NotReady,
             _ if empty => NodeStatus::Idle,
             _ => NodeStatus::Running,
@@ -79,7 +78,10 @@ impl VirtualKube {
             ready_since: lost.unwrap_or(created_at),
             created_at,
             draining: self.draining.contains_key(&member.node),
-            held: None,
+            held: self
+                .annotated
+                .contains(&member.node)
+                .then(|| "annotation ostler.dev/do-not-disrupt".into()),
         }
     }
 
@@ -139,7 +141,7 @@ impl VirtualKube {
         cluster
     }
 
-    fn budgets(&self, now: Timestamp) -> Vec<Budget> {
+    pub(super) fn budgets(&self, now: Timestamp) -> Vec<Budget> {
         let available = LazyCell::new(|| available_by_app(&self.pods, now));
         let budget = |(name, app): (&Arc<str>, &App)| {
             let least = app.min_available?;

@@ -1,9 +1,11 @@
 //! A small model of a Kubernetes cluster: controllers that make pods again, a scheduler that places them as
-//! kube-scheduler does, nodes that boot, and drains that evict as `workload-kubernetes` does.
+//! kube-scheduler does, nodes that boot, and an API server that evicts pods.
 
 mod app;
 pub(crate) mod apply;
 mod deletion_costs;
+mod drains;
+mod evictions;
 mod look;
 mod nodes;
 mod partition;
@@ -18,8 +20,11 @@ pub use app::{App, PodState};
 pub use spending::Spending;
 
 use crate::cluster::{Cluster, Killed, Progress, Request, running, used_share};
-use nodes::{Drain, Member};
+use drains::{Drainer, Tainted};
+use nodes::Member;
+use ostler_config::KubernetesConfig;
 use ostler_config::scenario::{DeleteNodes, Event, Habits, NotReady, OddNodes, Scoring, Silence};
+use ostler_drain::{Farewell, Settings};
 use ostler_engine::Setup;
 use ostler_kube_sim::ClosedNodes;
 use ostler_kube_sim::nodes::template;
@@ -95,7 +100,13 @@ pub struct VirtualKube {
     surging: BTreeSet<Arc<str>>,
     write_budget: ostler_model::kube::deletion_costs::WriteBudget,
     /// Nodes with our taint.
-    draining: BTreeMap<NodeId, Drain>,
+    pub(crate) draining: BTreeMap<NodeId, Tainted>,
+    drain: Settings,
+    pub(crate) ostler: Drainer,
+    /// Why drains were cancelled, oldest first.
+    pub failed_drains: Vec<String>,
+    /// Nodes with `ostler.dev/do-not-disrupt`.
+    pub annotated: BTreeSet<NodeId>,
     members: BTreeMap<CloudId, Member>,
     pools: BTreeMap<OfferingId, (Offering, Habits)>,
     /// The cheapest pool of each size. The others cannot lower the floor.
@@ -126,12 +137,10 @@ pub struct VirtualKube {
     in_use: u64,
 }
 
-/// How long a drain may take if nobody says (`drain.timeout`).
-const DRAIN_TIMEOUT: Millis = Millis::secs(600);
-
 impl Cluster for VirtualKube {
     fn configure(&mut self, setup: &Setup, habits: &BTreeMap<OfferingId, Habits>) {
         self.policy = setup.policy.kubernetes().cloned().unwrap_or_default();
+        self.drain = Settings::of(&setup.policy, self.drain.settle, self.drain.farewell);
         for offering in &setup.offerings {
             let habits = habits.get(&offering.id).cloned().unwrap_or_default();
             self.pools.insert(offering.id.clone(), (offering.clone(), habits));
@@ -152,16 +161,13 @@ impl Cluster for VirtualKube {
             self.meet_nodes(now, machines);
             self.touch();
         }
-        let has_pods_to_evict = || self.draining.keys().any(|node| self.has_pods(node));
-        if now < self.idle_until && !has_pods_to_evict() && self.lost.is_empty() {
+        self.stop_pods(now);
+        self.run_evictor(now);
+        if now < self.idle_until && self.lost.is_empty() {
             return;
         }
         // Whatever changes below calls for another round.
         self.idle_until = Timestamp(u64::MAX);
-        self.stop_pods(now);
-        if now >= self.denies_until {
-            self.evict(now);
-        }
         self.undo_surges();
         self.reconcile(now);
         self.schedule(now);
@@ -180,7 +186,9 @@ impl Cluster for VirtualKube {
             self.view = Some(self.pods_and_specs());
         }
         self.note_observation(now);
-        Ok(self.look(now))
+        let mut state = self.look(now);
+        self.show_drained(now, &mut state);
+        Ok(state)
     }
 
     fn drain(
@@ -195,21 +203,7 @@ impl Cluster for VirtualKube {
             return Ok(DrainAnswer::Accepted);
         }
         self.admit_write(now, node)?;
-        if let Some(why) =
-            self.objection(now, node, request.cause).filter(|_| !self.draining.contains_key(node))
-        {
-            return Ok(DrainAnswer::Rejected(why));
-        }
-        if self.reject_drains > 0 {
-            self.reject_drains -= 1;
-            return Ok(DrainAnswer::Rejected("a pod was placed on it".to_owned()));
-        }
-        let until = request.deadline.unwrap_or(now + DRAIN_TIMEOUT);
-        self.draining.insert(
-            node.clone(),
-            Drain { from: now + Millis(1), until, cause: request.cause, reason, timeout: until.since(now) },
-        );
-        Ok(DrainAnswer::Accepted)
+        Ok(self.begin_drain(now, node, request, reason))
     }
 
     fn undrain(&mut self, now: Timestamp, node: &NodeId) -> Result<(), WorkloadError> {
@@ -217,8 +211,7 @@ impl Cluster for VirtualKube {
         if self.draining.contains_key(node) {
             self.admit_write(now, node)?;
         }
-        self.draining.remove(node);
-        self.touch();
+        self.end_drain(node);
         Ok(())
     }
 
@@ -317,8 +310,9 @@ impl Cluster for VirtualKube {
             .collect()
     }
 
+    /// The last pods keep their nodes until they have stopped.
     fn is_busy(&self) -> bool {
-        false
+        self.apps.is_empty() && self.terminating.values().any(|one| !one.is_overdue)
     }
 
     fn served(&self, now: Timestamp) -> Vec<Request> {
@@ -343,8 +337,10 @@ impl Cluster for VirtualKube {
 }
 
 impl VirtualKube {
-    pub(crate) fn new(scoring: Scoring) -> Self {
-        Self { scoring, ..Self::default() }
+    pub(crate) fn new(scoring: Scoring, config: &KubernetesConfig) -> Self {
+        let farewell = Farewell { load_balancers: config.drain.load_balancers, detach: config.drain.detach };
+        let drain = Settings { settle: config.drain.settle, farewell, ..Settings::default() };
+        Self { scoring, drain, ..Self::default() }
     }
 
     fn answers(&self, now: Timestamp) -> Result<(), WorkloadError> {
@@ -383,7 +379,8 @@ impl VirtualKube {
                 .iter()
                 .filter(|one| one.closed.is_some())
                 .filter_map(|one| Some((nodes::name(one.cloud.as_ref()?), one.taints())));
-            let closed: BTreeMap<_, _> = closed.collect();
+            let drained = self.draining.keys().map(|node| (node.clone(), self.drain.soft_taints()));
+            let closed: BTreeMap<_, _> = closed.chain(drained).collect();
             let nodes = self.members.values().map(|member| &member.node);
             self.taint_changes += nodes.filter(|node| closed.get(*node) != self.closed.get(*node)).count();
             self.closed = closed;

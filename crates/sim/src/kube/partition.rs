@@ -40,7 +40,7 @@ impl VirtualKube {
     pub(super) fn delete_nodes(&mut self, now: Timestamp, percent: u32, lasts: Millis) {
         for node in self.cut_off(now, percent, lasts) {
             let is_empty = self.listed_pods().all(|(_, pod)| pod.node.as_ref() != Some(&node));
-            if self.draining.remove(&node).is_some() && is_empty {
+            if self.draining.remove(&node).is_some_and(|drain| is_empty || drain.books.was_seen_drained) {
                 for member in self.members.values_mut().filter(|member| member.node == node) {
                     member.may_go_at = Some(now);
                 }

@@ -1,22 +1,30 @@
 //! The scheduler's queue, with its gangs and its faults. [`Scheduler`] chooses the nodes.
 
 use super::VirtualKube;
+use super::drains::Tainted;
 use ostler_config::scenario::Scoring;
 use ostler_kube_sim::{Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubeNode, Pod};
 use ostler_model::{NodeId, Timestamp};
 use ostler_packing::pods::ledger::NodeIx;
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 impl VirtualKube {
     /// One round: DaemonSet pods, then the others by priority and age.
     pub(super) fn schedule(&mut self, now: Timestamp) {
+        self.bind_by_name(now);
         let rests = self.scheduler_rests_until.is_some_and(|until| now < until);
         let has_all_daemons = self.members.values().all(|member| member.daemons.len() == self.daemons.len());
         if rests || (has_all_daemons && self.waiting() == 0) {
             return;
         }
-        let Some(cluster) = self.look(now).cluster else { return };
+        let Some(mut cluster) = self.look(now).cluster.map(Arc::unwrap_or_clone) else { return };
+        // The scheduler knows nothing of drains, and sees only their taints.
+        for node in &mut cluster.nodes {
+            node.taints.extend(self.draining.get(&node.id).map(Tainted::taint));
+            node.draining = false;
+        }
         let profile =
             Profile { most_allocated: self.scoring == Scoring::MostAllocated, scores_all_nodes: true };
         let mut scheduler = Scheduler::new(&cluster, &self.policy, profile, &self.closed);
@@ -39,6 +47,20 @@ impl VirtualKube {
                 // The room is free from now on, and the waiting pod comes before those that had it.
                 return self.schedule(now);
             }
+        }
+    }
+
+    /// A pod with a `nodeName` needs no scheduler, and minds no taint.
+    fn bind_by_name(&mut self, now: Timestamp) {
+        let mut bound = Vec::new();
+        for (app, node) in self.apps.iter().filter_map(|(name, app)| Some((name, app.node_name.as_ref()?))) {
+            if self.members.values().any(|member| member.node == *node) && !self.lost.contains_key(node) {
+                let pending = self.pods_of(app).filter(|(_, pod)| pod.node.is_none());
+                bound.extend(pending.map(|(name, _)| (name.clone(), node.clone())));
+            }
+        }
+        for (pod, node) in bound {
+            self.place(now, &pod, &node);
         }
     }
 
@@ -68,6 +90,7 @@ impl VirtualKube {
         self.waits.push((pod.app.clone(), now.since(pod.created_at)));
         let machine = self.members.iter().find(|(_, member)| member.node == *node).map(|(id, _)| id.clone());
         self.worked.extend(machine);
+        self.note_pods_of(node);
         self.touch();
     }
 }

@@ -1,12 +1,13 @@
 //! Where the money for a Kubernetes cluster goes.
 
-use super::VirtualKube;
 use super::nodes::Member;
+use super::{PodState, VirtualKube};
 use ostler_model::kube::PODS;
 use ostler_model::{NodeId, Resources, Timestamp};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 /// A bill in parts. A node's price is divided by the resource of which it has the least left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
@@ -72,7 +73,7 @@ impl VirtualKube {
         now: Timestamp,
         requested: &BTreeMap<&NodeId, Resources>,
     ) -> Spending<u64> {
-        let blocked = self.pods.iter().filter(|(name, pod)| self.blocker(now, name, pod).is_some());
+        let blocked = self.pods.iter().filter(|(name, pod)| self.must_stay(now, name, pod));
         let held: BTreeSet<&NodeId> = blocked.filter_map(|(_, pod)| pod.node.as_ref()).collect();
         let mut all = Spending::default();
         for member in self.members.values().filter(|member| member.is_ready(now)) {
@@ -109,5 +110,10 @@ impl VirtualKube {
             shares.iter().copied().max_by(|a, b| (a[0] + a[1]).total_cmp(&(b[0] + b[1]))).unwrap_or_default();
         let mean = (shares.iter().map(|[pods, _]| pods).sum::<f64>() / shares.len().max(1) as f64).min(most);
         [mean, most - mean, daemons]
+    }
+
+    fn must_stay(&self, now: Timestamp, name: &Arc<str>, pod: &PodState) -> bool {
+        let rules = self.policy.drain.for_priority(self.spec_of(pod).priority, self.policy.expendable_below);
+        self.pod(name, pod, 0).eviction_blocker(&rules, now).is_some()
     }
 }

@@ -1,8 +1,8 @@
 //! Lone replicas that move by a rolling update, as `workload-kubernetes` begins and undoes it.
 
 use super::{App, PodState, VirtualKube};
+use ostler_model::NodeId;
 use ostler_model::kube::moves::Surge;
-use ostler_model::{NodeId, Timestamp};
 use std::sync::Arc;
 
 impl VirtualKube {
@@ -18,21 +18,18 @@ impl VirtualKube {
         })
     }
 
-    /// Starts the successor of a pod that has to leave. Returns whether the pod waits for that, instead of being evicted.
-    pub(super) fn surge(&mut self, now: Timestamp, name: &Arc<str>, node: &NodeId) -> bool {
-        let pod = &self.pods[name];
-        let Some(app) = self.apps.get(&pod.app).filter(|_| pod.is_available(now)) else { return false };
-        match self.surge_of(name, pod, app) {
-            Some(Surge::Possible) => {
-                let spec = Arc::new(app.spec.clone());
-                self.pods.entry(name.clone()).and_modify(|pod| pod.old_spec = Some(spec));
-                self.surging.insert(name.clone());
-                self.count_eviction(node);
-                self.touch();
-                true
-            }
-            surge => surge == Some(Surge::Begun),
-        }
+    /// Changes the template of the pod's Deployment, which then starts a successor.
+    pub(super) fn surge(&mut self, name: &Arc<str>, node: &NodeId) {
+        let Some(pod) = self.pods.get_mut(name) else { return };
+        let app = pod.app.clone();
+        let Some(spec) = self.apps.get(&app).filter(|app| app.surges).map(|app| app.spec.clone()) else {
+            return;
+        };
+
+        pod.old_spec = Some(Arc::new(spec));
+        self.surging.insert(name.clone());
+        self.count_eviction(node, &app, name);
+        self.touch();
     }
 
     /// A pod whose drain has ended is the current one again, so its Deployment deletes the successor.

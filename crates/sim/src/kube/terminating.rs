@@ -10,6 +10,9 @@ use std::sync::Arc;
 pub(super) struct Terminating {
     pub(super) pod: PodState,
     pub(super) until: Timestamp,
+    /// Its kubelet cannot end it.
+    is_stuck: bool,
+    pub(super) is_overdue: bool,
 }
 
 impl VirtualKube {
@@ -20,20 +23,28 @@ impl VirtualKube {
         if pod.node.is_none() {
             self.abandoned.push(now.since(pod.created_at));
         }
-        let Some(app) =
-            self.apps.get(&pod.app).filter(|app| app.grace_period > Millis(0) && pod.node.is_some())
+        let Some(app) = self
+            .apps
+            .get(&pod.app)
+            .filter(|app| (app.grace_period > Millis(0) || app.is_stuck) && pod.node.is_some())
         else {
             return;
         };
         // Later events change the app, or remove it.
         pod.old_spec.get_or_insert_with(|| Arc::new(app.spec.clone()));
-        self.terminating.insert(name.clone(), Terminating { pod, until: now + app.grace_period });
+        self.terminating.insert(
+            name.clone(),
+            Terminating { pod, until: now + app.grace_period, is_stuck: app.is_stuck, is_overdue: false },
+        );
     }
 
     /// Removes the pods whose grace period is over.
     pub(super) fn stop_pods(&mut self, now: Timestamp) {
         let before = self.terminating.len();
-        self.terminating.retain(|_, one| now < one.until);
+        self.terminating.retain(|_, one| {
+            one.is_overdue = one.until <= now;
+            one.is_stuck || !one.is_overdue
+        });
         if self.terminating.len() < before {
             self.touch();
         }

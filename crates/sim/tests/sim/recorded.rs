@@ -89,7 +89,7 @@ timeline:
 ",
         expect![[r#"
             # What recordings show, written by `ostler sim --from`.
-            end: 19min
+            end: 20min
             providers:
               provider-1: {}
             workloads:

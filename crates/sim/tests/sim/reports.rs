@@ -55,6 +55,7 @@ fn kubernetes_clusters_settle_on_cheap_nodes() {
 #[test]
 fn no_work_ends_without_a_deadline() {
     check("disruption", 10);
+    check("drains", 10);
 }
 
 #[test]

@@ -51,7 +51,7 @@ timeline:
             simulated  10 min
             requests   40 served, 0 waiting
             wait       median 31.2 s, p95 38.4 s, max 38.4 s, mean 24.9 s
-            machines   32 launched, 4891 machine-seconds, cost 0.3300
+            machines   32 launched, 4903 machine-seconds, cost 0.3306
             failures   0 by Ostler, 1 by others
         "#]],
     );

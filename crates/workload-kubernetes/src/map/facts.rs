@@ -1,8 +1,8 @@
 //! What is known of all objects, kind by kind.
 
+use super::attachment::AttachmentFacts;
 use super::capacity::CapacityFacts;
 use super::devices::DeviceFacts;
-use super::farewell::AttachmentFacts;
 use super::node::NodeFacts;
 use super::pod::PodFacts;
 use super::policy::{BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts};

@@ -1,14 +1,15 @@
 //! The facts of all objects, joined into one look. Of a large cluster hardly anything changes from one look to the
 //! next, so what was made is kept, and used again where the facts that it was made of are the same in memory.
 
+use super::attachment::has_volumes;
 use super::facts::{Facts, Key, bounded, written};
-use super::farewell::Farewell;
 use super::load::{self, Load};
 use super::node::NodeFacts;
 use super::pod::PodFacts;
 use super::policy::{BufferFacts, DaemonFacts, TemplateFacts};
 use super::provisioning;
 use super::specs::{Kind, Specs};
+use ostler_drain::{Settings, Survey, survey};
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{Cluster, Daemon, Eviction, Headroom, KubeNode, Pod, PodSpec, ProvisioningRequest};
 use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
@@ -32,7 +33,7 @@ pub fn workload_state(
 /// Makes looks, and knows the last ones.
 #[derive(Debug, Default)]
 pub struct Joiner {
-    farewell: Farewell,
+    drain: Settings,
     specs: Specs,
     seats: HashMap<NodeId, Seat>,
     /// Nodes of one size share what they offer. A plan then compares them by address, and reads far less memory.
@@ -80,14 +81,13 @@ struct Templates {
 }
 
 impl Joiner {
-    /// One that keeps machines for as long as this says.
-    pub fn new(farewell: Farewell) -> Self {
-        Self { farewell, ..Self::default() }
+    /// One that judges drains by these settings.
+    pub fn new(drain: Settings) -> Self {
+        Self { drain, ..Self::default() }
     }
 
-    /// How long machines are kept.
-    pub fn farewell(&self) -> Farewell {
-        self.farewell
+    pub(crate) const fn settings(&self) -> Settings {
+        self.drain
     }
 
     /// One look. `idle_since` tells since when nodes have nothing to do, as far as it is known; the version and the
@@ -263,25 +263,32 @@ impl Joiner {
         now: Timestamp,
     ) -> (Vec<Node>, Vec<KubeNode>) {
         let odd = load::unreadable(facts);
-        let (mut workers, mut nodes, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+        let seats = self.seats.values().filter(|seat| seat.node.drain.is_some());
+        let drains = facts.drains(seats.flat_map(|seat| &seat.pods));
+        let drains = survey(&drains, facts, &self.drain, now);
+        let emptied: BTreeMap<_, _> =
+            drains.iter().filter(|node| node.is_empty()).map(|node| (&node.drain.node, node)).collect();
+        let mut ends: Vec<Timestamp> = drains.iter().filter_map(Survey::next_deadline).collect();
+
+        let (mut workers, mut nodes) = (Vec::new(), Vec::new());
         for node in facts.nodes.good.values() {
             let (Seat { pods, load, allocatable, .. }, odd) =
                 (&self.seats[&node.node.id], odd.get(&node.node.id));
             let mut worker = load::worker(node, load, odd, idle_since, now);
-            if worker.status == NodeStatus::Drained {
+            if let Some(drain) = emptied.get(&worker.id) {
                 let since = idle_since.get(&worker.id).copied().unwrap_or(now);
-                if let Some(until) = self.farewell.until(facts, node, pods, since, now) {
-                    worker.status = NodeStatus::Draining;
+                let until = self.drain.farewell.ends_at(drain, has_volumes(facts, node, pods), since);
+                worker.activity.clear();
+                if now < until {
                     ends.push(until);
+                } else {
+                    worker.status = NodeStatus::Drained;
                 }
             }
             workers.push(worker);
             let node_as_scheduled =
                 KubeNode { allocatable: allocatable.clone(), ..load::kube_node(facts, node, odd) };
             nodes.push(self.specs.devices.equip(node_as_scheduled));
-            if node.evict_until.is_some() && node.silent {
-                ends.extend(load.lingering().filter(|&at| at >= now));
-            }
         }
         ends.into_iter().for_each(|at| self.changes_at(at + Millis(1)));
         (workers, nodes)
@@ -318,7 +325,7 @@ fn name(pod: &PodFacts) -> (&str, &str) {
 }
 
 /// A pod, but for the place of its spec and for what its Deployment allows.
-fn described(pod: &PodFacts, now: Timestamp) -> Pod {
+pub(super) fn described(pod: &PodFacts, now: Timestamp) -> Pod {
     let surge = (pod.surge.is_some() && pod.is_ready).then_some(Surge::Impossible);
     let delayed = pod.not_before.filter(|&until| now < until);
     let delayed = delayed.map(|until| format!("its scale-up delay ends in {}", until.since(now)).into());

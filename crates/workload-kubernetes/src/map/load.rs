@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 /// So many of a node's pods are named.
 const ACTIVITY_MAX: usize = 3;
-const FOR_EVER: Timestamp = Timestamp(u64::MAX);
 
 /// Pods on nodes that cannot be read: the name of one for each node.
 pub(super) type Unreadable = BTreeMap<NodeId, String>;
@@ -33,8 +32,6 @@ pub(super) struct Load {
     /// Pods that do not belong to the node.
     foreign: usize,
     names: Vec<String>,
-    /// When the last of them was to be gone.
-    lingering: Option<Timestamp>,
 }
 
 impl Load {
@@ -56,17 +53,9 @@ impl Load {
             return;
         }
         self.foreign += 1;
-        // Unless it is being deleted.
-        let until = pod.gone_by.unwrap_or(FOR_EVER);
-        self.lingering = self.lingering.max(Some(until));
         if self.names.len() < ACTIVITY_MAX {
             self.names.push(in_words(&pod.spec.namespace, &pod.name));
         }
-    }
-
-    /// When the last pod that does not belong to the node was to be gone, if all of them are to go.
-    pub(super) fn lingering(&self) -> Option<Timestamp> {
-        self.lingering.filter(|&until| until < FOR_EVER)
     }
 
     fn activity(&self, odd: Option<&String>) -> Vec<String> {
@@ -97,7 +86,7 @@ pub(super) fn worker(
     now: Timestamp,
 ) -> Node {
     let id = &facts.node.id;
-    let status = status(facts, load, odd.is_some(), now);
+    let status = status(facts, load, odd.is_some());
     let since = idle_since.get(id).filter(|_| status == NodeStatus::Idle);
     Node {
         id: id.clone(),
@@ -116,12 +105,10 @@ pub(super) fn worker(
     }
 }
 
-fn status(facts: &NodeFacts, load: &Load, odd: bool, now: Timestamp) -> NodeStatus {
+fn status(facts: &NodeFacts, load: &Load, odd: bool) -> NodeStatus {
     let in_use = load.foreign > 0 || odd;
-    if facts.evict_until.is_some() {
-        // Of a node whose kubelet may be gone, what was to be gone by now does not count.
-        let over = facts.silent && !odd && load.lingering.is_some_and(|until| until < now);
-        return if in_use && !over { NodeStatus::Draining } else { NodeStatus::Drained };
+    if facts.drain.is_some() {
+        return NodeStatus::Draining;
     }
     match (facts.node.ready && !facts.starting, in_use) {
         (false, _) => NodeStatus::NotReady,

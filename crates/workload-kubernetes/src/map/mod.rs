@@ -5,12 +5,13 @@
 //! `volume`, `policy`; `facts` holds them); a look joins the facts of all of them (`join`, `specs`, `load`).
 
 mod affinity;
+mod attachment;
 mod capacity;
 mod device_class;
 mod device_use;
 mod devices;
+mod drains;
 mod facts;
-mod farewell;
 mod group;
 mod join;
 mod load;
@@ -30,13 +31,13 @@ mod specs;
 mod unstarted;
 mod volume;
 
+pub use attachment::{AttachmentFacts, attachment};
 pub use capacity::{CapacityFacts, capacity, csi_driver};
 pub use device_class::{DeviceClassFacts, device_class};
 pub use devices::{
     DeviceClaim, DeviceClaimFacts, DeviceFacts, SliceFacts, claim_template, device_claim, slice,
 };
 pub use facts::{Facts, Key, Named, Objects, Odd};
-pub use farewell::{AttachmentFacts, Farewell, attachment};
 pub use group::pod_group;
 pub use join::{Joiner, workload_state};
 pub use moves::SurgeFacts;

@@ -2,13 +2,13 @@
 
 use super::annotation;
 use super::facts::Facts;
-use super::names::{DELETION_COST, DRAIN_TAINT, MOVED_FROM, OWN_DELETION_COST, SURGE};
+use super::names::{DELETION_COST, MOVED_FROM, OWN_DELETION_COST, SURGE};
 use super::pod::PodFacts;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::moves::{
     BUSY, LEAVE, NO_NODE, NODE_COMING, OWN_MARKS, STATEFUL, Surge, WORKER, Worker, is_own_mark,
 };
-use ostler_model::kube::{AffinityTerm, HOSTNAME, Owner, TaintEffect, Toleration};
+use ostler_model::kube::{AffinityTerm, HOSTNAME, Owner};
 use ostler_workload::PodNews;
 use std::sync::Arc;
 
@@ -73,10 +73,6 @@ impl Facts {
         let is_about_itself = |term: &&AffinityTerm| {
             term.selector.as_ref().is_some_and(|selector| selector.matches(&spec.labels))
         };
-        let tolerates_the_drain = |toleration: &Toleration| {
-            toleration.key.as_deref().is_none_or(|key| key == DRAIN_TAINT)
-                && toleration.effect.is_none_or(|effect| effect == TaintEffect::NoSchedule)
-        };
         let why = match () {
             () if pod.devices.iter().any(|claim| claim.is_shared()) => {
                 "its ResourceClaim does not come from a template"
@@ -92,7 +88,7 @@ impl Facts {
             () if spec.affinity.iter().filter(is_about_itself).any(|term| &*term.topology == HOSTNAME) => {
                 "its affinity ties a second pod to its node"
             }
-            () if spec.tolerations.iter().any(tolerates_the_drain) => {
+            () if spec.tolerates_a_drain() => {
                 "it tolerates the taint of a drain, so a second pod could start on the same node"
             }
             () => return None,

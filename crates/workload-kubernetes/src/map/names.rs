@@ -1,9 +1,9 @@
 //! Names that others rely on: ours, and those of the autoscalers whose annotations we understand.
 
-/// The taint of a node that Ostler drains. Its value is the cause.
-pub const DRAIN_TAINT: &str = "ostler.dev/drain";
-/// Its value on a node whose machine will be taken away.
-pub const DRAIN_RECLAIMED: &str = "reclaimed";
+pub use ostler_model::kube::DRAIN_TAINT;
+
+/// The [roster](ostler_drain::Roster) of a drain.
+pub const DRAIN_PODS: &str = "ostler.dev/drain-pods";
 /// The go-mark: pods are evicted from the node until this time (RFC 3339). Without it, a drain is still
 /// being checked.
 pub const EVICT_UNTIL: &str = "ostler.dev/evict-until";

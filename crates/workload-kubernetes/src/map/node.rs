@@ -2,7 +2,7 @@
 
 use super::affinity::effect;
 use super::names::{
-    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_REASON, DRAIN_RECLAIMED, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT,
+    DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_PODS, DRAIN_REASON, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT,
     EVICT_UNTIL, EXCLUDED_AT, GOES_FIRST, NO_LOAD_BALANCERS, REMOVED_BY_OTHERS, SCALE_DOWN_DISABLED,
     STARTUP_PREFIXES, STARTUP_TAINTS,
 };
@@ -11,12 +11,14 @@ use super::{annotation, created, labels, name_of, time, typed};
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff;
+use ostler_drain::{Marks, Roster};
 use ostler_kube_client::MACHINE;
 use ostler_model::kube::{
     CLOSED_TAINTS, CORDON_TAINT, HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion,
     INSTANCE_TYPE, KubeNode, Taint, TaintEffect,
 };
 use ostler_model::{CloudId, Motive, NodeId, OfferingId, Timestamp};
+use ostler_workload::DrainCause;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,20 +42,12 @@ pub struct NodeFacts {
     pub silent: bool,
     /// It has taints that every node may start with.
     pub starting: bool,
-    /// Pods are evicted from it until then (our go-mark; only with our taint).
-    pub evict_until: Option<Timestamp>,
-    /// Since then.
-    pub drain_began: Option<Timestamp>,
+    /// The marks of its drain, once it has Ostler's taint and the go-mark.
+    pub drain: Option<Marks>,
     /// Why it is drained, for people.
     pub drain_reason: Option<Arc<str>>,
     /// Its conditions, as `TYPE=STATUS`. The watch keeps only those that count as broken.
     pub conditions: Vec<Arc<str>>,
-    /// What its drain may disturb.
-    pub motive: Motive,
-    /// Its last ready replicas do not wait for others that find no room.
-    pub goes_first: bool,
-    /// Since when it has been out of load balancers during its drain.
-    pub excluded_at: Option<Timestamp>,
     /// Which of the taints of a closed node it has. They are not among those of `node`.
     pub closed: Vec<&'static str>,
     /// What `ostler handover` asks, until it is answered.
@@ -72,7 +66,7 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     let all = spec.taints.into_iter().flatten().map(taint).collect::<Result<Vec<_>, _>>()?;
     let drain = all.iter().find(|taint| &*taint.key == DRAIN_TAINT);
     let draining = drain.is_some();
-    let motive = drain.map_or(Motive::Order, |taint| motive(&metadata, taint));
+    let drain = drain.and_then(|taint| marks(&metadata, taint, labels.contains_key(NO_LOAD_BALANCERS)));
     let closes = |taint: &Taint| is_closing(&taint.key, taint.effect == TaintEffect::PreferNoSchedule);
     let keys = CLOSED_TAINTS.into_iter().chain([CORDON_TAINT]);
     let closed = keys.filter(|key| all.iter().any(|taint| *taint.key == **key && closes(taint))).collect();
@@ -83,10 +77,6 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     let (up, silent, since) = readiness(status.conditions.as_deref().unwrap_or_default());
     let starting = taints.iter().any(is_of_start);
     let address = status.addresses.into_iter().flatten().find(|address| address.type_ == "InternalIP");
-    let mark = |name| annotation(&metadata, &[name]).and_then(moment).filter(|_| draining);
-    let (evict_until, drain_began) = (mark(EVICT_UNTIL), mark(DRAIN_BEGAN));
-    // Earlier releases set the label when the drain began, and somebody else may have set it before.
-    let excluded_at = mark(EXCLUDED_AT).or(drain_began).filter(|_| labels.contains_key(NO_LOAD_BALANCERS));
     let node = KubeNode {
         id: NodeId::new(name),
         unschedulable: spec.unschedulable == Some(true),
@@ -113,11 +103,7 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
             .flatten()
             .map(|one| format!("{}={}", one.type_, one.status).into())
             .collect(),
-        evict_until,
-        drain_began,
-        motive,
-        goes_first: annotation(&metadata, &[DRAIN_RENEWAL]) == Some(GOES_FIRST),
-        excluded_at,
+        drain,
         closed,
         pool,
         silent,
@@ -131,8 +117,21 @@ pub(crate) fn is_closing(key: &str, is_preference: bool) -> bool {
     CLOSED_TAINTS.contains(&key) || key == CORDON_TAINT && is_preference
 }
 
+fn marks(meta: &ObjectMeta, taint: &Taint, is_excluded: bool) -> Option<Marks> {
+    let time = |name| annotation(meta, &[name]).and_then(moment);
+    Some(Marks {
+        motive: motive(meta, taint),
+        goes_first: annotation(meta, &[DRAIN_RENEWAL]) == Some(GOES_FIRST),
+        began: time(DRAIN_BEGAN),
+        until: time(EVICT_UNTIL)?,
+        // Earlier releases set the label when the drain began, and somebody else may have set it before.
+        excluded_at: time(EXCLUDED_AT).or(time(DRAIN_BEGAN)).filter(|_| is_excluded),
+        roster: Roster::parse(annotation(meta, &[DRAIN_PODS]).unwrap_or_default()),
+    })
+}
+
 fn motive(meta: &ObjectMeta, drain: &Taint) -> Motive {
-    if &*drain.value == DRAIN_RECLAIMED {
+    if &*drain.value == DrainCause::Reclaimed.taint_value() {
         Motive::Notice
     } else if annotation(meta, &[DRAIN_SAVING]).is_some() {
         Motive::Saving
@@ -144,11 +143,6 @@ fn motive(meta: &ObjectMeta, drain: &Taint) -> Motive {
 }
 
 impl NodeFacts {
-    /// Is it drained because its machine will be taken away?
-    pub(crate) fn is_reclaimed(&self) -> bool {
-        self.motive == Motive::Notice
-    }
-
     /// The machine's type, for people.
     pub(super) fn instance_type(&self) -> &str {
         self.node.labels.get(INSTANCE_TYPE).map_or("", |name| name)

@@ -1,7 +1,8 @@
 //! Pods that run to completion, and whose containers do not start. They keep their node, but may never finish.
 
+use super::join::described;
 use super::{Facts, PodFacts};
-use crate::drain::{plain, written};
+use crate::nodes::written;
 use k8s_openapi::api::core::v1::PodStatus;
 use ostler_model::{Millis, Timestamp};
 use std::sync::Arc;
@@ -36,7 +37,7 @@ impl Facts {
 fn warning(pod: &PodFacts, now: Timestamp) -> Option<String> {
     let (reason, since) = pod.unstarted.as_deref()?;
     let is_usual = USUAL_REASONS.contains(&&**reason) && now.since(*since) < USUAL_WAIT;
-    if is_usual || pod.gone_by.is_some() || !plain(pod).runs_to_completion() {
+    if is_usual || pod.gone_by.is_some() || !described(pod, now).runs_to_completion() {
         return None;
     }
 

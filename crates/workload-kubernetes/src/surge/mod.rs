@@ -129,8 +129,10 @@ impl Surges {
             let obstacle = reverted.or(one.blocker.clone()).or(self.denial(&one.pod.spec.namespace).await);
             finding = obstacle.map_or(finding, Finding::Impossible);
         }
+        let is_asked =
+            self.cache.asked_to_leave().contains(&(one.pod.spec.namespace.clone(), one.pod.name.clone()));
         let finding = match (finding, self.events.clone()) {
-            (Finding::Possible, Some(events)) if one.is_leaving && one.pod.is_ready => {
+            (Finding::Possible, Some(events)) if one.is_leaving && is_asked => {
                 self.set_template(one, &deployment, Some(&one.pod.uid)).await?;
                 let text = "starting its successor, because its node is drained".to_owned();
                 events.tell(&on(&one.pod), &Line::normal("Surge", text)).await;
@@ -233,7 +235,7 @@ fn candidates(facts: &Facts) -> BTreeMap<Arc<str>, Candidate> {
     let candidate = |pod: &Arc<PodFacts>| {
         let surge = pod.surge.clone().filter(|_| pod.gone_by.is_none())?;
         let node = facts.nodes.get("", pod.node.as_ref()?.as_str())?;
-        let (is_leaving, blocker) = (node.evict_until.is_some(), facts.blocks_a_second(pod));
+        let (is_leaving, blocker) = (node.drain.is_some(), facts.blocks_a_second(pod));
         Some((pod.uid.clone(), Candidate { pod: pod.clone(), facts: surge, is_leaving, blocker }))
     };
     let mut all: BTreeMap<_, _> = facts.pods.good.values().filter_map(candidate).collect();

@@ -27,6 +27,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Ostler has not scaled workload {{ $labels.workload }} for 15 minutes: {{ $labels.reason }}."}
+      - alert: OstlerPausedForADay
+        expr: time() - ostler_paused_timestamp_seconds > 86400
+        labels: {severity: warning}
+        annotations: {summary: "An operator paused workload {{ $labels.workload }} more than a day ago, so no node is removed or renewed."}
       - alert: OstlerMachinesHeld
         expr: ostler_machines_held_price_per_hour and ostler_machines_held > 0
         for: 15m

@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_model::{Millis, NodeId, NodeStatus};
 use ostler_workload::{DrainAnswer, DrainCause, Workload};
-use ostler_workload_kubernetes::{Config, KubernetesWorkload};
+use ostler_workload_kubernetes::KubernetesWorkload;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -141,7 +141,9 @@ async fn saving_money_leaves_an_app_a_ready_replica_and_an_expendable_pod_keeps_
         if count == wanted { Ok(()) } else { Err(count.to_string()) }
     };
     world.seen("three replicas run", async || running(3).await).await;
-    let config = Config { expendable_below: -10, drain_timeout: Duration::from_secs(8), ..world.config() };
+    let mut config = world.config();
+    config.drain.expendable_below = -10;
+    config.drain.timeout = Millis::secs(8);
     let workload = KubernetesWorkload::start(config).expect("it starts");
     world.status_is(&workload, "save-1", NodeStatus::Running).await;
 
@@ -289,7 +291,8 @@ struct KubernetesSlow(ostler_workload_kubernetes::KubernetesWorkload);
 
 impl KubernetesSlow {
     fn start(world: &World) -> Self {
-        let config = Config { settle: Duration::from_secs(3), ..world.config() };
+        let mut config = world.config();
+        config.drain.settle = Millis::secs(3);
         Self(ostler_workload_kubernetes::KubernetesWorkload::start(config).expect("it starts"))
     }
 }

@@ -6,13 +6,14 @@ use k8s_openapi::api::events::v1::Event;
 use kube::Client;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
+use ostler_drain::{Farewell, Settings};
 use ostler_kube_client::Connection;
-use ostler_model::kube::{Cluster, DrainRules, KubeNode};
+use ostler_model::kube::{Cluster, KubeNode};
 use ostler_model::{Millis, Node as Worker, NodeId, NodeStatus, WorkloadState};
 use ostler_testkit::kube::{Lab, client_of, wait_until};
 use ostler_testkit::project;
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, Workload};
-use ostler_workload_kubernetes::{Config, Farewell, KubernetesWorkload};
+use ostler_workload_kubernetes::{Config, KubernetesWorkload};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -69,12 +70,14 @@ impl World {
     pub(crate) fn config(&self) -> Config {
         Config {
             connection: Connection::read_write(self.account.clone()),
-            settle: Duration::from_millis(500),
-            farewell: Farewell { load_balancers: Millis(500), detach: Millis::secs(60) },
+            drain: Settings {
+                settle: Millis(500),
+                farewell: Farewell { load_balancers: Millis(500), detach: Millis::secs(60) },
+                ..Settings::default()
+            },
             batch_idle: Duration::from_millis(100),
             batch_max: Duration::from_secs(1),
             outage: Duration::from_secs(4),
-            rules: DrainRules { let_jobs_finish: true, ..DrainRules::default() },
             ..Config::default()
         }
     }

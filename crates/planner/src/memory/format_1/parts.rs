@@ -249,6 +249,10 @@ stored_as! {
     #[serde(default)]
     Overrides {
         paused: bool = paused,
+        #[serde(skip_serializing_if = "is_default")]
+        disruption_paused: bool = disruption_paused,
+        #[serde(skip_serializing_if = "is_default")]
+        paused_at: Option<Timestamp> = paused_at,
         to_drain: BTreeSet<InstanceId> = to_drain,
         protected: BTreeSet<InstanceId> = protected,
         caps: BTreeMap<PoolRef, u32> = caps,

@@ -35,8 +35,9 @@ pub(crate) fn quote(draft: &mut Draft<'_>, quote: Option<Quote>) {
 /// Removes a machine in the way that its state allows. `seen_at`: when the workload was observed.
 pub(crate) fn remove(draft: &mut Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestamp) {
     let instance = &draft.instances[&serial];
-    let must_stay =
-        draft.memory.overrides.protected.contains(instance.id()) || draft.notices.cannot_end(instance);
+    let overrides = &draft.memory.overrides;
+    let is_ordered = cause == EndCause::Asked && overrides.to_drain.contains(instance.id());
+    let must_stay = overrides.keeps(instance) && !is_ordered || draft.notices.cannot_end(instance);
     // Neither stops a provider from taking a machine away.
     if must_stay && cause != EndCause::Reclaimed {
         return;

@@ -1,8 +1,9 @@
 //! Nodes.
 
 use super::{NOW, check, facts, look};
-use crate::map::{Facts, Farewell, Joiner, workload_state};
+use crate::map::{Facts, Joiner, workload_state};
 use expect_test::expect;
+use ostler_drain::{Farewell, Settings};
 use ostler_model::{Millis, NodeStatus};
 use serde_json::{Value, json};
 
@@ -202,7 +203,7 @@ spec: {nodeName: f-odd-pod, containers: [{name: c, resources: {requests: {cpu: w
             worker {id: a-checked, status: idle}
             worker {id: b-drained, status: drained}
             worker {activity: [c-leaving], id: c-draining, status: draining}
-            worker {activity: [d-was-to-be-gone], id: d-silent, status: drained}
+            worker {id: d-silent, status: drained}
             worker {id: e-mark-without-taint, status: idle}
             worker {activity: [f-odd, which cannot be read], id: f-odd-pod, status: draining}
             node {draining: yes, id: a-checked, ready: yes, taints: [{effect: no_schedule, key: x}]}
@@ -268,7 +269,8 @@ fn may_end(ready: &str, more: Vec<Value>, after: Millis) -> bool {
     let farewell = Farewell { load_balancers: Millis::secs(10), detach: Millis::secs(60) };
     let facts = facts([vec![node], more].concat());
     let empty_since = [("n".into(), NOW + Millis::secs(5))].into();
-    let state = Joiner::new(farewell).join(&facts, &empty_since, NOW + after);
+    let state =
+        Joiner::new(Settings { farewell, ..Settings::default() }).join(&facts, &empty_since, NOW + after);
     state.nodes[0].status == NodeStatus::Drained
 }
 

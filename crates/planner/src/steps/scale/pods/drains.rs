@@ -3,9 +3,27 @@
 use super::{bounces, failed_drains};
 use crate::draft::{Draft, Serial};
 use crate::reason::Reason;
+use crate::veto::ActiveDrain;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, Node, NodeId, NodeStatus, Timestamp, WorkloadState};
+
+/// Puts the nodes back into service whose drain is no longer allowed. That is no failure, so they need not wait afterwards.
+pub(crate) fn stop_vetoed_drains(draft: &mut Draft<'_>) {
+    let snapshot = draft.snapshot;
+    let Some((policy, cluster)) = snapshot.kubernetes() else { return };
+
+    for serial in draft.serials(|record| ActiveDrain::of(record).is_some()) {
+        let Some(drain) = ActiveDrain::of(&draft.instances[&serial]) else { continue };
+        let Some(node) = cluster.nodes.iter().find(|node| node.id == *drain.node) else { continue };
+        let Some(why) = drain.veto(policy, &draft.memory.overrides, node, snapshot.now) else { continue };
+
+        draft.apply(serial, Event::UndrainRequested, Reason::DrainStopped { why });
+        for change in &mut draft.memory.kube.changes {
+            change.old.remove(&node.id);
+        }
+    }
+}
 
 /// Compares records with the drain marks on their nodes. Observations that are older than the record's state are
 /// ignored.

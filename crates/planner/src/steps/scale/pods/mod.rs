@@ -20,7 +20,7 @@ mod rules;
 mod together;
 mod words;
 
-pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain};
+pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain, stop_vetoed_drains};
 pub(crate) use offerings::could_take_pods_of;
 pub(crate) use promise::Promises;
 

@@ -205,6 +205,9 @@ fn keep(
     if draft.memory.overrides.protected.contains(instance.id()) {
         return Some(Keep::Held);
     }
+    if draft.memory.overrides.keeps(instance) {
+        return Some(Keep::Paused);
+    }
     if draft.notices.cannot_end(instance) {
         return Some(Keep::CannotRemove);
     }

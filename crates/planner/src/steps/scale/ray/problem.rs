@@ -353,7 +353,7 @@ fn machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machin
         keep: awaits_setup
             || !draft.is_seen(instance.offering())
             || draft.notices.cannot_end(instance)
-            || draft.memory.overrides.protected.contains(instance.id()),
+            || draft.memory.overrides.keeps(instance),
         up: node.map(|node| Up {
             idle: idle(draft, policy, instance, node),
             unused: unused(draft, instance, node),

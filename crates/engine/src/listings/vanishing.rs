@@ -1,20 +1,21 @@
 //! A listing that suddenly lacks many machines is more often wrong than right: a script without `pipefail`, a controller
 //! that timed out. It counts as failed until later listings have confirmed it.
 
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
-use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, Observed};
-use std::collections::{BTreeSet, HashSet};
-use std::time::{Duration, Instant};
+use ostler_model::{CloudId, CloudInstance, Failure, FailureClass, Millis, Observed, Timestamp};
 
 /// Longer than most outages of an API, and much shorter than a Polars query waits for its workers. A node that its
 /// cluster reports as dead is not waited for.
-const CONFIRMED_AFTER: Duration = Duration::from_secs(60);
+const CONFIRMED_AFTER: Millis = Millis::secs(60);
 
 /// What is known about the listings of one provider.
 #[derive(Debug, Default)]
 pub(crate) struct Vanishing {
     /// Since when many machines have been missing.
-    since: Option<Instant>,
+    since: Option<Timestamp>,
     /// Machines whose end the last accepted listing announced.
     announced: BTreeSet<CloudId>,
 }
@@ -25,10 +26,10 @@ impl Vanishing {
         &mut self,
         listing: &mut Observed<Vec<CloudInstance>>,
         records: impl Iterator<Item = &'r Instance>,
-        now: Instant,
+        now: Timestamp,
     ) {
         let Ok(machines) = &listing.result else { return };
-        let ids: HashSet<_> = machines.iter().map(|machine| &machine.id).collect();
+        let ids: BTreeSet<_> = machines.iter().map(|machine| &machine.id).collect();
         // A machine may get another id while it starts, but it keeps its name.
         let names: BTreeSet<_> =
             machines.iter().filter_map(|machine| Some(&machine.launched_for.as_ref()?.0)).collect();
@@ -42,11 +43,11 @@ impl Vanishing {
         }
         if missing < 2 || missing * 2 < expected {
             self.since = None;
-        } else if now.duration_since(*self.since.get_or_insert(now)) < CONFIRMED_AFTER {
+        } else if now.since(*self.since.get_or_insert(now)) < CONFIRMED_AFTER {
             let message = format!(
                 "{missing} of {expected} machines vanished from the list at once; they count as gone if they stay away for \
                  {} s [OSTLER-D018]",
-                CONFIRMED_AFTER.as_secs()
+                CONFIRMED_AFTER.0 / 1000
             );
             listing.result = Err(Failure::new(FailureClass::Transient, message));
             return;
@@ -59,7 +60,7 @@ impl Vanishing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ostler_model::{CloudPhase, EndNotice, NodeKind, Timestamp};
+    use ostler_model::{CloudPhase, EndNotice, NodeKind};
 
     fn machine(n: u64) -> CloudInstance {
         CloudInstance {
@@ -70,7 +71,7 @@ mod tests {
             kind: NodeKind::Worker,
             phase: CloudPhase::Running,
             created_at: None,
-            address: String::new(),
+            address: "".into(),
             notice: None,
             slice: None,
             in_named_group: false,
@@ -84,7 +85,7 @@ mod tests {
     fn accepts(
         vanishing: &mut Vanishing,
         machines: impl Iterator<Item = CloudInstance>,
-        now: Instant,
+        now: Timestamp,
     ) -> bool {
         let record = |n| {
             Instance::adopted(
@@ -104,9 +105,9 @@ mod tests {
 
     #[test]
     fn many_machines_are_gone_only_after_they_have_stayed_away() {
-        let (mut vanishing, start) = (Vanishing::default(), Instant::now());
+        let (mut vanishing, start) = (Vanishing::default(), Timestamp(0));
         let mut accepts = |listed, seconds| {
-            accepts(&mut vanishing, (0..listed).map(machine), start + Duration::from_secs(seconds))
+            accepts(&mut vanishing, (0..listed).map(machine), start + Millis::secs(seconds))
         };
         assert!(accepts(3, 0), "one machine may die at any time");
         assert!(!accepts(2, 0) && !accepts(0, 59));
@@ -117,7 +118,7 @@ mod tests {
 
     #[test]
     fn announced_ends_are_believed_at_once() {
-        let (mut vanishing, now) = (Vanishing::default(), Instant::now());
+        let (mut vanishing, now) = (Vanishing::default(), Timestamp(0));
         let notice = Some(EndNotice { at: None, reason: "spot interruption".into(), is_request: false });
         assert!(accepts(
             &mut vanishing,

@@ -1,13 +1,14 @@
 //! Machines that are not where the configuration puts them, such as in an Auto Scaling group that no pool names. Their tags do not say
 //! whether they are another cluster's or are left from an earlier configuration, but the records do.
 
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::CloudInstance;
-use std::collections::BTreeSet;
 
 /// Adds the strays that were launched for one of these records to a listing. An adopted record proves nothing, because earlier
 /// releases adopted the members of other clusters' groups.
-pub(crate) fn add_own<'r>(
+pub fn add_own_strays<'r>(
     machines: &mut Vec<CloudInstance>,
     mut strays: Vec<CloudInstance>,
     records: impl Iterator<Item = &'r Instance>,

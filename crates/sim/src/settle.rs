@@ -1,0 +1,84 @@
+//! The end of a fault-injection run: all faults stop, and the clusters must come to rest.
+
+use crate::check;
+use crate::cluster::Progress;
+use crate::simulation::{Broken, Next, Simulation};
+use crate::world::Site;
+use ostler_lifecycle::StateName;
+use ostler_model::{Millis, NodeId};
+use ostler_packing::pods::problem::Keep;
+use ostler_planner::Reason;
+
+impl Simulation {
+    /// All faults end: runs until every request that can be served is served and no plan changes anything for `quiet`.
+    /// Then nobody asks for anything any more, and only the minimums may remain.
+    ///
+    /// # Errors
+    /// A promise that did not hold, or no quiet in time.
+    pub fn settle(&mut self, quiet: Millis, within: Millis) -> Result<(), Broken> {
+        self.crashes.clear();
+        self.queue.retain(|_, next| !matches!(next, Next::Happen(_)));
+        self.run_until(self.world.now.max(self.paused_until))?;
+        self.end_mistake();
+        self.world.heal();
+        self.trace.say(self.world.now, || "all faults end".to_owned());
+        self.quiet(quiet, within)?;
+        self.world.sites.values_mut().for_each(|site| site.cluster.forget_demand());
+        self.trace.say(self.world.now, || "nobody asks for anything any more".to_owned());
+        self.quiet(quiet, within)?;
+        check::settled(&self.world, self.clock())
+    }
+
+    fn quiet(&mut self, quiet: Millis, within: Millis) -> Result<(), Broken> {
+        let mut begin = self.world.now;
+        let (mut busy_at, mut served) = (begin, self.served_requests());
+        while self.world.now.since(self.changed_at.max(busy_at)) < quiet {
+            if self.has_work() {
+                busy_at = self.world.now;
+            }
+            if self.world.now.since(begin) > within {
+                // A long queue on a node of a removed pool may outlast the limit, with nothing for Ostler to do.
+                let is_worked_off = core::mem::replace(&mut served, self.served_requests()) < served
+                    && self.world.now.since(self.changed_at) >= Millis(within.0 / 2);
+                if is_worked_off {
+                    begin = self.world.now;
+                    continue;
+                }
+                let what = format!("no quiet {within} after all faults have ended");
+                return Err(Broken { at: self.world.now, check: "quiet", what });
+            }
+            self.run_until(self.world.now + Millis::secs(5))?;
+        }
+        Ok(())
+    }
+
+    fn served_requests(&self) -> usize {
+        let requests = self.world.sites.values().flat_map(|site| site.cluster.served(self.world.now));
+        requests.filter(|request| request.progress != Progress::Waiting).count()
+    }
+
+    /// Does anything wait that can be served, or start, or run that comes to its end?
+    fn has_work(&self) -> bool {
+        let waits = |site| check::neglected(&self.world, site).next().is_some();
+        let starts =
+            |site: &Site| site.records.values().any(|one| one.state().name() == StateName::Allocated);
+        // The wait after failed drains grows beyond every setting. A node with pods may stay for good.
+        let rests = |site: &Site| {
+            let mut nodes =
+                site.memory.kube.nodes.iter().filter_map(|(id, node)| node.failed_drains.map(|_| id));
+            let is_kept = |node: &NodeId| {
+                let mut reports =
+                    self.plans.get(&site.setup.workload).into_iter().flat_map(|plan| &plan.report.instances);
+                let rest = Some(Reason::NodeKept { why: Keep::DrainFailed });
+                reports.any(|one| one.node.as_ref() == Some(node) && one.reason == rest)
+            };
+            site.cluster
+                .kube()
+                .is_some_and(|cluster| nodes.any(|node| !cluster.has_pods(node) && is_kept(node)))
+        };
+        self.world
+            .sites
+            .values()
+            .any(|site| site.cluster.is_busy() || starts(site) || rests(site) || waits(site))
+    }
+}

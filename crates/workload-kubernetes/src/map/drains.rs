@@ -1,0 +1,97 @@
+//! The facts that `ostler_drain` decides on.
+
+use super::facts::Facts;
+use super::join::described;
+use super::load;
+use super::pod::PodFacts;
+use ostler_drain::{App, Cluster, Drain, DrainPod, Replica};
+use ostler_model::kube::Budget;
+use ostler_model::kube::moves::Surge;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A Deployment, or one of Argo's Rollouts, names its ReplicaSets after itself and the hash in this label of their pods.
+const TEMPLATE_HASHES: [&str; 2] = ["pod-template-hash", "rollouts-pod-template-hash"];
+
+impl Facts {
+    /// The nodes that are being drained, each with those of `pods` that are on it.
+    pub(crate) fn drains<'p>(&self, pods: impl Iterator<Item = &'p Arc<PodFacts>>) -> Vec<Drain> {
+        let mut unreadable = load::unreadable(self);
+        let mut drains = BTreeMap::new();
+        for facts in self.nodes.good.values() {
+            let Some(marks) = facts.drain.clone() else { continue };
+            let drain = Drain {
+                node: facts.node.id.clone(),
+                marks,
+                is_silent: facts.silent,
+                is_held: facts.node.held.is_some(),
+                pods: Vec::new(),
+                unreadable: unreadable.remove(&facts.node.id),
+            };
+            drains.insert(&facts.node.id, drain);
+        }
+        if drains.is_empty() {
+            return Vec::new();
+        }
+
+        for pod in pods {
+            if let Some(drain) = pod.node.as_ref().and_then(|node| drains.get_mut(node)) {
+                // After a restart, a drain waits until it is known whether a surge has begun.
+                drain.pods.push(pod.for_a_drain(self.surge_of(pod, Surge::Possible)));
+            }
+        }
+        drains.into_values().collect()
+    }
+}
+
+impl PodFacts {
+    pub(crate) fn for_a_drain(&self, surge: Option<Surge>) -> DrainPod {
+        let mut pod = described(self, self.created_at);
+        pod.eviction.surge = surge;
+        DrainPod {
+            pod,
+            spec: self.spec.clone(),
+            app: name_of_app(self).map(|name| (self.spec.namespace.clone(), name.into())),
+            is_ready: self.is_ready,
+            gone_by: self.gone_by,
+            evict_daemon: self.evict_daemon,
+        }
+    }
+}
+
+impl Cluster for Facts {
+    fn replicas(&self, apps: &BTreeSet<&App>) -> BTreeMap<App, Vec<Replica>> {
+        let mut members: BTreeMap<(&str, &str), Vec<Replica>> =
+            apps.iter().map(|(namespace, name)| ((&**namespace, &**name), Vec::new())).collect();
+
+        for pod in self.pods.good.values().filter(|pod| pod.gone_by.is_none()) {
+            if let Some(app) =
+                name_of_app(pod).and_then(|name| members.get_mut(&(&*pod.spec.namespace, name)))
+            {
+                app.push(Replica {
+                    uid: pod.uid.clone(),
+                    node: pod.node.clone(),
+                    is_ready: pod.is_ready,
+                    created_at: pod.created_at,
+                });
+            }
+        }
+        members.into_iter().map(|((namespace, name), pods)| ((namespace.into(), name.into()), pods)).collect()
+    }
+
+    fn budgets(&self) -> Vec<Budget> {
+        self.budgets.iter().map(|(_, budget)| budget.clone()).collect()
+    }
+}
+
+/// During a rollout, the pods of all ReplicaSets of a Deployment serve the same clients.
+fn name_of_app(pod: &PodFacts) -> Option<&str> {
+    let owner = pod.owner.as_ref()?;
+    if &*owner.kind != "ReplicaSet" {
+        return Some(&owner.uid);
+    }
+
+    let mut hashes = TEMPLATE_HASHES.iter().filter_map(|label| pod.spec.labels.get(*label));
+    let deployment = hashes.find_map(|hash| owner.name.strip_suffix(&**hash)?.strip_suffix('-'));
+    Some(deployment.unwrap_or(&owner.uid))
+}

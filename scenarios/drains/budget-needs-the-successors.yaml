@@ -1,0 +1,23 @@
+# Both replicas come back, and their budget cannot spare both. The drain fails.
+end: 3min
+providers:
+  cloud: {}
+workloads:
+  prod:
+    kind: kubernetes
+    scale_down: {unneeded: 2s, delay_after_failure: 1h}
+    drain: {timeout: 10s, settle: 500ms, load_balancers: 2s}
+    pools:
+      general: {provider: cloud, resources: {cpu: 4, memory: 16Gi}, max: 2}
+timeline:
+  - {at: 0s, event: pods, app: batch, replicas: 1, requests: {cpu: 3, memory: 8Gi}}
+  - {at: 10s, event: pods, app: agent, replicas: 2, requests: {cpu: 100m}, min_available: 1}
+  - {at: 11s, event: pods, app: agent, replicas: 2, node_name: true}
+  - {at: 20s, event: pods, app: db, replicas: 1, requests: {cpu: 3, memory: 8Gi}, min_available: 1}
+  - {at: 40s, event: pods, app: batch, replicas: 0}
+expect:
+  failed: 0
+  waiting: 0
+  evictions: 2
+  machines: {general: 2}
+  available: {agent: 1}
