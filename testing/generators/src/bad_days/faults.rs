@@ -29,6 +29,7 @@ const KINDS: &[Kind] = &[
         Some(calls(random, "list", fault))
     }),
     ("outage", 30, |random, _| Some(format!("event: outage, lasts: {}s", lasts(random)))),
+    ("strays", 10, |random, _| Some(format!("event: strays, lasts: {}s", lasts(random)))),
     ("kill", 40, |random, facts| Some(format!("event: kill, pool: {}", pool(random, facts)))),
     ("reclaim", 25, |random, facts| {
         Some(format!("event: reclaim, pool: {}, notice: {}s", pool(random, facts), random.between(0, 60)))

@@ -48,6 +48,7 @@ pub(super) struct Features {
     grace_periods: Option<Random>,
     /// Set on days on which Ray's node types have priorities.
     priorities: Option<Random>,
+    listings: Random,
 }
 
 impl Features {
@@ -64,6 +65,7 @@ impl Features {
             requirements: Requirements::of(seed),
             grace_periods: own.chance(40).then_some(own),
             priorities: priorities.chance(25).then_some(priorities),
+            listings: Random::stream(seed, "listings"),
         }
     }
 
@@ -80,6 +82,11 @@ impl Features {
     pub(super) fn grace_period(&mut self) -> String {
         let seconds = self.grace_periods.as_mut().map(|random| *random.pick(&[5, 30, 90]));
         seconds.map_or_else(String::new, |seconds| format!(", grace_period: {seconds}s"))
+    }
+
+    /// The setting of a provider, after a comma.
+    pub(super) fn provider(&mut self) -> &'static str {
+        if self.listings.chance(40) { ", may_omit_machines: true" } else { "" }
     }
 
     /// By how much maximums and demand are multiplied.

@@ -13,7 +13,7 @@ const KINDS: [Kind; 4] = [
     ("deleted nodes", 15, deleted_nodes),
 ];
 
-const SMALL: &str = "requests: {cpu: 250m, memory: 1Gi, pods: 1}";
+pub(super) const SMALL: &str = "requests: {cpu: 250m, memory: 1Gi, pods: 1}";
 
 pub(super) fn write(text: &mut String, seed: u64, facts: &Facts) {
     if facts.of("kubernetes").is_empty() {

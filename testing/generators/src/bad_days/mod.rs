@@ -2,6 +2,7 @@
 //! part of one that still fails.
 
 mod demand;
+mod drains;
 mod faults;
 mod features;
 mod fragile;
@@ -47,6 +48,7 @@ pub fn scenario(seed: u64) -> String {
     demand::write(&mut text, &mut Random::stream(seed, "demand"), &facts, &mut features);
     faults::write(&mut text, seed, &facts);
     fragile::write(&mut text, seed, &facts);
+    drains::write(&mut text, seed, &facts);
     features.operators(&mut text, &facts);
     features.setbacks.write(&mut text, &facts);
     features.requirements.write(&mut text);

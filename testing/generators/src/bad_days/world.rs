@@ -28,7 +28,14 @@ pub(super) fn write(
         let (appears, boots, stops) = (random.between(0, 3), random.between(0, 20), random.between(0, 10));
         let renames = random.chance(20);
         let times = format!("appears: {appears}s, boots: {boots}s, stops: {stops}s");
-        line(text, format_args!("  {name}: {{{times}, renames: {renames}{}}}", mistakes.provider()));
+        line(
+            text,
+            format_args!(
+                "  {name}: {{{times}, renames: {renames}{}{}}}",
+                features.provider(),
+                mistakes.provider()
+            ),
+        );
     }
     text.push_str("workloads:\n");
     let mut facts = Facts { providers, pools: Vec::new() };
