@@ -3,6 +3,7 @@
 //! could run, no disruption budget was ever broken, no pool was ever over its bound.
 
 mod actions;
+mod admission;
 mod adoption;
 mod chart;
 mod choice;
@@ -11,6 +12,7 @@ mod demand;
 mod deploy;
 mod distance;
 mod down;
+mod drains;
 mod external;
 mod eye;
 mod faults;
