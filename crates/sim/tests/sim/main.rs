@@ -17,6 +17,7 @@ mod moves;
 mod pairs;
 mod predictions;
 mod recorded;
+mod renewal_pace;
 mod repair;
 mod reports;
 mod requirements;

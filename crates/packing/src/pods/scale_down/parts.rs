@@ -15,7 +15,7 @@ use ostler_model::{EndCause, Timestamp};
 #[derive(Clone, Default)]
 pub(super) struct Part {
     /// A drain has been ordered or cancelled, and the cluster does not show it yet.
-    is_settling: bool,
+    pub(super) is_settling: bool,
     /// A machine is coming for pods with a spread, which can change where all of them fit.
     awaits_a_domain: bool,
     /// An evicted pod would wait in the scheduler's queue, which all parts share.

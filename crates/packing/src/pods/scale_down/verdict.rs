@@ -223,8 +223,12 @@ impl<'a> Review<'a> {
         if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
             return Some(Keep::ReplacementComing);
         }
-        if standing.blocker.is_some() || standing.due.is_some() {
+        if standing.blocker.is_some() {
             return standing.blocker.clone();
+        }
+        if standing.due.is_some() {
+            // Of the nodes that are renewed together, one may have a place for its pods only once another is leaving.
+            return (record.is_being_replaced() && part.is_settling).then_some(Keep::AwaitsTurn { cause });
         }
 
         // A replaced machine had waited before its replacement was launched, and that is the node which was just added.

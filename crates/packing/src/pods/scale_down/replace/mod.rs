@@ -168,12 +168,12 @@ impl Search<'_, '_> {
                 search: Some(Millis(0)),
                 ..Terms::default()
             };
-            self.possible(&[machine], terms).filter(|offer| is_sound(self.sim, offer))
+            self.possible(machine, terms).filter(|offer| is_sound(self.sim, offer))
         })
     }
 
-    fn possible(&mut self, old: &[MachineIx], terms: Terms) -> Option<Offer> {
-        let offer = self.market.offer(self.sim, old, terms, |_| true, None)?;
+    fn possible(&mut self, machine: MachineIx, terms: Terms) -> Option<Offer> {
+        let offer = self.market.offer(self.sim, &[machine], terms, |_| true, None)?;
         self.market
             .stuck(self.sim, self.review, &offer, [score::scheduler as Score])
             .is_none()

@@ -2,7 +2,9 @@
 
 use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, preferred};
 use crate::fleet::MachineIx;
+use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::Keep;
+use crate::pods::scale_down::change::Stuck;
 use crate::pods::scale_down::market::{Offer, Terms};
 use crate::pods::scale_down::verdict::Verdict;
 use alloc::vec::Vec;
@@ -56,10 +58,26 @@ impl Search<'_, '_> {
         while batch.len() > 1 {
             let terms = Terms { search: Some(Millis(0)), ..preferred(self.sim, &batch) };
             let ways = [terms, Terms { uniform: true, ..terms }];
-            if let Some(offer) = ways.into_iter().find_map(|terms| self.possible(&batch, terms)) {
+            let offers: Vec<Offer> =
+                ways.into_iter().filter_map(|terms| self.with_enough_room(&batch, terms)).collect();
+            if let Some(offer) = offers.into_iter().min_by_key(|offer| offer.change.rise(self.sim)) {
                 return Some(offer);
             }
             batch.truncate(batch.len() * 2 / 3);
+        }
+        None
+    }
+
+    /// The scheduler packs less tightly than the search, so a machine is added wherever a pod would be stuck.
+    fn with_enough_room(&mut self, old: &[MachineIx], terms: Terms) -> Option<Offer> {
+        let mut offer = self.market.offer(self.sim, old, terms, |_| true, None)?;
+        for _ in 0..=old.len().div_ceil(2) {
+            let stuck = self.market.stuck(self.sim, self.review, &offer, [score::scheduler as Score]);
+            let Some(stuck) = stuck else { return Some(offer) };
+            let (machine, Stuck::Pod(pod)) = stuck else { return None };
+
+            let spec = self.sim.problem.cluster.pods[pod as usize].spec;
+            offer = self.market.enlarged(self.sim, &offer, machine, spec)?;
         }
         None
     }
@@ -76,6 +94,6 @@ impl Search<'_, '_> {
             Terms { vanish: true, ..terms },
             Terms { old_first, ..terms },
         ];
-        ways.into_iter().find_map(|terms| self.possible(&[machine], terms))
+        ways.into_iter().find_map(|terms| self.possible(machine, terms))
     }
 }

@@ -3,6 +3,7 @@
 use super::Search;
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::bound::BoundPod;
+use crate::pods::scale_down::spread;
 use crate::pods::scale_down::verdict::{Review, Verdict};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeSet;
@@ -52,7 +53,11 @@ fn only_waits_for_pods_to_stop(sim: &Simulation<'_>, machine: MachineIx) -> bool
             pod.whole(problem).waits_for_the_end_of(spec(pod), other.whole(problem), spec(other))
         })
     };
-    sim.machine(machine).stage == Stage::Draining && sim.movable(machine).all(is_held_up)
+    // Until the node is gone it is an empty domain, which can keep the successors of such pods pending.
+    let has_host_spread = || sim.pods[machine].iter().any(|pod| spread::is_over_hosts(sim, pod.spec));
+    sim.machine(machine).stage == Stage::Draining
+        && sim.movable(machine).all(is_held_up)
+        && !has_host_spread()
 }
 
 impl Search<'_, '_> {
