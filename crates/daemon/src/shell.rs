@@ -193,6 +193,7 @@ impl Shell {
     /// Takes over a changed configuration, or says why not: in the log once, and in the status for as long as it
     /// is so.
     fn reconfigure(&mut self, reloaded: Result<Configuration, String>) {
+        let before = self.connections.workloads();
         let refused = reloaded.and_then(|new| {
             if let Some(old) = self.connections.config() {
                 let machines = |workload: &_, pool: &_| self.machines(workload, pool);
@@ -203,6 +204,10 @@ impl Shell {
         match &refused {
             Ok(()) => {
                 tracing::info!("configuration reloaded");
+                // A client that was replaced lives on until its last call has ended, and would hear of no veto.
+                for (_, connected) in before {
+                    connected.workload.permit_drains(BTreeMap::new());
+                }
                 self.configured();
             }
             Err(why) => {
