@@ -4,9 +4,30 @@ use super::make::{Deployment, Pool};
 use super::watch::Seen;
 use super::world::{PATIENCE, World};
 use ostler_testkit::kube::wait_until;
-use serde_json::json;
+use serde_json::{Value, json};
 
 const MIRROR: &str = "mirror.example/none";
+
+/// Applies a `Mutating` or `Validating` policy to the updates of a resource in the scenario's namespace.
+pub(super) async fn apply_policy(world: &mut World, kind: &str, resource: &str, mut policy: Value) {
+    let name = world.namespace.clone();
+    policy["matchConstraints"] = json!({
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": name}},
+        "resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": [resource]}],
+    });
+    let mut binding = json!({"policyName": name});
+    if kind == "Validating" {
+        binding["validationActions"] = json!(["Deny"]);
+    }
+
+    for (part, spec) in [("AdmissionPolicy", policy), ("AdmissionPolicyBinding", binding)] {
+        let object = json!({
+            "apiVersion": "admissionregistration.k8s.io/v1", "kind": format!("{kind}{part}"),
+            "metadata": {"name": name}, "spec": spec,
+        });
+        world.apply(object).await;
+    }
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deletion_cost_never_changes_an_image() {
@@ -18,22 +39,10 @@ async fn a_deletion_cost_never_changes_an_image() {
 
     let patch = format!("[JSONPatch{{op: 'replace', path: '/spec/containers/0/image', value: '{MIRROR}'}}]");
     let policy = json!({
-        "matchConstraints": {
-            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": world.namespace}},
-            "resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["pods"]}],
-        },
         "reinvocationPolicy": "Never",
         "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
     });
-    for (kind, spec) in [
-        ("MutatingAdmissionPolicy", policy),
-        ("MutatingAdmissionPolicyBinding", json!({"policyName": "mirror"})),
-    ] {
-        let version = "admissionregistration.k8s.io/v1";
-        world
-            .apply(json!({"apiVersion": version, "kind": kind, "metadata": {"name": "mirror"}, "spec": spec}))
-            .await;
-    }
+    apply_policy(&mut world, "Mutating", "pods", policy).await;
     let is_in_force = async || {
         let write =
             ["annotate", "pods", "--all", "a=b", "--dry-run=server", "--output=json", "-n", &world.namespace];

@@ -1,18 +1,19 @@
 //! Runs the files of `scenarios/drains` on the control plane. Each must have the same evictions and the same end as in the
 //! simulator. An event follows as soon as the one before it has had its effect, so a slow host changes nothing.
 
+use super::admission::apply_policy;
 use super::make::{Deployment, Pool, budget};
 use super::watch::{Seen, is_marked, node_of};
-use super::world::World;
+use super::world::{PATIENCE, World};
 use kube::ResourceExt;
 use ostler_e2e::ostler_binary;
+use ostler_testkit::kube::wait_until;
 use ostler_testkit::project;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
-const EVICTIONS: &str = r#"ostler_evictions_total{workload="prod",outcome="accepted"}"#;
 /// No eviction may be sent later than this after Ostler has seen a veto.
 const VETO_WITHIN: Duration = Duration::from_secs(2);
 
@@ -21,6 +22,8 @@ struct Run {
     config: Value,
     /// The ReplicaSets and Jobs, by app.
     apps: BTreeMap<String, Value>,
+    /// The evictions of earlier scenarios.
+    earlier: u64,
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -46,7 +49,7 @@ async fn drains_end_as_in_the_simulator() {
             }
         }
 
-        let evictions = simulated["score"]["evictions"].as_f64().expect("a number");
+        let evictions = simulated["score"]["evictions"].as_u64().expect("a number");
         run.expect_end(evictions, &scenario["expect"]["machines"]["general"]).await;
     }
 }
@@ -63,7 +66,7 @@ impl Run {
         config["api"]["admin_token_file"] = json!(world.ostler.path("admin-token"));
         world.ostler.configure(config.clone());
         world.start();
-        Self { world, config, apps: BTreeMap::new() }
+        Self { earlier: evictions(&world), world, config, apps: BTreeMap::new() }
     }
 
     async fn change_app(&mut self, event: &Value) {
@@ -76,6 +79,10 @@ impl Run {
                 self.world.see(|seen| json!(node_of(seen.app(app)[0])));
         }
 
+        if event["stuck"] == true {
+            keep_pods_from_ending(&mut self.world).await;
+        }
+
         // The budget comes first, so that the pod is never without it.
         if let Some(least) = event["min_available"].as_u64() {
             self.world.apply(budget(app, least as u32)).await;
@@ -83,7 +90,9 @@ impl Run {
         self.world.apply(object.clone()).await;
         self.world.until(app, |seen| event["replicas"] == seen.running(app)).await;
         if event["replicas"] == 0 {
-            self.world.ostler.until_metric(EVICTIONS, 1.0..).await;
+            let has_begun =
+                async || if evictions(&self.world) > self.earlier { Ok(()) } else { Err(String::new()) };
+            wait_until("the first eviction", PATIENCE, has_begun).await;
         }
     }
 
@@ -125,11 +134,11 @@ impl Run {
         assert!(output.status.success(), "{output:?}");
     }
 
-    async fn expect_end(mut self, evictions: f64, nodes: &Value) {
+    async fn expect_end(mut self, simulated: u64, nodes: &Value) {
         let has_ended = |seen: &Seen| *nodes == seen.nodes.len() && !seen.nodes.values().any(is_marked);
         self.world.until("the drain has ended", has_ended).await;
         self.world.throughout(Duration::from_secs(3), "no other begins", has_ended).await;
-        self.world.ostler.until_metric(EVICTIONS, evictions..=evictions).await;
+        assert_eq!(evictions(&self.world) - self.earlier, simulated, "{}", self.world.report());
 
         // The finalizers of stuck pods would keep the namespace.
         self.world.kill();
@@ -145,6 +154,24 @@ impl Run {
             ]);
         }
     }
+}
+
+/// The evictions that the API server has accepted, by its own count.
+fn evictions(world: &World) -> u64 {
+    let output = world.lab.kubectl(&["get", "--raw", "/metrics"]);
+    assert!(output.status.success(), "{output:?}");
+    let metrics = String::from_utf8_lossy(&output.stdout);
+    let accepted = metrics.lines().filter(|line| line.starts_with(r#"apiserver_request_total{code="201""#));
+    let counts = accepted
+        .filter(|line| line.contains(r#"subresource="eviction""#))
+        .filter_map(|line| line.rsplit(' ').next());
+    counts.map(|count| count.parse::<u64>().expect("a count")).sum()
+}
+
+/// The simulated kubelet reports the end of a pod with a finalizer before it deletes the pod. This refuses that report.
+async fn keep_pods_from_ending(world: &mut World) {
+    let rule = json!({"validations": [{"expression": "object.status.phase != 'Failed'"}]});
+    apply_policy(world, "Validating", "pods/status", rule).await;
 }
 
 /// A ReplicaSet leaves its running pods alone when its template changes, as the event `pods` does.

@@ -57,8 +57,8 @@ async fn a_node_that_cannot_be_given_back_is_tried_less_and_less_often() {
     patch_the_node(&world, &json!({"metadata": {"annotations": annotations}, "spec": {"taints": taints}}));
     let log = world.ostler.path("log");
     let refusals = || std::fs::read_to_string(&log).unwrap_or_default().matches(REFUSED).count();
-    world.until("the third attempt", |_| refusals() >= 3).await;
-    assert!(marked_at.elapsed() >= Duration::from_secs(5 + 10), "{}", world.ostler.last_words());
+    world.until("the fifth attempt", |_| refusals() >= 5).await;
+    assert!(marked_at.elapsed() >= Duration::from_secs(1 + 2 + 4 + 8), "{}", world.ostler.last_words());
 
     let annotations = json!({"ostler.dev/evict-until": null});
     patch_the_node(&world, &json!({"metadata": {"annotations": annotations}, "spec": {"taints": null}}));

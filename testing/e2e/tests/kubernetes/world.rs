@@ -333,6 +333,8 @@ fn is_namespaced(kind: &str) -> bool {
         kind,
         "Node"
             | "PriorityClass"
+            | "ValidatingAdmissionPolicy"
+            | "ValidatingAdmissionPolicyBinding"
             | "MutatingAdmissionPolicy"
             | "MutatingAdmissionPolicyBinding"
             | "PersistentVolume"
