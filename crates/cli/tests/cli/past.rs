@@ -44,17 +44,17 @@ fn an_hour_side_by_side_with_another_file() {
     configure(&world, "four.yaml", &pool("price: 0.2, min: 4"));
 
     world.check("savings --from recorded --prices prices.txt --compare four.yaml", expect![[r#"
-        In 1 h, the nodes cost 1.20; with Ostler 0.6001 (50% less)
+        In 1 h, the nodes cost 1.20; with Ostler 0.6030 (50% less)
         Nodes without a price, left out of the comparison: 1
         Pods that ran on nodes that are left out, left out with them: 1
         No node came for waiting work, so a new one is assumed to take 1 min
 
           SETTINGS   COST    CHANGE    NODE-HOURS  LAUNCHES  EVICTIONS  WAIT (MEAN)  WAIT (95 %)  WAIT (MAX)  UNSERVED
           Actual     1.20    -         6.00        0         0          0.0 s        0.0 s        0.0 s       0
-          Ostler     0.6001  50% less  3.00        0         4          0.0 s        0.0 s        0.0 s       0
-          four.yaml  0.9001  25% less  4.50        0         2          0.0 s        0.0 s        0.0 s       0
+          Ostler     0.6030  50% less  3.01        0         4          0.0 s        0.0 s        0.0 s       0
+          four.yaml  0.9015  25% less  4.51        0         2          0.0 s        0.0 s        0.0 s       0
 
-        The saving of 0.5999 comes from idle nodes (0), tighter packing (0.5999) and other types (0).
+        The saving of 0.5970 comes from idle nodes (-0.0022), tighter packing (0.5992) and other types (0).
         Tied up by the wait before a removal: up to 0.2250. To free it, lower `scale_down.unneeded` or `scale_down.empty`.
 
         Recorded from 21 September 2026, 14:13 to 21 September 2026, 15:13 (UTC).
@@ -188,10 +188,10 @@ fn a_job_keeps_its_run_time_but_not_its_wait() {
     recorder.see(600, cluster.state()).see(900, idle.clone()).see(1200, idle);
     recorder.finish();
 
-    // The node goes a minute after the Job's five.
+    // The drain begins a minute after the Job's five, and waits 12 seconds for the scheduler and load balancers.
     let result = json(&world, "savings --from recorded --prices prices.txt");
     let seconds = result["rows"][0]["node_hours"].as_f64().unwrap() * 3600.0;
-    assert!((355.0..370.0).contains(&seconds), "{seconds}");
+    assert!((367.0..382.0).contains(&seconds), "{seconds}");
     assert_eq!([&result["actual"]["wait_max"], &result["rows"][0]["wait_max"]], [600_000, 0]);
 }
 
@@ -331,8 +331,8 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
 
     world.check("savings --from recorded --prices prices.txt", expect![[r#"
         In 30 min, the nodes cost 0.3000; with Ostler 0.3000 (the same)
-        Also without minimum sizes: 0.2001 (33% less)
-        Also with nodes for the work that waited: 0.2967, but more work would have run (132% of the requested memory)
+        Also without minimum sizes: 0.2015 (33% less)
+        Also with nodes for the work that waited: 0.2982, but more work would have run (132% of the requested memory)
         Pods that waited for longer than a launch takes, and wait on both sides: 1
         No node came for waiting work, so a new one is assumed to take 1 min
 
