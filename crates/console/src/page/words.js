@@ -52,7 +52,7 @@ const english = {
   emptyLog: "The log is empty.", noLog: "Ostler has no log of this machine. Its provider may have one.",
   noActions: "Actions are off. Set api.admin_token_file to turn them on.", errors: {}, failed: (detail) => detail,
   actions: {
-    pause: ["Pause scaling", "Ostler launches and removes no nodes until you resume. Launches and drains in progress finish."],
+    pause: ["Pause scaling", "Ostler launches and removes no nodes until you resume. Drains of Kubernetes nodes stop. Launches and Ray drains in progress finish."],
     resume: ["Resume scaling", "Ostler launches and removes nodes again."],
     drain: ["Drain", "The node takes no new work and is terminated once it is empty. Pods are evicted; Ray tasks may finish. You cannot undo this."],
     protect: ["Protect", "Ostler does not scale this node down until you remove the protection."],
