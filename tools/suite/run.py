@@ -4,7 +4,6 @@
 import argparse
 import asyncio
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -78,8 +77,8 @@ def main() -> int:
         print(f"Note: {no_sandbox}\nOnly the tests that are safe without them will run.\n")
 
     began = time.monotonic()
-    shutil.rmtree(LOGS, ignore_errors=True)
-    LOGS.mkdir(parents=True)
+    # The logs of other parts stay, because another run may still need them.
+    LOGS.mkdir(parents=True, exist_ok=True)
     print(f"Running {', '.join(parts)}. The logs are in {LOGS}", flush=True)
     if not OSTLER.exists():
         print("The first build takes about a quarter of an hour on two cores.", flush=True)
