@@ -4,7 +4,7 @@
 //! 1. The caller taints the node and waits for the scheduler to see that. Unless a pod has an [objection](Settings::objection),
 //!    it writes the [`Marks`].
 //! 2. [`Evictor::step`] says which pods to evict, what to write on the node, and when to give up.
-//! 3. [`survey`] says when the node is empty, and [`Farewell`] for how much longer its machine is kept.
+//! 3. [`survey()`] says when the node is empty, and [`Farewell`] for how much longer its machine is kept.
 #![no_std]
 
 extern crate alloc;
