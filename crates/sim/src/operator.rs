@@ -32,7 +32,7 @@ impl Simulation {
         action.into_iter().for_each(|action| self.send(workload, action));
     }
 
-    /// The oldest node of the pool. Whoever protects a node is most likely to mean one that is being drained.
+    /// The oldest node of the pool. An action that can stop a drain prefers a draining node, so that vetoes are tested.
     fn target(&self, workload: &WorkloadId, order: &Operate) -> Option<Instance> {
         let site = self.world.sites.get(workload)?;
         let offerings = self.world.offerings(workload, &order.pool, &Labels::default());

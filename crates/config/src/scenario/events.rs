@@ -271,7 +271,7 @@ settings! {
     struct Strays("event: strays") {
         /// When.
         when: When = flat;
-        /// The provider.
+        /// The provider whose machines are affected.
         provider: Option<String> = ("all of them");
         /// For how long.
         lasts: Millis = "1min";
