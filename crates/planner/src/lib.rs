@@ -36,6 +36,7 @@ mod supply;
 mod target_status;
 mod veto;
 mod worker_stays;
+mod zones;
 
 pub use action::{Action, Overrides};
 pub use demand_key::DemandKey;
@@ -59,3 +60,4 @@ pub use snapshot::Snapshot;
 pub use supply::health::{Losses, Refusal, Shortage};
 pub use target_status::{Listings, TargetStatus};
 pub use veto::ActiveDrain;
+pub use zones::known_zones;

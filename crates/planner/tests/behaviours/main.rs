@@ -35,5 +35,6 @@ mod standing;
 mod surprises;
 mod targets;
 mod waste;
+mod zones;
 
 use scenario::{acts, asks, check, check_both, impossible, launched, rounds, then, warnings};

@@ -19,7 +19,7 @@ const ZONES: &str = "
 const EBS: &str = "topology.ebs.csi.aws.com/zone";
 
 /// The pool of each new machine.
-fn bought(plan: &Plan) -> Vec<&str> {
+pub(crate) fn bought(plan: &Plan) -> Vec<&str> {
     plan.steps.iter().filter(|step| step.event.is_none()).map(|step| step.pool.as_str()).collect()
 }
 
@@ -29,7 +29,7 @@ fn nodes_with(key: &str, operator: NodeOperator, values: &[&str]) -> Option<Node
     Some(NodeSelector(vec![NodeSelectorTerm { requirements }]))
 }
 
-fn add_disk(snapshot: &mut Snapshot, key: &str, value: &str) {
+pub(crate) fn add_disk(snapshot: &mut Snapshot, key: &str, value: &str) {
     let nodes = nodes_with(key, NodeOperator::In, &[value]);
     let disk = VolumeNeed::Bound { volume: "data".into(), driver: "".into(), nodes, exclusive: false };
     cluster(snapshot).specs[0].volumes.push(disk);
@@ -77,6 +77,25 @@ fn a_pod_that_avoids_a_label_of_the_provider_gets_no_node() {
         cluster(snapshot).specs[0].node_affinity = nodes_with(NODE_POOL, NodeOperator::DoesNotExist, &[]);
     });
     assert!(bought(&plan).is_empty() && plan.report.unplaced.len() == 1, "{plan:?}");
+}
+
+#[test]
+fn older_nodes_do_not_hide_that_the_provider_leaves_a_label_empty() {
+    let world =
+        "policy kubernetes\npool a cpu=4 pods=110\ninst i1 a running\npod new cpu=3\npod old cpu=4 on=n-i1";
+    let launches = |selects: bool| {
+        let plan = changed(world, |snapshot| {
+            for offering in &mut snapshot.offerings {
+                offering.node.get_or_insert_default().provider_labels.insert(NODE_POOL.into(), "".into());
+            }
+            cluster(snapshot).nodes[0].labels.insert(NODE_POOL.into(), "default".into());
+            if selects {
+                cluster(snapshot).specs[0].node_selector.insert(NODE_POOL.into(), "default".into());
+            }
+        });
+        bought(&plan).len()
+    };
+    assert_eq!([true, false].map(launches), [0, 1]);
 }
 
 #[test]

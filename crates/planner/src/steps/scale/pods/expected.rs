@@ -1,5 +1,7 @@
 //! What the next node of an offering will be like: as declared, corrected by its own nodes or by those of its pool.
 
+mod zone;
+
 use super::not_taken;
 use crate::draft::Draft;
 use crate::memory::Learned;
@@ -8,8 +10,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::kube::{KubeNode, Taint, ZoneLabels, node_labels};
-use ostler_model::{Labels, NodeId, Offering, OfferingId, Resources};
+use ostler_model::kube::{KubeNode, Taint, ZONE, ZoneLabels, is_zone_label, node_labels};
+use ostler_model::{Labels, NodeId, Offering, OfferingId, PoolName, Resources};
 
 /// How a new node will differ from what its offering declares. The default is no difference.
 #[derive(Clone, Default)]
@@ -17,6 +19,8 @@ pub(super) struct Expected {
     allocatable: Resources,
     /// The labels of the offering's own nodes, if it has had any.
     labels: Option<Labels>,
+    /// A guess, where the provider chooses the zone.
+    zone: Option<Arc<str>>,
     taints: Vec<Taint>,
     lacks: BTreeSet<Arc<str>>,
     attach_limits: BTreeMap<Arc<str>, u32>,
@@ -29,6 +33,9 @@ pub(super) struct Observations<'a> {
     pub(super) sizes: Samples<'a, Resources>,
     all: Samples<'a, &'a Learned>,
     settled: Samples<'a, &'a Learned>,
+    /// The pools with `requirements` that can be asked for a zone.
+    zonal_pools: BTreeSet<&'a PoolName>,
+    guessed_zones: BTreeMap<OfferingId, Arc<str>>,
 }
 
 impl<'a> Observations<'a> {
@@ -38,12 +45,19 @@ impl<'a> Observations<'a> {
             .filter_map(|(id, one)| draft.offering(id).map(|offering| (offering, one)))
             .collect();
         seen.sort_by_key(|(_, one)| Reverse(one.newest));
-        Self {
+        let from_catalogue = draft.snapshot.offerings.iter().filter(|one| one.is_from_catalogue());
+        let zonal = from_catalogue.filter(|one| one.labels.contains_key(ZONE));
+
+        let mut observations = Self {
             learned,
             sizes: Samples::new(seen.iter().map(|&(offering, one)| (offering, one.allocatable.clone()))),
             all: Samples::new(seen.iter().copied()),
             settled: Samples::new(seen.iter().copied().filter(|(_, one)| !one.is_unsettled)),
-        }
+            zonal_pools: zonal.map(|one| &one.pool.name).collect(),
+            guessed_zones: BTreeMap::new(),
+        };
+        observations.guessed_zones = zone::guesses(draft, &observations);
+        observations
     }
 
     pub(super) fn expected_of(&self, offering: &Offering) -> Expected {
@@ -65,12 +79,31 @@ impl<'a> Observations<'a> {
         Expected {
             allocatable: own
                 .map_or_else(|| self.sizes.expected_amounts(offering), |own| own.allocatable.clone()),
-            labels: own.map(|own| own.labels.clone()),
+            labels: own.map(|own| self.recurring_labels(offering, own)),
+            zone: self.guessed_zones.get(&offering.id).cloned(),
             taints,
             lacks,
             attach_limits,
             features,
         }
+    }
+
+    /// The labels of the offering's nodes that the next one will have too.
+    fn recurring_labels(&self, offering: &Offering, own: &Learned) -> Labels {
+        let mut labels = own.labels.clone();
+
+        // A label that the provider leaves empty may have a value on nodes that are older, or were adopted.
+        for (key, value) in offering.node.iter().flat_map(|node| &node.provider_labels) {
+            if value.is_empty() && !offering.labels.contains_key(key) {
+                labels.remove(key);
+            }
+        }
+
+        // These nodes share a zone only by chance. A pod that needs it must get an offering that asks for it.
+        if !offering.labels.contains_key(ZONE) && self.zonal_pools.contains(&offering.pool.name) {
+            labels.retain(|key, _| !is_zone_label(key));
+        }
+        labels
     }
 
     /// The undeclared taints and the missing labels on which the offering's relatives agree.
@@ -136,6 +169,11 @@ impl Expected {
             {
                 labels.entry(key.clone()).or_insert_with(|| value.clone());
             }
+        }
+
+        if let Some(zone) = &self.zone {
+            labels.retain(|key, _| !is_zone_label(key));
+            labels.insert(ZONE.into(), zone.clone());
         }
 
         // A storage driver labels a node only some time after it is ready, so its label counts until settled nodes
