@@ -1,7 +1,7 @@
 //! One Auto Scaling group as a pool. Its instance types are corrected by EKS, then by its tags, and then by its nodes.
 
 use super::settings::{Reader, percent, set, time};
-use ostler_catalogue::{Capacity, Catalogue, Label, MachineType, Shape, ec2_type};
+use ostler_catalogue::{Capacity, Catalogue, DISK, Kubelet, Label, MachineType, Shape, ec2_type};
 use ostler_kube_client::convert::{number, quantity, taint_text, text};
 use ostler_kube_client::taint;
 use ostler_model::kube::{ARCH, NEURON_CORE, OS, POD_ENI, ZONE};
@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const TEMPLATE: &str = "k8s.io/cluster-autoscaler/node-template/";
 const GPU_THRESHOLD: &str = "scaledowngpuutilizationthreshold";
+/// The kernel keeps at least the rest of a machine's memory for itself.
+const USABLE_MEMORY: f64 = 0.98;
 /// The tags below `autoscaling-options/`, and their settings.
 const OPTIONS: [(&str, &str, Reader); 4] = [
     ("scaledownutilizationthreshold", "scale_down.utilization_threshold", percent),
@@ -94,12 +96,8 @@ impl<'a> Source<'a> {
 
     /// The group may launch any of its types, so the smallest amount of each resource counts.
     fn resources(&mut self, types: &[MachineType]) -> Map<String, Value> {
-        let of_type = |machine: &MachineType| {
-            let offered = machine.offers(&Shape::usual_node());
-            let certain = offered.iter().filter(|(name, _)| ![POD_ENI, NEURON_CORE].contains(&&***name));
-            certain.map(|(name, amount)| (name.to_string(), amount.to_f64())).collect()
-        };
-        let mut amounts = smallest(types.iter().map(of_type));
+        let disk = self.managed.disk_size.max(self.hardware.largest_volume);
+        let mut amounts = smallest(types.iter().map(|machine| upper_estimate(machine, disk)));
 
         for (name, value) in self.tags("resources/") {
             match quantity(&name, &value) {
@@ -125,6 +123,8 @@ impl<'a> Source<'a> {
                 self.note(&format!("{name} is left out, because not all of its nodes offer it"))
             });
             amounts = real;
+        } else if !types.is_empty() {
+            self.note("it has no node, so its `resources` are estimates. Ostler learns the real ones from its first node");
         }
 
         if !amounts.contains_key("cpu") {
@@ -171,7 +171,7 @@ impl<'a> Source<'a> {
         );
 
         if !labels.contains_key(ZONE) {
-            self.note("AWS chooses among its zones, so it may not grow for a pod that needs one zone. Use a group for each zone");
+            self.note("AWS chooses among its zones, so a pod that needs one zone may take several launches. Use a group for each zone");
         }
         labels
     }
@@ -232,6 +232,22 @@ impl<'a> Source<'a> {
             self.note(&format!("the tag {TEMPLATE}{key} is left out, because Ostler does not know it"));
         }
     }
+}
+
+/// The most that a node of this type may offer. The first node corrects too high an estimate, but too low a one
+/// prevents its launch.
+fn upper_estimate(machine: &MachineType, disk_gibibytes: Option<u32>) -> BTreeMap<String, f64> {
+    let offered = machine.offers(&Shape::usual_node());
+    let certain = offered.iter().filter(|(name, _)| ![POD_ENI, NEURON_CORE].contains(&&***name));
+    let mut amounts: BTreeMap<_, _> =
+        certain.map(|(name, amount)| (name.to_string(), amount.to_f64())).collect();
+
+    amounts.insert("memory".to_owned(), machine.memory as f64 * USABLE_MEMORY);
+
+    // A small volume may be there in addition to the image's own.
+    let disk = Kubelet::default().usable_disk(u64::from(disk_gibibytes.unwrap_or(0)) << 30);
+    amounts.insert(DISK.to_owned(), offered.get(DISK).to_f64().max(disk as f64));
+    amounts
 }
 
 /// The resources that all have, each with its smallest amount.

@@ -5,7 +5,7 @@ use super::managed::NodeGroup;
 use crate::AwsConfig;
 use crate::api::{AUTO_SCALING, Api, EC2, EKS, Parameters};
 use crate::login::Sources;
-use crate::map::Page;
+use crate::map::{Page, Set};
 use ostler_model::Access;
 use ostler_provider::ProviderError;
 use serde::Deserialize;
@@ -42,6 +42,25 @@ pub struct Group {
 pub struct Hardware {
     pub instance_types: Vec<String>,
     pub is_spot: bool,
+    /// In GiB, if a size is set.
+    pub largest_volume: Option<u32>,
+}
+
+/// A block device mapping, as EC2 or Auto Scaling writes it.
+#[derive(Deserialize)]
+pub(super) struct Device {
+    #[serde(alias = "Ebs")]
+    ebs: Option<Volume>,
+}
+
+#[derive(Deserialize)]
+struct Volume {
+    #[serde(default, rename = "volumeSize", alias = "VolumeSize")]
+    size: String,
+}
+
+pub(super) fn largest_volume(devices: &[Device]) -> Option<u32> {
+    devices.iter().filter_map(|device| device.ebs.as_ref()?.size.parse().ok()).max()
 }
 
 #[derive(Deserialize)]
@@ -55,6 +74,8 @@ struct Version {
 struct Data {
     instance_type: Option<String>,
     instance_market_options: Option<IgnoredAny>,
+    #[serde(default)]
+    block_device_mapping_set: Set<Device>,
 }
 
 /// All methods fail if AWS refuses a call or does not answer.
@@ -106,15 +127,17 @@ impl Account {
     pub async fn hardware(&self, group: &Group) -> Result<Hardware, ProviderError> {
         let described = &group.description;
         let mixed = described.mixed_hardware();
-        if !mixed.instance_types.is_empty() {
-            return Ok(mixed);
-        }
-
-        match (described.specification(), &described.launch_configuration_name) {
+        let of_template = match (described.specification(), &described.launch_configuration_name) {
             (Some(template), _) => self.of_launch_template(template).await,
             (None, Some(name)) => self.scaling.of_launch_configuration(name).await,
-            (None, None) => Ok(mixed),
+            (None, None) => return Ok(mixed),
+        };
+        if mixed.instance_types.is_empty() {
+            return of_template;
         }
+
+        // The template adds only the disk here, so the group can be converted without it.
+        Ok(Hardware { largest_volume: of_template.unwrap_or_default().largest_volume, ..mixed })
     }
 
     pub async fn protect_new_instances(&self, group: &Group, is_on: bool) -> Result<(), ProviderError> {
@@ -141,6 +164,7 @@ impl Account {
         let hardware = |Version { launch_template_data: data }| Hardware {
             instance_types: Vec::from_iter(data.instance_type),
             is_spot: data.instance_market_options.is_some(),
+            largest_volume: largest_volume(&data.block_device_mapping_set.item),
         };
         Ok(page.items.item.into_iter().next().map(hardware).unwrap_or_default())
     }

@@ -1,6 +1,6 @@
 //! The calls of Auto Scaling, and what they answer.
 
-use super::account::Hardware;
+use super::account::{Device, Hardware, largest_volume};
 use super::managed::Update;
 use crate::api::{Api, Parameters};
 use crate::map::time;
@@ -91,6 +91,7 @@ struct LaunchConfiguration {
     instance_type: String,
     #[serde(default)]
     spot_price: String,
+    block_device_mappings: Option<Members<Device>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -225,6 +226,7 @@ impl Description {
         Hardware {
             instance_types: self.overrides().iter().filter_map(|one| one.instance_type.clone()).collect(),
             is_spot: distribution.is_some_and(|one| one.on_demand_percentage_above_base_capacity == "0"),
+            largest_volume: None,
         }
     }
 
@@ -327,6 +329,7 @@ impl AutoScaling {
         let hardware = |one: LaunchConfiguration| Hardware {
             instance_types: vec![one.instance_type],
             is_spot: !one.spot_price.is_empty(),
+            largest_volume: one.block_device_mappings.and_then(|all| largest_volume(&all.member)),
         };
         Ok(answer.result.list.member.into_iter().next().map(hardware).unwrap_or_default())
     }

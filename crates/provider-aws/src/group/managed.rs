@@ -15,6 +15,8 @@ pub struct NodeGroup {
     pub capacity_type: Option<String>,
     pub ami_type: Option<String>,
     pub instance_types: Option<Vec<String>>,
+    /// In GiB. A node group with a launch template of its own has none.
+    pub disk_size: Option<u32>,
     pub labels: Option<BTreeMap<String, String>>,
     /// Their effects are written as in `NO_SCHEDULE`.
     pub taints: Option<Vec<Value>>,

@@ -17,6 +17,10 @@ def template(tags):
     return {TEMPLATE + key: value for key, value in tags.items()}
 
 
+def volumes(gibibytes):
+    return [{"DeviceName": "/dev/xvda", "Ebs": {"VolumeSize": gibibytes}}]
+
+
 class Clusters:
     def __init__(self, ec2, scaling, image, subnets):
         self.ec2, self.scaling, self.image, self.subnets = ec2, scaling, image, subnets
@@ -34,11 +38,11 @@ class Clusters:
         tags = discovered("eksctl") | template(spot) | {"alpha.eksctl.io/nodegroup-name": "spot"}
         self.group("eksctl-shop-nodegroup-spot-NodeGroup-1A2B3C", ["m5.xlarge", "c5.xlarge"], tags, zones=3)
 
-        self.managed("terraform", "arm-2026", ["m7g.large"], capacity_type="SPOT")
+        self.managed("terraform", "arm-2026", ["m7g.large"], capacity_type="SPOT", disk_size=80)
         self.managed("terraform", "system-2026", ["m6i.large"], tags=template({"resources/example.com/seat": "2"}))
 
         self.scaling.create_launch_configuration(
-            LaunchConfigurationName="old", ImageId=self.image, InstanceType="r5.large"
+            LaunchConfigurationName="old", ImageId=self.image, InstanceType="r5.large", BlockDeviceMappings=volumes(50)
         )
         self.scaling.create_auto_scaling_group(
             AutoScalingGroupName="workers",
@@ -54,14 +58,14 @@ class Clusters:
             "taint/broken": "yes",
             "taint/node.cilium.io/agent-not-ready": "true:NoExecute",
         }
-        self.group("batch", ["g4dn.xlarge"], {"team": "ml"} | template(odd))
+        self.group("batch", ["g4dn.xlarge"], {"team": "ml"} | template(odd), disk=200)
         self.group("other-team", ["m5.large"], {"team": "web"})
 
         for instance in ec2_backends[DEFAULT_ACCOUNT_ID][REGION].all_instances():
             instance.launch_time = instance.launch_time.replace(year=2024)
 
-    def group(self, name, types, tags, size=0, zones=1):
-        data = {"ImageId": self.image, "InstanceType": types[0]}
+    def group(self, name, types, tags, size=0, zones=1, disk=20):
+        data = {"ImageId": self.image, "InstanceType": types[0], "BlockDeviceMappings": volumes(disk)}
         self.ec2.create_launch_template(LaunchTemplateName=name, LaunchTemplateData=data)
         version = {"LaunchTemplateName": name, "Version": "1"}
         overrides = [{"InstanceType": one} for one in types]

@@ -3,7 +3,8 @@
 #
 # Not converted, or not exactly:
 # - Auto Scaling group eksctl-shop-nodegroup-spot-NodeGroup-1A2B3C: it launches spot instances, but its `price` is that of on-demand ones
-# - Auto Scaling group eksctl-shop-nodegroup-spot-NodeGroup-1A2B3C: AWS chooses among its zones, so it may not grow for a pod that needs one zone. Use a group for each zone
+# - Auto Scaling group eksctl-shop-nodegroup-spot-NodeGroup-1A2B3C: it has no node, so its `resources` are estimates. Ostler learns the real ones from its first node
+# - Auto Scaling group eksctl-shop-nodegroup-spot-NodeGroup-1A2B3C: AWS chooses among its zones, so a pod that needs one zone may take several launches. Use a group for each zone
 # - Beyond Cluster Autoscaler's documented IAM policy, Ostler needs autoscaling:SetInstanceProtection, ec2:CreateTags, ec2:DescribeInstances, ec2:DescribeInstanceStatus, ec2:DescribeSpotInstanceRequests. Grant these before the switch; docs/providers/aws.md has the policy
 # - Unlike Cluster Autoscaler, Ostler lets Jobs finish. See `scale_down.let_jobs_finish`
 workloads:
@@ -17,7 +18,7 @@ workloads:
         min: 0
         price: 0.192
         provider: aws
-        resources: {cpu: "3920m", ephemeral-storage: "81920Mi", memory: "6584Mi", pods: 58}
+        resources: {cpu: "3920m", ephemeral-storage: "81920Mi", memory: "8028Mi", pods: 58}
         taints: ["spot=true:PreferNoSchedule"]
         template: {allow_unprotected: true, auto_scaling_group: eksctl-shop-nodegroup-spot-NodeGroup-1A2B3C}
     scale_down:

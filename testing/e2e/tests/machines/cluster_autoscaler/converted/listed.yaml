@@ -3,6 +3,7 @@
 #
 # Not converted, or not exactly:
 # - --skip-nodes-with-system-pods has no counterpart: Ostler moves pods of kube-system too. To keep one, annotate it with `safe-to-evict: "false"`
+# - Auto Scaling group workers: it has no node, so its `resources` are estimates. Ostler learns the real ones from its first node
 # - Beyond Cluster Autoscaler's documented IAM policy, Ostler needs autoscaling:SetInstanceProtection, ec2:CreateTags, ec2:DescribeInstances, ec2:DescribeInstanceStatus, ec2:DescribeSpotInstanceRequests. Grant these before the switch; docs/providers/aws.md has the policy
 # - Unlike Cluster Autoscaler, Ostler lets Jobs finish. See `scale_down.let_jobs_finish`
 workloads:
@@ -19,7 +20,7 @@ workloads:
         min: 1
         price: 0.126
         provider: aws
-        resources: {cpu: "1930m", ephemeral-storage: "17408Mi", memory: "14481Mi", pods: 29}
+        resources: {cpu: "1930m", ephemeral-storage: "45056Mi", memory: "16056Mi", pods: 29}
         template: {allow_unprotected: true, auto_scaling_group: workers}
     scale_down:
       budgets: {all: {nodes: 10}, drains: {nodes: 1, reasons: [underused]}}

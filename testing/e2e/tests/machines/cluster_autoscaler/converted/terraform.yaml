@@ -5,6 +5,8 @@
 # - --expander=priority,least-waste has become `expander: priority`
 # - --skip-nodes-with-system-pods has no counterpart: Ostler moves pods of kube-system too. To keep one, annotate it with `safe-to-evict: "false"`
 # - Auto Scaling group eks-arm-2026-5ac6f1d2: it launches spot instances, but its `price` is that of on-demand ones
+# - Auto Scaling group eks-arm-2026-5ac6f1d2: it has no node, so its `resources` are estimates. Ostler learns the real ones from its first node
+# - Auto Scaling group eks-system-2026-5ac6f1d2: it has no node, so its `resources` are estimates. Ostler learns the real ones from its first node
 # - Beyond Cluster Autoscaler's documented IAM policy, Ostler needs autoscaling:SetInstanceProtection, ec2:CreateTags, ec2:DescribeInstances, ec2:DescribeInstanceStatus, ec2:DescribeSpotInstanceRequests. It also needs eks:DescribeNodegroup, which some roles lack. Grant these before the switch; docs/providers/aws.md has the policy
 # - Unlike Cluster Autoscaler, Ostler lets Jobs finish. See `scale_down.let_jobs_finish`
 workloads:
@@ -24,7 +26,7 @@ workloads:
         price: 0.0816
         priority: 50
         provider: aws
-        resources: {cpu: "1930m", ephemeral-storage: "17408Mi", memory: "6844Mi", pods: 29}
+        resources: {cpu: "1930m", ephemeral-storage: "72704Mi", memory: "8028Mi", pods: 29}
         template: {allow_unprotected: true, auto_scaling_group: eks-arm-2026-5ac6f1d2}
       system-2026:
         instance_type: m6i.large
@@ -38,7 +40,7 @@ workloads:
         price: 0.096
         priority: 10
         provider: aws
-        resources: {cpu: "1930m", ephemeral-storage: "17408Mi", example.com/seat: 2, memory: "6903Mi", pods: 29}
+        resources: {cpu: "1930m", ephemeral-storage: "17408Mi", example.com/seat: 2, memory: "8028Mi", pods: 29}
         template: {allow_unprotected: true, auto_scaling_group: eks-system-2026-5ac6f1d2}
     scale_down:
       budgets: {all: {nodes: 10}, drains: {nodes: 1, reasons: [underused]}}

@@ -6,6 +6,7 @@
 # - --scale-down-utilization-threshold is left out, because it is `70`, but must be a share from 0 to 1, such as `0.5` for 50%
 # - --skip-nodes-with-system-pods has no counterpart: Ostler moves pods of kube-system too. To keep one, annotate it with `safe-to-evict: "false"`
 # - --gpu-total is left out, because Ostler has no exact counterpart
+# - Auto Scaling group batch: it has no node, so its `resources` are estimates. Ostler learns the real ones from its first node
 # - Auto Scaling group batch: the tag k8s.io/cluster-autoscaler/node-template/taint/broken is left out, because `yes` is not VALUE:Effect
 # - Auto Scaling group batch: the tag k8s.io/cluster-autoscaler/node-template/autoscaling-options/ignoredaemonsetsutilization is left out, because a pool has no such setting
 # - Beyond Cluster Autoscaler's documented IAM policy, Ostler needs autoscaling:SetInstanceProtection, ec2:CreateTags, ec2:DescribeInstances, ec2:DescribeInstanceStatus, ec2:DescribeSpotInstanceRequests. Grant these before the switch; docs/providers/aws.md has the policy
@@ -24,7 +25,7 @@ workloads:
         min: 0
         price: 0.526
         provider: aws
-        resources: {cpu: "3920m", ephemeral-storage: "17408Mi", memory: "14481Mi", nvidia.com/gpu: 1, pods: 29}
+        resources: {cpu: "3920m", ephemeral-storage: "183296Mi", memory: "16056Mi", nvidia.com/gpu: 1, pods: 29}
         scale_down: {unneeded: "2min", utilization_threshold: 30}
         startup_taints: ["node.cilium.io/agent-not-ready=true:NoExecute"]
         template: {allow_unprotected: true, auto_scaling_group: batch}
