@@ -2,12 +2,11 @@
 //! asked too often is asked more slowly, and no other is.
 
 use crate::clock::duration;
+use crate::restrictions::Restrictions;
 use crate::sources::within;
 use ostler_config::{CallLimits, Deadlines};
 use ostler_model::{CloudId, Failure, FailureClass, InstanceId, LaunchToken, Millis};
-use ostler_provider::{
-    Capabilities, LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ProviderError, Suspended,
-};
+use ostler_provider::{Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -38,8 +37,7 @@ pub(crate) struct Calls {
 #[derive(Debug, Default)]
 struct Said {
     warnings: Vec<String>,
-    minimums: Minimums,
-    suspended: Suspended,
+    restrictions: Restrictions,
     open_launches: BTreeSet<OpenLaunch>,
     /// A later listing has failed.
     is_outdated: bool,
@@ -98,8 +96,7 @@ impl Calls {
         }
         *said = Said {
             warnings: listing.warnings.clone(),
-            minimums: listing.minimums.clone(),
-            suspended: listing.suspended.clone(),
+            restrictions: Restrictions::of(&listing),
             open_launches: listing.open_launches.iter().cloned().collect(),
             is_outdated: false,
         };
@@ -112,14 +109,8 @@ impl Calls {
         self.said.lock().warnings.clone()
     }
 
-    /// The minimums that the provider has of its own.
-    pub(crate) fn minimums(&self) -> Minimums {
-        self.said.lock().minimums.clone()
-    }
-
-    /// See [`Listing::suspended`].
-    pub(crate) fn suspended(&self) -> Suspended {
-        self.said.lock().suspended.clone()
+    pub(crate) fn restrictions(&self) -> Restrictions {
+        self.said.lock().restrictions.clone()
     }
 
     pub(crate) async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, Failure> {

@@ -6,17 +6,17 @@ use crate::error::DaemonError;
 use crate::kubernetes::wants_other_leases;
 use crate::offers::{Answers, Known, complete};
 use crate::prices::{self, Market};
+use crate::restrictions::Restrictions;
 use crate::sites;
 use ostler_config::{Configuration, OfferingConfig};
 use ostler_console::Wording;
 use ostler_engine::{Setup, Source};
 use ostler_lifecycle::State;
 use ostler_model::{
-    InstanceId, Millis, Node, NodeKind, Offering, OfferingId, Pool, ProviderId, Timestamp, WorkloadId,
-    WorkloadPolicy,
+    InstanceId, Millis, Node, NodeKind, OfferingId, ProviderId, Timestamp, WorkloadId, WorkloadPolicy,
 };
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
-use ostler_provider::{LaunchSpec, Listing, Minimums, OpenLaunch, Provider, ServedPool, Suspended, Taints};
+use ostler_provider::{LaunchSpec, Listing, OpenLaunch, Provider, ServedPool, Taints};
 use ostler_workload::Workload;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -420,14 +420,15 @@ impl Connections {
         providers.iter().for_each(|provider| provider.nodes(workload, nodes));
     }
 
-    /// The minimums that providers have of their own, and the pools that they have suspended.
-    pub(crate) fn bounds(&self) -> (Minimums, Suspended) {
+    /// Those of all providers, as of their last listings.
+    pub(crate) fn restrictions(&self) -> Restrictions {
         let parts = self.parts.lock();
-        let calls = || parts.calls.values();
-        (
-            calls().flat_map(|calls| calls.minimums()).collect(),
-            calls().flat_map(|calls| calls.suspended()).collect(),
-        )
+        parts
+            .calls
+            .values()
+            .map(|calls| calls.restrictions())
+            .reduce(Restrictions::merged)
+            .unwrap_or_default()
     }
 
     /// What a person should know about providers and workloads.
@@ -445,18 +446,9 @@ impl Connections {
 
     /// The workloads for the engine.
     pub(crate) fn setups(&self) -> Vec<Setup> {
-        let (minimums, suspended) = self.bounds();
+        let restrictions = self.restrictions();
         let parts = self.parts.lock();
         let Some(config) = &parts.config else { return Vec::new() };
-        let bounded = |OfferingConfig { offering, .. }: &OfferingConfig| {
-            if suspended.contains(&(offering.pool.workload.clone(), offering.pool.name.clone())) {
-                let pool = Arc::new(Pool { min: 0, ..Pool::clone(&offering.pool) });
-                return Offering { min: 0, pool, ..offering.clone() };
-            }
-            let minimum =
-                minimums.get(&(offering.pool.workload.clone(), offering.id.clone())).copied().unwrap_or(0);
-            Offering { min: offering.min.max(minimum), ..offering.clone() }
-        };
         let setup = |workload: &ostler_config::WorkloadConfig| {
             let provider_of =
                 |configured: &OfferingConfig| parts.providers.get(&configured.offering.pool.provider);
@@ -466,7 +458,7 @@ impl Connections {
             let mut policy = workload.policy.clone();
             policy.ownership = sites::ownership(config, workload);
             if let ostler_model::WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
-                for (_, pool) in suspended.iter().filter(|(id, _)| *id == workload.id) {
+                for (_, pool) in restrictions.suspended.iter().filter(|(id, _)| *id == workload.id) {
                     kube.pools.entry(pool.into()).or_default().is_suspended = true;
                 }
             }
@@ -487,7 +479,11 @@ impl Connections {
             Setup {
                 workload: workload.id.clone(),
                 policy,
-                offerings: workload.offerings.iter().map(bounded).collect(),
+                offerings: workload
+                    .offerings
+                    .iter()
+                    .map(|one| restrictions.applied_to(&one.offering))
+                    .collect(),
             }
         };
         config.workloads.iter().map(setup).collect()

@@ -39,6 +39,7 @@ mod publisher;
 mod recordings;
 mod reload;
 mod request_broker;
+mod restrictions;
 mod savings;
 mod shadow;
 mod shell;

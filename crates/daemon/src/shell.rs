@@ -14,6 +14,7 @@ use crate::planning::Planning;
 use crate::publisher::{Publisher, published};
 use crate::reload::{self, Reloads};
 use crate::request_broker::RequestBroker;
+use crate::restrictions::Restrictions;
 use crate::sources::Sources;
 use crate::status_store::StatusStore;
 use crate::store_writer::StoreWriter;
@@ -23,7 +24,6 @@ use ostler_engine::{Alarm, Engine, Input, Output};
 use ostler_lifecycle::{Effect, Instance, StateName};
 use ostler_model::{Millis, Observed, OfferingId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot};
-use ostler_provider::{Minimums, Suspended};
 use ostler_store::{Store, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -99,7 +99,7 @@ pub async fn run(
         sources: Sources::new(options.connections.clone(), sender),
         connections: options.connections,
         snapshots: BTreeMap::new(),
-        bounds: Default::default(),
+        restrictions: Default::default(),
         idle_hooks: IdleHooks::default(),
         handovers: Handovers::default(),
         request_broker,
@@ -170,7 +170,7 @@ struct Shell {
     /// The snapshot of each workload's newest plan. The engine begins no plan before it has published the last one.
     snapshots: BTreeMap<WorkloadId, Arc<Snapshot>>,
     /// What providers demand of their pools, as far as the engine knows it.
-    bounds: (Minimums, Suspended),
+    restrictions: Restrictions,
     /// Requests from outside.
     request_broker: RequestBroker,
     wake_at: Option<Timestamp>,
@@ -186,7 +186,7 @@ impl Shell {
         self.sources.follow_connections();
         self.status.follow_connections();
         self.request_broker.follow_connections(&self.connections);
-        self.bounds = self.connections.bounds();
+        self.restrictions = self.connections.restrictions();
         self.handle(Input::Configured(self.connections.setups()));
     }
 
@@ -228,8 +228,8 @@ impl Shell {
     }
 
     fn handle(&mut self, input: Input) {
-        if matches!(input, Input::Listed { .. }) && self.bounds != self.connections.bounds() {
-            self.bounds = self.connections.bounds();
+        if matches!(input, Input::Listed { .. }) && self.restrictions != self.connections.restrictions() {
+            self.restrictions = self.connections.restrictions();
             self.give(Input::Configured(self.connections.setups()));
         }
         self.give(input);

@@ -445,6 +445,7 @@ mod tests {
                 warnings: [],
                 minimums: {},
                 suspended: {},
+                withheld_labels: {},
             }"#]]
         .assert_eq(&format!("{listing:#?}"));
     }

@@ -9,7 +9,7 @@ use kube::{Client, ResourceExt};
 use ostler_kube_client::{SITE, now, status};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL};
 use ostler_model::{Access, PoolName, WorkloadId};
-use ostler_provider::{Listing, ServedPool};
+use ostler_provider::{Listing, ServedPool, WithheldLabels};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,6 +47,17 @@ impl ConvertedPools {
         if let Some(node_pools) = &*self.node_pools.lock() {
             node_pools.vet(claim);
         }
+    }
+
+    /// Tells the planner what [`Self::vet`] does until the next listing.
+    pub(crate) fn withheld_labels(&self) -> WithheldLabels {
+        let templates = self.templates.lock().clone();
+        let Some(node_pools) = &*self.node_pools.lock() else { return WithheldLabels::new() };
+
+        templates
+            .iter()
+            .filter_map(|(pool, template)| Some((pool.clone(), node_pools.withheld_label(template)?)))
+            .collect()
     }
 
     /// Adds what the NodePools and the drift of the claims mean to the listing.

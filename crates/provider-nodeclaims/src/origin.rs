@@ -6,6 +6,7 @@ use crate::node_pool::{self, HASH, HASH_VERSION};
 use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams};
 use ostler_kube_client::convert::name;
+use ostler_model::Labels;
 use ostler_model::kube::NODE_POOL;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -46,6 +47,13 @@ impl NodePools {
         self.0.iter().find(|pool| name(pool) == wanted)
     }
 
+    /// The label that [`Self::vet`] will take off the claims of this template.
+    pub(crate) fn withheld_label(&self, template: &Template) -> Option<Labels> {
+        let name = template.node_pool.as_ref()?.name.as_str();
+        node_pool::objection(self.get(name), &json!(template.node_class))?;
+        Some([(NODE_POOL.into(), name.into())].into())
+    }
+
     /// Takes the NodePool's name off a new claim that must not have it.
     pub(crate) fn vet(&self, claim: &mut DynamicObject) {
         let Some(name) = claim.labels().get(NODE_POOL) else { return };
@@ -74,7 +82,8 @@ impl NodePools {
 
         if let Some(why) = node_pool::objection(pool, &json!(template.node_class)) {
             return Some(format!(
-                "NodePool {name} {why}, so new nodes lack the label {NODE_POOL}, and their drift is not noticed [OSTLER-P628]"
+                "NodePool {name} {why}, so new nodes lack the label {NODE_POOL}, and their drift is not noticed. \
+                 Pods that select this NodePool get no new node [OSTLER-P628]"
             ));
         }
         origin.has_changed(pool?).then(|| {

@@ -203,6 +203,7 @@ impl Provider for NodeClaimsProvider {
         }
         let reviewed = self.converted.review(&self.client, &claims, &mut listing).await;
         reviewed.map_err(|error| failed("list the NodePools", &error))?;
+        listing.withheld_labels = self.converted.withheld_labels();
         listing.warnings.extend(unlisted_on_azure(&claims));
         listing.warnings.extend(overdue(&claims));
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));

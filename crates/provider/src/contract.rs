@@ -328,10 +328,15 @@ pub struct Listing {
     pub minimums: Minimums,
     /// Pools that another autoscaler runs at present. Ostler launches nothing for them.
     pub suspended: Suspended,
+    /// Labels that the provider leaves off a pool's new nodes at present. Ostler plans as if their values were empty.
+    pub withheld_labels: WithheldLabels,
 }
 
 /// The fewest machines that pools can have.
 pub type Minimums = BTreeMap<(WorkloadId, OfferingId), u32>;
+
+/// Labels by the workload and the name of their pool.
+pub type WithheldLabels = BTreeMap<(WorkloadId, PoolName), Labels>;
 
 /// Pools by their workload and name.
 pub type Suspended = BTreeSet<(WorkloadId, PoolName)>;

@@ -23,7 +23,7 @@ pub mod variables;
 pub use clock::now;
 pub use contract::{
     Capabilities, DryRun, LaunchSpec, Listing, Minimums, Offer, OpenLaunch, Problem, Provider, ServedPool,
-    Suspended, Taints,
+    Suspended, Taints, WithheldLabels,
 };
 pub use error::ProviderError;
 pub use read_only::ReadOnlyProvider;

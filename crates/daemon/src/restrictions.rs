@@ -1,0 +1,60 @@
+//! How providers overrule the configuration of their pools. The planner must know that before it plans a launch.
+
+use ostler_model::{Labels, Offering};
+use ostler_provider::{Listing, Minimums, Suspended, WithheldLabels};
+
+/// See the fields of [`Listing`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Restrictions {
+    minimums: Minimums,
+    pub(crate) suspended: Suspended,
+    withheld_labels: WithheldLabels,
+}
+
+impl Restrictions {
+    pub(crate) fn of(listing: &Listing) -> Self {
+        Self {
+            minimums: listing.minimums.clone(),
+            suspended: listing.suspended.clone(),
+            withheld_labels: listing.withheld_labels.clone(),
+        }
+    }
+
+    pub(crate) fn merged(mut self, other: Self) -> Self {
+        self.minimums.extend(other.minimums);
+        self.suspended.extend(other.suspended);
+        self.withheld_labels.extend(other.withheld_labels);
+        self
+    }
+
+    /// The offering as its provider will treat it. Its launch hash stays, so that no node becomes outdated.
+    pub(crate) fn applied_to(&self, configured: &Offering) -> Offering {
+        let workload = &configured.pool.workload;
+        let pool = (workload.clone(), configured.pool.name.clone());
+        let mut offering = configured.clone();
+
+        if let Some(&minimum) = self.minimums.get(&(workload.clone(), configured.id.clone())) {
+            offering.min = offering.min.max(minimum);
+        }
+        if self.suspended.contains(&pool) {
+            offering.min = 0;
+            offering.pool_mut().min = 0;
+        }
+        if let Some(labels) = self.withheld_labels.get(&pool) {
+            withhold(&mut offering, labels);
+        }
+        offering
+    }
+}
+
+fn withhold(offering: &mut Offering, labels: &Labels) {
+    for (key, value) in labels.iter() {
+        if offering.labels.get(key) != Some(value) {
+            continue;
+        }
+
+        // If the label were only removed, the planner would learn it again from the older nodes.
+        offering.labels.remove(key);
+        offering.node.get_or_insert_default().provider_labels.insert(key.clone(), "".into());
+    }
+}
