@@ -28,6 +28,9 @@ pub struct Wish {
     pub by_zone: bool,
     /// The zones that the pool can reach, if that is known.
     pub reach: Option<BTreeSet<String>>,
+    /// The zones of a type for which neither the requirements nor the prices name any. An empty name leaves the choice
+    /// to the provider.
+    pub default_zones: BTreeSet<String>,
 }
 
 /// What makes an offering the same one, whatever it costs.
@@ -200,14 +203,21 @@ impl Catalogue {
         Some(zones.into_iter().filter(|zone| wish.reaches(zone)).take(ZONES_MAX).collect())
     }
 
-    fn zones_of<'a>(&'a self, wish: &Wish, machine: &MachineType) -> Vec<&'a str> {
+    fn zones_of<'a>(&'a self, wish: &'a Wish, machine: &MachineType) -> Vec<&'a str> {
         let entries = [&self.own, &self.live].into_iter().filter_map(|prices| prices.entry(&machine.name));
-        let zones: BTreeSet<&str> = entries.flat_map(|entry| entry.zones()).collect();
-        if zones.is_empty() {
-            vec![""]
-        } else {
-            zones.into_iter().filter(|zone| wish.reaches(zone)).collect()
+        let mut zones: BTreeSet<&str> = entries.flat_map(|entry| entry.zones()).collect();
+        if zones.is_empty() || zones.remove("") {
+            zones.extend(self.default_zones(wish, machine));
         }
+        zones.into_iter().filter(|zone| wish.reaches(zone)).collect()
+    }
+
+    fn default_zones<'a>(&self, wish: &'a Wish, machine: &MachineType) -> Vec<&'a str> {
+        let is_sold = |zone| Capacity::ALL.into_iter().any(|capacity| self.sells(machine, capacity, zone));
+        let all = wish.default_zones.iter().map(String::as_str);
+        let usable: Vec<&str> =
+            all.filter(|&zone| wish.reaches(zone) && is_sold(zone)).take(ZONES_MAX).collect();
+        if usable.is_empty() { vec![""] } else { usable }
     }
 
     fn kept(&self, wish: &Wish, identity: &Identity) -> Option<PricedType> {

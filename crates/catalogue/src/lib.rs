@@ -23,7 +23,7 @@ pub use ec2::{PRICES_OF as BUILT_IN_PRICES, machine as ec2_type};
 pub use expand::{Excluded, Identity, PricedType, Wish};
 pub use kubelet::{Kubelet, Reserved, Threshold};
 pub use live::{Live, NodeClass};
-pub use machine::{AWS, DISK, Label, MachineType, Shape, describes_type, ray_resources};
+pub use machine::{AWS, AZURE, DISK, GOOGLE, Label, MachineType, Shape, describes_type, ray_resources};
 pub use prices::{CAPACITY_TYPE, Capacity, Prices};
 pub use quota::quota_scope;
 pub use requirement::{Operator, Requirement, VARIANTS_MAX, allow, listed};

@@ -30,6 +30,8 @@ pub struct Live {
 pub struct NodeClass {
     /// Those that it has an image for. It is empty if the class does not say.
     pub architectures: BTreeSet<String>,
+    /// Those of its subnets. It is empty if the class does not say.
+    pub zones: BTreeSet<String>,
     /// By the name of the zone, which differs from one account to the next.
     pub zone_ids: BTreeMap<String, String>,
 }

@@ -7,7 +7,10 @@ use ostler_model::{Labels, Price, Quantity, Resources};
 
 /// The domains of AWS's labels: for Karpenter, and for EKS Auto Mode.
 pub const AWS: [&str; 2] = ["karpenter.k8s.aws", "eks.amazonaws.com"];
-const AZURE: &str = "karpenter.azure.com";
+/// The domain of the labels of Karpenter's provider for Azure.
+pub const AZURE: &str = "karpenter.azure.com";
+/// The same for Google Cloud.
+pub const GOOGLE: &str = "karpenter.k8s.gcp";
 /// The resource by which a node offers its disk to pods.
 pub const DISK: &str = "ephemeral-storage";
 pub(crate) const MIB: u64 = 1 << 20;
@@ -143,6 +146,7 @@ impl MachineType {
                 Some(((self.memory + MIB / 2) / MIB).to_string())
             }
             (AZURE, name) => self.azure_label(name),
+            (GOOGLE, "instance-family") => self.name.split_once('-').map(|(family, _)| family.to_owned()),
             (domain, name) if AWS.contains(&domain) => {
                 let name = name.strip_prefix("instance-").unwrap_or_default();
                 match (ec2::label_in_name(&self.name, name), self.facts) {

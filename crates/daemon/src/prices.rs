@@ -102,7 +102,7 @@ impl Market {
         is_lacking
     }
 
-    /// Takes in what the pods select. Returns whether that has changed.
+    /// Takes in what the pods select, and the zones of the cluster. Returns whether that has changed.
     pub(crate) fn follow_selectors(
         &mut self,
         config: &Configuration,
@@ -116,7 +116,9 @@ impl Market {
             .iter()
             .filter(|pod| pod.waits())
             .filter_map(|pod| cluster.specs.get(pod.spec as usize));
-        let selected = workload.expansion.selected_by(pending.chain(&cluster.specs), &cluster.device_classes);
+        let mut selected =
+            workload.expansion.selected_by(pending.chain(&cluster.specs), &cluster.device_classes);
+        selected.zones = ostler_planner::known_zones(cluster).into_iter().map(str::to_owned).collect();
         self.selected.insert(id.clone(), selected.clone()).unwrap_or_default() != selected
     }
 

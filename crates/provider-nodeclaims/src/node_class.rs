@@ -27,6 +27,7 @@ fn of_status(status: &Value) -> NodeClass {
     let text = |value: &Value| value.as_str().map(str::to_owned);
     NodeClass {
         architectures: on_architecture.flat_map(|one| items(&one["values"])).filter_map(text).collect(),
+        zones: items(&status["subnets"]).filter_map(|one| text(&one["zone"])).collect(),
         zone_ids: items(&status["subnets"])
             .filter_map(|one| text(&one["zone"]).zip(text(&one["zoneID"])))
             .collect(),

@@ -155,12 +155,15 @@ impl Source {
 }
 
 /// With the node classes of AWS and Azure, a node gets its pool's label and an empty NodePool label. Pods that must not
-/// depend on an autoscaler, such as Karpenter's own, avoid nodes by them.
+/// depend on an autoscaler, such as Karpenter's own, avoid nodes by them. EKS Auto Mode marks its nodes too.
 fn provider_labels(pool: &OfferingId, template: &Json) -> Labels {
-    let has_labels =
-        matches!(template["node_class"]["group"].as_str(), Some("karpenter.k8s.aws" | "karpenter.azure.com"));
-    let labels = [(NODE_POOL.into(), "".into()), (OWN_POOL.into(), label_value(pool.as_str()).into())];
-    labels.into_iter().filter(|_| has_labels).collect()
+    match template["node_class"]["group"].as_str() {
+        Some("karpenter.k8s.aws" | "karpenter.azure.com") => {
+            [(NODE_POOL.into(), "".into()), (OWN_POOL.into(), label_value(pool.as_str()).into())].into()
+        }
+        Some("eks.amazonaws.com") => [("eks.amazonaws.com/compute-type".into(), "auto".into())].into(),
+        _ => Labels::new(),
+    }
 }
 
 /// Everything that a node is created from. For other providers, only the provider knows.

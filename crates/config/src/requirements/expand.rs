@@ -23,12 +23,14 @@ pub struct Expansion {
     written: Option<Arc<Written>>,
 }
 
-/// What the pods of a cluster add to the offerings.
+/// What the pods and nodes of a cluster add to the offerings.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Selected {
     /// The values of open labels, by pool.
     labels: BTreeMap<OfferingId, BTreeSet<Labels>>,
     device_classes: DeviceClasses,
+    /// The zones that the cluster's nodes and pending pods name.
+    pub zones: BTreeSet<String>,
 }
 
 /// The workload as it was read.
@@ -158,7 +160,8 @@ impl WorkloadConfig {
         let class = live.and_then(|live| live.node_classes.get(&written.template["node_class"].to_string()));
         let class = class.cloned().unwrap_or_default();
         let live = live.map(|live| live.prices.clone()).unwrap_or_default();
-        let wish = wanted.wish_within(&live, &class);
+        let mut wish = wanted.wish_within(&live, &class);
+        wish.default_zones = wanted.default_zones(&written.template, &class, &self.expansion.selected.zones);
 
         let identity = |id: &OfferingId| {
             let own = id.as_str().strip_prefix(name.as_str())?.strip_prefix('/')?;
@@ -175,6 +178,7 @@ impl WorkloadConfig {
         });
         let selected = self.expansion.selected.clone();
         let demanded = selected.labels.get(name).cloned().unwrap_or_default();
+        let in_any_zone = types_in_any_zone(offerings.as_deref().unwrap_or_default());
 
         // A type has an offering for each zone and capacity type, and these share the text of its labels.
         let mut types: BTreeMap<&str, OfferingConfig> = BTreeMap::new();
@@ -184,7 +188,14 @@ impl WorkloadConfig {
                 .or_insert_with(|| wanted.of_type(&pool, written, priced_type, &selected.device_classes));
             for (variant, labels) in &wanted.variants {
                 let id = OfferingId::new(format!("{name}/{}{variant}", priced_type.identity));
-                let plain = wanted.offering(of_type, id, priced_type, labels, &catalogue.live, &class);
+                let mut plain = wanted.offering(of_type, id, priced_type, labels, &catalogue.live, &class);
+
+                // The pool may not reach a zone of the cluster. At a millionth more, only pods that need it try it.
+                let Identity { instance_type, zone, .. } = &priced_type.identity;
+                if selected.zones.contains(zone) && in_any_zone.contains(instance_type) {
+                    plain.offering.price.0 = plain.offering.price.0.saturating_add(1);
+                }
+
                 let with_efa = wanted.with_efa(&plain, priced_type);
                 for config in [plain].into_iter().chain(with_efa) {
                     let kept = kept_labels(wanted, &config.offering.id, keep);
@@ -218,6 +229,12 @@ impl WorkloadConfig {
         self.expansion.offerings.insert(config.offering.id.clone(), priced_type);
         self.offerings.push(config);
     }
+}
+
+/// The instance types whose zone may be left to the provider.
+fn types_in_any_zone(offerings: &[PricedType]) -> BTreeSet<&String> {
+    let without_zone = offerings.iter().filter(|one| one.is_chosen && one.identity.zone.is_empty());
+    without_zone.map(|one| &one.identity.instance_type).collect()
 }
 
 /// The values of open labels with which this offering must stay.

@@ -1,6 +1,6 @@
 //! The labels that the nodes of an instance type have.
 
-use ostler_catalogue::{Label, MachineType, Requirement, describes_type};
+use ostler_catalogue::{AZURE, GOOGLE, Label, MachineType, Requirement, describes_type};
 use ostler_model::Labels;
 use ostler_model::kube::{ARCH, INSTANCE_TYPE};
 use std::collections::BTreeSet;
@@ -33,6 +33,14 @@ const EXPECTED: [&str; 10] = [
     "capability-flex",
     "ebs-bandwidth",
     "network-bandwidth",
+];
+/// The same on other clouds, each with its domain. They follow from the name and the size of a type.
+const EXPECTED_ELSEWHERE: [(&str, &str); 5] = [
+    (AZURE, "sku-name"),
+    (AZURE, "sku-family"),
+    (AZURE, "sku-version"),
+    (AZURE, "sku-cpu"),
+    (GOOGLE, "instance-family"),
 ];
 
 /// Which labels of their type the machines of one pool get.
@@ -81,6 +89,9 @@ impl TypeLabels {
                 ["karpenter.sh/registered", "karpenter.sh/initialized"]
                     .map(|key| (key.into(), "true".into())),
             );
+
+            let of_cloud = EXPECTED_ELSEWHERE.iter().filter(|(domain, _)| *domain == group);
+            self.expected.extend(of_cloud.map(|(domain, name)| format!("{domain}/{name}")));
         }
         self
     }

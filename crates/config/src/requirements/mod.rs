@@ -25,7 +25,7 @@ use crate::ostler::ReadFile;
 use crate::providers::{ProviderConfig, Providers};
 use crate::settings::{Settings, settings};
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Excluded, Label, Operator, Requirement, describes_type, ec2_type,
+    AWS, CAPACITY_TYPE, Excluded, GOOGLE, Label, Operator, Requirement, describes_type, ec2_type,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, ZONE};
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,6 +170,12 @@ fn check_wish(wanted: &Wanted, at: &Cursor<'_>, provider: &ProviderConfig) {
             message,
             "the pool gets machines only if `prices_url` has other types",
         ),
+        // Earlier releases could not judge this label, and so accepted such a pool.
+        Excluded::By(requirement, _)
+            if requirement.key.split_once('/') == Some((GOOGLE, "instance-family")) =>
+        {
+            at.warning(Code::NoMachine, message, "add types of that family to the provider's `prices`")
+        }
         _ => at.error(
             Code::NoMachine,
             message,

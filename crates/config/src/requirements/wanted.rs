@@ -93,7 +93,7 @@ impl Wanted {
             limits: configured.offering.pool.limits.clone(),
             // Without subnets, the launch template decides the zone.
             by_zone: is_kubernetes && launcher != Launcher::Ec2 { subnets: Vec::new() },
-            reach: None,
+            ..Wish::default()
         };
         let undecided = catalogue.undecided(&wish).into_iter().cloned().collect();
         Self { wish, catalogue, undecided, passed_on, variants, open, time_slices, labels, launcher }
@@ -115,6 +115,30 @@ impl Wanted {
             ));
         }
         wish
+    }
+
+    /// See [`Wish::default_zones`]. `template` is that of the pool.
+    pub(super) fn default_zones(
+        &self,
+        template: &Json,
+        class: &NodeClass,
+        of_cluster: &BTreeSet<String>,
+    ) -> BTreeSet<String> {
+        // Only Karpenter judges the requirements of the template, so a zone could contradict them.
+        let mut unjudged = template["requirements"].as_array().into_iter().flatten();
+        if self.launcher != Launcher::Karpenter
+            || unjudged.any(|one| one["key"] == ZONE || one["key"] == ZONE_ID)
+        {
+            return BTreeSet::new();
+        }
+
+        // The cluster may use only some of the pool's zones, so Karpenter can still be left to choose.
+        if class.zones.is_empty() {
+            return of_cluster.iter().cloned().chain([String::new()]).collect();
+        }
+
+        let is_allowed = |id: &String| ostler_catalogue::allow(&self.wish.requirements, ZONE_ID, id);
+        class.zones.iter().filter(|&zone| class.zone_ids.get(zone).is_none_or(is_allowed)).cloned().collect()
     }
 
     /// The zones of its subnets, once the provider has told them.

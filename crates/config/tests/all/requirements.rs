@@ -2,8 +2,9 @@
 
 use crate::common::{check, general};
 use expect_test::expect;
-use ostler_catalogue::{Capacity, Live, Prices};
+use ostler_catalogue::{Capacity, Live, NodeClass, Prices};
 use ostler_config::WorkloadConfig;
+use ostler_model::kube::node_labels;
 use ostler_model::{Offering, Timestamp};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -195,4 +196,68 @@ fn a_file_that_no_config_map_holds_gets_a_warning() {
     let long = text("kubernetes", "requirements: []", "type: kwok") + &"# A comment.\n".repeat(90_000);
     let warnings = general(&long).expect("it is valid").warnings;
     assert_eq!(warnings.iter().map(|one| one.code.text()).collect::<Vec<_>>(), ["OSTLER-C045"]);
+}
+
+/// A pool of Karpenter's whose node class is of this API group.
+fn on_cloud(group: &str, requirements: &str, prices: &str) -> WorkloadConfig {
+    let class = format!("{{group: {group}, kind: NodeClass, name: default}}");
+    let pool = format!("requirements: [{requirements}], template: {{node_class: {class}}}");
+    workload("kubernetes", &pool, &format!("type: nodeclaims, prices: {prices:?}"))
+}
+
+fn ids(workload: &WorkloadConfig) -> Vec<&str> {
+    pools(workload).map(|offering| offering.id.as_str()).collect()
+}
+
+#[test]
+fn the_zones_of_the_node_class_come_before_those_of_the_cluster() {
+    let requirements = "{key: node.kubernetes.io/instance-type, operator: In, values: [m7i.large]}, \
+        {key: topology.kubernetes.io/zone, operator: NotIn, values: [b]}, \
+        {key: topology.k8s.aws/zone-id, operator: NotIn, values: [az3]}";
+    let mut written = on_cloud("karpenter.k8s.aws", requirements, "m7i.large 0.1");
+    written.expansion.selected.zones.insert("d".to_owned());
+
+    let class = NodeClass {
+        zones: ["a", "b", "c"].map(str::to_owned).into(),
+        zone_ids: [("c".to_owned(), "az3".to_owned())].into(),
+        ..NodeClass::default()
+    };
+    let node_classes = [(written.offerings[0].template["node_class"].to_string(), class)].into();
+    let live = [("c".into(), Live { node_classes, ..Live::default() })].into();
+    assert_eq!(ids(&written.expanded(&live, &BTreeSet::new())), ["p/m7i.large-on-demand-a"]);
+
+    let with_older_node = written.expanded(&live, &["p/m7i.large-on-demand".into()].into());
+    assert_eq!(with_older_node.offerings[0], written.offerings[0]);
+}
+
+#[test]
+fn the_zones_of_the_cluster_are_offered_beside_the_choice_of_karpenter() {
+    let mut written = on_cloud("karpenter.azure.com", "", "Standard_D4s_v5 4 16Gi 0.23");
+    written.expansion.selected.zones.insert("westeurope-2".to_owned());
+
+    let expanded = written.expanded(&BTreeMap::new(), &BTreeSet::new());
+    assert_eq!(ids(&expanded), ["p/Standard_D4s_v5-on-demand", "p/Standard_D4s_v5-on-demand-westeurope-2"]);
+    assert!(expanded.offerings[0].offering.price < expanded.offerings[1].offering.price);
+}
+
+#[test]
+fn the_family_of_a_google_type_is_the_first_word_of_its_name() {
+    let prices = "n2-standard-4 4 16Gi 0.19\nn2d-standard-4 4 16Gi 0.17\ne2-standard-4 4 16Gi 0.13";
+    for (family, offering) in [("n2", "p/n2-standard-4-on-demand"), ("c4", "p/none")] {
+        let requirement =
+            format!("{{key: karpenter.k8s.gcp/instance-family, operator: In, values: [{family}]}}");
+        assert_eq!(ids(&on_cloud("karpenter.k8s.gcp", &requirement, prices)), [offering]);
+    }
+}
+
+#[test]
+fn the_first_node_is_expected_to_have_the_labels_of_its_cloud() {
+    for (group, prices, label, value) in [
+        ("eks.amazonaws.com", "m7i.large 0.1", "compute-type", "auto"),
+        ("karpenter.k8s.gcp", "n2-standard-4 4 16Gi 0.19", "instance-family", "n2"),
+        ("karpenter.azure.com", "Standard_D4s_v5 4 16Gi 0.23", "sku-family", "D"),
+    ] {
+        let labels = node_labels(&on_cloud(group, "", prices).offerings[0].offering);
+        assert_eq!(labels.get(&*format!("{group}/{label}")), Some(&value.into()));
+    }
 }

@@ -1,12 +1,12 @@
 use super::*;
 use crate::connect::RealOutside;
-use ostler_model::kube::ARCH;
+use ostler_model::kube::{ARCH, KubeNode, NODE_POOL, ZONE, node_labels};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
 
-/// An API server with the node class `default`, which has no image for Arm.
+/// An API server with the node class `default`, which has no image for Arm, and a NodePool that uses it.
 fn object(path: &str) -> Option<Value> {
     let version = json!({"groupVersion": "karpenter.k8s.aws/v1", "version": "v1"});
     let kind = json!({"name": "ec2nodeclasses", "singularName": "", "kind": "EC2NodeClass", "namespaced": false, "verbs": ["get"]});
@@ -15,7 +15,13 @@ fn object(path: &str) -> Option<Value> {
         "/apis" => json!({"groups": [{"name": "karpenter.k8s.aws", "versions": [version]}]}),
         "/apis/karpenter.k8s.aws/v1" => json!({"groupVersion": version["groupVersion"], "resources": [kind]}),
         "/apis/karpenter.k8s.aws/v1/ec2nodeclasses/default" => {
-            json!({"metadata": {}, "status": {"amis": [image]}})
+            json!({"metadata": {}, "status": {"amis": [image], "subnets": [{"zone": "eu-west-1b"}]}})
+        }
+        "/apis/karpenter.sh/v1/nodeclaims" => json!({"metadata": {}, "items": []}),
+        "/apis/karpenter.sh/v1/nodepools" => {
+            let class = json!({"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"});
+            let spec = json!({"template": {"spec": {"nodeClassRef": class}}});
+            json!({"metadata": {}, "items": [{"metadata": {"name": "general"}, "spec": spec}]})
         }
         _ => return None,
     })
@@ -53,9 +59,12 @@ fn configuration(directory: &Path, class: &str) -> Configuration {
     std::fs::write(&kubeconfig, access.to_string()).expect("a file");
 
     let pool = json!({
-        "provider": "karpenter", "max": 1,
+        "provider": "karpenter", "max": 1, "labels": {NODE_POOL: "general"},
         "requirements": [{"key": "karpenter.k8s.aws/instance-family", "operator": "In", "values": ["m6g", "m6i"]}],
-        "template": {"node_class": {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": class}},
+        "template": {
+            "node_class": {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": class},
+            "node_pool": {"name": "general"},
+        },
     });
     let text = json!({
         "workloads": {"prod": {"kind": "kubernetes", "kubeconfig": kubeconfig, "pools": {"general": pool}}},
@@ -78,6 +87,7 @@ async fn slow_prices_do_not_hide_the_node_class_from_the_first_plan() {
 
     first_answers(&mut follow(connections.clone())).await;
     assert!(offers("m6i") && !offers("m6g"));
+    assert!(offers("eu-west-1b"));
 }
 
 #[tokio::test]
@@ -87,5 +97,50 @@ async fn a_node_class_that_cannot_be_read_is_soon_tried_again() {
         let answers = ask(&configuration(directory.path(), class), Question::NodeClasses, |_| true).await;
         let due = Due::after(answers.values().next().expect("an answer"), None, Millis::secs(3600));
         assert_eq!(due.at < Instant::now() + Duration::from_secs(60), is_soon, "{class}");
+    }
+}
+
+fn connect(directory: &Path, class: &str) -> Connections {
+    Connections::new(Arc::new(RealOutside::default()), configuration(directory, class)).expect("connections")
+}
+
+#[tokio::test]
+async fn without_a_node_class_the_zones_are_those_of_the_nodes() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let connections = connect(directory.path(), "unavailable");
+    let node = |zone: &str| KubeNode {
+        id: zone.into(),
+        labels: [(ZONE.into(), zone.into())].into(),
+        taints: Vec::new(),
+        unschedulable: false,
+        allocatable: Default::default(),
+        attach_limits: BTreeMap::new(),
+        features: BTreeSet::new(),
+        ready: true,
+        ready_since: now(),
+        created_at: now(),
+        draining: false,
+        held: None,
+    };
+
+    let cluster = Cluster { nodes: vec![node("eu-west-1c"), node("0")], ..Cluster::default() };
+    assert!(connections.observed(&"prod".into(), &cluster));
+
+    let setup = connections.setups().remove(0);
+    let zones: BTreeSet<_> = setup.offerings.iter().map(|one| one.labels.get(ZONE).cloned()).collect();
+    assert_eq!(zones, [None, Some("eu-west-1c".into())].into());
+}
+
+#[tokio::test]
+async fn the_planner_expects_no_label_of_a_node_pool_that_has_another_node_class() {
+    let directory = tempfile::tempdir().expect("a directory");
+    for (class, label) in [("default", "general"), ("earlier", "")] {
+        let connections = connect(directory.path(), class);
+        let configured = connections.setups()[0].offerings[0].clone();
+        connections.provider(&"karpenter".into()).expect("a provider").list().await.expect("a listing");
+
+        let planned = connections.setups()[0].offerings[0].clone();
+        assert_eq!(&*node_labels(&planned)[NODE_POOL], label);
+        assert_eq!(planned.launch_hash, configured.launch_hash);
     }
 }

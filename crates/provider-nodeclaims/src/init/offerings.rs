@@ -71,7 +71,9 @@ pub(super) fn offerings(
 
 fn review(source: &mut Source<'_>, found: &[PricedType], is_table: bool) {
     if is_table && found.iter().all(|one| one.identity.zone.is_empty()) {
-        source.note("--instance-types has no zones, so pods that need a zone, as for a volume, get no node");
+        source.note(
+            "--instance-types has no zones, so Ostler takes them from the node class or from the cluster",
+        );
     }
     if found.iter().any(|one| one.identity.capacity == Capacity::Reserved) {
         source.note(
